@@ -50,6 +50,7 @@ const processes = {
 export default defineConfig({
   test: {
     maxWorkers: 2,
+    setupFiles: ['scripts/seed-properties.ts'],
     // Tests start hundreds of processes from the same sources.
     env: { NODE_COMPILE_CACHE: resolve(import.meta.dirname, 'node_modules/.cache/compile') },
     projects: [

@@ -1,11 +1,10 @@
 // Random schedules with damaged logs under the checker of ../src/testing: what is committed stays,
 // nobody leads without it, and when the faults are over every log is whole and the group goes on.
-// `RAFT_SEED=… npx vitest run --project raft damage` plays a failure again.
+// `PROPERTY_SEED=… npx vitest run --project raft damage` plays other runs.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { damageSchedule, playDamage } from './damage.ts'
 
-const seed = process.env['RAFT_SEED']
 const runs = Number(process.env['RAFT_RUNS'] ?? 1500)
 
 test('damage within the bound loses nothing, and passes', () => {
@@ -22,7 +21,7 @@ test('damage within the bound loses nothing, and passes', () => {
       })
       seen.committed += cluster.checker.committed.length
     }),
-    { numRuns: runs, ...(seed === undefined ? {} : { seed: Number(seed) }) },
+    { numRuns: runs },
   )
   // The mix reaches what it is there for. Runs are random: each bound lies at least five standard
   // deviations below what 30,000 schedules gave for 1,500 (14,160, 511, 1,037 and 88).

@@ -1,7 +1,7 @@
 // Random schedules under the checker of ../src/testing: election safety, log matching, leader
 // completeness, committed entries never change, commit counts synced copies, nothing is promised
 // before it is durable, reads are linearizable, one change of members at a time; and when the faults
-// are over, the group has the members it is to have and makes progress again. `RAFT_SEED=… npx vitest run --project raft model` plays a failure again.
+// are over, the group has the members it is to have and makes progress again. `PROPERTY_SEED=… npx vitest run --project raft model` plays other runs.
 import { readFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -14,7 +14,6 @@ import { anySchedule, type Schedule } from './schedule.ts'
 const failedOnce: Schedule[] = JSON.parse(
   readFileSync(new URL('failed-once.json', import.meta.url), 'utf8'),
 )
-const seed = process.env['RAFT_SEED']
 const runs = Number(process.env['RAFT_RUNS'] ?? 800)
 
 const seen = {
@@ -61,7 +60,6 @@ describe('random schedules', () => {
       fc.assert(fc.property(anySchedule, playAndCount), {
         numRuns: runs,
         examples: failedOnce.map((schedule) => [schedule]),
-        ...(seed === undefined ? {} : { seed: Number(seed) }),
       })
       // The mix reaches what it is there for.
       expect(seen.leaders).toBeGreaterThan(2 * runs)
@@ -89,7 +87,6 @@ describe('random schedules', () => {
       })
       fc.assert(property, {
         numRuns: Math.ceil(runs / 2),
-        ...(seed === undefined ? {} : { seed: Number(seed) }),
       })
       const sites = Object.keys(raftProbes.provoke)
       expect(sites.filter((site) => !met.has(site))).toEqual([])

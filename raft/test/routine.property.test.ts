@@ -1,6 +1,6 @@
 // A group in which nothing happens takes a way of its own through the core (routine.ts). It must end as
 // the long one: whole runs, faults and all, are played both ways and compared step by step.
-// `RAFT_SEED=… npx vitest run --project raft routine` plays a failure again.
+// `PROPERTY_SEED=… npx vitest run --project raft routine` plays other runs.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
@@ -16,7 +16,6 @@ import { play } from './run.ts'
 import { anySchedule, type Schedule } from './schedule.ts'
 import { type Effect, heartbeat, heartbeatReply, type Message, Solo } from './solo.ts'
 
-const seed = process.env['RAFT_SEED']
 const runs = Number(process.env['RAFT_RUNS'] ?? 200)
 
 /** What the short way does, as effects; undefined when it leaves the input alone. */
@@ -65,7 +64,7 @@ test(
       })
       expect(both).toEqual(long)
     })
-    fc.assert(property, { numRuns: runs, ...(seed === undefined ? {} : { seed: Number(seed) }) })
+    fc.assert(property, { numRuns: runs })
     expect(short).toBeGreaterThan(20 * runs)
   },
   Math.max(60_000, 60 * runs),

@@ -11,7 +11,6 @@ const failedOnce: [Operation[], number, number][] = JSON.parse(
 )
 /** More, and other ones each time, for a long search. */
 const runs = Number(process.env['RUNS'] ?? 150)
-const seed = process.env['RUNS'] === undefined ? { seed: 1 } : {}
 
 test(
   'what was promised is readable and unchanged or reported as damaged, and repairs to what it was',
@@ -38,7 +37,7 @@ test(
           }
         },
       ),
-      { numRuns: runs, examples: failedOnce, ...seed },
+      { numRuns: runs, examples: failedOnce },
     )
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(0)
   },

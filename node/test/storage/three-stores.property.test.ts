@@ -11,7 +11,6 @@ import { newestBatchFile, sparingLastEvidence } from './damage-plan.ts'
 import { folder, makeRecords, metadata, TestNode } from './harness.ts'
 
 const runs = Number(process.env['RUNS'] ?? 40)
-const seed = process.env['RUNS'] === undefined ? { seed: 1 } : {}
 
 /** The end of the log, as one more place: no segment of these has so high a number. */
 const walPlace = 9
@@ -70,7 +69,7 @@ test(
           }
         },
       ),
-      { numRuns: runs, ...seed },
+      { numRuns: runs },
     )
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(0)
   },
