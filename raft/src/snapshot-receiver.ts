@@ -1,5 +1,5 @@
-// The receiver's side of a snapshot: collects a leader's chunks in memory, within a bound, gives the
-// host the whole to verify, and lets the log start from there once the host says that it is sound.
+// The receiver's side of a snapshot: puts a leader's chunks in order, gives the host the whole or each
+// one to verify, and lets the log start from there once the host says that it is sound.
 // What was collected belongs to one term, and so to one leader: two leaders' snapshots of one point
 // need not have the same bytes. The stop before is snapshot-sender.ts on another replica, the stop
 // after persist.ts; the ack that ends the transfer leaves when everything is on disk.
@@ -78,13 +78,15 @@ function collect<Entry extends RaftEntry>(raft: Raft<Entry>, message: SnapshotCh
   if (assembly === undefined) return 0
   const isComplete = assembly.completedMs < Infinity
   if (isComplete || message.offset !== assembly.received) return assembly.received
-  assembly.chunks.push(message.data)
-  assembly.received += message.data.length
-  if (assembly.received === assembly.totalBytes) {
-    assembly.completedMs = raft.nowMs
-    const data = assembly.chunks.splice(0)
-    raft.effects.push({ type: 'snapshot-received', snapshot: assembly.snapshot, data })
-  }
+  const { offset, data } = message
+  assembly.received += data.length
+  const isLast = assembly.received === assembly.totalBytes
+  if (isLast) assembly.completedMs = raft.nowMs
+  const effect = { type: 'snapshot-received', snapshot: assembly.snapshot } as const
+  if (raft.options.streamSnapshots === true) {
+    raft.effects.push({ ...effect, data: [data], chunk: { offset, isLast } })
+  } else if (isLast) raft.effects.push({ ...effect, data: [...assembly.chunks.splice(0), data] })
+  else assembly.chunks.push(data)
   return assembly.received
 }
 

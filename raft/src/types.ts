@@ -81,6 +81,8 @@ export interface RaftOptions {
   readonly snapshotChunkBytes: number
   /** A larger snapshot is not taken from a leader. Default 64 MiB. */
   readonly snapshotBytesMax: number
+  /** The host takes each chunk of a snapshot as it comes, and the core keeps none. Default false. */
+  readonly streamSnapshots?: boolean
   /** Boot session of this process: a random number above zero, new at each start. */
   readonly session: number
   /** Added to the first election time-out: another replica is to campaign first. Default 0. */
@@ -209,7 +211,7 @@ export interface SnapshotReply {
   readonly term: number
   /** Index of the snapshot that is spoken of. */
   readonly index: number
-  /** Bytes of it in the receiver's memory, from the first on without gaps. */
+  /** Bytes of it that the receiver has, from the first on without gaps. */
   readonly received: number
   readonly session: number
 }
@@ -376,6 +378,8 @@ export type RaftEffect<Entry extends RaftEntry> =
       readonly type: 'snapshot-received'
       readonly snapshot: SnapshotPoint
       readonly data: readonly Uint8Array[]
+      /** With `streamSnapshots` it is one chunk, the next in order; at offset 0 all begins anew. */
+      readonly chunk?: { readonly offset: number; readonly isLast: boolean }
     }
   /** Another configuration is in force, or the one in force has become committed. */
   | {

@@ -277,6 +277,25 @@ describe('a follower', () => {
     expect(only(complete(solo), 'snapshot-received')).toHaveLength(1)
   })
 
+  test('gives a host that streams each chunk once, in order, and keeps none', () => {
+    const solo = receiver({ raft: { streamSnapshots: true } })
+    const effects = [
+      chunk(2, 3),
+      chunk(0, 2),
+      chunk(0, 2),
+      chunk(4, 1),
+      chunk(2, 3),
+      chunk(2, 3),
+    ].flatMap((message) => {
+      expect(solo.raft.assembly?.chunks ?? []).toEqual([])
+      return only(solo.receive(2, message), 'snapshot-received')
+    })
+    expect(effects).toMatchObject([
+      { data: [bytes(0, 2)], chunk: { offset: 0, isLast: false } },
+      { data: [bytes(2, 3)], chunk: { offset: 2, isLast: true } },
+    ])
+  })
+
   test('takes an empty snapshot', () => {
     const solo = receiver()
     const empty: Message = { ...(chunk(0, 0) as Message & { type: 'snapshot' }), totalBytes: 0 }
