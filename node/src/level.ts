@@ -15,7 +15,7 @@ export const firstLevel = 1
  *   topic ids that name their cluster (for clusters that were formed at this level); and a batch of a
  *   new producer where the table is full of others of which one is silent; and moving a partition back
  *   to nodes that still have it, however many moves of it are unfinished; and jumps of the calendar in
- *   log-start entries.
+ *   log-start entries; and partition states of version 2, with a tagged section for each part.
  */
 export const latestLevel = 2
 

@@ -166,17 +166,17 @@ export const limitTable = {
     about:
       'time after which a replica with holes that no peer could fill reads its disk and asks again',
   },
-  statePieceBytes: {
-    value: 256 * 1024,
+  stateSliceBytes: {
+    value: 64 * 1024,
     unit: 'bytes',
     error: 'none',
-    about: 'bytes of a state in one answer to a replica that has lost its own',
+    about: 'bytes of a checkpoint that are encoded and written in one turn',
   },
-  stateBytesMax: {
-    value: 64 * mib,
-    unit: 'bytes',
+  logBytesPerStateByte: {
+    value: 4,
+    unit: 'count',
     error: 'none',
-    about: 'bytes of a state that is taken over from another replica',
+    about: 'how many times its size in log is due before a large state is written again',
   },
   rollPointsMax: {
     value: 65_536,

@@ -21,7 +21,7 @@ export const nodeMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'node/src/partition/write-service.ts',
-        find: '      this.#queue.await(entry.index, write, baseOffset)\n',
+        find: '      this.#queue.await(entry.index, write)\n',
         replace: '      this.#queue.succeed(write, baseOffset)\n',
       },
     ],
@@ -70,7 +70,7 @@ export const nodeMutants: readonly Mutant[] = [
     harm: 'a batch that is sent again after a lost answer is there twice',
     patches: [
       {
-        file: 'node/src/partition/producer-table.ts',
+        file: 'node/src/partition/parts/producers.ts',
         find: "return { kind: 'duplicate', offset: same ? batch.baseOffset : -1, index: batch.index }",
         replace: 'return next',
       },

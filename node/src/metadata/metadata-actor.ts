@@ -2,8 +2,9 @@
 // proposed here when this replica leads, else forwarded to the leader's node, and retried until
 // their deadline (a request id makes a retry harmless). It holds no rules: machine.ts decides what
 // a command does, placement.ts where replicas go. Previous stop: handlers/; next: raft-host.ts.
+
 import type { Actor, ActorContext } from '@quorate/actors'
-import { QuorateError } from '@quorate/protocol'
+import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits.ts'
 import { encodeLogStart } from '../replication/log-start.ts'
@@ -11,7 +12,9 @@ import type { DesiredConfiguration, ReplicasNow } from '../replication/places.ts
 import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
 import { ReplicaShell } from '../replication/replica-shell.ts'
 import type { ShellOptions, ShellOwner } from '../replication/shell-owner.ts'
+import type { StateReader } from '../replication/state-intake.ts'
 import { EntryType, type LogEntry, metadataGroup, metadataKey } from '../storage/log/log-entry.ts'
+import type { FrozenState } from '../storage/storage.ts'
 import { MetadataMachine, type MetadataResult } from './machine.ts'
 import { MetadataLeader } from './metadata-leader.ts'
 import type { MetadataMessage } from './metadata-message.ts'
@@ -169,8 +172,21 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
 
   // ── ShellOwner ─────────────────────────────────────────────────────────────────────────────
 
-  machineOf(checkpoint: Uint8Array | undefined): MetadataMachine {
-    return checkpoint === undefined ? this.#options.initial() : MetadataMachine.restore(checkpoint)
+  emptyMachine(): MetadataMachine {
+    return this.#options.initial()
+  }
+
+  /** The state is one JSON text, bounded by the limits on topics and nodes. */
+  stateReader(): StateReader<MetadataMachine> {
+    const pieces: Uint8Array[] = []
+    return {
+      read: (bytes) => pieces.push(bytes),
+      finish: () => MetadataMachine.restore(joinChunks(chunksOf(...pieces))),
+    }
+  }
+
+  freeze(machine: MetadataMachine): FrozenState {
+    return chunksOf(machine.snapshot())
   }
 
   restored(machine: MetadataMachine): void {

@@ -1,5 +1,5 @@
 // What may enter a partition's log, decided by its leader at the log's end: the applied state plus
-// the leader's own entries that are not committed yet. It is a fork of the applied machine that
+// the leader's own entries that are not committed yet. It is a layer over the applied machine that
 // runs ahead, so admission and `apply` are the same code and cannot drift apart. Built when a
 // replica becomes leader, thrown away when it stops; every entry is therefore valid for the prefix
 // before it, and truncation needs no repair. Previous stop: write-service.ts; next: raft-host.ts.
@@ -7,7 +7,7 @@ import { type BatchHeader, QuorateError } from '@quorate/protocol'
 import type { ClusterLevel } from '../level.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { PartitionMachine } from './machine.ts'
-import { tableFull } from './producer-table.ts'
+import { producers, tableFull } from './parts/producers.ts'
 
 /** From this level on a full producer table gives up who is silent: older replicas would halt. */
 const givesUpSilent = 2
@@ -30,7 +30,7 @@ export class Admission {
   /** `suffix`: all entries of this leader's log above the machine's applied index, in order. */
   constructor(machine: PartitionMachine, suffix: Iterable<LogEntry>, level: ClusterLevel) {
     this.#level = level
-    this.#end = machine.fork()
+    this.#end = machine.layer()
     this.#committed = machine.applied.index
     for (const entry of suffix) this.#end.apply(entry)
   }
@@ -52,10 +52,11 @@ export class Admission {
 
   /** `appendTimeMs`: the append time the entry will carry. */
   admit(header: BatchHeader, appendTimeMs: number): Admitted {
-    const judged = this.#end.judge(header, appendTimeMs)
+    const table = this.#end.part(producers)
+    const judged = table.judge(header, appendTimeMs)
     const isTooNew =
       judged.kind === 'next' && judged.givesUp === true && !this.#level.has(givesUpSilent)
-    const verdict = isTooNew ? tableFull(this.#end.producerCount) : judged
+    const verdict = isTooNew ? tableFull(table.size) : judged
     if (verdict.kind === 'next') return { kind: 'append', baseOffset: this.#end.nextOffset }
     if (verdict.kind === 'refused') {
       return { kind: 'refused', error: new QuorateError(verdict.code, verdict.detail) }

@@ -8,14 +8,14 @@ import type { RaftHost } from '../replication/raft-host.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Admission } from './admission.ts'
-import type { PartitionMachine } from './machine.ts'
+import type { ApplyResult, PartitionMachine } from './machine.ts'
 import type { LeaderAddress } from './refusal.ts'
 
 export interface LeaderService {
   /** Once, before the first `applied`: an entry of the leader's own term has committed, it may serve. */
   begun?(): void
-  /** These entries are committed, and the machine's state is the one after them. */
-  applied(entries: readonly LogEntry[]): void
+  /** These entries are committed, and the machine's state is the one after them. A result for each. */
+  applied(entries: readonly LogEntry[], results: readonly ApplyResult[]): void
   /** The time has come that was asked for with `wakeAt`, or an earlier one. */
   woken?(): void
   /** After `proposeSoon`: adds entries to a run that is proposed when all services have added theirs. */

@@ -1,36 +1,74 @@
-// Bytes of a partition machine's state: what a checkpoint file carries. One state has one encoding,
-// so replicas can be compared byte for byte. Integrity is the file's business (CRC, chain); here
-// only form is checked. Big-endian:
+// Bytes of a partition machine's state, written and read in slices: what checkpoints and snapshots
+// carry. Frames the sections of the parts and knows nothing of their rows. Integrity is the file's
+// business (CRC, chain); here only form is checked. Big-endian:
 //
-//   state    = magic:uint24("QPM") version:uint8(1) point last-append-time:uint64
-//              last-records-time:uint64 next-offset:uint64 log-bytes:uint64 roll(log start) roll(last) open-since:uint64
-//              count:uint32 *roll count:uint32 *producer
+//   state    = magic:uint24("QPM") version:uint8 log (rows | sections)   ; version 1 | 2
+//   log      = point last-append-time:uint64 last-records-time:uint64 next-offset:uint64
+//              log-bytes:uint64 roll(log start) roll(last) open-since:uint64 count:uint32 *roll
+//   sections = count:uint16 *(tag:uint16 rows)      ; tags rise; a part without rows has none
+//   rows     = count:uint32 *row                    ; in version 1: of the producers
 //   point    = index:uint64 term:uint64 chain
 //   chain    = high:uint32 low:uint32
 //   roll     = index:uint64 offset:uint64 chain records-time:uint64 log-bytes:uint64
-//   producer = id:uint64 epoch:uint16 accepted:uint64 last-append-time:uint64
-//              count:uint8 *batch                         ; oldest last append first
-//   batch    = first:uint64 count:uint32 base-offset:uint64 index:uint64
-import { FieldReader, FieldWriter, QuorateError } from '@quorate/protocol'
+import { chunksOf, FieldReader, FieldWriter, joinChunks, QuorateError } from '@quorate/protocol'
 import type { Chain } from '@quorate/raft'
+import type { ClusterLevel } from '../level.ts'
+import { limits } from '../limits.ts'
 import type { LogProgressState, RollPoint } from '../replication/log-progress.ts'
-import type { Producer, ProducerTable, RememberedBatch } from './producer-table.ts'
+import type { StateReader } from '../replication/state-intake.ts'
+import type { FrozenState } from '../storage/storage.ts'
+import type { Part, PartKind, Section } from './part.ts'
 
 export interface MachineState {
   readonly log: LogProgressState
-  readonly producers: readonly (readonly [number, Producer])[]
+  /** One of each kind, in their order. */
+  readonly parts: readonly Part[]
 }
 
-/** "QPM" and the version. */
-const magic = 0x51504d01
+/** "QPM", before the version. */
+const magic = 0x51504d
+const [plainVersion, taggedVersion] = [1, 2]
+/** From this level on every node reads sections. */
+const readsSections = 2
 const rollBytes = 40
-const fixedBytes = 4 + 24 + 32 + 2 * rollBytes + 8 + 4 + 4
-const producerBytes = 27
-const batchBytes = 28
+/** Up to the count of rolls. */
+const headBytes = 4 + 24 + 32 + 2 * rollBytes + 8
 
-export function encodeMachine(log: LogProgressState, producers: ProducerTable): Uint8Array {
-  const writer = new FieldWriter(encodedBytes(log, producers))
-  writer.uint32(magic)
+/** The state of this moment. Its rows are encoded when the slices are asked for. */
+export function encodeMachine(
+  { log, parts }: MachineState,
+  kinds: readonly PartKind[],
+  level: Pick<ClusterLevel, 'has'>,
+): FrozenState {
+  const sections = parts.map((part, at) => ({ tag: kinds[at]!.tag, section: part.freeze() }))
+  // Rows of later parts show that the cluster has the level, also before this node has heard of it.
+  const isTagged = level.has(readsSections) || sections.slice(1).some(hasRows)
+  const head = [encodeHead(log, isTagged ? taggedVersion : plainVersion), encodeRolls(log.rolls)]
+  if (!isTagged) return inSequence([...head, encodeRows(sections[0]!.section)])
+  const filled = sections.filter(hasRows)
+  const tagged = filled.flatMap(({ tag, section }) => [encodeUint16(tag), encodeRows(section)])
+  return inSequence([...head, encodeUint16(filled.length), ...tagged])
+}
+
+function hasRows({ section }: { readonly section: Section }): boolean {
+  return section.count > 0
+}
+
+function inSequence(runs: readonly FrozenState[]): FrozenState {
+  function* pieces(): Generator<Uint8Array> {
+    for (const run of runs) yield* run.pieces
+  }
+  const byteLength = runs.reduce((sum, run) => sum + run.byteLength, 0)
+  return { byteLength, pieces: { [Symbol.iterator]: pieces } }
+}
+
+function encodeUint16(value: number): FrozenState {
+  return chunksOf(Uint8Array.of(value >>> 8, value & 0xff))
+}
+
+function encodeHead(log: LogProgressState, version: number): FrozenState {
+  const writer = new FieldWriter(headBytes)
+  writer.uint32(magic * 0x100 + version)
   writer.uint64(log.applied.index)
   writer.uint64(log.applied.term)
   writeChain(writer, log.applied.chain)
@@ -41,40 +79,124 @@ export function encodeMachine(log: LogProgressState, producers: ProducerTable): 
   writeRoll(writer, log.logStart)
   writeRoll(writer, log.lastRoll)
   writer.uint64(log.openSinceMs)
-  writer.uint32(log.rolls.length)
-  for (const roll of log.rolls) writeRoll(writer, roll)
-  writer.uint32(producers.size)
-  for (const [id, producer] of producers.entries()) writeProducer(writer, id, producer)
-  return writer.finish()
+  return chunksOf(writer.finish())
 }
 
-/** Throws QUORATE_STORAGE_DAMAGED, or QUORATE_FORMAT_VERSION for another version's bytes. */
-export function decodeMachine(bytes: Uint8Array): MachineState {
-  const reader = new FieldReader(bytes)
-  try {
-    checkMagic(reader.uint32())
-    const state = { log: readLog(reader), producers: readList(reader, producerBytes, readProducer) }
-    if (reader.remaining !== 0) throw damaged(`${reader.remaining} bytes too many`)
-    return state
-  } catch (cause) {
-    // What the reader calls an invalid request is a damaged file here.
-    if (!(cause instanceof QuorateError) || cause.code !== 'QUORATE_INVALID_REQUEST') throw cause
-    throw damaged(cause.message, cause)
+function encodeRolls(rows: readonly RollPoint[]): FrozenState {
+  const size = { count: rows.length, byteLength: rows.length * rollBytes }
+  return encodeRows({ ...size, rows, bytesOf: () => rollBytes, write: writeRoll })
+}
+
+function encodeRows<Row>(section: Section<Row>): FrozenState {
+  const byteLength = 4 + section.byteLength
+  const capacity = Math.min(byteLength, limits.stateSliceBytes)
+  function* pieces(): Generator<Uint8Array> {
+    let writer = new FieldWriter(capacity)
+    writer.uint32(section.count)
+    let filled = 4
+    for (const row of section.rows) {
+      const rowBytes = section.bytesOf(row)
+      if (filled + rowBytes > capacity) {
+        yield writer.finish()
+        writer = new FieldWriter(capacity)
+        filled = 0
+      }
+      section.write(writer, row)
+      filled += rowBytes
+    }
+    yield writer.finish()
+  }
+  return { byteLength, pieces: { [Symbol.iterator]: pieces } }
+}
+
+/** Pauses where it needs more bytes than have come. */
+type Reading<Result> = Generator<undefined, Result>
+
+export class MachineDecoder implements StateReader<MachineState> {
+  readonly #kinds: readonly PartKind[]
+  readonly #reading: Reading<MachineState> = this.#readState()
+  #bytes: Uint8Array = new Uint8Array(0)
+  #fields = new FieldReader(this.#bytes)
+  #ended = false
+
+  constructor(kinds: readonly PartKind[]) {
+    this.#kinds = kinds
+  }
+
+  read(bytes: Uint8Array): void {
+    const rest = this.#bytes.subarray(this.#bytes.byteLength - this.#fields.remaining)
+    this.#bytes = joinChunks(chunksOf(rest, bytes))
+    this.#fields = new FieldReader(this.#bytes)
+    this.#goOn()
+  }
+
+  finish(): MachineState {
+    this.#ended = true
+    return this.#goOn()!
+  }
+
+  #goOn(): MachineState | undefined {
+    try {
+      return this.#reading.next().value
+    } catch (cause) {
+      // What the reader calls an invalid request is a damaged file here.
+      if (!(cause instanceof QuorateError) || cause.code !== 'QUORATE_INVALID_REQUEST') throw cause
+      throw damaged(cause.message, cause)
+    }
+  }
+
+  /** At the end nothing is waited for: reading what is not there fails. */
+  #lacks(byteLength: number): boolean {
+    return !this.#ended && this.#fields.remaining < byteLength
+  }
+
+  *#readState(): Reading<MachineState> {
+    while (this.#lacks(headBytes)) yield
+    const version = versionOf(this.#fields.uint32())
+    const rolls: RollPoint[] = []
+    const log = { ...readHead(this.#fields), rolls }
+    yield* this.#readRows(rollBytes, { restore: (reader) => rolls.push(readRoll(reader)) })
+    const parts = this.#kinds.map((kind) => kind.create())
+    if (version === taggedVersion) yield* this.#readSections(parts)
+    else yield* this.#readRows(this.#kinds[0]!.rowBytesMax, parts[0]!)
+    while (this.#lacks(1)) yield
+    if (this.#fields.remaining > 0) throw damaged('bytes behind its end')
+    return { log, parts }
+  }
+
+  *#readSections(parts: readonly Part[]): Reading<void> {
+    while (this.#lacks(2)) yield
+    let before = 0
+    for (let left = this.#fields.uint16(); left > 0; left -= 1) {
+      while (this.#lacks(2)) yield
+      const tag = this.#fields.uint16()
+      if (tag <= before) throw damaged(`section ${tag} follows section ${before}`)
+      const at = this.#kinds.findIndex((kind) => kind.tag === tag)
+      // Never passed over: a replica without it would come to other results.
+      if (at === -1) throw ofOtherVersion(`with section ${tag}`)
+      yield* this.#readRows(this.#kinds[at]!.rowBytesMax, parts[at]!)
+      before = tag
+    }
+  }
+
+  *#readRows(rowBytesMax: number, into: Pick<Part, 'restore'>): Reading<void> {
+    while (this.#lacks(4)) yield
+    for (let left = this.#fields.uint32(); left > 0; left -= 1) {
+      while (this.#lacks(rowBytesMax)) yield
+      into.restore(this.#fields)
+    }
   }
 }
 
-function checkMagic(found: number): void {
-  if (found === magic) return
-  if (found >>> 8 !== magic >>> 8) throw damaged('no partition state')
-  throw new QuorateError('QUORATE_FORMAT_VERSION', `partition state of version ${found & 0xff}`)
+function versionOf(found: number): number {
+  if (found >>> 8 !== magic) throw damaged('no partition state')
+  const version = found & 0xff
+  if (version === plainVersion || version === taggedVersion) return version
+  throw ofOtherVersion(`of version ${version}`)
 }
 
-function encodedBytes(log: LogProgressState, producers: ProducerTable): number {
-  let byteLength = fixedBytes + log.rolls.length * rollBytes
-  for (const [, { window }] of producers.entries()) {
-    byteLength += producerBytes + window.length * batchBytes
-  }
-  return byteLength
+function ofOtherVersion(detail: string): QuorateError {
+  return new QuorateError('QUORATE_FORMAT_VERSION', `partition state ${detail}`)
 }
 
 function damaged(detail: string, cause?: unknown): QuorateError {
@@ -94,21 +216,7 @@ function writeRoll(writer: FieldWriter, roll: RollPoint): void {
   writer.uint64(roll.logBytes)
 }
 
-function writeProducer(writer: FieldWriter, id: number, producer: Producer): void {
-  writer.uint64(id)
-  writer.uint16(producer.epoch)
-  writer.uint64(producer.accepted)
-  writer.uint64(producer.lastAppendTimeMs)
-  writer.uint8(producer.window.length)
-  for (const { first, count, baseOffset, index } of producer.window) {
-    writer.uint64(first)
-    writer.uint32(count)
-    writer.uint64(baseOffset)
-    writer.uint64(index)
-  }
-}
-
-function readLog(reader: FieldReader): LogProgressState {
+function readHead(reader: FieldReader): Omit<LogProgressState, 'rolls'> {
   // Fields are read in the order they are written: an object literal is evaluated in order.
   return {
     applied: { index: reader.uint64(), term: reader.uint64(), chain: readChain(reader) },
@@ -119,7 +227,6 @@ function readLog(reader: FieldReader): LogProgressState {
     logStart: readRoll(reader),
     lastRoll: readRoll(reader),
     openSinceMs: reader.uint64(),
-    rolls: readList(reader, rollBytes, readRoll),
   }
 }
 
@@ -135,38 +242,4 @@ function readRoll(reader: FieldReader): RollPoint {
     recordsTimeMs: reader.uint64(),
     logBytes: reader.uint64(),
   }
-}
-
-function readProducer(reader: FieldReader): readonly [number, Producer] {
-  const id = reader.uint64()
-  const epoch = reader.uint16()
-  const accepted = reader.uint64()
-  const lastAppendTimeMs = reader.uint64()
-  const window: RememberedBatch[] = []
-  for (let left = reader.uint8(); left > 0; left--) window.push(readBatch(reader))
-  const last = window.at(-1)
-  if (last === undefined || last.first + last.count !== accepted) {
-    throw damaged(`producer ${id} without its last batch`)
-  }
-  return [id, { epoch, accepted, lastAppendTimeMs, window }]
-}
-
-function readBatch(reader: FieldReader): RememberedBatch {
-  return {
-    first: reader.uint64(),
-    count: reader.uint32(),
-    baseOffset: reader.uint64(),
-    index: reader.uint64(),
-  }
-}
-
-/** `itemBytes`: the least one item takes, so that a wrong count cannot ask for the world. */
-function readList<Item>(
-  reader: FieldReader,
-  itemBytes: number,
-  read: (reader: FieldReader) => Item,
-): Item[] {
-  const count = reader.uint32()
-  if (count * itemBytes > reader.remaining) throw damaged(`${count} items in too few bytes`)
-  return Array.from({ length: count }, () => read(reader))
 }

@@ -1,16 +1,21 @@
 // What a partition's log means: the pure state machine that every replica runs over committed
-// entries. It holds the next offset, the producer table and the log's begin and segment ends. What
+// entries. It holds the next offset, the log's begin and segment ends, and its parts (part.ts). What
 // may enter the log was decided by admission.ts at append; `apply` recomputes all of it and must
 // agree. Knows no clock, no files and no Raft. Previous stop: the actor's `apply`; next: its reply.
 import { type BatchHeader, QuorateError, readBatchHeader } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import type { ClusterLevel } from '../level.ts'
 import { limits } from '../limits.ts'
+import { topicConfigRanges } from '../metadata/topic-config.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import { LogProgress, type RollPoint, type SegmentRule } from '../replication/log-progress.ts'
 import { decodeLogStart, type LogStart } from '../replication/log-start.ts'
+import type { StateReader } from '../replication/state-intake.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
-import { decodeMachine, encodeMachine } from './machine-codec.ts'
-import { ProducerTable, type ProducerTableLimits, type SequenceVerdict } from './producer-table.ts'
+import type { FrozenState } from '../storage/storage.ts'
+import { encodeMachine, MachineDecoder, type MachineState } from './machine-codec.ts'
+import type { Part, PartKind, Step } from './part.ts'
+import { partKinds } from './part-kinds.ts'
 
 export interface ApplyResult {
   readonly index: number
@@ -22,57 +27,65 @@ export interface ApplyResult {
   readonly roll: boolean
   /** Present when the log now begins later. */
   readonly logStart: LogStart | undefined
+  /** What each part gave, for `resultOf`. */
+  readonly ofParts: readonly unknown[]
 }
 
-const defaultTableLimits: ProducerTableLimits = limits
+/** Entries that concern the log itself, and belong to no part. */
+const logEntryTypes: readonly EntryType[] = [
+  EntryType.termStart,
+  EntryType.configuration,
+  EntryType.logStart,
+]
 
 export class PartitionMachine {
   readonly #rule: SegmentRule
-  readonly #tableLimits: ProducerTableLimits
+  readonly #kinds: readonly PartKind[]
   readonly #log: LogProgress
-  readonly #producers: ProducerTable
+  /** One of each kind, in their order. */
+  readonly #parts: readonly Part[]
 
-  /** State before the first entry. Rule and limits must be the same on every replica. */
-  constructor(
-    rule: SegmentRule,
-    tableLimits: ProducerTableLimits = defaultTableLimits,
-    log: LogProgress = new LogProgress(rule),
-    producers: ProducerTable = new ProducerTable(tableLimits),
-  ) {
+  /** Without a state: before the first entry. Rule and kinds must be the same on every replica. */
+  constructor(rule: SegmentRule, kinds: readonly PartKind[] = partKinds, state?: MachineState) {
     this.#rule = rule
-    this.#tableLimits = tableLimits
-    this.#log = log
-    this.#producers = producers
+    this.#kinds = kinds
+    this.#log = new LogProgress(rule, state?.log)
+    this.#parts = state?.parts ?? kinds.map((kind) => kind.create())
   }
 
-  /** Throws QUORATE_STORAGE_DAMAGED or QUORATE_FORMAT_VERSION for bytes that are no snapshot. */
-  static restore(
-    bytes: Uint8Array,
+  static reader(
     rule: SegmentRule,
-    tableLimits: ProducerTableLimits = defaultTableLimits,
-  ): PartitionMachine {
-    const { log, producers } = decodeMachine(bytes)
-    return new PartitionMachine(
-      rule,
-      tableLimits,
-      new LogProgress(rule, log),
-      new ProducerTable(tableLimits, producers),
-    )
+    kinds: readonly PartKind[] = partKinds,
+  ): StateReader<PartitionMachine> {
+    const decoder = new MachineDecoder(kinds)
+    return {
+      read: (bytes) => decoder.read(bytes),
+      finish: () => new PartitionMachine(rule, kinds, decoder.finish()),
+    }
   }
 
-  /** The same bytes on every replica that has applied the same entries. */
-  snapshot(): Uint8Array {
-    return encodeMachine(this.#log, this.#producers)
+  /** The same bytes on every replica that has applied the same entries and knows the same level. */
+  freeze(level: Pick<ClusterLevel, 'has'>): FrozenState {
+    return encodeMachine({ log: this.#log.state(), parts: this.#parts }, this.#kinds, level)
   }
 
-  /** An independent machine in the same state; costs a copy of the producer map. */
-  fork(): PartitionMachine {
-    return new PartitionMachine(
-      this.#rule,
-      this.#tableLimits,
-      this.#log.fork(),
-      this.#producers.fork(),
-    )
+  /** A machine that runs ahead of this one, which must follow with the same entries. Copies no row. */
+  layer(): PartitionMachine {
+    const parts = this.#parts.map((part) => part.layer())
+    return new PartitionMachine(this.#rule, this.#kinds, { log: this.#log, parts })
+  }
+
+  /** To be asked only: nobody but `apply` changes it. */
+  part<Kind extends Part>(kind: PartKind<Kind>): Kind {
+    return this.#parts[this.#placeOf(kind)] as Kind
+  }
+
+  resultOf<Result>(kind: PartKind<Part<Result>>, { ofParts }: ApplyResult): Result {
+    return ofParts[this.#placeOf(kind)] as Result
+  }
+
+  #placeOf({ tag }: PartKind): number {
+    return this.#kinds.findIndex((kind) => kind.tag === tag)
   }
 
   get applied(): LogPoint {
@@ -105,71 +118,55 @@ export class PartitionMachine {
   get logBytes(): number {
     return this.#log.logBytes
   }
-  get producerCount(): number {
-    return this.#producers.size
-  }
-
-  /** What a batch is if it comes next, at that append time. Changes nothing. */
-  judge(header: BatchHeader, appendTimeMs: number): SequenceVerdict {
-    return this.#producers.judge(header, appendTimeMs)
-  }
 
   /** Throws MachineDisagreement, and then has changed nothing. */
   apply(entry: LogEntry): ApplyResult {
-    this.#log.check(entry)
-    switch (entry.type) {
-      case EntryType.records:
-        return this.#applyRecords(entry)
-      case EntryType.termStart:
-      case EntryType.configuration:
-        return this.#advance(entry, -1, this.#log.nextOffset)
-      case EntryType.logStart:
-        return this.#applyLogStart(entry)
-      case EntryType.metadata:
-        break
-    }
-    throw new MachineDisagreement(entry.index, `type ${entry.type} has no place in a partition`)
+    const log = this.#log
+    log.check(entry)
+    const header = entry.type === EntryType.records ? headerOf(entry) : undefined
+    const logStart = entry.type === EntryType.logStart ? logStartOf(entry) : undefined
+    if (logStart !== undefined) log.checkLogStart(entry, logStart)
+    const step = { entry, header, calendarJumpMs: logStart?.calendarJumpMs ?? 0 }
+    const objection = this.#objection(step)
+    if (objection !== undefined) throw new MachineDisagreement(entry.index, objection)
+
+    if (step.calendarJumpMs !== 0) log.jump(step.calendarJumpMs)
+    const moved = logStart !== undefined && log.begin(logStart)
+    const ofParts = this.#parts.map((part) => part.apply(step))
+    const nextOffset = log.nextOffset + (header === undefined ? 0 : header.lastOffsetDelta + 1)
+    const roll = log.advance(entry, nextOffset, logStart?.roll === true, this.#segmentBytesMin())
+    const baseOffset = header?.baseOffset ?? -1
+    const { index } = entry
+    return { index, baseOffset, nextOffset, roll, logStart: moved ? logStart : undefined, ofParts }
   }
 
-  #applyRecords(entry: LogEntry): ApplyResult {
-    const { index, appendTimeMs } = entry
-    const header = headerOf(entry)
-    const { nextOffset } = this.#log
-    const verdict = this.#producers.judge(header, appendTimeMs)
-    const reason = disagreementOf(entry, header, nextOffset, verdict)
-    if (reason !== undefined) throw new MachineDisagreement(index, reason)
-    this.#producers.record(header, index, nextOffset, appendTimeMs)
-    return this.#advance(entry, nextOffset, nextOffset + header.lastOffsetDelta + 1)
+  #objection(step: Step): string | undefined {
+    const { entry, header } = step
+    const isOfPart = this.#kinds.some(({ entryTypes }) => entryTypes.includes(entry.type))
+    if (!isOfPart && !logEntryTypes.includes(entry.type)) {
+      return `type ${entry.type} has no place in a partition`
+    }
+    let objection = header && wrongStampOf(entry, header, this.#log.nextOffset)
+    for (const part of this.#parts) objection ??= part.objection(step)
+    return objection
   }
 
-  #applyLogStart(entry: LogEntry): ApplyResult {
-    let logStart: LogStart
-    try {
-      logStart = decodeLogStart(entry.payload)
-    } catch (cause) {
-      throw new MachineDisagreement(entry.index, 'unreadable log start', cause)
-    }
-    this.#log.checkLogStart(entry, logStart)
-    const { calendarJumpMs } = logStart
-    if (calendarJumpMs !== undefined) {
-      this.#log.jump(calendarJumpMs)
-      this.#producers.jump(calendarJumpMs)
-    }
-    const moved = this.#log.begin(logStart)
-    const result = this.#advance(entry, -1, this.#log.nextOffset, logStart.roll === true)
-    return moved ? { ...result, logStart } : result
+  /**
+   * Each segment ends with a checkpoint, so segments grow with the state. Producers do not count:
+   * replicas of the first level end theirs without a look at them, and their table is bounded.
+   */
+  #segmentBytesMin(): number {
+    let stateBytes = 0
+    for (let at = 1; at < this.#parts.length; at += 1) stateBytes += this.#parts[at]!.byteLength
+    return Math.min(stateBytes * limits.logBytesPerStateByte, topicConfigRanges.segmentBytes.max)
   }
+}
 
-  #advance(
-    entry: LogEntry,
-    baseOffset: number,
-    nextOffset: number,
-    askedToRoll = false,
-  ): ApplyResult {
-    const { index, appendTimeMs } = entry
-    const roll = this.#log.advance(entry, nextOffset, askedToRoll)
-    this.#producers.expire(index, appendTimeMs)
-    return { index, baseOffset, nextOffset, roll, logStart: undefined }
+function logStartOf(entry: LogEntry): LogStart {
+  try {
+    return decodeLogStart(entry.payload)
+  } catch (cause) {
+    throw new MachineDisagreement(entry.index, 'unreadable log start', cause)
   }
 }
 
@@ -182,12 +179,11 @@ function headerOf(entry: LogEntry): BatchHeader {
   }
 }
 
-/** Why the leader's decisions on this batch cannot be right; `undefined` when they are. */
-function disagreementOf(
+/** Why the leader's stamps on this batch cannot be right; `undefined` when they are. */
+function wrongStampOf(
   entry: LogEntry,
   header: BatchHeader,
   nextOffset: number,
-  verdict: SequenceVerdict,
 ): string | undefined {
   const { baseOffset, lastOffsetDelta, leaderEpoch } = header
   if (baseOffset !== nextOffset) return `base offset ${baseOffset}, next is ${nextOffset}`
@@ -195,7 +191,5 @@ function disagreementOf(
     return `offsets ${entry.baseOffset}..${entry.nextOffset} are not those of the batch`
   }
   if (leaderEpoch !== entry.term) return `leader epoch ${leaderEpoch} in term ${entry.term}`
-  if (verdict.kind === 'duplicate') return `duplicate of the entry at or before ${verdict.index}`
-  if (verdict.kind === 'refused') return `${verdict.code}: ${verdict.detail}`
   return undefined
 }

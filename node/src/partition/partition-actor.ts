@@ -2,6 +2,7 @@
 // through its mailbox. It joins the parts and decides nothing itself: who leads is up to the Raft core,
 // what may enter the log to admission.ts, and what an entry means to machine.ts. Previous stop of a
 // write: handlers/write.ts; next stop: partition-leader.ts, then replication/raft-host.ts.
+
 import type { Actor, ActorContext } from '@quorate/actors'
 import type { ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits.ts'
@@ -10,7 +11,9 @@ import type { RaftHost } from '../replication/raft-host.ts'
 import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
 import { ReplicaShell } from '../replication/replica-shell.ts'
 import type { ShellOwner } from '../replication/shell-owner.ts'
+import type { StateReader } from '../replication/state-intake.ts'
 import { type GroupKey, groupKey, type LogEntry } from '../storage/log/log-entry.ts'
+import type { FrozenState } from '../storage/storage.ts'
 import { type ApplyResult, PartitionMachine } from './machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
 import type { PartitionMessage, ServedCommand } from './partition-message.ts'
@@ -31,6 +34,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   #leaderSinceMs = 0
   /** Messages that arrived before the log was read back. */
   #early: Running[] = []
+  /** Of the run of entries that is being applied. */
+  readonly #results: ApplyResult[] = []
 
   readonly checkpointEntries = limits.checkpointEntries
 
@@ -132,11 +137,16 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   // ── ShellOwner ─────────────────────────────────────────────────────────────────────────────
 
-  machineOf(checkpoint: Uint8Array | undefined): PartitionMachine {
-    const { config } = this.#options
-    return checkpoint === undefined
-      ? new PartitionMachine(config)
-      : PartitionMachine.restore(checkpoint, config)
+  emptyMachine(): PartitionMachine {
+    return new PartitionMachine(this.#options.config)
+  }
+
+  stateReader(): StateReader<PartitionMachine> {
+    return PartitionMachine.reader(this.#options.config)
+  }
+
+  freeze(machine: PartitionMachine): FrozenState {
+    return machine.freeze(this.#options.level)
   }
 
   begun(host: RaftHost): void {
@@ -154,7 +164,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   applyEntry(machine: PartitionMachine, entry: LogEntry): ApplyResult {
-    return machine.apply(entry)
+    const result = machine.apply(entry)
+    this.#results.push(result)
+    return result
   }
 
   get leading(): boolean {
@@ -178,7 +190,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   applied(entries: readonly LogEntry[]): void {
-    this.#leader?.applied(entries)
+    const results = this.#results.splice(0)
+    this.#leader?.applied(entries, results)
   }
 
   roleChanged(role: Role, term: number, leader: ReplicaId): void {

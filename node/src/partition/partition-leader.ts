@@ -13,7 +13,7 @@ import type { Storage } from '../storage/storage.ts'
 import { Admission } from './admission.ts'
 import { FetchService } from './fetch-service.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
-import type { PartitionMachine } from './machine.ts'
+import type { ApplyResult, PartitionMachine } from './machine.ts'
 import type { ServedCommand } from './partition-message.ts'
 import { PositionService } from './position-service.ts'
 import type { LeaderAddress } from './refusal.ts'
@@ -155,7 +155,7 @@ export class PartitionLeader implements Leadership {
   }
 
   /** Entries were applied to the machine. */
-  applied(entries: readonly LogEntry[]): void {
+  applied(entries: readonly LogEntry[], results: readonly ApplyResult[]): void {
     const last = entries.at(-1)!
     if (this.#admission === undefined && last.term === this.host.term) {
       const suffix = this.host.log.entriesFrom(this.host.applied + 1)
@@ -163,7 +163,7 @@ export class PartitionLeader implements Leadership {
       for (const service of this.#services) service.begun?.()
     }
     this.#admission?.committed(last.index)
-    for (const service of this.#services) service.applied(entries)
+    for (const service of this.#services) service.applied(entries, results)
   }
 
   /** Leadership ended. */

@@ -9,7 +9,8 @@ import type { LeaderAddress } from './refusal.ts'
 
 interface Waiter {
   readonly write: WriteCommand
-  readonly offset: number
+  /** Of a resend: where its original lies, which need not be the entry that it waits for. */
+  readonly offset: number | undefined
 }
 
 export class WriteQueue {
@@ -49,7 +50,7 @@ export class WriteQueue {
   }
 
   /** Answers the write when the entry at `index` commits. */
-  await(index: number, write: WriteCommand, offset: number): void {
+  await(index: number, write: WriteCommand, offset?: number): void {
     const waiter = { write, offset }
     this.#waitingBytes += write.batch.byteLength
     const others = this.#waiting.get(index)
@@ -57,13 +58,13 @@ export class WriteQueue {
     else others.push(waiter)
   }
 
-  committed(index: number): void {
+  committed(index: number, baseOffset: number): void {
     const waiters = this.#waiting.get(index)
     if (waiters === undefined) return
     this.#waiting.delete(index)
     for (const { write, offset } of waiters) {
       this.#waitingBytes -= write.batch.byteLength
-      this.succeed(write, offset)
+      this.succeed(write, offset ?? baseOffset)
     }
   }
 

@@ -1,6 +1,7 @@
 // Takes writes for a partition's leader: gathers those of a turn, lets in what admission.ts admits as
 // one run of entries, and answers each when its entry has committed. Previous stop:
 // partition-leader.ts; next: replication/raft-host.ts.
+
 import { type ErrorCode, stampBatch } from '@quorate/protocol'
 import { limits } from '../limits.ts'
 import type { NodeProbe } from '../probes.ts'
@@ -8,7 +9,9 @@ import type { EntryRun } from '../replication/entry-run.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { Admission } from './admission.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
+import type { ApplyResult } from './machine.ts'
 import type { WriteCommand } from './partition-message.ts'
+import { producers } from './parts/producers.ts'
 import type { LeaderAddress } from './refusal.ts'
 import { WriteQueue } from './write-queue.ts'
 
@@ -73,7 +76,7 @@ export class WriteService implements LeaderService {
       const payload = stampBatch(batch, baseOffset, host.term)
       const entry = run.addRecords(payload, { ...header, baseOffset, leaderEpoch: host.term })
       admission.appended(entry)
-      this.#queue.await(entry.index, write, baseOffset)
+      this.#queue.await(entry.index, write)
     } else if (decision.kind === 'refused') {
       const { code, detail } = decision.error
       const branch = refusals.get(code)
@@ -89,9 +92,12 @@ export class WriteService implements LeaderService {
     }
   }
 
-  applied(entries: readonly LogEntry[]): void {
+  applied(_entries: readonly LogEntry[], results: readonly ApplyResult[]): void {
     if (this.#queue.waiting === 0) return
-    for (const entry of entries) this.#queue.committed(entry.index)
+    const { machine } = this.#leadership
+    for (const result of results) {
+      this.#queue.committed(result.index, machine.resultOf(producers, result))
+    }
   }
 
   close(leader: LeaderAddress | undefined): void {

@@ -1,6 +1,6 @@
 // A group's snapshot in bytes, as a leader sends it to a replica that needs more than the log still
 // holds: the machine's state at log start, the place in the log it belongs to, and a committed
-// configuration with the nodes of its members. Checked before any of it is used. Knows nothing of
+// configuration with the nodes of its members. Made and checked piece by piece. Knows nothing of
 // what the state means. Made by snapshot-source.ts; read by snapshot-intake.ts.
 //
 //   header = magic uint32 | CRC of the header's other bytes uint32 | format version uint32
@@ -8,8 +8,10 @@
 //            | end offset uint64 | append time uint64 | length of the state uint64
 //            | configuration (as in its log entry) | CRC uint32 of each 64 KiB of the state
 //   then the state
+
 import { chunksOf, crc32c, joinChunks, readUint64, viewOf, writeUint64 } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
+import { BlockCrcs } from '../storage/checkpoints/block-crcs.ts'
 import {
   type DecodedConfiguration,
   decodeConfiguration,
@@ -18,27 +20,35 @@ import {
 } from '../storage/log/configuration-entry.ts'
 import type { LogMark } from '../storage/storage.ts'
 
-export interface GroupSnapshot {
+export interface SnapshotHead {
   /** The last index removed from the log: the state is that after it. */
   readonly mark: LogMark
   /** Committed, and at least as new as the one in force at `mark`. */
   readonly configuration: Configuration
-  readonly state: Uint8Array
 }
+
+export type ReceivedHead = SnapshotHead & Pick<DecodedConfiguration, 'nodes'>
 
 const magic = 0x5153_4e50
 const formatVersion = 1
 const fixedBytes = 64
 const blockBytes = 64 * 1024
 
+/** To be given all of the state before the header can be made. */
+export function snapshotCrcs(): BlockCrcs {
+  return new BlockCrcs(blockBytes)
+}
+
 /** Throws a plain Error when the node of a member is not known. */
-export function encodeSnapshot(snapshot: GroupSnapshot, nodeOf: NodeOf): Uint8Array {
-  const { mark, state } = snapshot
-  const configuration = joinChunks(encodeConfiguration(snapshot.configuration, nodeOf))
+export function encodeSnapshotHeader(
+  head: SnapshotHead,
+  state: BlockCrcs,
+  nodeOf: NodeOf,
+): Uint8Array {
+  const { mark } = head
+  const configuration = joinChunks(encodeConfiguration(head.configuration, nodeOf))
   const blocksFrom = fixedBytes + configuration.byteLength
-  const blocks = Math.ceil(state.byteLength / blockBytes)
-  const headerBytes = blocksFrom + 4 * blocks
-  const bytes = new Uint8Array(headerBytes + state.byteLength)
+  const bytes = new Uint8Array(blocksFrom + 4 * state.values.length)
   const view = viewOf(bytes)
   view.setUint32(0, magic)
   view.setUint32(8, formatVersion)
@@ -51,32 +61,60 @@ export function encodeSnapshot(snapshot: GroupSnapshot, nodeOf: NodeOf): Uint8Ar
   writeUint64(view, 48, mark.appendTimeMs)
   writeUint64(view, 56, state.byteLength)
   bytes.set(configuration, fixedBytes)
-  for (let block = 0; block < blocks; block += 1) {
-    view.setUint32(blocksFrom + 4 * block, crcOfBlock(state, block))
-  }
-  bytes.set(state, headerBytes)
-  view.setUint32(4, crc32c(bytes.subarray(8, headerBytes)))
+  for (const [block, crc] of state.values.entries()) view.setUint32(blocksFrom + 4 * block, crc)
+  view.setUint32(4, crc32c(bytes.subarray(8)))
   return bytes
 }
 
-/** Undefined when these are not the bytes of a snapshot of this version. */
-export function decodeSnapshot(
-  bytes: Uint8Array,
-): (GroupSnapshot & Pick<DecodedConfiguration, 'nodes'>) | undefined {
-  if (bytes.byteLength < fixedBytes) return undefined
+/** Takes the bytes of a snapshot in order, cut anywhere, and passes on those of the state. */
+export class SnapshotDecoder {
+  readonly #takeState: (bytes: Uint8Array) => void
+  readonly #crcs = snapshotCrcs()
+  /** What has come of the header. */
+  #header: Uint8Array = new Uint8Array(0)
+
+  constructor(takeState: (bytes: Uint8Array) => void) {
+    this.#takeState = takeState
+  }
+
+  take(bytes: Uint8Array): void {
+    let rest = bytes
+    while (rest.byteLength > 0 && this.#missingBytes() > 0) {
+      const taken = rest.subarray(0, this.#missingBytes())
+      this.#header = joinChunks(chunksOf(this.#header, taken))
+      rest = rest.subarray(taken.byteLength)
+    }
+    if (rest.byteLength === 0) return
+    this.#crcs.add(rest)
+    this.#takeState(rest)
+  }
+
+  /** Undefined when these were not the bytes of a snapshot of this version: the state is void. */
+  finish(): ReceivedHead | undefined {
+    return this.#missingBytes() > 0 ? undefined : decodeHeader(this.#header, this.#crcs)
+  }
+
+  #missingBytes(): number {
+    const { byteLength } = this.#header
+    if (byteLength < fixedBytes) return fixedBytes - byteLength
+    const view = viewOf(this.#header)
+    const blocks = Math.ceil(stateBytesIn(view) / blockBytes)
+    return fixedBytes + view.getUint32(12) + 4 * blocks - byteLength
+  }
+}
+
+/** Read before the CRC can be checked, so it may be any number. */
+function stateBytesIn(view: DataView): number {
+  return view.getUint32(56) * 2 ** 32 + view.getUint32(60)
+}
+
+function decodeHeader(bytes: Uint8Array, state: BlockCrcs): ReceivedHead | undefined {
   const view = viewOf(bytes)
   if (view.getUint32(0) !== magic || view.getUint32(8) !== formatVersion) return undefined
+  if (view.getUint32(4) !== crc32c(bytes.subarray(8))) return undefined
   const blocksFrom = fixedBytes + view.getUint32(12)
-  if (blocksFrom > bytes.byteLength || view.getUint32(56) !== 0) return undefined
-  const stateBytes = view.getUint32(60)
-  const blocks = Math.ceil(stateBytes / blockBytes)
-  const headerBytes = blocksFrom + 4 * blocks
-  if (headerBytes + stateBytes !== bytes.byteLength) return undefined
-  if (view.getUint32(4) !== crc32c(bytes.subarray(8, headerBytes))) return undefined
-  const state = bytes.subarray(headerBytes)
-  for (let block = 0; block < blocks; block += 1) {
-    if (view.getUint32(blocksFrom + 4 * block) !== crcOfBlock(state, block)) return undefined
-  }
+  const crcOf = (block: number): number => view.getUint32(blocksFrom + 4 * block)
+  if (!state.match(stateBytesIn(view), crcOf)) return undefined
   const decoded = decodeConfiguration(chunksOf(bytes.subarray(fixedBytes, blocksFrom)))
   if (decoded === undefined) return undefined
   const mark = {
@@ -86,9 +124,5 @@ export function decodeSnapshot(
     endOffset: readUint64(view, 40),
     appendTimeMs: readUint64(view, 48),
   }
-  return { mark, ...decoded, state }
-}
-
-function crcOfBlock(state: Uint8Array, block: number): number {
-  return crc32c(state.subarray(block * blockBytes, (block + 1) * blockBytes))
+  return { mark, ...decoded }
 }

@@ -101,10 +101,6 @@ export class LogProgress {
     }
   }
 
-  fork(): LogProgress {
-    return new LogProgress(this.#rule, this.state())
-  }
-
   /** Throws unless the entry is the next one. Call before anything is changed. */
   check(entry: LogEntry): void {
     const { applied } = this
@@ -137,8 +133,8 @@ export class LogProgress {
     }
   }
 
-  /** Takes the entry in. True when a segment ends with it. */
-  advance(entry: LogEntry, nextOffset: number, askedToRoll: boolean): boolean {
+  /** Takes the entry in. True when a segment ends with it; none is full below `bytesMin`. */
+  advance(entry: LogEntry, nextOffset: number, askedToRoll: boolean, bytesMin = 0): boolean {
     const { index, term, appendTimeMs } = entry
     // Copied: an entry's own object may carry more, and the order of its fields is not ours.
     const chain: Chain = { high: entry.chain.high, low: entry.chain.low }
@@ -148,7 +144,8 @@ export class LogProgress {
     this.lastAppendTimeMs = appendTimeMs
     this.logBytes += entry.payload.byteLength
     if (this.openSinceMs === 0) this.openSinceMs = appendTimeMs
-    const full = this.logBytes - this.lastRoll.logBytes >= this.#rule.segmentBytes
+    const full =
+      this.logBytes - this.lastRoll.logBytes >= Math.max(this.#rule.segmentBytes, bytesMin)
     const old = appendTimeMs - this.openSinceMs >= this.#rule.segmentMs
     const asked = askedToRoll && nextOffset > this.lastRoll.offset
     if (!full && !old && !asked) return false

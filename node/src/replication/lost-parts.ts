@@ -1,13 +1,15 @@
 // What a replica has lost and gets back from others: entries of its log (repair-driver.ts) and the
 // state at log start (state-fetch.ts). Joins both to the replica's mailbox, its peers and its host;
 // decides nothing about what a damaged replica may do meanwhile. Previous stop: replica-shell.ts.
-import type { LogPoint, ReplicaId } from '@quorate/raft'
+
+import type { ReplicaId } from '@quorate/raft'
 import type { GroupKey } from '../storage/log/log-entry.ts'
 import type { RecoveredGroup, Storage } from '../storage/storage.ts'
 import type { GroupNodes } from './group-nodes.ts'
 import type { RaftHost } from './raft-host.ts'
 import { type FetchEntries, peerNodes, RepairDriver } from './repair-driver.ts'
 import { type FetchState, StateFetch, type StateFetchOptions } from './state-fetch.ts'
+import type { StateSink } from './state-intake.ts'
 
 export interface LostPartsOptions {
   readonly key: GroupKey
@@ -16,8 +18,7 @@ export interface LostPartsOptions {
   readonly storage: Storage
   readonly fetchEntries: FetchEntries
   readonly fetchState: FetchState
-  /** Can the machine be that? */
-  accepts(state: Uint8Array, point: LogPoint): boolean
+  stateSink(): StateSink
   /** The log need not begin before this index: others have retired what is below. */
   retired(throughIndex: number): void
   /** Runs it in the replica's own turn, if the replica still lives then. */
@@ -93,7 +94,8 @@ export class LostParts {
   }
 
   #stateFetch(missing: StateFetchOptions['missing'], fetched: () => void): StateFetch {
-    const { key, recovered, storage, fetchState, accepts, inTurn, runAfter, event } = this.#options
+    const { key, recovered, storage, fetchState, stateSink, inTurn, runAfter, event } =
+      this.#options
     return new StateFetch({
       key,
       log: recovered.log,
@@ -101,7 +103,7 @@ export class LostParts {
       fetch: fetchState,
       missing,
       peers: () => this.#peers(),
-      accepts,
+      stateSink,
       inTurn,
       runAfter: (delayMs, run) => runAfter('state', delayMs, run),
       fetched,

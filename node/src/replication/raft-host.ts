@@ -15,7 +15,6 @@ import {
   type RaftMessage,
   type ReplicaId,
   type Role,
-  type SnapshotPoint,
   step,
 } from '@quorate/raft'
 import { EntryType, type GroupId, groupKey, type LogEntry } from '../storage/log/log-entry.ts'
@@ -80,7 +79,7 @@ export class RaftHost {
     this.#peers = new PeerFeed(this.#key, options, committed, (input) =>
       owner.completeLater({ kind: 'input', input }),
     )
-    this.#intake = new SnapshotIntake(options.nodes, (state, at) => owner.prepare(state, at))
+    this.#intake = new SnapshotIntake(options.nodes, () => owner.prepare())
     this.#logClock = new LogClock(options.calendar, () => this.log.lastAppendTimeMs)
     this.#released = this.log.base.index
     this.#term = recovered.hardState.term
@@ -316,7 +315,7 @@ export class RaftHost {
         this.#peers.snapshot(effect.to, effect.offset, effect.bytesMax)
         return
       case 'snapshot-received':
-        this.#snapshotReceived(effect.snapshot, effect.data)
+        this.#snapshotReceived(effect)
         return
       case 'configuration':
         this.#configurationChanged(effect)
@@ -382,8 +381,11 @@ export class RaftHost {
     this.#owner.installed(index)
   }
 
-  #snapshotReceived(snapshot: SnapshotPoint, data: readonly Uint8Array[]): void {
-    if (this.#intake.take(snapshot, data)) {
+  #snapshotReceived(effect: Extract<RaftEffect<LogEntry>, { type: 'snapshot-received' }>): void {
+    const { snapshot, data, chunk } = effect
+    this.#intake.take(chunk!.offset, data)
+    if (!chunk!.isLast) return
+    if (this.#intake.finish(snapshot)) {
       this.#due.push(() => ({ type: 'install', snapshot }))
       this.#due.push(() => void this.#intake.forget())
     } else this.#owner.damagedMessage(this.#leader, `snapshot at ${snapshot.index}`)
@@ -446,6 +448,7 @@ export class RaftHost {
       this.#feedOn(undefined)
     }
     this.#peers.look()
+    if (this.#intake.isUnderWay && this.inspect().snapshot === undefined) this.#intake.forget()
   }
 
   #release(index: number, atLeast: number): void {

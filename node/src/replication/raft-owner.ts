@@ -1,21 +1,15 @@
 // What runs a Raft host: the seam between raft-host.ts and its owner, an actor with a mailbox, and
 // the node around both. Types only, and the number a replica goes by from one life to the next.
+
 import type { Clock } from '@quorate/actors'
-import type {
-  Configuration,
-  Draw,
-  LogPoint,
-  RaftInput,
-  RaftMessage,
-  ReplicaId,
-  Role,
-} from '@quorate/raft'
+import type { Configuration, Draw, RaftInput, RaftMessage, ReplicaId, Role } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
 import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
 import type { RecoveredGroup, Storage } from '../storage/storage.ts'
 import type { AppliedRead } from './apply-feed.ts'
 import type { GroupNodes } from './group-nodes.ts'
 import type { SharedBeat } from './shared-beat.ts'
+import type { StateSink } from './state-intake.ts'
 
 /** What comes back to the owner's mailbox later; the owner hands it to `complete`. */
 export type HostCompletion =
@@ -30,8 +24,8 @@ export interface RaftHostOwner {
   roleChanged(role: Role, term: number, leader: ReplicaId): void
   readReady(readId: number, index: number): void
   readRefused(readId: number): void
-  /** False: no machine can be in that state. Else it is kept until `installed`, or the next. */
-  prepare(state: Uint8Array, at: LogPoint): boolean
+  /** A snapshot begins. The machine that is built from it is kept until `installed`, or the next. */
+  prepare(): StateSink
   /** The machine is the one prepared last, at that index. */
   installed(index: number): void
   /** Another configuration is in force, or the one in force has become committed. */

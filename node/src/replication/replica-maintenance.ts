@@ -7,7 +7,7 @@ import type { WorkName } from '../background-work.ts'
 import { limits } from '../limits.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { FrozenState, Storage, StoredCheckpoint } from '../storage/storage.ts'
 import { Checkpointer } from './checkpointer.ts'
 import type { GroupNodes } from './group-nodes.ts'
 import { shouldTransfer } from './leader-preference.ts'
@@ -28,9 +28,11 @@ export interface MaintenanceOptions {
   readonly nodes: GroupNodes
   /** A leader that has not heard a peer for so long takes it for down. */
   readonly silenceMs: number
-  /** Index of the checkpoint the machine was restored from; 0 without one. */
-  readonly checkpointIndex: number
-  /** Entries applied at most between two checkpoints. */
+  /** The one that the machine was restored from. */
+  readonly checkpoint: StoredCheckpoint | undefined
+  /** The machine's state of this moment. */
+  freeze(): FrozenState
+  /** Entries applied at most between two checkpoints, unless the state is large beside them. */
   readonly checkpointEntries: number
   /** Runs what must not fail the replica. */
   work(name: WorkName, run: () => void): void
@@ -44,10 +46,7 @@ export interface MaintenanceOptions {
   preferred(): ReplicaId | undefined
 }
 
-export type MaintainedMachine = RetentionInput['machine'] & {
-  readonly applied: LogPoint
-  snapshot(): Uint8Array
-}
+export type MaintainedMachine = RetentionInput['machine'] & { readonly applied: LogPoint }
 
 export interface LeaderWork {
   readonly monotonicMs: number
@@ -71,6 +70,8 @@ export class ReplicaMaintenance {
   readonly #options: MaintenanceOptions
   readonly #checkpointer: Checkpointer
   #machine: MaintainedMachine
+  /** Up to this size of the log, applying it again is cheaper than writing the state. */
+  #worthLogBytes = 0
   #heldBy: string | undefined
   /** Since when replicas that are catching up hold retention back. */
   #heldSinceMs: number | undefined
@@ -78,7 +79,9 @@ export class ReplicaMaintenance {
   constructor(options: MaintenanceOptions) {
     this.#options = options
     this.#machine = options.machine
-    const { key, storage, host, checkpointIndex } = options
+    const { key, storage, host, checkpoint } = options
+    const checkpointIndex = checkpoint?.index ?? 0
+    this.#stateHas(checkpoint?.stateBytes ?? 0)
     this.#checkpointer = new Checkpointer(key, storage, host.log, checkpointIndex, (index, error) =>
       options.saved(index, error),
     )
@@ -109,7 +112,8 @@ export class ReplicaMaintenance {
     const { checkpointEntries, probe } = this.#options
     const since = this.#machine.applied.index - this.#checkpointer.lastIndex
     const isForced = since >= fewEntries && probe.provoke('replica.checkpoint-now')
-    if (since >= checkpointEntries || isForced) this.#takeCheckpoint()
+    const isDue = since >= checkpointEntries && this.#machine.logBytes >= this.#worthLogBytes
+    if (isDue || isForced) this.#takeCheckpoint()
     this.#checkpointer.write()
   }
 
@@ -150,6 +154,8 @@ export class ReplicaMaintenance {
   /** Now and then, on every replica. */
   look(): void {
     this.#checkpointer.retry()
+    // A replica that catches up may apply a log start before the segment below it is written.
+    this.dropRetired()
     this.#options.host.releaseEvicted()
   }
 
@@ -216,11 +222,18 @@ export class ReplicaMaintenance {
   }
 
   #takeCheckpoint(): void {
-    const machine = this.#machine
-    const { index, term, chain } = machine.applied
+    const { index, term, chain } = this.#machine.applied
     this.#options.work('checkpoint', () => {
-      this.#checkpointer.take(index, () => ({ index, term, chain, state: machine.snapshot() }))
+      this.#checkpointer.take(index, () => {
+        const state = this.#options.freeze()
+        this.#stateHas(state.byteLength)
+        return { index, term, chain, state }
+      })
     })
+  }
+
+  #stateHas(stateBytes: number): void {
+    this.#worthLogBytes = this.#machine.logBytes + stateBytes * limits.logBytesPerStateByte
   }
 
   #dropBelow(index: number): void {

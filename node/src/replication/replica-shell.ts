@@ -3,23 +3,25 @@
 // entries to the machine, and sees to checkpoints and segments. What entries mean, who is served and
 // what a leader does is its owner's. Owners: partition-actor.ts, metadata-actor.ts; next stop:
 // raft-host.ts.
+
 import { QuorateError } from '@quorate/protocol'
-import type { Configuration, LogPoint, ReplicaId, Role } from '@quorate/raft'
+import type { Configuration, ReplicaId, Role } from '@quorate/raft'
 import type { WorkName } from '../background-work.ts'
 import { limits } from '../limits.ts'
-import { sameChain } from '../storage/log/chain.ts'
 import type { GroupKey, LogEntry } from '../storage/log/log-entry.ts'
 import type { RecoveredGroup } from '../storage/storage.ts'
 import { AwaitedReplicas } from './awaited-replicas.ts'
 import { MachineDisagreement } from './disagreement.ts'
 import { type GroupHealth, groupHealth } from './group-health.ts'
 import { LostParts } from './lost-parts.ts'
+import { MachineBuilder } from './machine-builder.ts'
 import { MembershipDriver } from './membership-driver.ts'
 import { RaftHost } from './raft-host.ts'
 import { type HostCompletion, type RaftHostOwner, replicaSession } from './raft-owner.ts'
 import { type MaintainedMachine, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
 import type { ShellContext, ShellOptions, ShellOwner } from './shell-owner.ts'
+import type { StateSink } from './state-intake.ts'
 import { StuckHole } from './stuck-hole.ts'
 
 /** A timer this late has waited for the process, and so may answers of peers have. */
@@ -34,8 +36,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   #host: RaftHost | undefined
   #machine: Machine | undefined
   #maintenance: ReplicaMaintenance | undefined
-  /** In the state of a snapshot that is not installed yet. */
-  #prepared: Machine | undefined
+  readonly #builder: MachineBuilder<Machine>
   #lost: LostParts | undefined
   readonly #awaited: AwaitedReplicas
   readonly #stuck = new StuckHole()
@@ -54,6 +55,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     this.#options = options
     this.#owner = owner
     this.#context = context
+    this.#builder = new MachineBuilder(owner)
     this.#awaited = new AwaitedReplicas({
       nodes: options.nodes,
       isGone: options.isGone,
@@ -96,7 +98,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       return
     }
     const { self, incarnation } = this.#context
-    storage.recover(this.#key, (error, recovered) => {
+    const read = this.#builder.read.bind(this.#builder)
+    storage.recover(this.#key, read, (error, recovered) => {
       self.reply({ type: 'recovered', incarnation, error, recovered })
     })
   }
@@ -117,7 +120,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       return
     }
     try {
-      this.#machine = this.#owner.machineOf(checkpoint?.state)
+      this.#machine = this.#builder.recovered(checkpoint)
       this.#host = new RaftHost(
         {
           ...this.#options,
@@ -134,7 +137,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       this.halted(error.message)
       return
     }
-    this.#maintenance = this.#maintenanceOf(this.#host, this.#machine, checkpoint?.index ?? 0)
+    this.#maintenance = this.#maintenanceOf(this.#host, this.#machine, recovered)
     this.#owner.restored?.(this.#machine)
     this.#maintenance.dropRetired()
     const host = this.#host
@@ -159,7 +162,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       ...this.#options,
       key: this.#key,
       recovered,
-      accepts: (state, point) => this.#machineAt(state, point) !== undefined,
+      stateSink: () => this.#builder.sink('checkpoint'),
       retired: (index) => this.#retiredElsewhere(index),
       inTurn: (run) => self.reply({ type: 'repair', incarnation, run }),
       runAfter: (name, delayMs, run) =>
@@ -175,7 +178,11 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     if (this.#stuck.isFoundAgain(this.#host.log, index)) this.#options.giveUp?.()
   }
 
-  #maintenanceOf(host: RaftHost, machine: Machine, checkpointIndex: number): ReplicaMaintenance {
+  #maintenanceOf(
+    host: RaftHost,
+    machine: Machine,
+    { checkpoint }: RecoveredGroup,
+  ): ReplicaMaintenance {
     const { self, incarnation } = this.#context
     const { storage, nodes, timing, probe } = this.#options
     const owner = this.#owner
@@ -190,7 +197,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       checkpointEntries: owner.checkpointEntries,
       host,
       machine,
-      checkpointIndex,
+      checkpoint,
+      freeze: () => owner.freeze(this.#machine!),
       work: (name, run) => this.#work(name, run),
       saved: (index, error) => self.reply({ type: 'checkpoint-saved', incarnation, index, error }),
       inTurn: (run) => self.reply({ type: 'repair', incarnation, run }),
@@ -295,26 +303,12 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
 
   // ── RaftHostOwner ──────────────────────────────────────────────────────────────────────────
 
-  prepare(state: Uint8Array, at: LogPoint): boolean {
-    this.#prepared = this.#machineAt(state, at)
-    return this.#prepared !== undefined
-  }
-
-  /** Undefined when this is not the state of the log there. */
-  #machineAt(state: Uint8Array, at: LogPoint): Machine | undefined {
-    try {
-      const machine = this.#owner.machineOf(state)
-      const { index, chain } = machine.applied
-      return index === at.index && sameChain(chain, at.chain) ? machine : undefined
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error
-      return undefined
-    }
+  prepare(): StateSink {
+    return this.#builder.sink('snapshot')
   }
 
   installed(index: number): void {
-    const machine = this.#prepared!
-    this.#prepared = undefined
+    const machine = this.#builder.installed()
     this.#machine = machine
     this.#maintenance!.restored(machine, index)
     this.#owner.event('snapshot.installed', { index })

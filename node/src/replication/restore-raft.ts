@@ -31,13 +31,16 @@ export function holesOf(log: GroupLog): {
   }
 }
 
+/** Snapshots go straight into a machine (snapshot-intake.ts), so none is too large. */
+const tuning = { ...defaultRaftOptions, streamSnapshots: true, snapshotBytesMax: Infinity }
+
 /** `commit`: index known to be committed. */
 export function restoreRaft(options: RaftHostOptions, commit: number): Raft<LogEntry> {
   const { recovered, timing, session, clock, draw, probe, patienceMs = 0 } = options
   const { replicaId, configuration, hardState, condition, log } = recovered
   const { base } = log
   return createRaft<LogEntry>(
-    { ...defaultRaftOptions, ...timing, id: replicaId, configuration, session, patienceMs },
+    { ...tuning, ...timing, id: replicaId, configuration, session, patienceMs },
     {
       hardState,
       base,

@@ -1,10 +1,12 @@
 // What runs a replica: the seam between replica-shell.ts and its owner, which knows what the log means,
 // and the actor and node around both. Types only.
+
 import type { Clock, Random } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
 import type { BackgroundWork } from '../background-work.ts'
 import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
 import type { ApplyHistory } from './apply-history.ts'
+import type { StateCodec } from './machine-builder.ts'
 import type { DesiredConfiguration, ReplicasNow } from './places.ts'
 import type { RaftHost } from './raft-host.ts'
 import type { RaftHostOptions, RaftHostOwner } from './raft-owner.ts'
@@ -42,11 +44,10 @@ export interface ShellContext {
 }
 
 export interface ShellOwner<Machine>
-  extends Pick<RaftHostOwner, 'proposed' | 'roleChanged' | 'readReady' | 'readRefused' | 'halted'> {
+  extends StateCodec<Machine>,
+    Pick<RaftHostOwner, 'proposed' | 'roleChanged' | 'readReady' | 'readRefused' | 'halted'> {
   readonly rule: MaintenanceOptions['rule']
   readonly checkpointEntries: number
-  /** The state before the first entry, or that of a checkpoint; may throw a QuorateError. */
-  machineOf(checkpoint: Uint8Array | undefined): Machine
   /** The machine is this one from now on; nothing was applied to it yet. */
   restored?(machine: Machine): void
   /** The replica runs: what is committed and in memory was applied. */

@@ -1,32 +1,48 @@
-// A snapshot that a leader sent, from its bytes to the moment the log is reset to it: checked before
-// anything is changed, then kept until the core asks to make it durable. Nothing of it is used when
-// a byte, its place or its configuration is not what the leader announced, or the machine cannot
-// read its state. Previous stop: raft-host.ts; next: storage and the owner's machine.
-import { chunksOf, joinChunks } from '@quorate/protocol'
+// A snapshot that a leader sends, from its first chunk to the moment the log is reset to it. A second
+// machine is built from the chunks as they come, and kept until the core asks to make it durable.
+// Nothing of it is used when a byte, its place or its configuration is not what the leader announced,
+// or the machine cannot read it. Previous stop: raft-host.ts; next: state-intake.ts, then storage.
 import type { Configuration, SnapshotPoint } from '@quorate/raft'
 import { sameChain } from '../storage/log/chain.ts'
 import type { InstalledSnapshot } from '../storage/storage.ts'
 import type { GroupNodes } from './group-nodes.ts'
-import { decodeSnapshot, type GroupSnapshot } from './group-snapshot.ts'
+import { SnapshotDecoder, type SnapshotHead } from './group-snapshot.ts'
+import type { StateSink } from './state-intake.ts'
 
 export class SnapshotIntake {
   readonly #nodes: GroupNodes
-  /** Whether the machine can be that; it keeps the last one that it took. */
-  readonly #prepare: (state: Uint8Array, at: SnapshotPoint) => boolean
-  #prepared: GroupSnapshot | undefined
+  readonly #prepare: () => StateSink
+  #coming: { readonly decoder: SnapshotDecoder; readonly sink: StateSink } | undefined
+  #prepared: InstalledSnapshot | undefined
 
-  constructor(nodes: GroupNodes, prepare: (state: Uint8Array, at: SnapshotPoint) => boolean) {
+  constructor(nodes: GroupNodes, prepare: () => StateSink) {
     this.#nodes = nodes
     this.#prepare = prepare
   }
 
-  /** False: it is not what was announced, and nothing has changed. */
-  take(announced: SnapshotPoint, data: readonly Uint8Array[]): boolean {
-    const snapshot = decodeSnapshot(joinChunks(chunksOf(...data)))
-    if (snapshot === undefined || !isAnnounced(announced, snapshot)) return false
-    if (!this.#prepare(snapshot.state, announced)) return false
-    for (const [replica, node] of snapshot.nodes) this.#nodes.learn(replica, node)
-    this.#prepared = snapshot
+  get isUnderWay(): boolean {
+    return this.#coming !== undefined
+  }
+
+  /** The next bytes; at offset 0 another snapshot begins. */
+  take(offset: number, data: readonly Uint8Array[]): void {
+    if (offset === 0) {
+      const sink = this.#prepare()
+      this.#coming = { decoder: new SnapshotDecoder((bytes) => sink.take(bytes)), sink }
+    }
+    for (const bytes of data) this.#coming?.decoder.take(bytes)
+  }
+
+  /** All has come. False: it is not what was announced, and nothing has changed. */
+  finish(announced: SnapshotPoint): boolean {
+    const coming = this.#coming
+    this.#coming = undefined
+    const head = coming?.decoder.finish()
+    if (head === undefined || !isAnnounced(announced, head)) return false
+    const state = coming?.sink.finish(announced)
+    if (state === undefined) return false
+    for (const [replica, node] of head.nodes) this.#nodes.learn(replica, node)
+    this.#prepared = { mark: head.mark, configuration: head.configuration, state }
     return true
   }
 
@@ -40,11 +56,12 @@ export class SnapshotIntake {
 
   /** The core did not want it any more. */
   forget(): void {
+    this.#coming = undefined
     this.#prepared = undefined
   }
 }
 
-function isAnnounced(announced: SnapshotPoint, { mark, configuration }: GroupSnapshot): boolean {
+function isAnnounced(announced: SnapshotPoint, { mark, configuration }: SnapshotHead): boolean {
   return (
     mark.index === announced.index &&
     mark.term === announced.term &&

@@ -1,13 +1,15 @@
-// The snapshot a leader sends: the checkpoint at log start, read once for a transfer and cut into
-// pieces. Keeps the bytes while pieces are asked for and forgets them when nobody does any more.
+// The snapshot a leader sends: the checkpoint at log start, read through once for the checksums in its
+// header and then again piece by piece. Keeps that header and one slice while pieces are asked for.
 // Decides nothing about who needs one (the core does). Previous stop: raft-host.ts; next:
 // group-snapshot.ts for the bytes, storage for the state.
+import { chunksOf, joinChunks } from '@quorate/protocol'
 import type { Configuration, SnapshotPoint } from '@quorate/raft'
+import { readThrough } from '../storage/checkpoints/read-through.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import type { NodeOf } from '../storage/log/configuration-entry.ts'
 import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { GroupLog, LogMark, Storage } from '../storage/storage.ts'
-import { encodeSnapshot } from './group-snapshot.ts'
+import type { CheckpointSlice, GroupLog, LogMark, Storage } from '../storage/storage.ts'
+import { encodeSnapshotHeader, snapshotCrcs } from './group-snapshot.ts'
 
 export interface SnapshotPiece {
   readonly snapshot: SnapshotPoint
@@ -29,7 +31,9 @@ export interface SnapshotSurroundings {
 
 interface Held {
   readonly point: SnapshotPoint
-  readonly bytes: Uint8Array
+  readonly header: Uint8Array
+  /** The one read last. */
+  slice: CheckpointSlice
 }
 
 type Done = (piece: SnapshotPiece) => void
@@ -59,31 +63,58 @@ export class SnapshotSource {
     this.#used = false
   }
 
-  #give({ point, bytes }: Held, offset: number, bytesMax: number, done: Done): void {
-    const data = bytes.subarray(offset, offset + bytesMax)
+  #give(held: Held, offset: number, bytesMax: number, done: Done): void {
+    const { point, header, slice } = held
+    const { stateBytes } = slice.checkpoint
+    const stateOffset = Math.max(0, offset - header.byteLength)
+    const at = stateOffset - slice.offset
+    if (stateOffset < stateBytes && (at < 0 || at >= slice.data.byteLength)) {
+      this.#readSlice(held, stateOffset, () => this.#give(held, offset, bytesMax, done))
+      return
+    }
+    const ofHeader = header.subarray(offset, offset + bytesMax)
+    const ofState = slice.data.subarray(at, at + bytesMax - ofHeader.byteLength)
+    const data = ofHeader.byteLength === 0 ? ofState : joinChunks(chunksOf(ofHeader, ofState))
     if (!this.#around.admits(data.byteLength)) return
-    done({ snapshot: point, offset, totalBytes: bytes.byteLength, data })
+    done({ snapshot: point, offset, totalBytes: header.byteLength + stateBytes, data })
+  }
+
+  /** A damaged file is replaced by a peer's state, whose bytes may differ: then all begins anew. */
+  #readSlice(held: Held, offset: number, done: () => void): void {
+    const { key, storage } = this.#around
+    storage.readCheckpoint(key, held.point.index, offset, (slice) => {
+      if (slice?.checkpoint.stateBytes === held.slice.checkpoint.stateBytes) {
+        held.slice = slice
+        done()
+      } else if (this.#held === held) this.#held = undefined
+    })
   }
 
   #load(mark: LogMark, done: (held: Held) => void): void {
     const { key, storage, log, nodeOf, committed } = this.#around
+    const { index, term, chain } = mark
+    const crcs = snapshotCrcs()
+    let first: CheckpointSlice | undefined
     this.#reading = true
-    storage.readCheckpoint(key, mark.index, (checkpoint) => {
-      this.#reading = false
-      if (checkpoint === undefined || log.start.index !== mark.index) return
-      if (!sameChain(checkpoint.chain, mark.chain)) return
-      const configuration = committed()
-      // A replica that joined later, just elected: nobody could use a snapshot that names no voters,
-      // and the nodes of all members are learned from the log.
-      if (configuration.voters.length === 0 || !areKnown(configuration, nodeOf)) return
-      const { index, term, chain } = mark
-      const snapshot = { mark, configuration, state: checkpoint.state }
-      this.#held = {
-        point: { index, term, chain, configuration },
-        bytes: encodeSnapshot(snapshot, nodeOf),
-      }
-      done(this.#held)
-    })
+    readThrough(
+      (offset, came) => storage.readCheckpoint(key, index, offset, came),
+      (slice) => {
+        first ??= slice
+        crcs.add(slice.data)
+      },
+      (checkpoint) => {
+        this.#reading = false
+        if (checkpoint === undefined || log.start.index !== index) return
+        if (!sameChain(checkpoint.chain, chain)) return
+        const configuration = committed()
+        // A replica that joined later, just elected: nobody could use a snapshot that names no voters,
+        // and the nodes of all members are learned from the log.
+        if (configuration.voters.length === 0 || !areKnown(configuration, nodeOf)) return
+        const header = encodeSnapshotHeader({ mark, configuration }, crcs, nodeOf)
+        this.#held = { point: { index, term, chain, configuration }, header, slice: first! }
+        done(this.#held)
+      },
+    )
   }
 }
 

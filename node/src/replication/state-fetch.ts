@@ -2,7 +2,7 @@
 // turn, leader or not, and saves what comes as a checkpoint if it belongs to this log and the machine
 // can read it. It waits and asks again as long as nobody has one. Previous stop: lost-parts.ts; next:
 // the peers' state-server.ts, then storage.
-import { chunksOf, joinChunks } from '@quorate/protocol'
+
 import type { LogPoint } from '@quorate/raft'
 import { limits } from '../limits.ts'
 import { sameChain } from '../storage/log/chain.ts'
@@ -10,8 +10,12 @@ import type { GroupKey } from '../storage/log/log-entry.ts'
 import type { GroupLog, Storage } from '../storage/storage.ts'
 import type { PeerFetch } from './peer-fetch.ts'
 import type { StatePiece, StateWanted } from './state-codec.ts'
+import type { StateSink } from './state-intake.ts'
 
 export type FetchState = PeerFetch<StateWanted, StatePiece>
+
+/** A peer that has sent enough for the moment refuses: a large state goes on where it was. */
+const unansweredMax = 3
 
 export interface StateFetchOptions {
   readonly key: GroupKey
@@ -22,8 +26,7 @@ export interface StateFetchOptions {
   missing(): { readonly fromIndex: number; readonly lastIndex: number } | undefined
   /** Nodes of the group's other replicas, as far as they are known. */
   peers(): readonly string[]
-  /** Can the machine be that? */
-  accepts(state: Uint8Array, point: LogPoint): boolean
+  stateSink(): StateSink
   /** Runs it in the replica's own turn, if the replica still lives then. */
   inTurn(run: () => void): void
   /** The same, after so long. */
@@ -37,9 +40,12 @@ interface Transfer {
   readonly node: string
   readonly fromIndex: number
   readonly lastIndex: number
-  point: LogPoint | undefined
-  readonly pieces: Uint8Array[]
+  readonly sink: StateSink
+  /** What the first piece said. */
+  begun?: Omit<StatePiece, 'data'>
   received: number
+  /** Questions in a row that brought nothing. */
+  unanswered: number
 }
 
 export class StateFetch {
@@ -54,53 +60,63 @@ export class StateFetch {
   }
 
   look(): void {
-    const { missing, peers } = this.#options
+    const { missing, peers, stateSink } = this.#options
     const range = missing()
     if (this.#busy || range === undefined) return
     this.#busy = true
     const nodes = peers()
     const node = nodes[this.#asked++ % Math.max(1, nodes.length)]
     if (node === undefined) this.#again()
-    else this.#ask({ node, ...range, point: undefined, pieces: [], received: 0 })
+    else this.#ask({ node, ...range, sink: stateSink(), received: 0, unanswered: 0 })
   }
 
   #ask(transfer: Transfer): void {
     const { key, fetch, inTurn } = this.#options
-    const { node, point, received } = transfer
-    const fromIndex = point?.index ?? transfer.fromIndex
-    const lastIndex = point?.index ?? transfer.lastIndex
+    const { node, begun, received } = transfer
+    const fromIndex = begun?.point.index ?? transfer.fromIndex
+    const lastIndex = begun?.point.index ?? transfer.lastIndex
     const wanted = { group: key, fromIndex, lastIndex, offset: received }
     fetch(node, wanted, (piece) => inTurn(() => this.#came(transfer, piece)))
   }
 
   #came(transfer: Transfer, piece: StatePiece | undefined): void {
+    if (piece === undefined && transfer.received > 0 && transfer.unanswered < unansweredMax) {
+      transfer.unanswered += 1
+      this.#options.runAfter(limits.repairRetryMs, () => this.#ask(transfer))
+      return
+    }
     const size = piece?.data.byteLength ?? 0
     if (piece === undefined || size === 0 || !this.#continues(transfer, piece)) {
       this.#again()
       return
     }
-    transfer.point = piece.point
-    transfer.pieces.push(piece.data)
+    transfer.begun ??= { point: piece.point, totalBytes: piece.totalBytes }
+    transfer.unanswered = 0
+    transfer.sink.take(piece.data)
     transfer.received += size
     if (transfer.received < piece.totalBytes) this.#ask(transfer)
     else this.#save(transfer, piece.point)
   }
 
-  /** Of the state that was begun, within the bound on states, and of this log. */
-  #continues({ point, fromIndex, lastIndex, received }: Transfer, piece: StatePiece): boolean {
+  /** Of the state that was begun, and of this log. */
+  #continues({ begun, fromIndex, lastIndex, received }: Transfer, piece: StatePiece): boolean {
     const { index, term, chain } = piece.point
-    if (piece.totalBytes > limits.stateBytesMax) return false
     if (received + piece.data.byteLength > piece.totalBytes) return false
-    if (point !== undefined) return point.index === index && sameChain(point.chain, chain)
+    if (begun !== undefined) {
+      const { point, totalBytes } = begun
+      return (
+        point.index === index && sameChain(point.chain, chain) && totalBytes === piece.totalBytes
+      )
+    }
     if (index < fromIndex || index > lastIndex) return false
     const own = this.#options.log.pointAt(index)
     return own === undefined || (own.term === term && sameChain(own.chain, chain))
   }
 
-  #save({ node, pieces }: Transfer, point: LogPoint): void {
-    const { key, storage, accepts, inTurn } = this.#options
-    const state = joinChunks(chunksOf(...pieces))
-    if (!accepts(state, point)) this.#again()
+  #save({ node, sink }: Transfer, point: LogPoint): void {
+    const { key, storage, inTurn } = this.#options
+    const state = sink.finish(point)
+    if (state === undefined) this.#again()
     else {
       storage.saveCheckpoint(key, { ...point, state }, (error) =>
         inTurn(() => this.#saved(node, point.index, error)),

@@ -1,10 +1,10 @@
 // Gives a replica that has lost the state at its log start a state of this node's, piece by piece: the
-// oldest one in the range asked for. The file is read and checked for each piece; states are small,
-// and they are lost rarely. Whoever leads does not matter: what a checkpoint holds is committed.
+// oldest one in the range asked for. Each piece is one checked chunk of the file.
+// Whoever leads does not matter: what a checkpoint holds is committed.
 // Previous stop: node-mesh.ts; next: storage.
 import { QuorateError } from '@quorate/protocol'
 import type { ApiReply } from '../api.ts'
-import { limits } from '../limits.ts'
+import { chunkBytes } from '../storage/checkpoints/checkpoint.ts'
 import type { Storage } from '../storage/storage.ts'
 import { encodeStatePiece, readStateWanted } from './state-codec.ts'
 
@@ -32,18 +32,16 @@ export function serveState(
     respond({ payload: encodeStatePiece(undefined) })
     return
   }
-  if (!admits(limits.statePieceBytes)) {
+  if (!admits(chunkBytes)) {
     respond(new QuorateError('QUORATE_OVERLOADED', 'this node has sent enough for now'))
     return
   }
-  storage.readCheckpoint(group, index, (checkpoint) => {
-    if (checkpoint === undefined) {
-      respond({ payload: encodeStatePiece(undefined) })
-      return
+  storage.readCheckpoint(group, index, offset, (slice) => {
+    const piece = slice && {
+      point: slice.checkpoint,
+      totalBytes: slice.checkpoint.stateBytes,
+      data: slice.data,
     }
-    const { term, chain, state } = checkpoint
-    const data = state.subarray(offset, offset + limits.statePieceBytes)
-    const totalBytes = state.byteLength
-    respond({ payload: encodeStatePiece({ point: { index, term, chain }, totalBytes, data }) })
+    respond({ payload: encodeStatePiece(piece) })
   })
 }

@@ -1,7 +1,7 @@
 // The undamaged parts of all files but the WAL, for intact-copies.ts: identity, hard state, segments
 // and checkpoints, each judged by its own checksums.
 import { chunksOf, viewOf } from '@quorate/protocol'
-import { decodeCheckpoint } from '../storage/checkpoints/checkpoint.ts'
+import { CheckpointCheck } from '../storage/checkpoints/checkpoint.ts'
 import { decodeCheckedText } from '../storage/folder/checked-text.ts'
 import { identityPaths } from '../storage/folder/identity.ts'
 import type { ManifestSegment } from '../storage/folder/manifest.ts'
@@ -114,7 +114,10 @@ function newestOf(slots: readonly FoundSlot[]): Slot | undefined {
 
 export function isCheckpointWhole(image: DiskImage, path: string, owner: SegmentOwner): boolean {
   const bytes = image.bytes(path)
-  return bytes !== undefined && typeof decodeCheckpoint(owner, bytes) === 'object'
+  if (bytes === undefined) return false
+  const check = new CheckpointCheck(owner, bytes.byteLength)
+  check.feed(bytes)
+  return typeof check.finish() === 'object'
 }
 
 /** Entries that are whole; none when the header or an index block is not, which all reading needs. */

@@ -3,7 +3,6 @@
 // once. Previous stop: replication/raft-host.ts; next stops: hard-state.ts, wal.ts.
 import { QuorateError } from '@quorate/protocol'
 import type { Configuration, HardState } from '@quorate/raft'
-import type { Checkpoint } from './checkpoints/checkpoint.ts'
 import { CheckpointStore } from './checkpoints/checkpoint-store.ts'
 import { installSnapshot } from './checkpoints/snapshot-install.ts'
 import type { Disk, DiskError } from './disk/disk.ts'
@@ -24,6 +23,8 @@ import { type Replica, recoveredOf, unknownReplica } from './replica.ts'
 import { ReplicaLifecycle } from './replica-lifecycle.ts'
 import type { MovedConfiguration } from './segments/segment-move.ts'
 import type {
+  Checkpoint,
+  CheckpointSlice,
   Done,
   InstalledSnapshot,
   PersistRequest,
@@ -96,9 +97,7 @@ export class NodeStorage implements Storage {
   }
 
   get groups(): ReadonlyMap<GroupKey, RecoveredGroup> {
-    const groups = new Map<GroupKey, RecoveredGroup>()
-    for (const [key, replica] of this.#replicas) groups.set(key, recoveredOf(replica))
-    return groups
+    return new Map([...this.#replicas].map(([key, replica]) => [key, recoveredOf(replica)]))
   }
 
   createReplica(
@@ -142,8 +141,7 @@ export class NodeStorage implements Storage {
   persist(group: GroupKey, request: PersistRequest, done: Done): void {
     const replica = this.#replicaOf(group, done)
     if (replica === undefined) return
-    const { hardState, truncateAfter, entries } = request
-    const { snapshot } = request
+    const { hardState, snapshot, truncateAfter, entries } = request
     if (snapshot !== undefined) {
       this.#install(replica, { ...request, snapshot }, done)
       return
@@ -172,14 +170,18 @@ export class NodeStorage implements Storage {
     this.persist(group, { entries: [] }, done)
   }
 
-  recover(group: GroupKey, done: (error?: Error, recovered?: RecoveredGroup) => void): void {
+  recover(
+    group: GroupKey,
+    take: (slice: CheckpointSlice) => void,
+    done: (error?: Error, recovered?: RecoveredGroup) => void,
+  ): void {
     this.barrier(group, (error) => {
       const replica = this.#replicas.get(group)
       if (error !== undefined || replica === undefined) {
         done(error ?? unknownReplica(group))
         return
       }
-      this.#checkpoints.newest(replica.log, (checkpoint) => {
+      this.#checkpoints.newest(replica.log, take, (checkpoint) => {
         const recovered = recoveredOf(replica)
         done(undefined, checkpoint === undefined ? recovered : { ...recovered, checkpoint })
       })
@@ -199,11 +201,12 @@ export class NodeStorage implements Storage {
   readCheckpoint(
     group: GroupKey,
     index: number,
-    done: (checkpoint: Checkpoint | undefined) => void,
+    offset: number,
+    done: (slice: CheckpointSlice | undefined) => void,
   ): void {
     const replica = this.#replicas.get(group)
     if (replica === undefined) this.#later(() => done(undefined))
-    else this.#checkpoints.read(replica.log, index, done)
+    else this.#checkpoints.read(replica.log, index, offset, done)
   }
 
   #install(

@@ -2,7 +2,8 @@
 // log with its holes, the newest checkpoint that can be read, and the record as it has to be from
 // now on (term raised, tail unknown). Never stops for damage. Caller: recovery.ts.
 import { QuorateError } from '@quorate/protocol'
-import { type Checkpoint, readCheckpointSync } from './checkpoints/checkpoint.ts'
+import type { StoredCheckpoint } from './checkpoints/checkpoint.ts'
+import { checkCheckpointSync } from './checkpoints/checkpoint-file.ts'
 import type { Disk } from './disk/disk.ts'
 import { logStartOf, type ManifestGroup, type ManifestSegment } from './folder/manifest.ts'
 import type { HardStateRecord } from './hard-state/hard-state-format.ts'
@@ -35,7 +36,7 @@ export interface RecoveredReplica {
   readonly record: HardStateRecord
   readonly isRecordNew: boolean
   readonly log: GroupLogState
-  readonly checkpoint: Checkpoint | undefined
+  readonly checkpoint: StoredCheckpoint | undefined
   /** Entries that live in the WAL, in order; they are in the log already. */
   readonly walEntries: readonly ReplayedEntry[]
   /** The WAL holds records behind the log that are not believed. */
@@ -173,10 +174,10 @@ function newestCheckpoint(
   log: GroupLogState,
   indexes: readonly number[],
   reports: DamageReport[],
-): Checkpoint | undefined {
+): StoredCheckpoint | undefined {
   for (const index of [...indexes].sort((one, other) => other - one)) {
     const file = checkpointPath(log.folder, index)
-    const checkpoint = readCheckpointSync(disk, file, owner)
+    const checkpoint = checkCheckpointSync(disk, file, owner)
     if (checkpoint === 'version') throw new QuorateError('QUORATE_FORMAT_VERSION', file)
     const reason = reasonAgainst(log, index, checkpoint)
     if (reason === undefined) return checkpoint
@@ -200,7 +201,7 @@ function newestCheckpoint(
 function reasonAgainst(
   log: GroupLogState,
   index: number,
-  checkpoint: Checkpoint | undefined,
+  checkpoint: StoredCheckpoint | undefined,
 ): string | undefined {
   if (checkpoint === undefined) return 'it is damaged'
   if (checkpoint.index !== index) return `it is of index ${checkpoint.index}`

@@ -6,7 +6,8 @@ import type { Actor, ActorRef, SpawnOptions } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import type { Configuration, HardState } from '@quorate/raft'
 import type { WorkName } from '../background-work.ts'
-import type { Checkpoint } from './checkpoints/checkpoint.ts'
+import type { Checkpoint, FrozenState, StoredCheckpoint } from './checkpoints/checkpoint.ts'
+import type { CheckpointSlice } from './checkpoints/checkpoint-file.ts'
 import type { Disk } from './disk/disk.ts'
 import type { Identity } from './folder/identity.ts'
 import type { GroupId, GroupKey, LogEntry } from './log/log-entry.ts'
@@ -21,7 +22,8 @@ import type { DamageReport, LogHole } from './repair/log-hole.ts'
 import type { ScrubMetrics } from './repair/scrubber.ts'
 import type { StorageEvent } from './wal/wal-recovery.ts'
 
-export type { Checkpoint } from './checkpoints/checkpoint.ts'
+export type { Checkpoint, FrozenState, StoredCheckpoint } from './checkpoints/checkpoint.ts'
+export type { CheckpointSlice } from './checkpoints/checkpoint-file.ts'
 export type { Identity } from './folder/identity.ts'
 export type { GroupLog, ReadFrom, ReadLimit, SegmentSummary, TimedOffset } from './log/log-view.ts'
 export type { LogMark } from './log/tail.ts'
@@ -38,7 +40,7 @@ export interface RecoveredGroup {
   /** `unknown-tail`: entries that were promised may be missing at the end of the log. */
   readonly condition: 'clean' | 'unknown-tail'
   /** The newest good one. Without it the machine begins empty at index 0. */
-  readonly checkpoint?: Checkpoint
+  readonly checkpoint?: StoredCheckpoint
   readonly log: GroupLog
 }
 
@@ -53,7 +55,7 @@ export interface AmnesiacReplica {
 export interface InstalledSnapshot {
   readonly mark: LogMark
   readonly configuration: Configuration
-  readonly state: Uint8Array
+  readonly state: FrozenState
 }
 
 export interface PersistRequest {
@@ -111,8 +113,15 @@ export interface Storage {
   persist(group: GroupKey, request: PersistRequest, done: Done): void
   /** After everything persisted before for this group is on disk. */
   barrier(group: GroupKey, done: Done): void
-  /** What a rebuilt actor starts from: a barrier, then the group as it is now. */
-  recover(group: GroupKey, done: (error?: Error, recovered?: RecoveredGroup) => void): void
+  /**
+   * What a rebuilt actor starts from: a barrier, then the group as it is now. `take` gets the slices
+   * of its checkpoint before; at offset 0 it begins anew, with an older one.
+   */
+  recover(
+    group: GroupKey,
+    take: (slice: CheckpointSlice) => void,
+    done: (error?: Error, recovered?: RecoveredGroup) => void,
+  ): void
   /**
    * Fills a hole of the group's log with exactly its entries, which are verified against it again; one
    * that takes part (log-hole.ts) also with its first entries, and what remains is a hole.
@@ -131,11 +140,12 @@ export interface Storage {
   damage(): readonly DamageReport[]
   /** Written once this disk holds the index; see GroupLog.checkpoints. */
   saveCheckpoint(group: GroupKey, checkpoint: Checkpoint, done: Done): void
-  /** Undefined when there is none at that index, or none that can be read. */
+  /** One slice of its state. Undefined when there is none at that index, or none that can be read. */
   readCheckpoint(
     group: GroupKey,
     index: number,
-    done: (checkpoint: Checkpoint | undefined) => void,
+    offset: number,
+    done: (slice: CheckpointSlice | undefined) => void,
   ): void
   /** Asked before records are admitted; other entries are never refused. */
   writable(): undefined | Extract<ErrorCode, 'QUORATE_DISK_FULL' | 'QUORATE_OVERLOADED'>

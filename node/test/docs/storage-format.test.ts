@@ -151,7 +151,10 @@ function segment(): Layout {
 function checkpoint(): Layout {
   const state = new Uint8Array(262_145).fill(7)
   const owner = { identity, group, replicaId: 905 }
-  const bytes = encodeCheckpoint(owner, { index: 51, term: 52, chain, state })
+  const writes = [
+    ...encodeCheckpoint(owner, { index: 51, term: 52, chain, state: chunksOf(state) }),
+  ]
+  const bytes = writes.find(({ position }) => position === 0)!.pieces[0]!
   const fields = {
     'CRC of byte 8 to the end': crc32c(bytes.subarray(8, 104)),
     'format version': 1,

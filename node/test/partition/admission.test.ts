@@ -3,8 +3,10 @@ import { describe, expect, test } from 'vitest'
 import { type ClusterLevel, firstLevel, latestLevel } from '../../src/level.ts'
 import { Admission } from '../../src/partition/admission.ts'
 import { PartitionMachine } from '../../src/partition/machine.ts'
+import { producersWithin } from '../../src/partition/parts/producers.ts'
 import { atLevel } from '../at-level.ts'
 import { type BatchShape, headerOf, LogBuilder } from './log-builder.ts'
+import { stateOf } from './states.ts'
 
 const rule = { segmentBytes: 1000, segmentMs: 60_000 }
 const tableLimits = { producersMax: 3, producerExpiryMs: 5000, producerSilenceMs: 2000 }
@@ -14,7 +16,7 @@ const firstLimits = { ...tableLimits, producerSilenceMs: tableLimits.producerExp
 /** A leader's log: applied up to some index, appended further. */
 class Leader {
   readonly log = new LogBuilder()
-  readonly machine = new PartitionMachine(rule, tableLimits)
+  readonly machine = new PartitionMachine(rule, [producersWithin(tableLimits)])
   readonly #level: ClusterLevel
   admission: Admission
 
@@ -207,7 +209,7 @@ test.each(sides)('$title', ({ level = latestLevel, replicaLimits = tableLimits }
       }
       leader.commit()
       expect(
-        Buffer.from(leader.machine.snapshot()).equals(replayed(leader, replicaLimits).snapshot()),
+        Buffer.from(stateOf(leader.machine)).equals(stateOf(replayed(leader, replicaLimits))),
       ).toBe(true)
     }),
     { numRuns: 60 },
@@ -215,7 +217,7 @@ test.each(sides)('$title', ({ level = latestLevel, replicaLimits = tableLimits }
 })
 
 function replayed(leader: Leader, replicaLimits: typeof tableLimits): PartitionMachine {
-  const machine = new PartitionMachine(rule, replicaLimits)
+  const machine = new PartitionMachine(rule, [producersWithin(replicaLimits)])
   for (const entry of leader.log.entries) machine.apply(entry)
   return machine
 }

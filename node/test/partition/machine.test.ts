@@ -3,19 +3,22 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits.ts'
 import { PartitionMachine } from '../../src/partition/machine.ts'
+import { producers, producersWithin } from '../../src/partition/parts/producers.ts'
 import { MachineDisagreement } from '../../src/replication/disagreement.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { type BatchShape, headerOf, LogBuilder } from './log-builder.ts'
+import { restore, stateOf } from './states.ts'
 
 const rule = { segmentBytes: 1000, segmentMs: 60_000 }
 const tableLimits = { producersMax: 4, producerExpiryMs: 5000, producerSilenceMs: 5000 }
 /** For random logs: segments end by time as often as by size. */
 const quickRule = { segmentBytes: 1000, segmentMs: 7000 }
-const newQuick = () => new PartitionMachine(quickRule, tableLimits)
-const newMachine = () => new PartitionMachine(rule, tableLimits)
+const kinds = [producersWithin(tableLimits)]
+const newQuick = () => new PartitionMachine(quickRule, kinds)
+const newMachine = () => new PartitionMachine(rule, kinds)
 
 function bytesOf(machine: PartitionMachine): string {
-  return Buffer.from(machine.snapshot()).toString('hex')
+  return Buffer.from(stateOf(machine)).toString('hex')
 }
 
 describe('apply', () => {
@@ -176,10 +179,10 @@ test('producers that went silent are freed as the log goes on', () => {
   const machine = newMachine()
   for (const producerId of [1, 2, 3])
     machine.apply(log.records({ producerId, epoch: 0, sequence: 0 }))
-  expect(machine.producerCount).toBe(3)
+  expect(machine.part(producers).size).toBe(3)
   log.timeMs += tableLimits.producerExpiryMs
   for (let at = 0; at < limits.producerPurgeEveryEntries; at++) machine.apply(log.records())
-  expect(machine.producerCount).toBe(0)
+  expect(machine.part(producers).size).toBe(0)
 })
 
 test('a calendar that jumps ahead makes neither records nor producers older', () => {
@@ -191,7 +194,10 @@ test('a calendar that jumps ahead makes neither records nor producers older', ()
   const calendarJumpMs = 20 * 365 * 86_400_000
   log.timeMs += calendarJumpMs
   machine.apply(log.logStart({ ...machine.logStart, calendarJumpMs }))
-  expect(machine.judge(headerOf(shape), log.timeMs)).toMatchObject({ kind: 'duplicate', offset: 0 })
+  expect(machine.part(producers).judge(headerOf(shape), log.timeMs)).toMatchObject({
+    kind: 'duplicate',
+    offset: 0,
+  })
   expect(machine.lastRecordsTimeMs).toBe(log.timeMs)
   expect(machine.rolls.map(({ recordsTimeMs }) => recordsTimeMs)).toEqual([log.timeMs])
   expect(machine.logStart.index).toBe(0)
@@ -201,10 +207,13 @@ test('judge says what apply would do', () => {
   const log = new LogBuilder()
   const machine = newMachine()
   machine.apply(log.records({ producerId: 7, epoch: 0, sequence: 0 }))
-  expect(machine.judge(headerOf({ producerId: 7, epoch: 0, sequence: 1 }), log.timeMs).kind).toBe(
-    'next',
-  )
-  expect(machine.judge(headerOf({ producerId: 7, epoch: 0, sequence: 0 }), log.timeMs)).toEqual({
+  expect(
+    machine.part(producers).judge(headerOf({ producerId: 7, epoch: 0, sequence: 1 }), log.timeMs)
+      .kind,
+  ).toBe('next')
+  expect(
+    machine.part(producers).judge(headerOf({ producerId: 7, epoch: 0, sequence: 0 }), log.timeMs),
+  ).toEqual({
     kind: 'duplicate',
     offset: 0,
     index: 1,
@@ -253,11 +262,13 @@ function buildLog(happenings: readonly Happening[]): LogEntry[] {
       const head = heads.get(producerId) ?? { epoch: 0, sequence: 0 }
       let next = bump ? { epoch: head.epoch + 1, sequence: 0 } : head
       let shape: BatchShape = { producerId, ...next, count, valueBytes: 100 }
-      if (machine.judge(headerOf(shape), log.timeMs).kind === 'refused') {
+      if (machine.part(producers).judge(headerOf(shape), log.timeMs).kind === 'refused') {
         next = { epoch: head.epoch, sequence: 0 }
         shape = { producerId, ...next, count, valueBytes: 100 }
       }
-      const known = machine.judge(headerOf(shape), log.timeMs).kind === 'next' && what === 'records'
+      const known =
+        machine.part(producers).judge(headerOf(shape), log.timeMs).kind === 'next' &&
+        what === 'records'
       machine.apply(log.records(known ? shape : { count }))
       if (known) heads.set(producerId, { epoch: next.epoch, sequence: next.sequence + count })
     }
@@ -276,9 +287,9 @@ test('a machine restored from a checkpoint anywhere ends as one that applied the
       let restored = newQuick()
       for (const [position, entry] of entries.entries()) {
         if (position === cut) {
-          const bytes = restored.snapshot()
-          restored = PartitionMachine.restore(bytes, quickRule, tableLimits)
-          expect(Buffer.from(restored.snapshot()).equals(bytes)).toBe(true)
+          const bytes = stateOf(restored)
+          restored = restore(PartitionMachine.reader(quickRule, kinds), bytes)
+          expect(Buffer.from(stateOf(restored)).equals(bytes)).toBe(true)
         }
         expect(restored.apply(entry)).toEqual(whole.apply(entry))
       }
@@ -288,18 +299,18 @@ test('a machine restored from a checkpoint anywhere ends as one that applied the
   )
 })
 
-test('a fork goes its own way and leaves the original alone', () => {
+test('a layer leaves its machine alone, which comes to the same results later', () => {
   fc.assert(
     fc.property(logs, fc.nat(), (entries, pick) => {
       const cut = pick % (entries.length + 1)
       const machine = newQuick()
       for (const entry of entries.slice(0, cut)) machine.apply(entry)
       const before = bytesOf(machine)
-      const fork = machine.fork()
-      for (const entry of entries.slice(cut)) fork.apply(entry)
+      const layer = machine.layer()
+      const results = entries.slice(cut).map((entry) => layer.apply(entry))
       expect(bytesOf(machine)).toBe(before)
-      for (const entry of entries.slice(cut)) machine.apply(entry)
-      expect(bytesOf(fork)).toBe(bytesOf(machine))
+      expect(entries.slice(cut).map((entry) => machine.apply(entry))).toEqual(results)
+      expect(layer.part(producers).byteLength).toBe(machine.part(producers).byteLength)
     }),
     { numRuns: 40 },
   )
@@ -318,10 +329,10 @@ describe('bytes that are no snapshot', () => {
   )) {
     machine.apply(entry)
   }
-  const bytes = machine.snapshot()
+  const bytes = stateOf(machine)
   const codeOf = (damaged: Uint8Array): string => {
     try {
-      PartitionMachine.restore(damaged, rule, tableLimits)
+      restore(PartitionMachine.reader(rule, kinds), damaged)
       return 'restored'
     } catch (error) {
       return (error as QuorateError).code ?? String(error)
@@ -338,7 +349,7 @@ describe('bytes that are no snapshot', () => {
 
   test('are told apart from those of another version', () => {
     const other = bytes.slice()
-    other[3] = 2
+    other[3] = 3
     expect(codeOf(other)).toBe('QUORATE_FORMAT_VERSION')
     other[0] = 0
     expect(codeOf(other)).toBe('QUORATE_STORAGE_DAMAGED')

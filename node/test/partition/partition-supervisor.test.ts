@@ -90,7 +90,7 @@ class Rig {
         done: (error?: Error) => void,
       ) => this.drops.push({ key: `${topicId}-${partition}`, replicaId, executed, done }),
       setExecuted: (executed: number) => this.executed.push(executed),
-      recover: (key: string, done: (error: undefined, recovered: unknown) => void) => {
+      recover: (key: string, _take: unknown, done: (...result: unknown[]) => void) => {
         const [topicId, partition] = key.split('-').map(Number)
         const group = { topicId: topicId!, partition: partition! }
         const replicaId = this.files.get(key)!

@@ -6,7 +6,7 @@ import {
   ProducerTable,
   type ProducerTableLimits,
   type SequenceVerdict,
-} from '../../src/partition/producer-table.ts'
+} from '../../src/partition/parts/producers.ts'
 
 const small = { producersMax: 3, producerExpiryMs: 1000, producerSilenceMs: 400 }
 
@@ -208,16 +208,16 @@ describe('the table', () => {
     expect(sizes.size).toBeGreaterThan(1)
   })
 
-  test('judging changes nothing, and a fork is independent', () => {
+  test('judging changes nothing, and neither does a layer', () => {
     const partition = new Partition()
     partition.send(header(7, 0, 0))
-    const before = JSON.stringify([...partition.table.entries()])
-    const fork = partition.table.fork()
-    fork.record(header(7, 0, 1), 2, 1, 0)
-    fork.record(header(8, 0, 0), 3, 2, 0)
+    const before = JSON.stringify([...partition.table.freeze().rows])
+    const layer = partition.table.layer()
+    layer.record(header(7, 0, 1), 2, 1, 0)
+    layer.record(header(8, 0, 0), 3, 2, 0)
     partition.table.judge(header(9, 0, 0), 5000)
-    expect(JSON.stringify([...partition.table.entries()])).toBe(before)
-    expect(fork.size).toBe(2)
+    expect(JSON.stringify([...partition.table.freeze().rows])).toBe(before)
+    expect(layer.size).toBe(2)
   })
 })
 

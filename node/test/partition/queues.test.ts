@@ -29,17 +29,17 @@ describe('write queue', () => {
   test('a write is answered when its entry commits, together with its resends', () => {
     const queue = new WriteQueue(group)
     const answers: WriteResult[] = []
-    queue.await(7, writeCommand(answers), 30)
+    queue.await(7, writeCommand(answers))
     queue.await(7, writeCommand(answers), 30)
     queue.await(8, writeCommand(answers), 31)
-    queue.committed(6)
+    queue.committed(6, 30)
     expect(answers).toEqual([])
-    queue.committed(7)
+    queue.committed(7, 30)
     expect(answers).toEqual([
       { ...group, offset: 30, duplicate: false },
       { ...group, offset: 30, duplicate: false },
     ])
-    queue.committed(7)
+    queue.committed(7, 30)
     expect(answers).toHaveLength(2)
     expect(queue.waiting).toBe(1)
   })
@@ -55,7 +55,7 @@ describe('write queue', () => {
       { ...group, error: 'QUORATE_NOT_LEADER', offset: -1, duplicate: false, leader },
     ])
     expect(waiting).toMatchObject([{ error: 'QUORATE_UNKNOWN_OUTCOME', leader }])
-    queue.committed(7)
+    queue.committed(7, 30)
     queue.abandon(undefined)
     expect([gathered.length, waiting.length]).toEqual([1, 1])
   })
@@ -79,7 +79,7 @@ describe('write queue', () => {
             queue.gather(writeCommand(own))
           } else if (each.do === 'propose') {
             for (const write of queue.takeGathered()) queue.await(++index, write, index)
-          } else if (each.do === 'commit') queue.committed((each as { index: number }).index)
+          } else if (each.do === 'commit') queue.committed((each as { index: number }).index, 0)
           else queue.abandon(undefined)
         }
         queue.abandon(undefined)

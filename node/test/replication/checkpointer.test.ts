@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits.ts'
 import { ApplyHistory } from '../../src/replication/apply-history.ts'
@@ -24,7 +25,7 @@ describe('checkpointer', () => {
   const take = (index: number) =>
     checkpointer.take(index, () => {
       const chain = { high: 0, low: index }
-      return { index, term: 1, chain, state: new Uint8Array([index]) }
+      return { index, term: 1, chain, state: chunksOf(new Uint8Array([index])) }
     })
   const under = () => fake.saves.map(({ checkpoint }) => checkpoint.index)
 

@@ -1,5 +1,6 @@
 // Storage of one group in memory, for tests of what stands above it. Entries appear in the log at
 // once; nothing is durable and no completion is called before the test says so.
+
 import { QuorateError } from '@quorate/protocol'
 import type { Configuration, HardState } from '@quorate/raft'
 import { chainText, logBegin } from '../../src/storage/log/chain.ts'
@@ -16,6 +17,7 @@ import type {
   RecoveredGroup,
   Storage,
 } from '../../src/storage/storage.ts'
+import { sliceOf, type WholeCheckpoint } from './whole-snapshot.ts'
 
 const begin: LogMark = { ...logBegin, endOffset: 0, appendTimeMs: 0 }
 
@@ -203,7 +205,7 @@ export class FakeStorage {
   hardState: HardState
   /** What was made durable of the log's end, in order. */
   readonly tails: string[] = []
-  checkpoint: Checkpoint | undefined
+  checkpoint: WholeCheckpoint | undefined
   refusing: 'QUORATE_DISK_FULL' | 'QUORATE_OVERLOADED' | undefined
   recoverError: Error | undefined
   readonly #of: FakeGroup
@@ -229,12 +231,17 @@ export class FakeStorage {
       condition: this.#of.condition ?? 'clean',
       hardState: this.hardState,
       log: this.log,
-      ...(this.checkpoint === undefined ? {} : { checkpoint: this.checkpoint }),
+      ...(this.checkpoint === undefined ? {} : { checkpoint: sliceOf(this.checkpoint).checkpoint }),
     }
   }
 
-  recover(_key: string, done: (error?: Error, recovered?: RecoveredGroup) => void): void {
+  recover(
+    _key: string,
+    take: Parameters<Storage['recover']>[1],
+    done: (error?: Error, recovered?: RecoveredGroup) => void,
+  ): void {
     this.recoveries.push(() => {
+      if (this.checkpoint !== undefined) take(sliceOf(this.checkpoint))
       if (this.recoverError === undefined) done(undefined, this.recovered)
       else done(this.recoverError)
     })
@@ -272,9 +279,10 @@ export class FakeStorage {
   readCheckpoint(
     _key: string,
     index: number,
-    done: Parameters<Storage['readCheckpoint']>[2],
+    offset: number,
+    done: Parameters<Storage['readCheckpoint']>[3],
   ): void {
-    done(this.checkpoint?.index === index ? this.checkpoint : undefined)
+    done(this.checkpoint?.index === index ? sliceOf(this.checkpoint, offset) : undefined)
   }
 
   setTailKnown(_key: string, done: Done): void {

@@ -3,7 +3,6 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint, RaftMessage } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
 import { EntryRun } from '../../src/replication/entry-run.ts'
-import { decodeSnapshot, encodeSnapshot } from '../../src/replication/group-snapshot.ts'
 import { RaftHost } from '../../src/replication/raft-host.ts'
 import {
   type HostCompletion,
@@ -17,6 +16,7 @@ import { missingEntry } from '../../src/storage/log/missing-entry.ts'
 import { LogBuilder } from '../partition/log-builder.ts'
 import { type FakeGroup, FakeStorage } from './fake-storage.ts'
 import { nodesOf } from './places.ts'
+import { decodeSnapshot, encodeSnapshot, sinkThat } from './whole-snapshot.ts'
 
 const group = { topicId: 9, partition: 2 }
 const alone: FakeGroup = { replicaId: 1, configuration: { voters: [1] } }
@@ -35,7 +35,6 @@ class Rig implements RaftHostOwner {
   readonly reads: string[] = []
   readonly halts: string[] = []
   readonly damaged: string[] = []
-  readonly prepared: number[] = []
   readonly configurations: string[] = []
   readonly wakes: number[] = []
   /** Times at which it wants to beat together with other groups. */
@@ -97,9 +96,8 @@ class Rig implements RaftHostOwner {
   halted(reason: string): void {
     this.halts.push(reason)
   }
-  prepare(state: Uint8Array, at: LogPoint): boolean {
-    this.prepared.push(at.index)
-    return state[0] !== 0
+  prepare() {
+    return sinkThat((state) => state[0] !== 0)
   }
   installed(index: number): void {
     this.steps.push(`installed ${index}`)

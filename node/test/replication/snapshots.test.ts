@@ -1,15 +1,21 @@
 import { chunksOf } from '@quorate/protocol'
+import type { SnapshotPoint } from '@quorate/raft'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits.ts'
 import { GroupNodes } from '../../src/replication/group-nodes.ts'
-import { decodeSnapshot, encodeSnapshot } from '../../src/replication/group-snapshot.ts'
 import { SnapshotIntake } from '../../src/replication/snapshot-intake.ts'
 import { SnapshotPacer } from '../../src/replication/snapshot-pacer.ts'
 import { type SnapshotPiece, SnapshotSource } from '../../src/replication/snapshot-source.ts'
 import { chainText } from '../../src/storage/log/chain.ts'
-import type { Checkpoint } from '../../src/storage/storage.ts'
 import { FakeLog } from './fake-storage.ts'
+import {
+  decodeSnapshot,
+  encodeSnapshot,
+  sinkThat,
+  sliceOf,
+  type WholeCheckpoint,
+} from './whole-snapshot.ts'
 
 const chain = { high: 0xdead_beef, low: 7 }
 const mark = { index: 500, term: 3, chain, endOffset: 2 ** 40 + 1, appendTimeMs: 1_700_000_000_000 }
@@ -60,7 +66,7 @@ describe('the bytes of a snapshot', () => {
 
 class Source {
   readonly log = new FakeLog({ topicId: 9, partition: 0 }, 1)
-  readonly reads: ((checkpoint: Checkpoint | undefined) => void)[] = []
+  readonly reads: ((checkpoint: WholeCheckpoint | undefined) => void)[] = []
   readonly pieces: SnapshotPiece[] = []
   committed = configuration
   unknown: readonly number[] = []
@@ -68,7 +74,10 @@ class Source {
   readonly source = new SnapshotSource({
     key: '9-0',
     log: this.log,
-    storage: { readCheckpoint: (_key, _index, done) => this.reads.push(done) },
+    storage: {
+      readCheckpoint: (_key, _index, offset, done) =>
+        this.reads.push((whole) => done(whole && sliceOf(whole, offset, 500))),
+    },
     nodeOf: (replica) => (this.unknown.includes(replica) ? undefined : nodeOf(replica)),
     committed: () => this.committed,
     admits: () => this.admits,
@@ -102,6 +111,20 @@ describe('a leader that sends snapshots', () => {
     expect(rig.pieces[0]!.snapshot).toEqual({ index: 500, term: 3, chain, configuration })
     rig.ask(totalBytes)
     expect(rig.pieces.at(-1)!.data).toHaveLength(0)
+  })
+
+  test('reads a large one again slice by slice, for peers that are at different places', () => {
+    const rig = new Source()
+    const state = new Uint8Array(2300).map((_, at) => at % 251)
+    const whole = snapshotOf(state)
+    const got: number[][] = [[], []]
+    for (let turn = 0; turn < 60; turn += 1) {
+      const own = got[turn % 2]!
+      rig.ask(own.length, turn % 2 === 0 ? 130 : 700)
+      while (rig.reads.length > 0) rig.found(state)
+      own.push(...rig.pieces.pop()!.data)
+    }
+    expect(got).toEqual([[...whole], [...whole]])
   })
 
   test('stays with what it began, and begins anew when the log does', () => {
@@ -207,12 +230,16 @@ describe('a replica that is sent a snapshot', () => {
   const bytes = snapshotOf(new Uint8Array([9]))
   const intake = (prepared = true) => {
     const nodes = new GroupNodes(() => [])
-    return { nodes, intake: new SnapshotIntake(nodes, () => prepared) }
+    return { nodes, intake: new SnapshotIntake(nodes, () => sinkThat(() => prepared)) }
+  }
+  const take = (into: SnapshotIntake, point: SnapshotPoint, data: readonly Uint8Array[]) => {
+    into.take(0, data)
+    return into.finish(point)
   }
 
   test('takes it when it is what was announced, and learns where the members live', () => {
     const { nodes, intake: taking } = intake()
-    expect(taking.take(announced, [bytes.subarray(0, 50), bytes.subarray(50)])).toBe(true)
+    expect(take(taking, announced, [bytes.subarray(0, 50), bytes.subarray(50)])).toBe(true)
     expect(nodes.nodeOf(1003)).toBe('n1003')
     expect(taking.install(announced)).toMatchObject({ mark, configuration })
     expect(() => taking.install(announced)).toThrow('no snapshot at 500')
@@ -227,14 +254,14 @@ describe('a replica that is sent a snapshot', () => {
     ['halves', { configuration: { ...configuration, outgoing: [1] } }],
   ])('refuses one of another %s than announced', (_field, change) => {
     const { nodes, intake: taking } = intake()
-    expect(taking.take({ ...announced, ...change }, [bytes])).toBe(false)
+    expect(take(taking, { ...announced, ...change }, [bytes])).toBe(false)
     expect(nodes.nodeOf(1003)).toBeUndefined()
   })
 
   test('refuses one that its machine cannot be in, and one that is damaged', () => {
-    expect(intake(false).intake.take(announced, [bytes])).toBe(false)
+    expect(take(intake(false).intake, announced, [bytes])).toBe(false)
     const { intake: taking } = intake()
-    expect(taking.take(announced, [bytes.subarray(1)])).toBe(false)
-    expect(taking.take(announced, chunksOf(bytes, new Uint8Array(1)).pieces)).toBe(false)
+    expect(take(taking, announced, [bytes.subarray(1)])).toBe(false)
+    expect(take(taking, announced, chunksOf(bytes, new Uint8Array(1)).pieces)).toBe(false)
   })
 })

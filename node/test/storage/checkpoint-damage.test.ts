@@ -1,8 +1,8 @@
 // What becomes of a checkpoint that a read or the scrubber finds damaged while the node runs: lost at
 // the log start, and only a spare above it.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { checkpointPath } from '../../src/storage/replica-files.ts'
-import type { Checkpoint } from '../../src/storage/storage.ts'
 import { folder, metadata, smallOptions, TestNode } from './harness.ts'
 
 const cycleMs = 10_000
@@ -29,7 +29,7 @@ function made(seed: string): TestNode {
 
 function save(node: TestNode, index: number): void {
   const { term, chain } = node.log().pointAt(index)!
-  const checkpoint = { index, term, chain, state: new Uint8Array(5000).fill(index) }
+  const checkpoint = { index, term, chain, state: chunksOf(new Uint8Array(5000).fill(index)) }
   const [error] = node.wait<[Error?]>((done) =>
     node.storage.saveCheckpoint(metadata, checkpoint, done),
   )
@@ -40,10 +40,8 @@ function dropBelow(node: TestNode, index: number): number {
   return node.wait<[Error | undefined, number]>((done) => node.log().dropBelow(index, done))[1]
 }
 
-function read(node: TestNode, index: number): Checkpoint | undefined {
-  return node.wait<[Checkpoint | undefined]>((done) =>
-    node.storage.readCheckpoint(metadata, index, done),
-  )[0]
+function read(node: TestNode, index: number): Uint8Array | undefined {
+  return node.stateAt(metadata, index)
 }
 
 function scrub(node: TestNode): void {
@@ -71,7 +69,7 @@ describe('a checkpoint at the log start', () => {
       expect(node.holes).toHaveLength(1)
       save(node, 20)
       expect(node.log().holes()).toEqual([])
-      expect(read(node, 20)?.state[0]).toBe(20)
+      expect(read(node, 20)?.[0]).toBe(20)
     },
   )
 
@@ -137,7 +135,7 @@ test('a checkpoint stays that was read wrong once', () => {
   const node = made('transient')
   node.disk.damage.apply({ kind: 'flip-read', path: pathOf(20) })
   node.disk.damage.apply({ kind: 'flip-read', path: pathOf(40) })
-  expect([read(node, 20)?.index, read(node, 40)?.index]).toEqual([20, 40])
+  expect([read(node, 20)?.[0], read(node, 40)?.[0]]).toEqual([20, 40])
   expect(node.log().checkpoints()).toEqual([20, 40, 60])
   expect(node.log().holes()).toEqual([])
 })

@@ -1,4 +1,5 @@
 // Cases that the damage property has found, each as small as it gets.
+import { chunksOf } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { pickFile } from '../../src/simulation/damageable-files.ts'
 import { folder, metadata, TestNode } from './harness.ts'
@@ -121,7 +122,7 @@ test('a batch that the device wrote over the blocks of the next one hides no lat
 })
 
 test('an old log that a crash brings back while a snapshot is installed has its start', () => {
-  const state = new Uint8Array(10)
+  const state = chunksOf(new Uint8Array(10))
   for (let afterMs = 0; afterMs < 30; afterMs += 0.3) {
     const node = new TestNode(`install-${afterMs}`).open()
     node.append([100, 100, 100], 1)

@@ -1,5 +1,6 @@
 // Files beside the WAL: what becomes of a replica when one of them is damaged, at the start that
 // finds it and at every later one. The WAL has its own table: recovery-table.test.ts.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { DiskDamage } from '../../src/simulation/simulated-damage.ts'
 import { slotPosition } from '../../src/storage/hard-state/hard-state-format.ts'
@@ -59,7 +60,7 @@ function made(name: string, retained = false): TestNode {
     node.run(500)
     for (const index of [10, 20]) {
       const { term, chain } = entries[index - 1]!
-      const checkpoint = { index, term, chain, state: new Uint8Array(5000).fill(index) }
+      const checkpoint = { index, term, chain, state: chunksOf(new Uint8Array(5000).fill(index)) }
       const [error] = node.wait<[Error?]>((done) =>
         node.storage.saveCheckpoint(key, checkpoint, done),
       )

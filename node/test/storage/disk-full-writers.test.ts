@@ -1,5 +1,6 @@
 // Each writer of storage on a disk without room: what it was to write is refused by name or written
 // later, the node goes on, and a crash in between finds the old or the new, never a part.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { readMembersSync, saveMembers } from '../../src/storage/folder/members-file.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
@@ -122,7 +123,11 @@ describe('without room', () => {
       const { node, entries } = made(`snapshot-${crash}`)
       const { index, term, chain } = entries[11]!
       const mark = { index: index + 100, term, chain, endOffset: 112, appendTimeMs: 1 }
-      const snapshot = { mark, configuration: { voters: [1] }, state: new Uint8Array(9000) }
+      const snapshot = {
+        mark,
+        configuration: { voters: [1] },
+        state: chunksOf(new Uint8Array(9000)),
+      }
       let done = false
       node.disk.fail({ operation: 'write', path: /checkpoint/, code: 'ENOSPC', times: 3 })
       node.storage.persist(metadata, { snapshot, entries: [] }, () => {
@@ -138,7 +143,7 @@ describe('without room', () => {
         expect(done).toBe(true)
         node.crash('power').open()
         expect(node.log().start).toMatchObject({ index: 112 })
-        expect(node.opened.groups.get(metadata)!.checkpoint?.state.byteLength).toBe(9000)
+        expect(node.opened.groups.get(metadata)!.checkpoint?.stateBytes).toBe(9000)
       }
     }
   })

@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { makeMark, metadata, smallOptions, TestNode } from './harness.ts'
@@ -102,7 +103,7 @@ describe('a full disk', () => {
     node.disk.fail({ operation: 'write', path: /checkpoint|hard/, code: 'ENOSPC', times: 1 })
     const save = () =>
       node.wait<[Error?]>((done) => {
-        const state = new Uint8Array(10)
+        const state = chunksOf(new Uint8Array(10))
         node.storage.saveCheckpoint(metadata, { ...entry!, state }, done)
       })
     expect(save()[0]).toMatchObject({ code: 'QUORATE_DISK_FULL' })
@@ -165,7 +166,7 @@ describe('a reserve of free space', () => {
     expect(node.log().segments().at(-1)!.lastIndex).toBe(mark.index)
     const [error] = node.wait<[Error?]>((done) => {
       const { index, term, chain } = mark
-      const checkpoint = { index, term, chain, state: new Uint8Array(10 * kib) }
+      const checkpoint = { index, term, chain, state: chunksOf(new Uint8Array(10 * kib)) }
       node.storage.saveCheckpoint(metadata, checkpoint, done)
     })
     expect(error).toBeUndefined()

@@ -1,10 +1,12 @@
 // A node's storage on a simulated disk, for the tests of this folder: formats, opens, crashes and
 // opens again, and makes entries as a leader would.
+
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
+import { readThrough } from '../../src/storage/checkpoints/read-through.ts'
 import { formatNode } from '../../src/storage/folder/format.ts'
 import { newPlan, type Plan } from '../../src/storage/folder/plan.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
@@ -125,6 +127,16 @@ export class TestNode {
       throw new Error('nothing came back')
     }
     return settled!
+  }
+
+  /** The state in a checkpoint, as a replica reads it; undefined when it cannot. */
+  stateAt(key: string, index: number): Uint8Array | undefined {
+    const pieces: Uint8Array[] = []
+    const read = this.storage.readCheckpoint.bind(this.storage, key, index)
+    const [found] = this.wait<[unknown]>((done) =>
+      readThrough(read, ({ data }) => pieces.push(data), done),
+    )
+    return found === undefined ? undefined : new Uint8Array(Buffer.concat(pieces))
   }
 
   persist(entries: readonly LogEntry[], key: string = metadata): void {

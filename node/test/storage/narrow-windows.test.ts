@@ -1,4 +1,5 @@
 // Crashes in windows that random runs seldom meet: each test stands for one ordering rule.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { makeMark, metadata, smallOptions, TestNode } from './harness.ts'
 
@@ -77,7 +78,7 @@ describe('a checkpoint', () => {
     const entry = makeMark(node.log().base, 1)
     node.storage.persist(metadata, { entries: [entry] }, () => {})
     const [error] = node.wait<[Error?]>((done) => {
-      node.storage.saveCheckpoint(metadata, { ...entry, state: new Uint8Array(3) }, done)
+      node.storage.saveCheckpoint(metadata, { ...entry, state: chunksOf(new Uint8Array(3)) }, done)
     })
     expect(error).toBeUndefined()
     expect(node.log().durableIndex).toBe(1)
@@ -86,7 +87,7 @@ describe('a checkpoint', () => {
   test('asked for twice at once is written once, whole', () => {
     const node = new TestNode('twice').open()
     const [entry] = node.append([10], 1)
-    const checkpoint = { ...entry!, state: new Uint8Array(400_000).fill(1) }
+    const checkpoint = { ...entry!, state: chunksOf(new Uint8Array(400_000).fill(1)) }
     let saved = 0
     for (let time = 0; time < 2; time += 1) {
       node.storage.saveCheckpoint(metadata, checkpoint, (error) => {
@@ -96,7 +97,8 @@ describe('a checkpoint', () => {
     }
     node.simulation.runUntilTrue(() => saved > 0, 1000)
     node.crash('power').open()
-    expect(node.opened.groups.get(metadata)!.checkpoint!.state).toEqual(checkpoint.state)
+    const { index } = node.opened.groups.get(metadata)!.checkpoint!
+    expect(node.stateAt(metadata, index)).toEqual(checkpoint.state.pieces[0])
   })
 
   test('that a start found is still there after a power loss', () => {
@@ -105,7 +107,11 @@ describe('a checkpoint', () => {
       const node = new TestNode(`found-${step}`).open()
       const [entry] = node.append([10], 1)
       node.log().commit(1)
-      node.storage.saveCheckpoint(metadata, { ...entry!, state: new Uint8Array(3) }, () => {})
+      node.storage.saveCheckpoint(
+        metadata,
+        { ...entry!, state: chunksOf(new Uint8Array(3)) },
+        () => {},
+      )
       for (let event = 0; event < step; event += 1) node.simulation.step()
       node.crash('kill').open()
       const [index] = node.log().checkpoints()
@@ -133,7 +139,7 @@ describe('a segment that grows', () => {
         .segments()
         .map((segment) => segment.lastIndex),
     ).toEqual([3])
-    const checkpoint = { ...entries[2]!, state: new Uint8Array(4) }
+    const checkpoint = { ...entries[2]!, state: chunksOf(new Uint8Array(4)) }
     node.wait<[Error?]>((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
     node.log().roll(4)
     node.log().commit(4)

@@ -1,9 +1,10 @@
 import type { QuorateError } from '@quorate/protocol'
+import { chunksOf } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { TimedOffset } from '../../src/storage/log/log-view.ts'
-import type { Checkpoint, ReadFrom } from '../../src/storage/storage.ts'
+import type { ReadFrom } from '../../src/storage/storage.ts'
 import { folder, makeMark, makeRecords, metadata, TestNode } from './harness.ts'
 
 type ReadResult = [QuorateError | undefined, LogPoint, readonly LogEntry[]]
@@ -164,7 +165,11 @@ describe('retention', () => {
     expect(drop(20)).toBe(0)
     const { index, term, chain } = entries[9]!
     node.wait<[Error?]>((done) => {
-      node.storage.saveCheckpoint(metadata, { index, term, chain, state: new Uint8Array(5) }, done)
+      node.storage.saveCheckpoint(
+        metadata,
+        { index, term, chain, state: chunksOf(new Uint8Array(5)) },
+        done,
+      )
     })
     expect(drop(25)).toBe(10)
     expect(node.log().firstIndex).toBe(11)
@@ -189,7 +194,12 @@ describe('checkpoints', () => {
     const { node, entries } = layered('checkpoints')
     const save = (index: number) => {
       const { term, chain } = entries[index - 1]!
-      const checkpoint = { index, term, chain, state: new Uint8Array(300_000).fill(index) }
+      const checkpoint = {
+        index,
+        term,
+        chain,
+        state: chunksOf(new Uint8Array(300_000).fill(index)),
+      }
       const [error] = node.wait<[Error?]>((done) => {
         node.storage.saveCheckpoint(metadata, checkpoint, done)
       })
@@ -203,14 +213,19 @@ describe('checkpoints', () => {
     node.crash('power').open()
     const { checkpoint } = node.opened.groups.get(metadata)!
     expect(checkpoint!.index).toBe(60)
-    expect(checkpoint!.state).toEqual(new Uint8Array(300_000).fill(60))
+    expect(node.stateAt(metadata, 60)).toEqual(new Uint8Array(300_000).fill(60))
   })
 
   test('that are damaged are passed over for an older one', () => {
     const { node, entries } = layered('damaged-checkpoint')
     for (const index of [10, 20]) {
       const { term, chain } = entries[index - 1]!
-      const checkpoint = { index, term, chain, state: new Uint8Array(300_000).fill(index) }
+      const checkpoint = {
+        index,
+        term,
+        chain,
+        state: chunksOf(new Uint8Array(300_000).fill(index)),
+      }
       node.wait<[Error?]>((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
     }
     node.crash('kill')
@@ -225,21 +240,42 @@ describe('checkpoints', () => {
       expect.objectContaining({ event: 'checkpoint.unusable', reason: 'it is damaged' }),
     )
     const [, recovered] = node.wait<[Error?, unknown?]>((done) =>
-      node.storage.recover(metadata, done),
+      node.storage.recover(metadata, () => {}, done),
     )
     expect(recovered).toMatchObject({ replicaId: 1, checkpoint: { index: 10 } })
-    const saved = (index: number) =>
-      node.wait<[Checkpoint | undefined]>((done) =>
-        node.storage.readCheckpoint(metadata, index, done),
-      )[0]
-    expect([saved(10)?.index, saved(20), saved(30)]).toEqual([10, undefined, undefined])
+    const saved = (index: number) => node.stateAt(metadata, index)
+    expect([saved(10)?.[0], saved(20), saved(30)]).toEqual([10, undefined, undefined])
+  })
+
+  test('that turn out damaged half way are followed by an older one, from its beginning', () => {
+    const { node, entries } = layered('half-way')
+    for (const index of [10, 20]) {
+      const checkpoint = {
+        ...entries[index - 1]!,
+        state: chunksOf(new Uint8Array(300_000).fill(1)),
+      }
+      node.wait<[Error?]>((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
+    }
+    const path = `${folder}/groups/0-0.1/checkpoint-0000000000000020`
+    node.disk.damage.apply({ kind: 'zero', path, from: 290_000, byteLength: 1 })
+    const slices: string[] = []
+    const [, recovered] = node.wait<[Error?, unknown?]>((done) =>
+      node.storage.recover(
+        metadata,
+        ({ checkpoint, offset }) => slices.push(`${checkpoint.index} ${offset}`),
+        done,
+      ),
+    )
+    expect(slices).toEqual(['20 0', '10 0', '10 262144'])
+    expect(recovered).toMatchObject({ checkpoint: { index: 10 } })
+    expect(node.log().checkpoints()).toEqual([10])
   })
 
   test('that are gone at the log start hold up no entry, and go with it', () => {
     const { node, entries } = layered('damaged-start')
     const save = (index: number) => {
       const { term, chain } = entries[index - 1]!
-      const checkpoint = { index, term, chain, state: new Uint8Array(5) }
+      const checkpoint = { index, term, chain, state: chunksOf(new Uint8Array(5)) }
       node.wait<[Error?]>((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
     }
     const drop = (index: number) =>
@@ -266,7 +302,11 @@ describe('checkpoints', () => {
       chain: { high: number; low: number }
     }) =>
       node.wait<[Error?]>((done) => {
-        node.storage.saveCheckpoint(metadata, { ...checkpoint, state: new Uint8Array(1) }, done)
+        node.storage.saveCheckpoint(
+          metadata,
+          { ...checkpoint, state: chunksOf(new Uint8Array(1)) },
+          done,
+        )
       })[0]
     const last = entries[59]!
     expect(save({ ...last, chain: { high: 1, low: 1 } })?.message).toContain('not of this log')

@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { Disk } from '../../src/storage/disk/disk.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
@@ -237,7 +238,7 @@ describe('files that must be there', () => {
     node.log().roll(31)
     node.log().commit(31)
     node.wait((done) => {
-      node.storage.saveCheckpoint(metadata, { ...point, state: new Uint8Array(3) }, done)
+      node.storage.saveCheckpoint(metadata, { ...point, state: chunksOf(new Uint8Array(3)) }, done)
     })
     node.run(300)
     node.wait((done) => node.log().dropBelow(31, (error) => done(error)))

@@ -1,6 +1,7 @@
 // Work on files goes on over many turns, and what it works on may be removed in between: a topic is
 // deleted, a log begins anew or later. Each test removes it when the work has just begun, and once more
 // after 20 and after 40 steps of the simulation.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { backgroundPieceBytes } from '../../src/storage/disk/replace-file.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
@@ -42,7 +43,7 @@ function prepared(name: string): Prepared {
 
 function checkpoint(node: TestNode, index: number, sizeBytes: number): void {
   const point = node.log(key).pointAt(index)!
-  const state = new Uint8Array(sizeBytes).fill(1)
+  const state = chunksOf(new Uint8Array(sizeBytes).fill(1))
   node.wait((done) => node.storage.saveCheckpoint(key, { ...point, state }, done))
 }
 
@@ -72,8 +73,12 @@ const works: Readonly<Record<string, (prepared: Prepared) => void>> = {
   },
   'a checkpoint': ({ node }) => {
     const point = node.log(key).pointAt(20)!
-    node.storage.saveCheckpoint(key, { ...point, state: new Uint8Array(600_000) }, () => {})
-    node.storage.readCheckpoint(key, 10, () => {})
+    node.storage.saveCheckpoint(
+      key,
+      { ...point, state: chunksOf(new Uint8Array(600_000)) },
+      () => {},
+    )
+    node.storage.readCheckpoint(key, 10, 0, () => {})
   },
   'the removal of old segments': ({ node }) => {
     node.log(key).dropBelow(10, () => {})
@@ -98,7 +103,11 @@ const works: Readonly<Record<string, (prepared: Prepared) => void>> = {
 function install(node: TestNode, index: number): void {
   const chain = { high: index, low: 7 }
   const mark = { index, term: 1, chain, appendTimeMs: 2000, endOffset: index }
-  const snapshot = { mark, configuration: { voters: [1001] }, state: new Uint8Array(5000) }
+  const snapshot = {
+    mark,
+    configuration: { voters: [1001] },
+    state: chunksOf(new Uint8Array(5000)),
+  }
   node.storage.persist(key, { snapshot, entries: [] }, () => {})
 }
 

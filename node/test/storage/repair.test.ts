@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { encodeConfiguration } from '../../src/storage/log/configuration-entry.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
@@ -328,7 +329,7 @@ describe('a hole that is read once more', () => {
       given = entries
     })
     const mark = { index: 50, term: 3, chain: { high: 7, low: 9 }, endOffset: 40, appendTimeMs: 9 }
-    const snapshot = { mark, configuration: { voters: [1] }, state: new Uint8Array(9) }
+    const snapshot = { mark, configuration: { voters: [1] }, state: chunksOf(new Uint8Array(9)) }
     node.wait<[Error?]>((done) => {
       const hardState = { term: 3, votedFor: 0 }
       node.storage.persist(metadata, { hardState, snapshot, entries: [] }, done)
@@ -519,7 +520,7 @@ describe('a snapshot', () => {
   const snapshot = {
     mark,
     configuration: { voters: [1, 2], learners: [3] },
-    state: new Uint8Array(1000).fill(5),
+    state: chunksOf(new Uint8Array(1000).fill(5)),
   }
 
   function install(node: TestNode, entries: readonly LogEntry[], done: (error?: Error) => void) {
@@ -558,7 +559,7 @@ describe('a snapshot', () => {
     for (let step = 0; step < 12; step += 1) {
       const { node } = withSegment(`install-retention-${step}`, [])
       const { term, chain } = node.log().pointAt(10)!
-      const checkpoint = { index: 10, term, chain, state: new Uint8Array(5) }
+      const checkpoint = { index: 10, term, chain, state: chunksOf(new Uint8Array(5)) }
       node.wait<[Error?]>((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
       node.log().dropBelow(10, () => {})
       for (let event = 0; event < step; event += 1) node.simulation.step()

@@ -2,12 +2,22 @@
 // for it: holes are filled with the entries of the model or, where nothing proves that they were
 // synced, cut off; a lost checkpoint is installed again. Afterwards the log is whole and equals the
 // model's. Without damage nothing that was promised may be missing.
+
+import { chunksOf } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
+import { syncedImage } from '../../src/simulation/intact-copies.ts'
 import { sameChain } from '../../src/storage/log/chain.ts'
 import { verifyPayload } from '../../src/storage/log/entry-format.ts'
+import type { GroupLogState } from '../../src/storage/log/group-log.ts'
 import type { GroupKey, LogEntry } from '../../src/storage/log/log-entry.ts'
 import { takesPart } from '../../src/storage/repair/log-hole.ts'
-import type { GroupLog, InstalledSnapshot, LogHole } from '../../src/storage/storage.ts'
+import { checkpointPath } from '../../src/storage/replica-files.ts'
+import type {
+  GroupLog,
+  InstalledSnapshot,
+  LogHole,
+  StoredCheckpoint,
+} from '../../src/storage/storage.ts'
 import { endOf, pointOf, type Replica, samePoint, text } from './crash-replica.ts'
 import type { TestNode } from './harness.ts'
 
@@ -264,8 +274,8 @@ export function snapshotAt(
   return { mark, configuration, state: stateAt(index) }
 }
 
-export function stateAt(index: number): Uint8Array {
-  return new Uint8Array(10 + index).fill(index % 251)
+export function stateAt(index: number) {
+  return chunksOf(new Uint8Array(10 + index).fill(index % 251))
 }
 
 function succeed(node: TestNode, start: (done: (error?: Error) => void) => void): void {
@@ -291,10 +301,17 @@ function readWhole(
   }
 }
 
+/** Past the node: a read through it would take time, and meet faults that are meant for its own. */
+function firstByteOf(node: TestNode, log: GroupLog, { index, stateBytes }: StoredCheckpoint) {
+  const path = checkpointPath((log as GroupLogState).folder, index)
+  return syncedImage(node.disk).bytes(path)?.at(-stateBytes)
+}
+
 function checkCheckpoints(node: TestNode, replica: Replica, log: GroupLog, damaged: boolean): void {
   const newest = replica.checkpoints.at(-1)
   const found = node.opened.groups.get(replica.key)?.checkpoint
-  if (found !== undefined && found.state[0] !== found.index % 251) throw new Error('other state')
+  if (found !== undefined && firstByteOf(node, log, found) !== found.index % 251)
+    throw new Error('other state')
   if (damaged) return
   if (newest !== undefined && (found === undefined || found.index < newest)) {
     throw new Error(`${replica.key}: checkpoint ${newest} is lost, ${found?.index} is there`)

@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { pickFile } from '../../src/simulation/damageable-files.ts'
 import type { StorageEvent } from '../../src/storage/storage.ts'
@@ -20,7 +21,11 @@ function made(seed: string, options = {}): TestNode {
   node.run(200)
   const point = node.log().pointAt(40)!
   node.wait((done) => {
-    node.storage.saveCheckpoint(metadata, { ...point, state: new Uint8Array(5000).fill(7) }, done)
+    node.storage.saveCheckpoint(
+      metadata,
+      { ...point, state: chunksOf(new Uint8Array(5000).fill(7)) },
+      done,
+    )
   })
   expect(node.log().segments().length).toBe(3)
   return node
@@ -72,7 +77,11 @@ describe('a check of stored files', () => {
     const node = made('spare')
     const point = node.log().pointAt(60)!
     node.wait((done) => {
-      node.storage.saveCheckpoint(metadata, { ...point, state: new Uint8Array(5000) }, done)
+      node.storage.saveCheckpoint(
+        metadata,
+        { ...point, state: chunksOf(new Uint8Array(5000)) },
+        done,
+      )
     })
     expect(node.log().checkpoints()).toEqual([40, 60])
     const { path } = pickFile(node.disk, folder, 'checkpoint', 0)!

@@ -1,4 +1,5 @@
 import { Simulation } from '@quorate/actors/testing'
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { type CrashPoint, DiskCrash } from '../../src/simulation/crash-points.ts'
 import { damageableFiles, pickFile } from '../../src/simulation/damageable-files.ts'
@@ -308,7 +309,7 @@ test('the files of a folder are listed by kind, and one is picked by number', ()
   node.log().commit(3)
   const point = node.log().pointAt(2)!
   node.wait((done) => {
-    node.storage.saveCheckpoint(metadata, { ...point, state: filled(10, 1) }, done)
+    node.storage.saveCheckpoint(metadata, { ...point, state: chunksOf(filled(10, 1)) }, done)
   })
   node.run(100)
   const kinds = damageableFiles(node.disk, folder).map(({ kind }) => kind)

@@ -1,5 +1,6 @@
 // Errors of the disk that end nothing: what was to be written is still in the WAL, or is asked for
 // again, and the node is told what failed.
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { DiskErrorCode } from '../../src/storage/disk/disk.ts'
 import { metadata, smallOptions, TestNode } from './harness.ts'
@@ -56,7 +57,7 @@ describe('an error of the disk', () => {
     fill(node, 1)
     const fault = node.disk.fail({ operation: 'sync', path: /checkpoint/, code: 'EIO', times: 2 })
     const mark = { index: 90, term: 1, chain: { high: 1, low: 2 }, appendTimeMs: 5, endOffset: 9 }
-    const snapshot = { mark, configuration: { voters: [1] }, state: new Uint8Array(100) }
+    const snapshot = { mark, configuration: { voters: [1] }, state: chunksOf(new Uint8Array(100)) }
     node.wait((done) => node.storage.persist(metadata, { snapshot, entries: [] }, done))
     expect(node.failure).toBeUndefined()
     expect([fault.left, node.workFailures.length]).toEqual([0, 2])

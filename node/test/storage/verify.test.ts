@@ -1,3 +1,4 @@
+import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { damageableFiles, pickFile } from '../../src/simulation/damageable-files.ts'
 import type { DiskDamage } from '../../src/simulation/simulated-damage.ts'
@@ -17,7 +18,7 @@ function stopped(seed = 'verify'): TestNode {
   node.run(100)
   const point = node.log().pointAt(30)!
   node.wait((done) => {
-    node.storage.saveCheckpoint(metadata, { ...point, state: new Uint8Array(1000) }, done)
+    node.storage.saveCheckpoint(metadata, { ...point, state: chunksOf(new Uint8Array(1000)) }, done)
   })
   node.append([100, 200], 1)
   node.wait((done) => node.storage.close(done))

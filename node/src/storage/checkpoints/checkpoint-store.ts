@@ -1,13 +1,9 @@
 // Writes and reads checkpoint files while the node runs, and removes those that are no longer
 // needed: kept are all at or above the log start (each may become the snapshot) and the newest two. One
 // that turns out damaged is told of, and taken from the list.
-// The caller has made sure that the WAL holds the index. File layout: checkpoint.ts.
-
-import { asError } from '../../background-work.ts'
-import type { Disk, DiskError } from '../disk/disk.ts'
-import { ofDisk } from '../disk/disk-error.ts'
+// The caller has made sure that the WAL holds the index. Next stop: checkpoint-file.ts.
+import { type Disk, DiskError } from '../disk/disk.ts'
 import type { Remover } from '../disk/remover.ts'
-import { replaceFile } from '../disk/replace-file.ts'
 import { sameChain } from '../log/chain.ts'
 import type { GroupLogState } from '../log/group-log.ts'
 import type { Pending } from '../pending.ts'
@@ -16,7 +12,9 @@ import type { ScrubFinding } from '../repair/scrub-items.ts'
 import { checkpointPath } from '../replica-files.ts'
 import type { SegmentOwner } from '../segments/segment.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from './checkpoint.ts'
+import type { Checkpoint, StoredCheckpoint } from './checkpoint.ts'
+import { type CheckpointSlice, readSlice, writeCheckpoint } from './checkpoint-file.ts'
+import { readThrough } from './read-through.ts'
 
 const keptAlways = 2
 
@@ -72,22 +70,14 @@ export class CheckpointStore {
       writing.push(done)
       return
     }
-    let bytes: Uint8Array
-    try {
-      bytes = encodeCheckpoint(this.#owner(log), checkpoint)
-    } catch (error) {
-      // A defect: whoever asked goes on without this file, and tries again.
-      done(asError(error))
-      return
-    }
     const waiting = [done]
     this.#writing.set(path, waiting)
     const ended = this.#pending.begin()
-    replaceFile(this.#disk, path, bytes, (error) => {
+    writeCheckpoint(this.#disk, path, this.#owner(log), checkpoint, (error) => {
       ended()
       this.#writing.delete(path)
       if (error === undefined) this.#written(log, index)
-      for (const call of waiting) call(error === undefined ? undefined : ofDisk(error))
+      for (const call of waiting) call(error)
     })
   }
 
@@ -100,8 +90,12 @@ export class CheckpointStore {
     this.removeObsolete(log)
   }
 
-  /** The newest readable one. */
-  newest(log: GroupLogState, done: (checkpoint: Checkpoint | undefined) => void): void {
+  /** The newest readable one. When one fails on the way, `take` gets an older one from offset 0. */
+  newest(
+    log: GroupLogState,
+    take: (slice: CheckpointSlice) => void,
+    done: (checkpoint: StoredCheckpoint | undefined) => void,
+  ): void {
     const indexes = [...log.checkpointList].filter((index) => index >= log.start.index)
     const next = (): void => {
       const index = indexes.pop()
@@ -109,10 +103,14 @@ export class CheckpointStore {
         done(undefined)
         return
       }
-      this.read(log, index, (checkpoint) => {
-        if (checkpoint === undefined) next()
-        else done(checkpoint)
-      })
+      readThrough(
+        (offset, came) => this.read(log, index, offset, came),
+        take,
+        (checkpoint) => {
+          if (checkpoint === undefined) next()
+          else done(checkpoint)
+        },
+      )
     }
     next()
   }
@@ -121,20 +119,21 @@ export class CheckpointStore {
   read(
     log: GroupLogState,
     index: number,
-    done: (checkpoint: Checkpoint | undefined) => void,
+    offset: number,
+    done: (slice: CheckpointSlice | undefined) => void,
   ): void {
-    this.#readOnce(log, index, (found) => {
+    this.#readOnce(log, index, offset, (found) => {
       if (typeof found !== 'string') done(found)
       // A read may be wrong once.
-      else this.#readOnce(log, index, (again) => done(this.#believed(log, index, again)))
+      else this.#readOnce(log, index, offset, (again) => done(this.#believed(log, index, again)))
     })
   }
 
   #believed(
     log: GroupLogState,
     index: number,
-    found: Checkpoint | string | undefined,
-  ): Checkpoint | undefined {
+    found: CheckpointSlice | string | undefined,
+  ): CheckpointSlice | undefined {
     if (typeof found !== 'string') return found
     if (this.#isKept(log, index)) {
       const range = { from: 0, to: 0, firstIndex: index, lastIndex: index, detail: found }
@@ -147,28 +146,16 @@ export class CheckpointStore {
   #readOnce(
     log: GroupLogState,
     index: number,
-    done: (found: Checkpoint | string | undefined) => void,
+    offset: number,
+    done: (found: CheckpointSlice | string | undefined) => void,
   ): void {
-    const failed = (error: DiskError) => done(mayBeDamage(error) ? error.message : undefined)
-    this.#disk.open(checkpointPath(log.folder, index), 'read', (openError, file) => {
-      if (openError !== undefined) {
-        failed(openError)
-        return
-      }
-      const bytes = new Uint8Array(file.sizeSync())
-      file.read(bytes, 0, (error, read) => {
-        file.close()
-        if (error !== undefined) failed(error)
-        else done(this.#decoded(log, index, bytes.subarray(0, read)))
-      })
+    readSlice(this.#disk, checkpointPath(log.folder, index), this.#owner(log), offset, (found) => {
+      if (found === undefined) done('it is damaged')
+      else if (found === 'version') done(undefined)
+      else if (found instanceof DiskError) done(mayBeDamage(found) ? found.message : undefined)
+      else if (found.checkpoint.index === index) done(found)
+      else done(`it is of index ${found.checkpoint.index}`)
     })
-  }
-
-  #decoded(log: GroupLogState, index: number, bytes: Uint8Array): Checkpoint | string | undefined {
-    const checkpoint = decodeCheckpoint(this.#owner(log), bytes)
-    if (checkpoint === undefined) return 'it is damaged'
-    if (checkpoint === 'version') return undefined
-    return checkpoint.index === index ? checkpoint : `it is of index ${checkpoint.index}`
   }
 
   #isKept(log: GroupLogState, index: number): boolean {

@@ -1,33 +1,99 @@
 // Checkpoints: the state of a group's machine at an index, as a file of its own, so that a restart
-// applies only what came later. Replaced never, written whole under a temporary name; an unreadable
-// one is passed over for an older one. Knows nothing of what the state means. Layout:
-// docs/reference/storage-format.md.
+// applies only what came later. This is their layout (docs/reference/storage-format.md): made and
+// checked in slices, so that no file has to fit into memory. Knows nothing of what the state means,
+// and does no IO. Next stop: checkpoint-file.ts.
 import { crc32c, readUint64, viewOf, writeUint64 } from '@quorate/protocol'
-import type { Chain } from '@quorate/raft'
-import type { Disk } from '../disk/disk.ts'
-import { readFileSync } from '../folder/checked-text.ts'
+import type { LogPoint } from '@quorate/raft'
+import { limits } from '../../limits.ts'
 import { formatVersion } from '../folder/format-version.ts'
 import type { SegmentOwner } from '../segments/segment.ts'
 import { readHex, writeHex } from '../wal/wal-format.ts'
+import { BlockCrcs } from './block-crcs.ts'
 
-export interface Checkpoint {
-  readonly index: number
-  readonly term: number
-  /** Of the log up to and including `index`. */
-  readonly chain: Chain
-  readonly state: Uint8Array
+/** The bytes of a machine's state at one moment. */
+export interface FrozenState {
+  readonly byteLength: number
+  /** Each may be encoded only when it is asked for. Can be walked more than once. */
+  readonly pieces: Iterable<Uint8Array>
+}
+
+export interface Checkpoint extends LogPoint {
+  readonly state: FrozenState
+}
+
+/** A checkpoint that lies in its file. */
+export interface StoredCheckpoint extends LogPoint {
+  readonly stateBytes: number
+}
+
+export interface CheckpointWrite {
+  readonly pieces: readonly Uint8Array[]
+  readonly position: number
+}
+
+export interface CheckpointHeader {
+  readonly checkpoint: StoredCheckpoint
+  readonly headerBytes: number
+  crcOf(chunk: number): number
 }
 
 const magic = 0x5143_4b50
 const preludeBytes = 96
-/** Each chunk of the state has a CRC of its own, so that a damaged one can be named. */
-const chunkBytes = 256 * 1024
+const smallStateBytes = 16 * 1024
+/** Each chunk of the state has a CRC of its own, so that it can be read and believed alone. */
+export const chunkBytes = 256 * 1024
 
-export function encodeCheckpoint(owner: SegmentOwner, checkpoint: Checkpoint): Uint8Array {
+function headerBytesFor(stateBytes: number): number {
+  return preludeBytes + 4 * Math.ceil(stateBytes / chunkBytes)
+}
+
+/** So much of a file's beginning holds its header, and all of a small state. */
+export function frontBytesOf(fileBytes: number): number {
+  return Math.min(fileBytes, headerBytesFor(fileBytes) + smallStateBytes)
+}
+
+/** The writes that make the file. The header holds the CRCs, so it comes with the last one. */
+export function* encodeCheckpoint(
+  owner: SegmentOwner,
+  checkpoint: Checkpoint,
+): Generator<CheckpointWrite, void> {
   const { state } = checkpoint
-  const chunks = Math.ceil(state.byteLength / chunkBytes)
-  const headerBytes = preludeBytes + 4 * chunks
-  const bytes = new Uint8Array(headerBytes + state.byteLength)
+  const crcs = new BlockCrcs(chunkBytes)
+  const headerBytes = headerBytesFor(state.byteLength)
+  let pieces: Uint8Array[] = []
+  let written = 0
+  for (const slice of slicesOf(state)) {
+    if (crcs.byteLength - written + slice.byteLength > limits.stateSliceBytes) {
+      yield { pieces, position: headerBytes + written }
+      pieces = []
+      written = crcs.byteLength
+    }
+    pieces.push(slice)
+    crcs.add(slice)
+  }
+  if (crcs.byteLength !== state.byteLength) {
+    throw new Error(`a state of ${state.byteLength} bytes has given ${crcs.byteLength}`)
+  }
+  if (written > 0) yield { pieces: pieces.splice(0), position: headerBytes + written }
+  yield { pieces: [encodeHeader(owner, checkpoint, crcs.values), ...pieces], position: 0 }
+}
+
+function* slicesOf({ pieces }: FrozenState): Generator<Uint8Array> {
+  for (const piece of pieces) {
+    for (let at = 0; at < piece.byteLength; at += limits.stateSliceBytes) {
+      yield piece.subarray(at, at + limits.stateSliceBytes)
+    }
+  }
+}
+
+function encodeHeader(
+  owner: SegmentOwner,
+  checkpoint: Checkpoint,
+  crcs: readonly number[],
+): Uint8Array {
+  const { state } = checkpoint
+  const headerBytes = headerBytesFor(state.byteLength)
+  const bytes = new Uint8Array(headerBytes)
   const view = viewOf(bytes)
   view.setUint32(0, magic)
   view.setUint32(8, formatVersion)
@@ -43,21 +109,18 @@ export function encodeCheckpoint(owner: SegmentOwner, checkpoint: Checkpoint): U
   view.setUint32(72, checkpoint.chain.high)
   view.setUint32(76, checkpoint.chain.low)
   writeUint64(view, 80, state.byteLength)
-  view.setUint32(88, chunks)
-  for (let chunk = 0; chunk < chunks; chunk += 1) {
-    const from = chunk * chunkBytes
-    view.setUint32(preludeBytes + 4 * chunk, crc32c(state.subarray(from, from + chunkBytes)))
-  }
-  bytes.set(state, headerBytes)
-  view.setUint32(4, crc32c(bytes.subarray(8, headerBytes)))
+  view.setUint32(88, crcs.length)
+  for (const [chunk, crc] of crcs.entries()) view.setUint32(preludeBytes + 4 * chunk, crc)
+  view.setUint32(4, crc32c(bytes.subarray(8)))
   return bytes
 }
 
-/** Undefined when damaged or of another replica; `version` for another format. */
-export function decodeCheckpoint(
+/** From the first bytes of a file. Undefined when damaged or of another replica; `version` for another format. */
+export function decodeHeader(
   owner: SegmentOwner,
   bytes: Uint8Array,
-): Checkpoint | 'version' | undefined {
+  fileBytes: number,
+): CheckpointHeader | 'version' | undefined {
   if (bytes.byteLength < preludeBytes) return undefined
   const view = viewOf(bytes)
   const headerBytes = view.getUint32(12)
@@ -66,20 +129,16 @@ export function decodeCheckpoint(
   if (view.getUint32(4) !== crc32c(bytes.subarray(8, headerBytes))) return undefined
   if (view.getUint32(8) !== formatVersion) return 'version'
   if (!isOf(owner, view)) return undefined
-  const state = bytes.subarray(headerBytes)
-  const chunks = view.getUint32(88)
-  if (state.byteLength !== readUint64(view, 80)) return undefined
-  for (let chunk = 0; chunk < chunks; chunk += 1) {
-    const from = chunk * view.getUint32(44)
-    const crc = crc32c(state.subarray(from, from + view.getUint32(44)))
-    if (crc !== view.getUint32(preludeBytes + 4 * chunk)) return undefined
-  }
-  return {
+  const stateBytes = readUint64(view, 80)
+  if (headerBytes !== headerBytesFor(stateBytes)) return undefined
+  if (headerBytes + stateBytes !== fileBytes) return undefined
+  const checkpoint = {
     index: readUint64(view, 56),
     term: readUint64(view, 64),
     chain: { high: view.getUint32(72), low: view.getUint32(76) },
-    state,
+    stateBytes,
   }
+  return { checkpoint, headerBytes, crcOf: (chunk) => view.getUint32(preludeBytes + 4 * chunk) }
 }
 
 function isOf(owner: SegmentOwner, view: DataView): boolean {
@@ -92,11 +151,39 @@ function isOf(owner: SegmentOwner, view: DataView): boolean {
   )
 }
 
-export function readCheckpointSync(
-  disk: Disk,
-  path: string,
-  owner: SegmentOwner,
-): Checkpoint | 'version' | undefined {
-  const bytes = readFileSync(disk, path)
-  return bytes === undefined ? undefined : decodeCheckpoint(owner, bytes)
+/** Judges a whole file, which it is fed from its first byte on in pieces of any size. */
+export class CheckpointCheck {
+  readonly #owner: SegmentOwner
+  readonly #fileBytes: number
+  /** The beginning of the file, with the header in it. */
+  readonly #front: Uint8Array
+  readonly #crcs = new BlockCrcs(chunkBytes)
+  #frontFilled = 0
+  #header: ReturnType<typeof decodeHeader>
+
+  constructor(owner: SegmentOwner, fileBytes: number) {
+    this.#owner = owner
+    this.#fileBytes = fileBytes
+    this.#front = new Uint8Array(frontBytesOf(fileBytes))
+  }
+
+  feed(bytes: Uint8Array): void {
+    const front = this.#front
+    const taken = bytes.subarray(0, front.byteLength - this.#frontFilled)
+    front.set(taken, this.#frontFilled)
+    this.#frontFilled += taken.byteLength
+    if (taken.byteLength > 0 && this.#frontFilled === front.byteLength) {
+      this.#header = decodeHeader(this.#owner, front, this.#fileBytes)
+      if (typeof this.#header === 'object') this.#crcs.add(front.subarray(this.#header.headerBytes))
+    }
+    this.#crcs.add(bytes.subarray(taken.byteLength))
+  }
+
+  /** As `decodeHeader`. */
+  finish(): StoredCheckpoint | 'version' | undefined {
+    const header = this.#header
+    if (typeof header !== 'object') return header
+    const { checkpoint, crcOf } = header
+    return this.#crcs.match(checkpoint.stateBytes, crcOf) ? checkpoint : undefined
+  }
 }

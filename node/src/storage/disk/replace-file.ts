@@ -8,18 +8,28 @@ import type { Disk, DiskError, DiskFile, Done } from './disk.ts'
 export const backgroundPieceBytes = 256 * 1024
 
 export function replaceFile(disk: Disk, path: string, bytes: Uint8Array, done: Done): void {
+  replaceFileBy<DiskError>(disk, path, (file, filled) => writePieces(file, bytes, 0, filled), done)
+}
+
+/** `fill` writes the content. */
+export function replaceFileBy<Failure extends Error>(
+  disk: Disk,
+  path: string,
+  fill: (file: DiskFile, filled: (error: Failure | undefined) => void) => void,
+  done: (error: Failure | DiskError | undefined) => void,
+): void {
   const temporary = `${path}.tmp`
   create(disk, temporary, (openError, file) => {
     if (openError !== undefined) {
       done(openError)
       return
     }
-    const finish = (error: DiskError | undefined): void => {
+    const finish = (error: Failure | DiskError | undefined): void => {
       file.close()
       if (error !== undefined) disk.remove(temporary, () => done(error))
       else rename(disk, temporary, path, done)
     }
-    writePieces(file, bytes, 0, (error) => {
+    fill(file, (error) => {
       if (error !== undefined) finish(error)
       else file.sync(finish)
     })

@@ -2,18 +2,20 @@
 // then the WAL. Changes nothing, not even what a start would repair; verifies header, payload and
 // chain of each entry and stops at damage. The caller holds the data lock. For `storage dump` and
 // for oracles of a simulation.
-import { QuorateError } from '@quorate/protocol'
+import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import type { Checkpoint } from '../checkpoints/checkpoint.ts'
+import { checkCheckpointSync } from '../checkpoints/checkpoint-file.ts'
 import type { Disk } from '../disk/disk.ts'
 import { chainText } from '../log/chain.ts'
 import { entryOf, verifyEntry } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
 import { EntryType, type GroupId, type LogEntry } from '../log/log-entry.ts'
 import { readStoreSync } from '../recovery.ts'
+import { checkpointPath } from '../replica-files.ts'
 import type { RecoveredReplica } from '../replica-recovery.ts'
 import type { Segment } from '../segments/segment.ts'
 import { indexBlockType } from '../segments/segment-format.ts'
+import type { WalIdentity } from '../wal/wal-file.ts'
 import type { StorageEvent } from '../wal/wal-recovery.ts'
 
 export interface DumpRow {
@@ -43,7 +45,7 @@ export interface DumpedGroup {
   readonly term: number
   readonly votedFor: number
   /** The newest readable one. */
-  readonly checkpoint: Checkpoint | undefined
+  readonly checkpoint: (LogPoint & { readonly state: Uint8Array }) | undefined
   readonly rows: Iterable<DumpRow>
   /** What the rows are of; each walk reads the files again. */
   entries(): Iterable<LogEntry>
@@ -76,7 +78,7 @@ export function dumpStorage(disk: Disk, folder: string): Dump {
       logStartIndex: log.start.index,
       lastIndex: log.lastIndex,
       ...record.hardState,
-      checkpoint: replica.checkpoint,
+      checkpoint: checkpointOf(disk, store.identity, replica),
       rows: rowsOf(disk, replica),
       entries: () => entriesOf(disk, replica),
     }
@@ -87,6 +89,22 @@ export function dumpStorage(disk: Disk, folder: string): Dump {
   )
   const { nodeId, clusterId } = store.identity
   return { nodeId, clusterId, groups, events: store.events }
+}
+
+function checkpointOf(
+  disk: Disk,
+  identity: WalIdentity,
+  { log, checkpoint }: RecoveredReplica,
+): DumpedGroup['checkpoint'] {
+  if (checkpoint === undefined) return undefined
+  const { stateBytes, ...point } = checkpoint
+  const owner = { identity, group: log.group, replicaId: log.replicaId }
+  const pieces: Uint8Array[] = []
+  const path = checkpointPath(log.folder, point.index)
+  const found = checkCheckpointSync(disk, path, owner, (bytes) => pieces.push(bytes))
+  if (typeof found !== 'object') return undefined
+  const file = joinChunks(chunksOf(...pieces))
+  return { ...point, state: file.subarray(file.byteLength - stateBytes) }
 }
 
 function* rowsOf(disk: Disk, { log, record, walEntries }: RecoveredReplica): Generator<DumpRow> {

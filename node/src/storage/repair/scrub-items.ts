@@ -1,7 +1,7 @@
 // The files that a cycle of scrubbing reads, each with the check of its bytes: segments entry by
 // entry, checkpoints chunk by chunk. A file may go away while the cycle is under way. Does no IO.
 // Next stop: scrubber.ts feeds them.
-import { decodeCheckpoint } from '../checkpoints/checkpoint.ts'
+import { CheckpointCheck } from '../checkpoints/checkpoint.ts'
 import type { GroupLogState } from '../log/group-log.ts'
 import { checkpointPath } from '../replica-files.ts'
 import type { Segment, SegmentOwner } from '../segments/segment.ts'
@@ -91,8 +91,7 @@ class CheckpointItem implements ScrubItem {
   readonly #log: GroupLogState
   readonly #index: number
   readonly #owner: SegmentOwner
-  #bytes = new Uint8Array(0)
-  #filled = 0
+  #check: CheckpointCheck | undefined
 
   constructor(log: GroupLogState, index: number, owner: SegmentOwner) {
     this.path = checkpointPath(log.folder, index)
@@ -107,18 +106,16 @@ class CheckpointItem implements ScrubItem {
 
   begin(fileBytes: number): void {
     this.sizeBytes = fileBytes
-    this.#bytes = new Uint8Array(fileBytes)
-    this.#filled = 0
+    this.#check = new CheckpointCheck(this.#owner, fileBytes)
   }
 
   feed(bytes: Uint8Array): void {
-    this.#bytes.set(bytes, this.#filled)
-    this.#filled += bytes.byteLength
+    this.#check!.feed(bytes)
   }
 
   finish(): ScrubFinding[] {
-    const found = decodeCheckpoint(this.#owner, this.#bytes)
-    this.#bytes = new Uint8Array(0)
+    const found = this.#check!.finish()
+    this.#check = undefined
     if (typeof found === 'object' && found.index === this.#index) return []
     return [this.#finding('it is damaged', this.sizeBytes)]
   }

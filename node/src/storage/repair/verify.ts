@@ -3,7 +3,7 @@
 // What a start would make of it decides the state of each replica. Changes nothing. The caller holds
 // the data lock. Printed by cli/storage-verify.ts.
 import { QuorateError } from '@quorate/protocol'
-import { readCheckpointSync } from '../checkpoints/checkpoint.ts'
+import { checkCheckpointSync } from '../checkpoints/checkpoint-file.ts'
 import type { Disk } from '../disk/disk.ts'
 import { DiskError } from '../disk/disk.ts'
 import { quorateErrorOf } from '../disk/disk-error.ts'
@@ -207,7 +207,7 @@ function replicaRanges(
     if (index === undefined) return []
     const file = checkpointPath(log.folder, index)
     const to = sizeOf(disk, file)
-    const found = readCheckpointSync(disk, file, owner)
+    const found = checkCheckpointSync(disk, file, owner)
     const state = found === undefined ? 'damaged' : 'good'
     return [{ kind: 'checkpoint', file, from: 0, to, state, ...named }]
   })

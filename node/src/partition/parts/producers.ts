@@ -1,17 +1,28 @@
 // Which batches of which producers a partition has: the memory that makes a resent batch a
 // duplicate instead of a second copy. Judges a batch by producer id, epoch and sequence, at a given
 // log time; remembers an accepted one. Pure and without a clock: producers expire by append time.
-// Used twice with the same code: by machine.ts for what is applied, through admission.ts for the
-// log's end.
+// The first part of machine.ts (part.ts); admission.ts asks a layer of it for the log's end.
 //
 // Epochs start at sequence 0, so the number of records accepted in the epoch is also the next
 // sequence (modulo 2^31, where the 31-bit sequence of the wire wraps).
-import type { BatchHeader, ErrorCode } from '@quorate/protocol'
-import { limits } from '../limits.ts'
-import { RecencyMap } from './recency-map.ts'
+//
+//   row   = id:uint64 epoch:uint16 accepted:uint64 last-append-time:uint64 count:uint8 *batch
+//   batch = first:uint64 count:uint32 base-offset:uint64 index:uint64
+import {
+  type BatchHeader,
+  type ErrorCode,
+  type FieldReader,
+  type FieldWriter,
+  QuorateError,
+} from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import type { Part, PartKind, Section, Step } from '../part.ts'
+import { type Row, type Rows, Table } from '../table.ts'
+import { TableLayer } from '../table-layer.ts'
 
 /** A batch that can be recognised. */
-export interface RememberedBatch {
+interface RememberedBatch {
   /** Position of its first record among all records of the epoch. */
   readonly first: number
   readonly count: number
@@ -24,6 +35,7 @@ export interface Producer {
   readonly epoch: number
   /** Records accepted in this epoch. Invariant: equals the end of the last remembered batch. */
   readonly accepted: number
+  /** Less the jumps of the calendar that its table had seen by then. */
   readonly lastAppendTimeMs: number
   /** Oldest first. Invariant: 1 to `limits.producerWindowBatches`, adjacent. */
   readonly window: readonly RememberedBatch[]
@@ -49,31 +61,80 @@ const behindMax = 2 ** 30
 const next: SequenceVerdict = { kind: 'next' }
 const nextForSilent: SequenceVerdict = { kind: 'next', givesUp: true }
 
-export class ProducerTable {
+const producerBytes = 27
+const batchBytes = 28
+
+export function producersWithin(tableLimits: ProducerTableLimits): PartKind<ProducerTable> {
+  return {
+    tag: 1,
+    entryTypes: [EntryType.records],
+    rowBytesMax: producerBytes + 0xff * batchBytes,
+    create: () => new ProducerTable(tableLimits),
+  }
+}
+
+export const producers: PartKind<ProducerTable> = producersWithin(limits)
+
+/** Its result is the offset that the sender of the entry's batch is told; −1 without a batch. */
+export class ProducerTable implements Part<number> {
   readonly #limits: ProducerTableLimits
   /** By last append: log time never goes back. */
-  #producers: RecencyMap<Producer>
+  readonly #table: Table<number, Producer>
+  /** The table, or a layer over it. */
+  #producers: Rows<number, Producer>
+  /** Added to the time in each row: a jump of the calendar moves them all, and touches none. */
+  #jumpsMs = 0
 
   constructor(
     tableLimits: ProducerTableLimits,
-    producers: Iterable<readonly [number, Producer]> = [],
+    table: Table<number, Producer> = new Table(bytesOf),
   ) {
     this.#limits = tableLimits
-    this.#producers = new RecencyMap(producers)
+    this.#table = table
+    this.#producers = table
   }
 
   get size(): number {
     return this.#producers.size
   }
-
-  /** Oldest last append first: part of the state's bytes. */
-  entries(): IterableIterator<[number, Producer]> {
-    return this.#producers.entries()
+  get byteLength(): number {
+    return this.#producers.byteLength
   }
 
-  /** An independent copy; producers themselves are immutable and shared. */
-  fork(): ProducerTable {
-    return new ProducerTable(this.#limits, this.#producers.entries())
+  objection({ entry, header }: Step): string | undefined {
+    const verdict = header === undefined ? next : this.judge(header, entry.appendTimeMs)
+    if (verdict.kind === 'duplicate') return `duplicate of the entry at or before ${verdict.index}`
+    return verdict.kind === 'refused' ? `${verdict.code}: ${verdict.detail}` : undefined
+  }
+
+  apply({ entry, header, calendarJumpMs }: Step): number {
+    const { index, appendTimeMs } = entry
+    this.#jumpsMs += calendarJumpMs
+    if (header !== undefined) this.record(header, index, header.baseOffset, appendTimeMs)
+    this.expire(index, appendTimeMs)
+    return header?.baseOffset ?? -1
+  }
+
+  layer(): ProducerTable {
+    const layer = new ProducerTable(this.#limits, this.#table)
+    layer.#producers = new TableLayer(this.#table)
+    layer.#jumpsMs = this.#jumpsMs
+    return layer
+  }
+
+  freeze(): Section<Row<number, Producer>> {
+    const jumpsMs = this.#jumpsMs
+    return {
+      count: this.#table.size,
+      byteLength: this.#table.byteLength,
+      rows: this.#table.freeze(),
+      bytesOf: ({ value }) => bytesOf(value),
+      write: (writer, row) => writeProducer(writer, row, jumpsMs),
+    }
+  }
+
+  restore(reader: FieldReader): void {
+    this.#table.set(reader.uint64(), readProducer(reader))
   }
 
   /** What the batch is if it were appended now. Changes nothing. */
@@ -117,32 +178,23 @@ export class ProducerTable {
     kept.push(batch)
     // `judge` has let a newcomer in: whoever is the oldest may go.
     const isFull = known === undefined && this.#producers.size >= this.#limits.producersMax
-    if (isFull) this.#producers.deleteOldest()
+    if (isFull) this.#producers.delete(this.#producers.oldest()!.key)
     this.#producers.set(producerId, {
       epoch: producerEpoch,
       accepted: first + count,
-      lastAppendTimeMs: appendTimeMs,
+      lastAppendTimeMs: appendTimeMs - this.#jumpsMs,
       window: kept,
     })
   }
 
   /**
-   * Frees expired producers, a bounded number every so many indexes: the order of the map makes
+   * Frees expired producers, a bounded number every so many indexes: the order of the table makes
    * the oldest cheap to find, but not free.
    */
   expire(index: number, appendTimeMs: number): void {
     if (index % limits.producerPurgeEveryEntries === 0) {
       this.#expireOldest(limits.producerPurgeMax, appendTimeMs)
     }
-  }
-
-  /** The calendar has jumped ahead: nobody has been silent for longer than before. */
-  jump(byMs: number): void {
-    const moved = [...this.#producers.entries()].map(([id, producer]) => {
-      const lastAppendTimeMs = producer.lastAppendTimeMs + byMs
-      return [id, { ...producer, lastAppendTimeMs }] as const
-    })
-    this.#producers = new RecencyMap(moved)
   }
 
   #judgeNewcomer(header: BatchHeader, present: boolean, appendTimeMs: number): SequenceVerdict {
@@ -154,21 +206,26 @@ export class ProducerTable {
       )
     }
     if (present || this.#producers.size < this.#limits.producersMax) return next
-    const silentMs = appendTimeMs - (this.#producers.oldest()?.lastAppendTimeMs ?? appendTimeMs)
+    const oldest = this.#producers.oldest()
+    const silentMs = oldest === undefined ? 0 : this.#silentMs(oldest.value, appendTimeMs)
     if (silentMs >= this.#limits.producerExpiryMs) return next
     if (silentMs > this.#limits.producerSilenceMs) return nextForSilent
     return tableFull(this.#producers.size)
   }
 
+  #silentMs(producer: Producer, appendTimeMs: number): number {
+    return appendTimeMs - this.#jumpsMs - producer.lastAppendTimeMs
+  }
+
   #isExpired(producer: Producer, appendTimeMs: number): boolean {
-    return appendTimeMs - producer.lastAppendTimeMs >= this.#limits.producerExpiryMs
+    return this.#silentMs(producer, appendTimeMs) >= this.#limits.producerExpiryMs
   }
 
   #expireOldest(max: number, appendTimeMs: number): void {
     for (let left = max; left > 0; left -= 1) {
       const oldest = this.#producers.oldest()
-      if (oldest === undefined || !this.#isExpired(oldest, appendTimeMs)) return
-      this.#producers.deleteOldest()
+      if (oldest === undefined || !this.#isExpired(oldest.value, appendTimeMs)) return
+      this.#producers.delete(oldest.key)
     }
   }
 }
@@ -205,4 +262,45 @@ function judgeSequence(header: BatchHeader, known: Producer): SequenceVerdict {
 
 function refused(code: ErrorCode, detail: string): SequenceVerdict {
   return { kind: 'refused', code, detail }
+}
+
+function bytesOf({ window }: Producer): number {
+  return producerBytes + window.length * batchBytes
+}
+
+function writeProducer(writer: FieldWriter, row: Row<number, Producer>, jumpsMs: number): void {
+  const { key: id, value: producer } = row
+  writer.uint64(id)
+  writer.uint16(producer.epoch)
+  writer.uint64(producer.accepted)
+  writer.uint64(producer.lastAppendTimeMs + jumpsMs)
+  writer.uint8(producer.window.length)
+  for (const { first, count, baseOffset, index } of producer.window) {
+    writer.uint64(first)
+    writer.uint32(count)
+    writer.uint64(baseOffset)
+    writer.uint64(index)
+  }
+}
+
+function readProducer(reader: FieldReader): Producer {
+  const epoch = reader.uint16()
+  const accepted = reader.uint64()
+  const lastAppendTimeMs = reader.uint64()
+  const window: RememberedBatch[] = []
+  for (let left = reader.uint8(); left > 0; left--) window.push(readBatch(reader))
+  const last = window.at(-1)
+  if (last === undefined || last.first + last.count !== accepted) {
+    throw new QuorateError('QUORATE_STORAGE_DAMAGED', 'checkpoint: producer without its last batch')
+  }
+  return { epoch, accepted, lastAppendTimeMs, window }
+}
+
+function readBatch(reader: FieldReader): RememberedBatch {
+  return {
+    first: reader.uint64(),
+    count: reader.uint32(),
+    baseOffset: reader.uint64(),
+    index: reader.uint64(),
+  }
 }

@@ -1,0 +1,53 @@
+// The seam between the partition machine and its parts. A part remembers one thing about the log,
+// such as producers and their sequences: it is one file in parts/ with `apply`, a result for whoever
+// waits and its own section in the checkpoint, and a line in part-kinds.ts. Types only; machine.ts
+// calls the parts, and machine-codec.ts frames their sections.
+import type { BatchHeader, FieldReader, FieldWriter } from '@quorate/protocol'
+import type { EntryType, LogEntry } from '../storage/log/log-entry.ts'
+
+/** An entry, with what the machine has read of it. */
+export interface Step {
+  readonly entry: LogEntry
+  /** Of its batch, when it has records. */
+  readonly header: BatchHeader | undefined
+  /** How far the calendar has jumped ahead before it: nothing is older for that. Mostly 0. */
+  readonly calendarJumpMs: number
+}
+
+/** A part in the applied state, or at the log's end. */
+export interface Part<Result = unknown> {
+  /** Of its rows in a checkpoint. */
+  readonly byteLength: number
+  /** Why no leader can have admitted this entry. Changes nothing. */
+  objection(step: Step): string | undefined
+  /** Every entry to which no part objects. The leader's services are given the result. */
+  apply(step: Step): Result
+  /** The same part over layers of its tables. This one must go on with the same entries. */
+  layer(): Part<Result>
+  /** Its rows of this moment, to be written later. Not of a layer. */
+  freeze(): Section
+  /** Takes the next row of its section. Throws a QuorateError for what is none. */
+  restore(reader: FieldReader): void
+}
+
+export interface Section<Row = unknown> {
+  readonly count: number
+  readonly byteLength: number
+  /** Can be walked more than once. */
+  readonly rows: Iterable<Row>
+  bytesOf(row: Row): number
+  write(writer: FieldWriter, row: Row): void
+}
+
+export interface PartKind<Kind extends Part = Part> {
+  /** Names its section, for ever. Rows of another layout get another tag. */
+  readonly tag: number
+  /**
+   * Types of entries that are its own. Admission lets them in from the level of this part on
+   * (level.ts), and only they may give it rows: so no older version meets its section.
+   */
+  readonly entryTypes: readonly EntryType[]
+  readonly rowBytesMax: number
+  /** Before the first entry. */
+  create(): Kind
+}

@@ -1,0 +1,160 @@
+// The rows of a part of the partition machine, by key and in the order in which they were set last.
+// Nothing here copies the rows: admission works on a layer over the table (table-layer.ts), and a
+// checkpoint on a frozen view of it. Both rest on one rule: a row is never changed, and knows by
+// which change of the table it began and by which it ended. Used by the files in parts/.
+
+/** What a part asks of its rows, the same in the applied state and at the log's end. */
+export interface Rows<Key, Value> {
+  readonly size: number
+  /** Of all rows in a checkpoint. */
+  readonly byteLength: number
+  get(key: Key): Value | undefined
+  /** Makes it the newest. The value must not be changed afterwards: frozen views share it. */
+  set(key: Key, value: Value): void
+  delete(key: Key): void
+  oldest(): Row<Key, Value> | undefined
+}
+
+export interface Row<Key, Value> {
+  readonly key: Key
+  readonly value: Value
+  /** Number of the change that set it; the first one is 1. */
+  readonly began: number
+}
+
+interface KeptRow<Key, Value> extends Row<Key, Value> {
+  /** Number of the change that replaced or deleted it; 0 while it holds. */
+  ended: number
+}
+
+interface Page<Key, Value> {
+  /** Invariant: not empty, rising by `began`; only ever appended to, since frozen views share it. */
+  readonly rows: KeptRow<Key, Value>[]
+  /** Rows that hold. Invariant: at least half of them. */
+  held: number
+}
+
+export class Table<Key, Value> implements Rows<Key, Value> {
+  /** Of one row in a checkpoint. */
+  readonly bytesOf: (value: Value) => number
+  readonly #pageRows: number
+  readonly #byKey = new Map<Key, KeptRow<Key, Value>>()
+  readonly #pages: Page<Key, Value>[] = []
+  #changes = 0
+  #byteLength = 0
+  /** No row that began before this change holds any more. */
+  #oldestFrom = 0
+
+  constructor(bytesOf: (value: Value) => number, pageRows = 1024) {
+    this.bytesOf = bytesOf
+    this.#pageRows = pageRows
+  }
+
+  get size(): number {
+    return this.#byKey.size
+  }
+  get byteLength(): number {
+    return this.#byteLength
+  }
+  /** Rows set and deleted so far. */
+  get changes(): number {
+    return this.#changes
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#byKey.get(key)?.value
+  }
+
+  set(key: Key, value: Value): void {
+    this.#changes += 1
+    const before = this.#byKey.get(key)
+    const row = { key, value, began: this.#changes, ended: 0 }
+    this.#byKey.set(key, row)
+    this.#byteLength += this.bytesOf(value)
+    const last = this.#pages.at(-1)
+    if (last !== undefined && last.rows.length < this.#pageRows) {
+      last.rows.push(row)
+      last.held += 1
+    } else this.#pages.push({ rows: [row], held: 1 })
+    if (before !== undefined) this.#end(before)
+  }
+
+  delete(key: Key): void {
+    const row = this.#byKey.get(key)
+    if (row === undefined) return
+    this.#changes += 1
+    this.#byKey.delete(key)
+    this.#end(row)
+  }
+
+  oldest(): Row<Key, Value> | undefined {
+    const row = this.firstFrom(this.#oldestFrom)
+    if (row !== undefined) this.#oldestFrom = row.began
+    return row
+  }
+
+  /** The oldest row that holds and was set by this change or a later one. */
+  firstFrom(change: number): Row<Key, Value> | undefined {
+    for (let page = this.#pageFrom(change); page < this.#pages.length; page += 1) {
+      const { rows } = this.#pages[page]!
+      for (let at = firstThat(rows, ({ began }) => began >= change); at < rows.length; at += 1) {
+        if (rows[at]!.ended === 0) return rows[at]
+      }
+    }
+    return undefined
+  }
+
+  /** The rows of this moment, oldest first, whatever happens later. Costs a step for each page. */
+  freeze(): Iterable<Row<Key, Value>> {
+    const pages = this.#pages.map(({ rows }) => rows)
+    const changes = this.#changes
+    return {
+      *[Symbol.iterator]() {
+        for (const rows of pages) {
+          for (const row of rows) {
+            if (row.began <= changes && (row.ended === 0 || row.ended > changes)) yield row
+          }
+        }
+      },
+    }
+  }
+
+  #pageFrom(change: number): number {
+    return firstThat(this.#pages, ({ rows }) => rows[rows.length - 1]!.began >= change)
+  }
+
+  #end(row: KeptRow<Key, Value>): void {
+    row.ended = this.#changes
+    this.#byteLength -= this.bytesOf(row.value)
+    const at = this.#pageFrom(row.began)
+    const page = this.#pages[at]!
+    page.held -= 1
+    if (page.held * 2 < page.rows.length) this.#compact(at)
+  }
+
+  /** Neighbours with few rows join it, so that the pages stay few. */
+  #compact(at: number): void {
+    const pages = this.#pages
+    const isSmall = (page: number): boolean =>
+      page in pages && pages[page]!.held * 4 <= this.#pageRows
+    const first = isSmall(at - 1) ? at - 1 : at
+    const last = isSmall(at + 1) ? at + 1 : at
+    const rows: KeptRow<Key, Value>[] = []
+    for (let page = first; page <= last; page += 1) {
+      for (const row of pages[page]!.rows) if (row.ended === 0) rows.push(row)
+    }
+    if (rows.length === 0) pages.splice(first, last - first + 1)
+    else pages.splice(first, last - first + 1, { rows, held: rows.length })
+  }
+}
+
+/** Where `holds` begins to be true, which it then is to the end; the length when it never is. */
+function firstThat<Item>(items: readonly Item[], holds: (item: Item) => boolean): number {
+  let [low, high] = [0, items.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (holds(items[middle]!)) high = middle
+    else low = middle + 1
+  }
+  return low
+}

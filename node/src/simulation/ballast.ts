@@ -1,0 +1,89 @@
+// A part of the partition machine that only makes its state large: a row of text for each record. Tests
+// and benchmarks add it to their nodes to see checkpoints, snapshots and elections at that size. It is
+// also the shortest example of a part (partition/part.ts).
+import { type FieldReader, QuorateError } from '@quorate/protocol'
+import type { Part, PartKind, Section, Step } from '../partition/part.ts'
+import { partKinds } from '../partition/part-kinds.ts'
+import { type Row, type Rows, Table } from '../partition/table.ts'
+import { TableLayer } from '../partition/table-layer.ts'
+
+export interface BallastSize {
+  readonly rowBytes: number
+  /** From then on a record replaces the oldest row. */
+  readonly rowsMax: number
+}
+
+/** Of a row's key and the length of its text. */
+const frameBytes = 6
+
+export function ballast(size: BallastSize): PartKind<Ballast> {
+  const create = (): Ballast => new Ballast(size, new Table(() => size.rowBytes))
+  return { tag: 0xffff, entryTypes: [], rowBytesMax: size.rowBytes, create }
+}
+
+/** To every partition of this process, before a node starts in it. */
+export function addBallast(size: BallastSize): void {
+  const kinds = partKinds as PartKind[]
+  kinds.push(ballast(size))
+}
+
+/** Its result is the number of its rows. */
+class Ballast implements Part<number> {
+  readonly #size: BallastSize
+  readonly #table: Table<number, string>
+  readonly #rows: Rows<number, string>
+
+  constructor(size: BallastSize, table: Table<number, string>, rows: Rows<number, string> = table) {
+    this.#size = size
+    this.#table = table
+    this.#rows = rows
+  }
+
+  get byteLength(): number {
+    return this.#rows.byteLength
+  }
+
+  objection({ header }: Step): string | undefined {
+    if (header === undefined) return undefined
+    const due = Math.min(header.baseOffset, this.#size.rowsMax)
+    return this.#rows.size === due ? undefined : `${this.#rows.size} rows of ballast, not ${due}`
+  }
+
+  apply({ entry }: Step): number {
+    const { rowBytes, rowsMax } = this.#size
+    for (let offset = entry.baseOffset; offset < entry.nextOffset; offset += 1) {
+      // Changing the case gives a text its own memory: repeated ones share theirs.
+      const text = String(offset)
+        .padEnd(rowBytes - frameBytes, 'X')
+        .toLowerCase()
+      this.#rows.set(offset % rowsMax, text)
+    }
+    return this.#rows.size
+  }
+
+  layer(): Ballast {
+    return new Ballast(this.#size, this.#table, new TableLayer(this.#table))
+  }
+
+  freeze(): Section<Row<number, string>> {
+    return {
+      count: this.#table.size,
+      byteLength: this.#table.byteLength,
+      rows: this.#table.freeze(),
+      bytesOf: () => this.#size.rowBytes,
+      write: (writer, { key, value }) => {
+        writer.uint32(key)
+        writer.string(value)
+      },
+    }
+  }
+
+  restore(reader: FieldReader): void {
+    const key = reader.uint32()
+    const text = reader.string()
+    if (Number.parseInt(text, 10) % this.#size.rowsMax !== key) {
+      throw new QuorateError('QUORATE_STORAGE_DAMAGED', `checkpoint: ballast of row ${key}`)
+    }
+    this.#table.set(key, text)
+  }
+}

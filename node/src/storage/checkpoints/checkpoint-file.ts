@@ -1,0 +1,141 @@
+// One checkpoint file on a disk: written under a temporary name with one slice in each turn, and read
+// one checked chunk at a time. Which files there are, and what damage means, is up to
+// checkpoint-store.ts; the layout is in checkpoint.ts.
+import { crc32c } from '@quorate/protocol'
+import { asError } from '../../background-work.ts'
+import { type Disk, DiskError, type DiskFile } from '../disk/disk.ts'
+import { ofDisk } from '../disk/disk-error.ts'
+import { readBytesSync } from '../disk/read-bytes.ts'
+import { replaceFileBy } from '../disk/replace-file.ts'
+import type { SegmentOwner } from '../segments/segment.ts'
+import {
+  type Checkpoint,
+  CheckpointCheck,
+  type CheckpointHeader,
+  type CheckpointWrite,
+  chunkBytes,
+  decodeHeader,
+  encodeCheckpoint,
+  frontBytesOf,
+  type StoredCheckpoint,
+} from './checkpoint.ts'
+
+/** Bytes of a state, from `offset` to the end of the chunk there; none at the end of the state. */
+export interface CheckpointSlice {
+  readonly checkpoint: StoredCheckpoint
+  readonly offset: number
+  readonly data: Uint8Array
+}
+
+/** Undefined: damaged, or of another replica. */
+type SliceRead = (found: CheckpointSlice | DiskError | 'version' | undefined) => void
+
+/** One sync of hundreds of megabytes at the end would keep the WAL waiting behind it. */
+const writesPerSync = 128
+
+/** A defect in encoding is told like an error of the disk: nothing is left, and it can be tried again. */
+export function writeCheckpoint(
+  disk: Disk,
+  path: string,
+  owner: SegmentOwner,
+  checkpoint: Checkpoint,
+  done: (error?: Error) => void,
+): void {
+  const fill = (file: DiskFile, filled: (error: Error | undefined) => void): void => {
+    let writes: Iterator<CheckpointWrite, void> | undefined
+    let count = 0
+    const writeNext = (): void => {
+      writes ??= encodeCheckpoint(owner, checkpoint)
+      const { value } = writes.next()
+      if (value === undefined) filled(undefined)
+      else file.write(value.pieces, value.position, next)
+    }
+    const next = (error: DiskError | undefined): void => {
+      count += 1
+      try {
+        if (error !== undefined) filled(error)
+        else if (count % writesPerSync === 0) file.sync(next)
+        else writeNext()
+      } catch (thrown) {
+        filled(asError(thrown))
+      }
+    }
+    next(undefined)
+  }
+  replaceFileBy(disk, path, fill, (error) =>
+    done(error instanceof DiskError ? ofDisk(error) : error),
+  )
+}
+
+/** Keeps nothing open: the file may be removed between two slices. */
+export function readSlice(
+  disk: Disk,
+  path: string,
+  owner: SegmentOwner,
+  offset: number,
+  done: SliceRead,
+): void {
+  disk.open(path, 'read', (openError, file) => {
+    if (openError !== undefined) {
+      done(openError)
+      return
+    }
+    const finish: SliceRead = (found) => {
+      file.close()
+      done(found)
+    }
+    const fileBytes = file.sizeSync()
+    const front = new Uint8Array(frontBytesOf(fileBytes))
+    file.read(front, 0, (error, read) => {
+      const header = error ?? decodeHeader(owner, front.subarray(0, read), fileBytes)
+      if (typeof header !== 'object' || header instanceof DiskError) finish(header)
+      else readChunk(file, header, front.subarray(header.headerBytes, read), offset, finish)
+    })
+  })
+}
+
+/** `begun`: what came of the state with the header. */
+function readChunk(
+  file: DiskFile,
+  { checkpoint, headerBytes, crcOf }: CheckpointHeader,
+  begun: Uint8Array,
+  offset: number,
+  done: SliceRead,
+): void {
+  const { stateBytes } = checkpoint
+  const chunk = Math.floor(offset / chunkBytes)
+  const from = chunk * chunkBytes
+  const sliceOf = (bytes: Uint8Array): CheckpointSlice | undefined => {
+    if (crc32c(bytes) !== crcOf(chunk)) return undefined
+    return { checkpoint, offset, data: bytes.subarray(offset - from) }
+  }
+  if (offset >= stateBytes) done({ checkpoint, offset, data: new Uint8Array(0) })
+  else if (begun.byteLength === stateBytes) done(sliceOf(begun))
+  else {
+    const bytes = new Uint8Array(Math.min(chunkBytes, stateBytes - from))
+    file.read(bytes, headerBytes + from, (error) => done(error ?? sliceOf(bytes)))
+  }
+}
+
+/** Reads all of it, and gives each piece of the file to `take`. Undefined: missing or damaged. */
+export function checkCheckpointSync(
+  disk: Disk,
+  path: string,
+  owner: SegmentOwner,
+  take?: (bytes: Uint8Array) => void,
+): StoredCheckpoint | 'version' | undefined {
+  if (!disk.existsSync(path)) return undefined
+  const file = disk.openSync(path, 'read')
+  try {
+    const fileBytes = file.sizeSync()
+    const check = new CheckpointCheck(owner, fileBytes)
+    for (let position = 0; position < fileBytes; position += chunkBytes) {
+      const block = new Uint8Array(Math.min(chunkBytes, fileBytes - position))
+      check.feed(block.subarray(0, readBytesSync(file, block, position)))
+      take?.(block)
+    }
+    return check.finish()
+  } finally {
+    file.close()
+  }
+}

@@ -1,0 +1,88 @@
+// Whole nodes whose partition has a state of many slices, chunks and pieces. The ballast objects to the
+// next record when a row is missing, so a replica that takes part afterwards has all of them.
+import { afterEach, expect, test } from 'vitest'
+import { addBallast } from '../../src/simulation/ballast.ts'
+import { TestCluster } from './cluster.ts'
+
+const rowBytes = 60_000
+addBallast({ rowBytes, rowsMax: 10_000 })
+
+let cluster: TestCluster
+let sent: number
+
+afterEach(() => {
+  expect(cluster.defects).toEqual([])
+})
+
+function replicas(): { logStart?: number; startOffset?: number; endOffset?: number }[] {
+  return cluster.client('n1').call('describe', 'large').partitionStates[0].replicas
+}
+
+/** n3 is away while the others take so many records and retire them. */
+function retiredWithoutThird(seed: string, count: number, cacheBytesMax = 1024): void {
+  cluster = TestCluster.ready(seed, 3, { cacheBytesMax })
+  const client = cluster.client('n1')
+  client.create('large', { partitions: 1, retentionMs: 10_000, segmentMs: 3_600_000 })
+  cluster.stop('n3')
+  for (sent = 0; sent < count; sent += 1) expect(client.produce('large', 'x').error).toBeUndefined()
+  cluster.pass(30_000)
+  expect(replicas().filter(({ startOffset }) => startOffset === count)).toHaveLength(2)
+}
+
+function takesPart(): void {
+  cluster.untilReady()
+  cluster.pass(2000)
+  expect(cluster.client('n1').produce('large', 'x').error).toBeUndefined()
+  sent += 1
+  cluster.until('all have all', () => replicas().every(({ endOffset }) => endOffset === sent))
+}
+
+function happens(event: string): void {
+  cluster.until(event, () => cluster.events('n3', event).length > 0)
+}
+
+function damageThird(): void {
+  const { disk } = cluster.node('n3')
+  const files = disk.process()
+  const folder = `/data/groups/${files.listSync('/data/groups').at(-1)}`
+  for (const name of files.listSync(folder).filter((each) => each.startsWith('checkpoint'))) {
+    const path = `${folder}/${name}`
+    disk.damage.apply({ kind: 'zero', path, from: 10 * rowBytes, byteLength: 100 })
+  }
+}
+
+test('a state of 72 MB comes to a replica that was away, and again when its copy is damaged', () => {
+  retiredWithoutThird('large', 1200)
+  cluster.start('n3')
+  happens('snapshot.installed')
+  takesPart()
+  cluster.crash('n3', 'power')
+  damageThird()
+  cluster.start('n3')
+  happens('replica.state-fetched')
+  takesPart()
+}, 60_000)
+
+test('power that fails at any moment while a snapshot is written leaves the old log or the new', () => {
+  retiredWithoutThird('cut', 20)
+  let cuts = 0
+  cluster.start('n3')
+  const { simulation } = cluster
+  const isInstalled = () => cluster.events('n3', 'snapshot.installed').length > 0
+  // Each cut comes later, until one leaves the new log: then no snapshot is sent any more.
+  while (simulation.runUntilTrue(isInstalled, simulation.nowMs + 5000)) {
+    cluster.pass(2 * cuts++)
+    cluster.crash('n3', 'power')
+    cluster.start('n3')
+  }
+  expect(cuts).toBeGreaterThan(3)
+  takesPart()
+})
+
+test('a replica that catches up from memory over what is retired deletes it too', () => {
+  retiredWithoutThird('cut', 20, 1024 * 1024)
+  cluster.start('n3')
+  cluster.pass(15_000)
+  expect(cluster.events('n3', 'snapshot.installed')).toEqual([])
+  expect(new Set(replicas().map(({ logStart }) => logStart)).size).toBe(1)
+})
