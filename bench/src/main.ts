@@ -1,11 +1,13 @@
 // `npm run bench -- WHAT [options]`: runs one benchmark on a cluster of its own, prints its tables
 // and writes them with every single run below bench/results/.
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { coreMessaging } from './core-messaging.ts'
 import { failover } from './failover.ts'
+import { largeState } from './large-state/large-state.ts'
 import { latency } from './latency.ts'
 import { limit } from './limit.ts'
 import { manyPartitions } from './partitions.ts'
@@ -16,9 +18,10 @@ import { throughput } from './throughput.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation,
-                core-messaging or all
+                core-messaging, large-state or all
   --seconds N   of each single run (default 5)
-  --rounds N    of throughput, latency and simulation (default 3), and of partitions (default 1)
+  --rounds N    of throughput, latency, large-state and simulation (default 3), and of
+                partitions (default 1)
   --minutes N   of steady (default 10)
   --profile     throughput: print where the time of a leader goes
   --out FILE    report, without ending (default bench/results/DATE-WHAT)
@@ -56,6 +59,7 @@ async function main(): Promise<number> {
     failover,
     partitions: () => manyPartitions(rounds),
     'core-messaging': coreMessaging,
+    'large-state': () => largeState(rounds, dataFolder),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
     all: async () =>

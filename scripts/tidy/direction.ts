@@ -36,6 +36,8 @@ const rooms = [
   ...['assembly', 'handlers', 'doors', 'partition', 'metadata', 'replication'],
   ...['core-messaging', 'mesh', 'storage', 'observe', ''],
 ]
+/** Measures parts of the broker that no package exports: an exported name would be there for ever. */
+const looksInside = /^bench\/src\/large-state\//
 const entries = /^node\/src\/(?:main|index)\.ts$/
 const product = /^(?:protocol|raft|actors|client|node)\/src\//
 const testing = /^(?:[\w-]+\/src\/testing|node\/src\/(?:simulation|laboratory))\//
@@ -61,6 +63,7 @@ function relativeProblem(
   const target = targetOf(repository, path, specifier)
   if (target === undefined) return undefined
   if (!repository.files.has(target)) return `'${specifier}' is no file`
+  if (looksInside.test(path) && target.startsWith('node/src/')) return undefined
   if (workspaceOf(path) !== workspaceOf(target) && !target.startsWith('scripts/')) {
     return `'${specifier}' leaves the package; import it by its name`
   }

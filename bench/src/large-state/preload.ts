@@ -1,0 +1,6 @@
+// Loaded into each node of away-replica.ts before it starts. Its partitions then keep a row for each
+// record.
+import { addBallast } from '../../../node/src/simulation/ballast.ts'
+import { stateSize } from './size.ts'
+
+addBallast(stateSize)
