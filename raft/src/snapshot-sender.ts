@@ -49,7 +49,9 @@ export function continueWithChunk<Entry extends RaftEntry>(
   if (transfer === undefined || !transfer.isReading || transfer.offset !== offset) return
   // Nothing read, or too much: asked again with a later heartbeat reply.
   const isEmpty = data.length === 0 && offset < totalBytes
-  if (isEmpty || offset + data.length > totalBytes || snapshot.index > raft.log.commit) return
+  // No bytes behind the end are right: the log start has moved to a shorter snapshot.
+  const isTooMuch = data.length > 0 && offset + data.length > totalBytes
+  if (isEmpty || isTooMuch || snapshot.index > raft.log.commit) return
   if (!transfer.isContinuedBy(snapshot, totalBytes)) {
     transfer.restart()
     readChunk(raft, progress, transfer)

@@ -134,6 +134,15 @@ describe('a leader whose host has no entries for a peer', () => {
     expect(message).toMatchObject({ snapshot: moved, offset: 0 })
   })
 
+  test('starts over also when the new snapshot is shorter than what the peer holds', () => {
+    const solo = inSnapshotState()
+    read(solo, 0)
+    solo.receive(3, chunkReply(2, 2))
+    const shorter = { snapshot: { ...point, index: 5, term: 2 }, totalBytes: 1, data: bytes(0, 0) }
+    const effects = solo.input({ type: 'snapshot-read', to: 3, offset: 2, ...shorter })
+    expect(only(effects, 'read-snapshot')[0]?.offset).toBe(0)
+  })
+
   test('asks for nothing while the host is reading, and again when the host is silent', () => {
     const solo = inSnapshotState()
     solo.nowMs += 700
