@@ -33,6 +33,8 @@ const magic = 0x5153_4e50
 const formatVersion = 1
 const fixedBytes = 64
 const blockBytes = 64 * 1024
+/** Enough for a state of 64 GiB: a header that claims more is damaged, and is not collected. */
+const headerBytesMax = 4 * 1024 * 1024
 
 /** To be given all of the state before the header can be made. */
 export function snapshotCrcs(): BlockCrcs {
@@ -80,6 +82,7 @@ export class SnapshotDecoder {
   take(bytes: Uint8Array): void {
     let rest = bytes
     while (rest.byteLength > 0 && this.#missingBytes() > 0) {
+      if (this.#missingBytes() > headerBytesMax) return
       const taken = rest.subarray(0, this.#missingBytes())
       this.#header = joinChunks(chunksOf(this.#header, taken))
       rest = rest.subarray(taken.byteLength)

@@ -72,6 +72,8 @@ export class ReplicaMaintenance {
   #machine: MaintainedMachine
   /** Up to this size of the log, applying it again is cheaper than writing the state. */
   #worthLogBytes = 0
+  /** Under way: on a full disk they wait for the manifest. */
+  #drops = 0
   #heldBy: string | undefined
   /** Since when replicas that are catching up hold retention back. */
   #heldSinceMs: number | undefined
@@ -91,6 +93,7 @@ export class ReplicaMaintenance {
   restored(machine: MaintainedMachine, index: number): void {
     this.#machine = machine
     this.#checkpointer.restart(index)
+    this.#stateHas(this.#options.freeze().byteLength)
   }
 
   /** Why retention waits; undefined when it does not. */
@@ -155,7 +158,7 @@ export class ReplicaMaintenance {
   look(): void {
     this.#checkpointer.retry()
     // A replica that catches up may apply a log start before the segment below it is written.
-    this.dropRetired()
+    if (this.#drops === 0) this.dropRetired()
     this.#options.host.releaseEvicted()
   }
 
@@ -240,7 +243,9 @@ export class ReplicaMaintenance {
     const { host, event, inTurn } = this.#options
     if (index <= host.log.start.index) return
     const hadHoles = host.log.holes().length > 0
+    this.#drops += 1
     host.log.dropBelow(index, (error) => {
+      this.#drops -= 1
       if (error !== undefined) event('retention.failed', { index, reason: error.message })
       else if (hadHoles) inTurn(() => host.holesChanged())
     })

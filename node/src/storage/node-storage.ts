@@ -74,8 +74,7 @@ export class NodeStorage implements Storage {
       rewritten: (path) => this.#damage.rewritten(path),
       scrubFound: (finding) => this.#damageFound(finding),
     })
-    const { remover, pending } = this.#parts
-    this.#checkpoints = new CheckpointStore(disk, store.identity, remover, pending, (finding) =>
+    this.#checkpoints = new CheckpointStore(disk, store.identity, this.#parts, (finding) =>
       this.#damageFound(finding),
     )
     this.#damage = new DamageBook(store, () => this.#logs())
@@ -298,9 +297,7 @@ export class NodeStorage implements Storage {
       reader: this.#parts.reader,
       holeFound: (_, hole) => this.#handlers.holeFound?.(log.key, hole),
       committed: () => this.#committed(log),
-      dropBelow: (each, index, done) => {
-        this.#parts.segments.reply({ type: 'drop-below', log: each, index, done })
-      },
+      dropBelow: (each, index, done) => this.#checkpoints.dropBelow(each, index, done),
     })
   }
 

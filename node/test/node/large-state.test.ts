@@ -41,14 +41,11 @@ function happens(event: string): void {
   cluster.until(event, () => cluster.events('n3', event).length > 0)
 }
 
-function damageThird(): void {
-  const { disk } = cluster.node('n3')
-  const files = disk.process()
+function checkpointsOfThird(): string[] {
+  const files = cluster.node('n3').disk.process()
   const folder = `/data/groups/${files.listSync('/data/groups').at(-1)}`
-  for (const name of files.listSync(folder).filter((each) => each.startsWith('checkpoint'))) {
-    const path = `${folder}/${name}`
-    disk.damage.apply({ kind: 'zero', path, from: 10 * rowBytes, byteLength: 100 })
-  }
+  const names = files.listSync(folder).filter((name) => name.startsWith('checkpoint'))
+  return names.map((name) => `${folder}/${name}`)
 }
 
 test('a state of 72 MB comes to a replica that was away, and again when its copy is damaged', () => {
@@ -57,25 +54,31 @@ test('a state of 72 MB comes to a replica that was away, and again when its copy
   happens('snapshot.installed')
   takesPart()
   cluster.crash('n3', 'power')
-  damageThird()
+  for (const path of checkpointsOfThird()) {
+    cluster
+      .node('n3')
+      .disk.damage.apply({ kind: 'zero', path, from: 10 * rowBytes, byteLength: 100 })
+  }
   cluster.start('n3')
   happens('replica.state-fetched')
   takesPart()
 }, 60_000)
 
 test('power that fails at any moment while a snapshot is written leaves the old log or the new', () => {
-  retiredWithoutThird('cut', 20)
+  retiredWithoutThird('cut', 30)
   let cuts = 0
+  let halfWritten = 0
   cluster.start('n3')
   const { simulation } = cluster
   const isInstalled = () => cluster.events('n3', 'snapshot.installed').length > 0
   // Each cut comes later, until one leaves the new log: then no snapshot is sent any more.
   while (simulation.runUntilTrue(isInstalled, simulation.nowMs + 5000)) {
-    cluster.pass(2 * cuts++)
+    cluster.pass(cuts++)
+    if (checkpointsOfThird().some((path) => path.endsWith('.tmp'))) halfWritten += 1
     cluster.crash('n3', 'power')
     cluster.start('n3')
   }
-  expect(cuts).toBeGreaterThan(3)
+  expect(halfWritten).toBeGreaterThan(3)
   takesPart()
 })
 
@@ -84,5 +87,5 @@ test('a replica that catches up from memory over what is retired deletes it too'
   cluster.start('n3')
   cluster.pass(15_000)
   expect(cluster.events('n3', 'snapshot.installed')).toEqual([])
-  expect(new Set(replicas().map(({ logStart }) => logStart)).size).toBe(1)
+  for (const { logStart } of replicas()) expect(logStart).toBeGreaterThan(20)
 })

@@ -9,7 +9,7 @@ import { operation } from './damage-operations.ts'
 const failedOnce: [Operation[], number, number][] = JSON.parse(
   readFileSync(new URL('failed-once.json', import.meta.url), 'utf8'),
 )
-/** More, and other ones each time, for a long search. */
+/** More for a long search. */
 const runs = Number(process.env['RUNS'] ?? 150)
 
 test(

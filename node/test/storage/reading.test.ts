@@ -190,6 +190,39 @@ describe('retention', () => {
 })
 
 describe('checkpoints', () => {
+  function withCheckpoints(seed: string): TestNode {
+    const { node, entries } = layered(seed)
+    for (const index of [10, 20, 30]) {
+      const checkpoint = { ...entries[index - 1]!, state: chunksOf(new Uint8Array(5)) }
+      node.wait((done) => node.storage.saveCheckpoint(metadata, checkpoint, done))
+    }
+    return node
+  }
+
+  test('go with their segments: the next one may need their room', () => {
+    const node = withCheckpoints('room')
+    node.wait((done) => node.log().dropBelow(20, done))
+    expect(node.log().checkpoints()).toEqual([20, 30])
+  })
+
+  test('let no log begin earlier again, when two drops are under way', () => {
+    const node = withCheckpoints('two-drops')
+    node.log().dropBelow(20, () => {})
+    node.wait((done) => node.log().dropBelow(10, done))
+    expect(node.log().start.index).toBe(20)
+    node.crash('power').open()
+    expect([node.log().start.index, node.opened.damage]).toEqual([20, []])
+  })
+
+  test('are not lost to a replica that begins while no descriptor is free', () => {
+    const node = withCheckpoints('descriptors')
+    node.disk.fail({ operation: 'open', path: /checkpoint/, code: 'EMFILE', times: 3 })
+    const [, recovered] = node.wait<[Error?, unknown?]>((done) =>
+      node.storage.recover(metadata, () => {}, done),
+    )
+    expect(recovered).toMatchObject({ checkpoint: { index: 30 } })
+  })
+
   test('keep those from the log start on, and the newest two', () => {
     const { node, entries } = layered('checkpoints')
     const save = (index: number) => {

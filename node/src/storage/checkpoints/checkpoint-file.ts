@@ -84,7 +84,14 @@ export function readSlice(
       file.close()
       done(found)
     }
-    const fileBytes = file.sizeSync()
+    let fileBytes: number
+    try {
+      fileBytes = file.sizeSync()
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+      finish(error)
+      return
+    }
     const front = new Uint8Array(frontBytesOf(fileBytes))
     file.read(front, 0, (error, read) => {
       const header = error ?? decodeHeader(owner, front.subarray(0, read), fileBytes)

@@ -2,27 +2,28 @@
 // needed: kept are all at or above the log start (each may become the snapshot) and the newest two. One
 // that turns out damaged is told of, and taken from the list.
 // The caller has made sure that the WAL holds the index. Next stop: checkpoint-file.ts.
-import { type Disk, DiskError } from '../disk/disk.ts'
-import type { Remover } from '../disk/remover.ts'
+import { type Disk, DiskError, mayPass } from '../disk/disk.ts'
 import { sameChain } from '../log/chain.ts'
 import type { GroupLogState } from '../log/group-log.ts'
-import type { Pending } from '../pending.ts'
 import { mayBeDamage } from '../repair/read-damage.ts'
 import type { ScrubFinding } from '../repair/scrub-items.ts'
 import { checkpointPath } from '../replica-files.ts'
 import type { SegmentOwner } from '../segments/segment.ts'
+import type { DropBelow } from '../segments/segment-drop.ts'
+import type { StorageParts } from '../storage-parts.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
 import type { Checkpoint, StoredCheckpoint } from './checkpoint.ts'
 import { type CheckpointSlice, readSlice, writeCheckpoint } from './checkpoint-file.ts'
 import { readThrough } from './read-through.ts'
+
+type SliceCame = (slice: CheckpointSlice | undefined) => void
 
 const keptAlways = 2
 
 export class CheckpointStore {
   readonly #disk: Disk
   readonly #identity: WalIdentity
-  readonly #remover: Remover
-  readonly #pending: Pending
+  readonly #parts: StorageParts
   /** A read met damage. */
   readonly #found: (finding: ScrubFinding) => void
   /** Files being written, and who waits for them. */
@@ -31,14 +32,12 @@ export class CheckpointStore {
   constructor(
     disk: Disk,
     identity: WalIdentity,
-    remover: Remover,
-    pending: Pending,
+    parts: StorageParts,
     found: (finding: ScrubFinding) => void,
   ) {
     this.#disk = disk
     this.#identity = identity
-    this.#remover = remover
-    this.#pending = pending
+    this.#parts = parts
     this.#found = found
   }
 
@@ -72,7 +71,7 @@ export class CheckpointStore {
     }
     const waiting = [done]
     this.#writing.set(path, waiting)
-    const ended = this.#pending.begin()
+    const ended = this.#parts.pending.begin()
     writeCheckpoint(this.#disk, path, this.#owner(log), checkpoint, (error) => {
       ended()
       this.#writing.delete(path)
@@ -104,7 +103,7 @@ export class CheckpointStore {
         return
       }
       readThrough(
-        (offset, came) => this.read(log, index, offset, came),
+        (offset, came) => this.#readWaiting(log, index, offset, came),
         take,
         (checkpoint) => {
           if (checkpoint === undefined) next()
@@ -115,17 +114,32 @@ export class CheckpointStore {
     next()
   }
 
-  /** Undefined when there is none at that index, or none that can be read: then it is told of. */
+  /** Its own replica asks only once, and would take a want of descriptors for a lost state. */
+  #readWaiting(log: GroupLogState, index: number, offset: number, done: SliceCame): void {
+    const run = (): void => this.#readWaiting(log, index, offset, done)
+    this.read(log, index, offset, done, () =>
+      this.#parts.segments.reply({ type: 'retry-later', run }),
+    )
+  }
+
+  /**
+   * Undefined when there is none at that index, or none that can be read: then it is told of. `notNow`
+   * is called instead when no descriptor is free.
+   */
   read(
     log: GroupLogState,
     index: number,
     offset: number,
-    done: (slice: CheckpointSlice | undefined) => void,
+    done: SliceCame,
+    notNow: () => void = () => done(undefined),
   ): void {
-    this.#readOnce(log, index, offset, (found) => {
+    this.#readOnce(log, index, offset, notNow, (found) => {
       if (typeof found !== 'string') done(found)
       // A read may be wrong once.
-      else this.#readOnce(log, index, offset, (again) => done(this.#believed(log, index, again)))
+      else
+        this.#readOnce(log, index, offset, notNow, (again) =>
+          done(this.#believed(log, index, again)),
+        )
     })
   }
 
@@ -147,11 +161,13 @@ export class CheckpointStore {
     log: GroupLogState,
     index: number,
     offset: number,
+    notNow: () => void,
     done: (found: CheckpointSlice | string | undefined) => void,
   ): void {
     readSlice(this.#disk, checkpointPath(log.folder, index), this.#owner(log), offset, (found) => {
       if (found === undefined) done('it is damaged')
       else if (found === 'version') done(undefined)
+      else if (found instanceof DiskError && mayPass(found)) notNow()
       else if (found instanceof DiskError) done(mayBeDamage(found) ? found.message : undefined)
       else if (found.checkpoint.index === index) done(found)
       else done(`it is of index ${found.checkpoint.index}`)
@@ -171,8 +187,17 @@ export class CheckpointStore {
     const { start } = log
     if (!this.#isKept(log, index) || index < start.index) return
     log.checkpointList = log.checkpointList.filter((each) => each !== index)
-    if (index > start.index) this.#remover.remove(checkpointPath(log.folder, index))
+    if (index > start.index) this.#parts.remover.remove(checkpointPath(log.folder, index))
     else if (index > 0) log.owner.holeFound(log, log.damaged.checkpointLost())
+  }
+
+  /** Segments go, and then their checkpoints: the next one may need their room. */
+  dropBelow(log: GroupLogState, index: number, dropped: DropBelow['done']): void {
+    const done: DropBelow['done'] = (error, startIndex) => {
+      this.removeObsolete(log)
+      dropped(error, startIndex)
+    }
+    this.#parts.segments.reply({ type: 'drop-below', log, index, done })
   }
 
   removeObsolete(log: GroupLogState): void {
@@ -183,7 +208,7 @@ export class CheckpointStore {
     )
     log.checkpointList = log.checkpointList.filter((index) => !obsolete.includes(index))
     for (const index of obsolete) {
-      this.#remover.remove(checkpointPath(log.folder, index))
+      this.#parts.remover.remove(checkpointPath(log.folder, index))
     }
   }
 

@@ -38,7 +38,7 @@ export function dropBelow(
   const forgotten = (): void => {
     try {
       // Dropped, or begun anew meanwhile: the files are forgotten with what the log was.
-      if (!log.dropped && log.epoch === epoch) forget()
+      if (!log.dropped && log.epoch === epoch && start.index > log.start.index) forget()
     } catch (error) {
       failed(error)
       return

@@ -52,9 +52,10 @@ function mergeSegments(
   return [...byFirst.values()]
 }
 
+/** A start never goes back: a drop that was asked for earlier may have gone further. */
 export function withStart(manifest: Manifest, log: GroupLogState, start: LogMark): Manifest {
   const groups = manifest.groups.map((each): ManifestGroup => {
-    if (replicaName(each) !== replicaName(log)) return each
+    if (replicaName(each) !== replicaName(log) || each.start.index >= start.index) return each
     const segments = each.segments.filter((segment) => segment.last.index > start.index)
     return { ...each, start, segments }
   })
