@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { describe, expect, test, vi } from 'vitest'
 import * as library from '../src/index.ts'
 import { connect, QuorateError, topic } from '../src/index.ts'
@@ -308,4 +309,45 @@ test('every public function is in the table', () => {
   const isClass = (name: string) => /^[A-Z]/.test(name)
   const functions = Object.keys(library).filter((name) => !isClass(name))
   expect([...functions, ...methods].sort()).toEqual(Object.keys(calls).sort())
+})
+
+test('a name where a topic is wanted is answered with what to write', async () => {
+  const { world, rig } = await setUp()
+  for (const call of ['Client.stream', 'Producer.send']) {
+    const message = await refusal(world, () => calls[call]!.run(rig, ['orders']))
+    expect(message).toContain('pass topic("orders")')
+  }
+})
+
+describe('the reference', () => {
+  const page = readFileSync(new URL('../../docs/reference/client.md', import.meta.url), 'utf8')
+  /** Names in the first column of the first table below a heading. */
+  const namesBelow = (heading: string): string[] => {
+    const [table] = /^(?:\|.*\n)+/m.exec(page.slice(page.indexOf(`# ${heading}`)))!
+    return table.split('\n').flatMap((row) => row.split('|')[1]?.match(/(?<= `)\w+/g) ?? [])
+  }
+  // The page says once for all calls that they take a signal.
+  const withoutSignal = (all: string[]) => all.filter((name) => name !== 'signal').sort()
+
+  test.each(['topic', 'Client.producer', 'Producer.send', 'Client.stream'])(
+    'has every option of %s, and no other',
+    (call) => {
+      const taken = Object.keys(calls[call]!.options!)
+      expect(withoutSignal(namesBelow(`${call.toLowerCase()}(`))).toEqual(withoutSignal(taken))
+    },
+  )
+
+  test('has every call of admin, and no other', () => {
+    const described = namesBelow('client.admin').map((name) => `Admin.${name}`)
+    const there = Object.keys(calls).filter((call) => call.startsWith('Admin.'))
+    expect(described.sort()).toEqual(there.sort())
+  })
+})
+
+test('a timestamp is taken up to the last one that a Date can hold', async () => {
+  const { world, rig } = await setUp()
+  const send = (timestamp: number) =>
+    refusal(world, () => calls['Producer.send']!.run(rig, [], { timestamp }))
+  expect(await send(8.64e15)).toBeUndefined()
+  expect(await send(8.64e15 + 1)).toContain('timestamp')
 })

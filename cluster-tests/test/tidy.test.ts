@@ -133,11 +133,18 @@ describe('rules', () => {
       'a file beside the rooms must not import from mesh/',
     ],
     [
+      'a room that reaches those above it through an entry',
+      {
+        'node/src/main.ts': `${header}import './storage/wal.ts'\n`,
+        'node/src/storage/wal.ts': `${header}import '../main.ts'\n`,
+      },
+      'storage/ must not import from main.ts',
+    ],
+    [
       'a room that nobody has given a place',
       {
         'node/src/main.ts': `${header}import './new/door.ts'\n`,
-        'node/src/new/door.ts': `${header}import '../limits.ts'\n`,
-        'node/src/limits.ts': header,
+        'node/src/new/door.ts': header,
       },
       'new/ has no place in the order of rooms yet',
     ],
@@ -192,6 +199,12 @@ describe('rules', () => {
       'a README that shows no code on its first screen',
       { 'README.md': `# T\n${lines(30, 'text')}\n\`\`\`sh\nnpm ci\n\`\`\`\n` },
       'README.md error [first-code]',
+    ],
+    ['a manual of 15,000 words', { 'docs/x.md': `# A\n${lines(15_000, 'word')}` }, '[words]'],
+    [
+      'as many words in a table that nothing compares with the code',
+      { 'docs/x.md': `# A\n| Code |\n${lines(15_000, '| word |')}` },
+      '[words]',
     ],
     ['a document without a title', { 'docs/x.md': 'No title.\n' }, '[one-title]'],
     ['a document with two titles', { 'docs/x.md': '# A\n\n# B\n' }, '[one-title]'],
@@ -300,6 +313,13 @@ describe('rules', () => {
     expect(tidy(addToNode('main.ts', real))).toEqual([])
     expect(tidy(addToNode('partition/raft-hosting.ts', '// Math.random() is not used'))).toEqual([])
     expect(tidy(addToNode('doors/http/x.ts', "const words = line.split(' ')"))).toEqual([])
+  })
+
+  test('code, and what tests compare with the code, are no words of the manual', () => {
+    const many = lines(15_000, '| word |')
+    const parts = [`~\n${many}~`.replaceAll('~', '```'), `<!-- begin a -->\n${many}<!-- end a -->`]
+    const page = ['# Protocol', ...parts, `| Subject |\n${many}`].join('\n\n')
+    expect(tidy({ 'docs/reference/protocol.md': page })).toEqual([])
   })
 
   test('an exception allows exactly the present size and may only shrink', () => {

@@ -9,7 +9,6 @@ import type { ErrorCode, QuorateError } from '@quorate/protocol'
 import { formatAddress } from './address.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
-import { version } from './cli/version.ts'
 import { addressesOf, type ServerConfig } from './config.ts'
 import { type HttpDoor, openHttpDoor } from './doors/http/http-node.ts'
 import type { NatsPages } from './doors/http/routes.ts'
@@ -22,6 +21,7 @@ import { processUsage } from './observe/process-usage-node.ts'
 import { createNodeDisk } from './storage/disk/disk-node.ts'
 import { readIdentitySync } from './storage/folder/identity.ts'
 import { lockDataFolder } from './storage/folder/lock-node.ts'
+import { version } from './version.ts'
 
 /** The real clock, timers and turns. */
 export function hostOfNode(): Host {

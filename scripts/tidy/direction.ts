@@ -29,16 +29,15 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
 ]
 /**
  * The rooms of the broker, from what people use to what disks hold: a file imports from its own room
- * and from those below. Files beside the rooms are known to all, and `main.ts` and `index.ts` see all.
+ * and from those below. Files beside the rooms are known to all, but for the two that have a place here.
  */
 const rooms = [
-  ...['cli', 'testing', 'laboratory', 'simulation'],
+  ...['index.ts', 'cli', 'testing', 'laboratory', 'simulation', 'main.ts'],
   ...['assembly', 'handlers', 'doors', 'partition', 'metadata', 'replication'],
   ...['core-messaging', 'mesh', 'storage', 'observe', ''],
 ]
 /** Measures parts of the broker that no package exports: an exported name would be there for ever. */
 const looksInside = /^bench\/src\/large-state\//
-const entries = /^node\/src\/(?:main|index)\.ts$/
 const product = /^(?:protocol|raft|actors|client|node)\/src\//
 const testing = /^(?:[\w-]+\/src\/testing|node\/src\/(?:simulation|laboratory))\//
 /** Simulated parts themselves, and the commands that run them. */
@@ -72,17 +71,23 @@ function relativeProblem(
 
 function roomProblem(path: string, target: string): string | undefined {
   const [from, to] = [roomOf(path), roomOf(target)]
-  if (from === undefined || to === undefined || entries.test(path)) return undefined
-  if (!rooms.includes(from)) return `${from}/ has no place in the order of rooms yet`
+  if (from === undefined || to === undefined) return undefined
+  const unplaced = [from, to].find((room) => !rooms.includes(room))
+  if (unplaced !== undefined) return `${unplaced}/ has no place in the order of rooms yet`
   if (rooms.indexOf(from) <= rooms.indexOf(to)) return undefined
-  return `${from === '' ? 'a file beside the rooms' : `${from}/`} must not import from ${to}/`
+  return `${nameOf(from)} must not import from ${nameOf(to)}`
+}
+
+function nameOf(room: string): string {
+  if (room.endsWith('.ts')) return room
+  return room === '' ? 'a file beside the rooms' : `${room}/`
 }
 
 /** Undefined outside of the broker, '' for a file beside the rooms. */
 function roomOf(path: string): string | undefined {
-  return (
-    /^node\/src\/(?:([\w-]+)\/)?/.exec(path)?.[1] ?? (path.startsWith('node/src/') ? '' : undefined)
-  )
+  if (!path.startsWith('node/src/')) return undefined
+  const [, , first = '', ...below] = path.split('/')
+  return below.length > 0 || rooms.includes(first) ? first : ''
 }
 
 function packageProblem(

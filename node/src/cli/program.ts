@@ -3,6 +3,7 @@
 // themselves (arguments.ts). docs/reference/cli.md shows the same tree; a test compares them.
 import { Command, type CommanderError } from 'commander'
 import { optionTable } from '../config-table.ts'
+import { version } from '../version.ts'
 import { commandPath, commandsBelow } from './command-path.ts'
 import { formatItem } from './help-format.ts'
 import { mistakeText, valueMistake } from './mistakes.ts'
@@ -10,7 +11,6 @@ import { addChaos } from './program-chaos.ts'
 import { addCluster } from './program-cluster.ts'
 import { client, defaultServer, example } from './program-parts.ts'
 import { UsageError } from './usage-error.ts'
-import { version } from './version.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { commandPath, commandsBelow } from '../../src/cli/command-path.ts'
 import { createProgram, type Starting } from '../../src/cli/program.ts'
 import { UsageError } from '../../src/cli/usage-error.ts'
-import { version } from '../../src/cli/version.ts'
 import { optionTable } from '../../src/config.ts'
+import { version } from '../../src/version.ts'
 
 const program = createProgram({})
 const everyCommand = [program, ...commandsBelow(program)].map(

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { optionTable } from '../../src/config-table.ts'
 import { checkHistory } from '../../src/laboratory/history/check-history.ts'
 import { historyFunctions, parseEvent, parseHeader } from '../../src/laboratory/history/line.ts'
+import { provokeSites } from '../../src/laboratory/plan/probe-table.ts'
 import { eventNames, pages, render, repository } from './reference.ts'
 
 const page = (name: string) => join(repository, 'docs', 'reference', name)
@@ -33,6 +34,13 @@ describe('the reference', () => {
     const section = text.slice(text.indexOf('| Event |'))
     const rows = [...section.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => name!)
     expect(rows.toSorted()).toEqual([...eventNames()].toSorted())
+  })
+
+  test('names every work in the background, and no other', () => {
+    const text = readFileSync(page('observability.md'), 'utf8')
+    const section = text.slice(text.indexOf('`work` |'), text.indexOf('| Event |'))
+    const rows = [...section.matchAll(/^\| `([^`]+)` \|/gm)].map(([, work]) => `background.${work}`)
+    expect(rows).toEqual(provokeSites.filter((site) => site.startsWith('background.')))
   })
 
   test('has every export of quorate/testing, and says what each member of it means', () => {
