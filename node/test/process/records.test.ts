@@ -116,7 +116,7 @@ describe('produce', () => {
     const input = 'k\tone\nk\ttwo\n'
     await quorate('produce first-copy -K \\t -H trace=a', { input })
     const printed = (await quorate('consume first-copy -o jsonl')).stdout
-    await quorate('produce second-copy --input jsonl', { input: printed })
+    await quorate('produce second-copy --input jsonl --file -', { input: printed })
     const again = (await quorate('consume second-copy -o jsonl')).stdout
     expect(again).toBe(printed.replaceAll('first-copy', 'second-copy'))
     expect(jsonLines(again)[0]).toMatchObject({ key: 'k', headers: { trace: 'a' }, value: 'one' })

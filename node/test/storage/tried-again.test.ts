@@ -64,3 +64,15 @@ describe('an error of the disk', () => {
     expect(node.log().checkpoints()).toEqual([90])
   })
 })
+
+test.each([/identity/, /manifest/, /hard\./, /wal-/, /seg-/])(
+  'a start without a descriptor for %s blames the limit, not the disk, and the next one finds all',
+  (path) => {
+    const node = new TestNode('too-many-files', smallOptions).open()
+    fill(node, 12)
+    node.crash('kill')
+    node.disk.fail({ operation: 'open', path, code: 'EMFILE', times: 1 })
+    expect(() => node.open()).toThrow(expect.objectContaining({ code: 'QUORATE_TOO_MANY_FILES' }))
+    expectWhole(node.crash('kill').open(), 48)
+  },
+)
