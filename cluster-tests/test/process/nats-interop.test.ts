@@ -11,7 +11,7 @@ const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
 const isInstalled = existsSync(natsCommand)
 const mustBeInstalled = process.env['CI'] !== undefined
 if (!isInstalled && !mustBeInstalled) {
-  process.stderr.write(`SKIPPED 4: ${natsCommand} is not there; .ci/run builds it\n`)
+  process.stderr.write(`SKIPPED 6: ${natsCommand} is not there; .ci/run builds it\n`)
 }
 
 let cluster: DevCluster
@@ -82,20 +82,43 @@ describe.skipIf(!isInstalled && !mustBeInstalled)('the nats command', () => {
     expect(nobody.stdout + nobody.stderr).toMatch(/no responders/i)
   })
 
+  const lines = ['README.md', 'docs/clients.md'].flatMap((page) => {
+    const text = readFileSync(resolve(import.meta.dirname, '../../..', page), 'utf8')
+    return [...text.matchAll(/^nats ([^#\n]*)/gm)].map(([, line]) => line!)
+  })
+  const wordsOf = (line: string) =>
+    [...line.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain!)
+
   test('does what the pages say, line by line', async () => {
-    const pages = ['README.md', 'docs/clients.md'].map((page) =>
-      readFileSync(resolve(import.meta.dirname, '../../..', page), 'utf8'),
-    )
-    const lines = [...pages.join('\n').matchAll(/^nats (req '\$Q\..*)$/gm)].map(([, line]) => line!)
-    expect(lines.length).toBeGreaterThanOrEqual(7)
-    for (const line of lines) {
-      const words = [...line.matchAll(/'([^']*)'|(\S+)/g)].map(
-        ([, quoted, plain]) => quoted ?? plain!,
-      )
-      const { exitCode, stdout, stderr } = await nats('n2', ...words)
+    const requests = lines.filter((line) => line.includes('$Q.'))
+    expect(requests.length).toBeGreaterThanOrEqual(7)
+    for (const line of requests) {
+      const { exitCode, stdout, stderr } = await nats('n2', ...wordsOf(line))
       expect({ exitCode, stderr }, line).toMatchObject({ exitCode: 0 })
       expect(stdout, line).toMatch(/^\{"(?!error)/m)
     }
+  })
+
+  test('passes messages between terminals as the pages say', async () => {
+    const others = lines.filter((line) => !line.includes('$Q.')).map(wordsOf)
+    expect(others.map(([command]) => command)).toEqual(['sub', 'pub', 'reply', 'req'])
+    const [subscribe, publish, reply, request] = others
+    let hasEnded = false
+    const heard = nats('n1', ...subscribe!, '--count', '1').finally(() => {
+      hasEnded = true
+    })
+    // Neither listener says when its subscription stands.
+    await cluster.waitUntil('the subscriber got one', async () => {
+      await nats('n2', ...publish!)
+      return hasEnded
+    })
+    expect((await heard).stdout).toContain(publish![2])
+    const replied = nats('n3', ...reply!, '--count', '1')
+    await cluster.waitUntil('the request is answered', async () => {
+      const { stdout } = await nats('n2', ...request!)
+      return stdout.trim() === reply![2]
+    })
+    await replied
   })
 })
 

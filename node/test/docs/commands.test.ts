@@ -1,26 +1,12 @@
 // Every `quorate …` line of the pages is parsed as the command line parses it, so that a page cannot
-// keep an option that was renamed. Nothing is run. What the values mean is tested with each command.
-import { readdirSync, readFileSync } from 'node:fs'
+// keep an option that was renamed. That takes a second; page-commands.ts says which tests run them.
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { commandsBelow } from '../../src/cli/command-path.ts'
 import { createProgram } from '../../src/cli/program.ts'
+import { elsewhere, pageCommands, pages, rowOf } from './page-commands.ts'
 import { repository } from './reference.ts'
-
-const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'package'])
-
-const pages = documentsIn('').map((page) => ({
-  page,
-  text: readFileSync(join(repository, page), 'utf8'),
-}))
-
-function documentsIn(folder: string): string[] {
-  return readdirSync(join(repository, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name)
-    if (entry.isDirectory()) return skipped.has(entry.name) ? [] : documentsIn(path)
-    return path.endsWith('.md') ? [path] : []
-  })
-}
 
 /** Command lines in blocks for a shell, without what stands before `quorate`. */
 function commandLines(text: string): string[] {
@@ -75,6 +61,11 @@ test('every `npm run` of a page is a script of this repository', () => {
       expect(Object.keys(manifest.scripts)).toContain(name)
     }
   }
+})
+
+test.each(elsewhere)('lines like $lines stand in a page, and what runs them is there', (row) => {
+  expect(pageCommands.map(rowOf)).toContain(row)
+  if ('runBy' in row) expect(existsSync(join(repository, row.runBy))).toBe(true)
 })
 
 const manual = pages.filter(({ page }) => page === 'README.md' || page.startsWith('docs'))

@@ -6,15 +6,20 @@ import { expect, test } from 'vitest'
 import { repository } from '../docs/reference.ts'
 
 const folder = resolve(repository, 'examples/chaos-handlers')
-const options = { timeoutMs: 120_000 }
+
+/** As the README of the example has it. */
+function npm(script: string, ...more: string[]) {
+  const words = [script, '-w', 'examples/chaos-handlers']
+  expect(readFileSync(resolve(folder, 'README.md'), 'utf8')).toContain(`npm ${words.join(' ')}`)
+  return runCommand('npm', [...words, '--silent', '--', ...more], {
+    folder: repository,
+    timeoutMs: 120_000,
+    environment: { VITEST: '', npm_config_update_notifier: 'false' },
+  })
+}
 
 test('naive billing is caught charging twice by one or two faults, idempotent billing holds', async () => {
-  const main = resolve(folder, 'main.ts')
-  const { exitCode, stdout, stderr } = await runCommand(
-    process.execPath,
-    [main, '--runs', '60'],
-    options,
-  )
+  const { exitCode, stdout, stderr } = await npm('start', '--runs', '60')
   expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: '' })
   expect(stdout).toMatch(/^Error: order-\d was charged 2 times$/m)
   expect(stdout).toMatch(/; [12] of \d+ faults (?:is|are) enough/)
@@ -23,12 +28,7 @@ test('naive billing is caught charging twice by one or two faults, idempotent bi
 }, 120_000)
 
 test('its tests pass under the test runner of Node, chaosTest among them', async () => {
-  const files = ['billing.test.ts', 'restart.test.ts'].map((name) => resolve(folder, name))
-  const { exitCode, stdout } = await runCommand(
-    process.execPath,
-    ['--test', '--test-reporter=tap', ...files],
-    { ...options, environment: { VITEST: '' } },
-  )
+  const { exitCode, stdout } = await npm('test', '--test-reporter=tap')
   expect(stdout).toMatch(/^ *ok \d - each order is charged once$/m)
   expect(stdout).toMatch(
     /^ *ok \d - billing goes on after its machine and the leader were killed$/m,

@@ -1,0 +1,82 @@
+// The lines with `npm`, `npx`, `quorate` or `nats` that the pages give to paste, and for each the test
+// that runs it or the reason why none does. A new line belongs to pasted-commands.test.ts unless a row
+// here says otherwise, and that test fails until it runs the line.
+import { readdirSync, readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+
+export interface PageCommand {
+  readonly page: string
+  /** Without its comment. */
+  readonly line: string
+}
+
+type Row = { readonly lines: RegExp; readonly pages?: readonly string[] } & (
+  | { readonly runBy: string }
+  | { readonly notRun: string }
+)
+
+const repository = resolve(import.meta.dirname, '../../..')
+const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'package', 'results'])
+
+export const elsewhere: readonly Row[] = [
+  {
+    lines: /^npx |\| npx /,
+    pages: ['README.md', 'docs/start.md'],
+    runBy: 'node/test/process/readme.test.ts',
+  },
+  {
+    lines: /^nats /,
+    pages: ['README.md', 'docs/clients.md'],
+    runBy: 'cluster-tests/test/process/nats-interop.test.ts',
+  },
+  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'cluster-tests/test/process/install.test.ts' },
+  { lines: /-w examples\/chaos-handlers$/, runBy: 'node/test/testing/example.test.ts' },
+  { lines: /^npm (?:test|run check)$/, runBy: '.ci/run' },
+  { lines: /\bnpx vitest run /, notRun: 'a part of the suite itself, some with many more runs' },
+  { lines: /^npm run format$/, notRun: 'it rewrites the files under test' },
+  {
+    lines: /^quorate chaos run /,
+    notRun: 'a minute at least; chaos-run.test.ts runs it with a plan',
+  },
+  { lines: /^quorate chaos shrink /, notRun: 'it takes a plan that fails, and none is known' },
+  {
+    lines: /^npm run bench(?: -- (?!limit)|$)/,
+    notRun: 'it fills the machine, and would starve the tests beside it',
+  },
+  {
+    lines: /^npm run chaos -- (?:processes|storage|membership|life|mutants)/,
+    notRun: 'a long run that adds to the reports of this checkout',
+  },
+]
+
+export const pages = documentsIn('').map((page) => ({
+  page,
+  text: readFileSync(join(repository, page), 'utf8'),
+}))
+
+export const pageCommands: readonly PageCommand[] = pages.flatMap(({ page, text }) =>
+  linesOf(text).map((line) => ({ page, line })),
+)
+
+export function rowOf({ page, line }: PageCommand): Row | undefined {
+  return elsewhere.find((row) => row.lines.test(line) && (row.pages?.includes(page) ?? true))
+}
+
+function documentsIn(folder: string): string[] {
+  return readdirSync(join(repository, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name)
+    if (entry.isDirectory()) return skipped.has(entry.name) ? [] : documentsIn(path)
+    return path.endsWith('.md') ? [path] : []
+  })
+}
+
+/** Of blocks for a shell, of units for systemd, and the examples of `--help`. */
+function linesOf(text: string): string[] {
+  const places = /^```sh\n([\s\S]*?)^```$|^ExecStart=\S+ (.*)|^Example:\n(.*)/gm
+  return [...text.matchAll(places)]
+    .flatMap(([, block, unit, example]) =>
+      (block ?? unit ?? example!).replaceAll('\\\n', ' ').split(/\n|(?<=npm ci) && /),
+    )
+    .map((line) => line.replace(/ +#.*/, '').trim())
+    .filter((line) => /(?<![\w./-])(?:npm|npx|quorate|nats) /.test(line))
+}
