@@ -1,7 +1,7 @@
 // What must hold when a committed entry is lost on every disk, and retention has not removed it: its
 // partition stops or refuses the range, some node names a file and a range of indexes with the entry in
 // it, nobody is served the entry's offset or jumps over it, and partitions that lost nothing go on. Pure;
-// run-plan.ts asks it.
+// final-checks.ts asks it.
 import type { LostEntry } from './damage-entry.ts'
 
 /** What a reader got that began at one place. */

@@ -1,44 +1,27 @@
 // Runs one plan from formatting to the last check and says what was violated: the cluster forms, a
 // topic is made, producers send under faults, everything is healed, every send must settle and every
-// partition take writes again, and then all is read back and compared. Bounded in simulated time and
-// in events. The same plan gives the same result and the same hash.
-import type { ClusterStatus } from '@quorate/protocol'
+// partition take writes again, and then all is read back and compared (final-checks.ts). Bounded in
+// simulated time and in events. The same plan gives the same result and the same hash.
 import { metadataKey } from '../../storage/log/log-entry.ts'
-import { checkEqualReplicas } from '../checkers/equal-replicas.ts'
-import { checkSurvivingCopies } from '../checkers/surviving-copies.ts'
-import { isFatal } from '../history/anomaly.ts'
-import { checkHistory } from '../history/check-history.ts'
 import type { Plan } from '../plan/plan.ts'
-import { checkLostEntries, isNamed, isRetained } from './beyond.ts'
 import { SimulatedCluster, type Trace } from './cluster.ts'
 import { CoreTraffic } from './core-traffic.ts'
 import { Damages } from './damage.ts'
 import { Faults } from './faults.ts'
-import { type Bridge, bridgeOf, groupsWaiting, healthProblems, staysAway } from './healing.ts'
+import { FinalChecks, settleMs } from './final-checks.ts'
+import { type Bridge, bridgeOf, groupsWaiting, staysAway } from './healing.ts'
 import { isChange, Membership } from './membership.ts'
 import { Operator } from './operator.ts'
 import { QuietDay } from './quiet-day.ts'
 import { RemadeTopics } from './remade-topics.ts'
 import type { RunResult } from './run-result.ts'
-import { dataFolder } from './simulated-node.ts'
 import { TopicChurn } from './topic-churn.ts'
-import { noteStarts, TopicUnderTest } from './topic-under-test.ts'
-import { topicName, Workload } from './workload.ts'
+import { TopicUnderTest } from './topic-under-test.ts'
+import { Workload } from './workload.ts'
 
 /** Bounds of the phases without faults: a cluster that takes longer is not alive. */
 const formMs = 60_000
-const settleMs = 30_000
-const serveMs = 60_000
-const readMs = 120_000
-const equalMs = 60_000
-const healthyMs = 120_000
 const coreMs = 30_000
-/** How long a reader waits for what nobody may give it. */
-const lostMs = 10_000
-const askAgainMs = 500
-const askOptions = { deadlineMs: 5_000, repeatable: true }
-/** A leader looks at retention every 5 s; a second look follows what the first has closed. */
-const retentionMs = 11_000
 
 /** More than these say nothing new. */
 const violationsMax = 10
@@ -64,12 +47,8 @@ class Run {
   readonly #operator: Operator
   readonly #topic: TopicUnderTest
   readonly #violations: string[] = []
-  #differences: readonly string[] = []
-  /** Partitions that took no write after healing: damage beyond the bound may do that. */
-  readonly #stopped = new Set<number>()
+  readonly #checks: FinalChecks
   #healedAtMs = 0
-  /** Partitions with an entry that no disk holds any more. */
-  readonly #lost = new Set<number>()
 
   constructor(plan: Plan, trace: Trace | undefined) {
     this.#plan = plan
@@ -84,6 +63,13 @@ class Run {
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
     this.#core = new CoreTraffic(this.#cluster)
+    this.#checks = new FinalChecks(
+      this.#cluster,
+      this.#damages,
+      this.#workload,
+      this.#topic,
+      this.#violations,
+    )
     this.#cluster.roles.elected = ({ group }) => this.#faults.elected(group)
     this.#workload.acked = (send) => {
       this.#cluster.copies.acked(send)
@@ -114,19 +100,25 @@ class Run {
 
   #passWithin(): void {
     const phases: readonly Phase[] = [
-      ['partitions take no writes after healing', () => this.#serve() || this.#serveWithAll()],
-      ['the cluster does not become healthy after healing', () => this.#becomeHealthy()],
+      [
+        'partitions take no writes after healing',
+        () => this.#checks.serve() || this.#serveWithAll(),
+      ],
+      [
+        'the cluster does not become healthy after healing',
+        () => this.#checks.becomeHealthy(this.#membership),
+      ],
       ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
-      ['replicas do not become equal after healing', () => this.#becomeEqual()],
+      ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
       // Only then does it wait for nobody; and what it retires is gone before all is read.
-      ['', () => this.#letRetentionEnd()],
-      ['replicas do not become equal after retention', () => this.#becomeEqual()],
-      ['not everything can be read back after healing', () => this.#readBack()],
-      ['topics cannot be listed after healing', () => this.#lookAtTopics()],
+      ['', () => this.#checks.letRetentionEnd()],
+      ['replicas do not become equal after retention', () => this.#checks.becomeEqual()],
+      ['not everything can be read back after healing', () => this.#checks.readBack()],
+      ['topics cannot be listed after healing', () => this.#checks.lookAtTopics(this.#churn)],
     ]
     if (!this.#pass(phases)) return
-    this.#checkHistory()
-    this.#checkDisks()
+    this.#checks.checkHistory()
+    this.#checks.checkDisks()
     this.#passQuietDay()
   }
 
@@ -140,18 +132,18 @@ class Run {
   /** More is damaged than a cluster survives: what still serves serves all, the rest says what it lacks. */
   #passBeyond(): void {
     const phases: readonly Phase[] = [
-      ['', () => this.#serve() || true],
-      ['damage that stops partitions is not named', () => this.#checkReports()],
+      ['', () => this.#checks.serve() || true],
+      ['damage that stops partitions is not named', () => this.#checks.checkReports()],
       // What retention removes while somebody asks for it would seem to be jumped over.
-      ['', () => this.#letRetentionEnd()],
-      ['', () => this.#findStarts() || true],
-      ['', () => this.#checkLost()],
+      ['', () => this.#checks.letRetentionEnd()],
+      ['', () => this.#checks.findStarts() || true],
+      ['', () => this.#checks.checkLost()],
       // Retention went on meanwhile: the last read begins where the partitions begin then.
-      ['', () => this.#letRetentionEnd()],
-      ['', () => this.#findStarts() || true],
-      ['not everything that is served can be read', () => this.#readBack()],
+      ['', () => this.#checks.letRetentionEnd()],
+      ['', () => this.#checks.findStarts() || true],
+      ['not everything that is served can be read', () => this.#checks.readBack()],
     ]
-    if (this.#pass(phases)) this.#checkHistory()
+    if (this.#pass(phases)) this.#checks.checkHistory()
   }
 
   /** Stops at the first phase that fails or shows a violation; false then. */
@@ -243,8 +235,8 @@ class Run {
   #serveWithAll(): boolean {
     const waiting = this.#waiting()
     const isExcused = (partition: number) => waiting.has(this.#cluster.keyOf(partition) ?? '')
-    const all = waiting.has(metadataKey) || [...this.#stopped].every(isExcused)
-    return waiting.size > 0 && all && this.#callBack(() => true, 0) && this.#serve()
+    const all = waiting.has(metadataKey) || [...this.#checks.stopped].every(isExcused)
+    return waiting.size > 0 && all && this.#callBack(() => true, 0) && this.#checks.serve()
   }
 
   #chooseAway(): ReadonlySet<string> {
@@ -277,183 +269,6 @@ class Run {
     return bridge
   }
 
-  /** Every partition takes one more record. A first try may still run into a time-out. */
-  #serve(): boolean {
-    const untilMs = this.#cluster.simulation.nowMs + serveMs
-    while (this.#cluster.simulation.nowMs < untilMs && !this.#cluster.violated) {
-      const from = this.#workload.sends.length
-      this.#workload.sendLast()
-      const { deliveryTimeoutMs } = this.#plan.settings
-      this.#cluster.waitUntil(() => this.#workload.unsettled === 0, deliveryTimeoutMs + settleMs)
-      const last = this.#workload.sends.slice(from)
-      this.#stopped.clear()
-      for (const [partition, { outcome }] of last.entries()) {
-        if (outcome !== 'acked') this.#stopped.add(partition)
-      }
-      if (this.#stopped.size === 0) return true
-    }
-    return false
-  }
-
-  /** What no disk holds any more is named and given to nobody, nor is anything behind it. */
-  #checkLost(): boolean {
-    const { starts } = this.#workload
-    const { done } = this.#damages
-    const lost = this.#damages.lost.filter((entry) => isRetained(entry, starts))
-    const attempts = lost.map((entry) => ({
-      entry,
-      readings: [entry.baseOffset, starts.get(entry.partition) ?? 0].map((offset) =>
-        this.#workload.readFrom(entry.partition, offset),
-      ),
-    }))
-    // Other damage may have taken every copy too: where that is named, not all can be read.
-    const bare = this.#damages.bare()
-    for (const each of new Set(bare.map(({ partition }) => partition))) {
-      this.#workload.readFrom(each, starts.get(each) ?? 0)
-    }
-    if (lost.length + bare.length > 0) this.#cluster.waitUntil(() => false, lostMs)
-    const only = done.every(({ kind }) => kind === 'spoil-all' || kind === 'spoil-majority')
-    const { damageEvents: events } = this.#cluster
-    const hurt = new Set([...this.#damages.lost, ...bare].map(({ partition }) => partition))
-    const stopped = this.#stopped
-    this.#violations.push(...checkLostEntries({ attempts, stopped, hurt, only, events }))
-    for (const { partition } of lost) this.#lost.add(partition)
-    for (const each of bare) if (isNamed(each, events)) this.#lost.add(each.partition)
-    return true
-  }
-
-  /** A partition that does not serve is explained: some node named a file of its own as damaged. */
-  #checkReports(): boolean {
-    const { reports } = this.#cluster
-    return this.#stopped.size === 0 || reports.some(({ text }) => text.includes(`${dataFolder}`))
-  }
-
-  /** Everything that was asked for is done, every node is up and no replica is missing or behind. */
-  #becomeHealthy(): boolean {
-    const { reader } = this.#workload
-    const nodes = this.#cluster.nodes.map(({ name }) => name)
-    let problems: readonly string[] = ['no status']
-    const ask = (): void => {
-      reader.call<ClusterStatus>('status', undefined, undefined, askOptions, (status) => {
-        // Who is away may change meanwhile: a person replaces nodes.
-        const health = { nodes, away: this.#cluster.away, membership: this.#membership }
-        if (status !== undefined) problems = healthProblems(status, health)
-        if (problems.length > 0) reader.host.setTimer(ask, askAgainMs)
-      })
-    }
-    ask()
-    if (!this.#cluster.waitUntil(() => problems.length === 0, healthyMs)) {
-      this.#violations.push(...problems)
-      return false
-    }
-    const { leaving } = this.#membership
-    for (const name of leaving) this.#cluster.node(name).leave()
-    this.#cluster.away = new Set([...this.#cluster.away, ...leaving])
-    return true
-  }
-
-  /** The replicas of each partition hold the same. */
-  #becomeEqual(): boolean {
-    const { starts, reader } = this.#workload
-    let equal = false
-    const compare = (): void => {
-      this.#topic.ask((description) => {
-        const { away } = this.#cluster
-        const differences = description === undefined ? [''] : checkEqualReplicas(description, away)
-        equal = differences.length === 0
-        if (description === undefined || !equal) reader.host.setTimer(compare, askAgainMs)
-        else noteStarts(description, starts)
-        this.#differences = differences
-      })
-    }
-    compare()
-    if (this.#cluster.waitUntil(() => equal, equalMs)) return true
-    this.#violations.push(...this.#differences)
-    return false
-  }
-
-  #letRetentionEnd(): boolean {
-    const { retention } = this.#workload.history.header
-    if (retention) this.#cluster.waitUntil(() => false, retentionMs)
-    return true
-  }
-
-  /** Where the partitions begin that are left, for a run that never gets equal replicas. */
-  #findStarts(): boolean {
-    const { history, starts } = this.#workload
-    let found = !history.header.retention
-    if (!found) {
-      this.#topic.ask((description) => {
-        found = description !== undefined
-        if (description !== undefined) noteStarts(description, starts)
-      })
-    }
-    return this.#cluster.waitUntil(() => found, settleMs)
-  }
-
-  #lookAtTopics(): boolean {
-    let listed = false
-    const look = (): void =>
-      this.#churn.lookAtAll((done) => {
-        listed = done
-        if (!done) this.#workload.reader.host.setTimer(look, askAgainMs)
-      })
-    look()
-    return this.#cluster.waitUntil(() => listed, settleMs)
-  }
-
-  #readBack(): boolean {
-    this.#workload.stopReading()
-    const all = Array.from({ length: this.#plan.workload.partitions }, (_, number) => number)
-    const served = all.filter((each) => !this.#stopped.has(each) && !this.#lost.has(each))
-    if (served.length === 0) return true
-    let ended = false
-    let failure: string | undefined
-    let isOvertaken = false
-    const read = (): void =>
-      this.#workload.readBack(served, (why, code) => {
-        failure = why
-        const { retention } = this.#workload.history.header
-        isOvertaken = retention && code === 'QUORATE_OFFSET_OUT_OF_RANGE'
-        // A reader may be the first to find damage that most replicas share; then they repair it.
-        if (why === undefined || isOvertaken || this.#damages.beyond.length === 0) ended = true
-        else this.#workload.reader.host.setTimer(read, askAgainMs)
-      })
-    read()
-    const done = this.#cluster.waitUntil(() => ended, readMs)
-    // Records grew too old meanwhile. Nobody writes any more, so that has an end.
-    if (isOvertaken && this.#findStarts()) return this.#readBack()
-    if (failure !== undefined) this.#violations.push(`reading back failed: ${failure}`)
-    return done
-  }
-
-  #checkHistory(): void {
-    const { history } = this.#workload
-    const unread = new Set([...this.#stopped, ...this.#lost])
-    if (unread.size > 0) {
-      const partitions = [...unread].map((partition) => ({ topic: topicName, partition }))
-      const why = 'damage beyond what a cluster survives'
-      history.invoke('excuse', 'plan', this.#cluster.simulation.nowMs, { partitions, why })
-    }
-    const fatal = checkHistory(history).filter(isFatal)
-    this.#violations.push(...fatal.map(({ name, text }) => `${name}: ${text}`))
-  }
-
-  #checkDisks(): void {
-    const { nodes, topic, plan, away } = this.#cluster
-    const { sends, starts } = this.#workload
-    const survived = checkSurvivingCopies({
-      acked: sends.filter(({ outcome }) => outcome === 'acked'),
-      starts,
-      disks: nodes.filter(({ name }) => !away.has(name)).map(({ disk }) => disk),
-      damaged: new Set(this.#damages.done.map(({ node }) => node)),
-      folder: dataFolder,
-      topicId: topic!.id,
-      replicas: plan.workload.replicas,
-    })
-    this.#violations.push(...survived)
-  }
-
   #result(): RunResult {
     const { history, sends, starts } = this.#workload
     const { simulation, network, nodes, roles, copies, exits, probes } = this.#cluster
@@ -478,7 +293,7 @@ class Run {
       damages: this.#damages.counts(),
       beyond: this.#damages.beyond.length,
       away: this.#cluster.away.size,
-      stopped: this.#stopped.size,
+      stopped: this.#checks.stopped.size,
       lost: this.#damages.lost.length,
       changes: this.#membership.agreed,
       recoveries: this.#cluster.recoveries,
