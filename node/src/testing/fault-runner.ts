@@ -1,10 +1,10 @@
-// Carries out a list of faults in a world: each at its time, aimed at a role as it is then, and undone
-// after `forMs`. In the end everything it did is undone. Which faults there are: fault.ts.
+// Times and aims a list of faults in a world: each at its time, at a role as it is then, and undone
+// after `forMs`. In the end everything is undone. Which faults there are: fault.ts; what they do to a
+// machine: laboratory/cluster/machine-faults.ts.
+import { type Interruption, interrupt, jumpClocks } from '../laboratory/cluster/machine-faults.ts'
 import { type Fault, type FaultTarget, parseTarget } from './fault.ts'
 import { UserProcess } from './user-process.ts'
 import type { World } from './world.ts'
-
-const skewMs = 7_000
 
 export class FaultRunner {
   readonly #world: World
@@ -46,20 +46,12 @@ export class FaultRunner {
     const world = this.#world
     switch (fault.fault) {
       case 'crash':
-        this.#crash(fault, name)
+        this.#interrupt(fault, name, 'kill')
         break
       case 'power':
-        if (!world.node(name).running) return
-        world.crash(name, 'power')
-        this.#undoLater(fault, () => world.start(name))
-        break
       case 'stop':
-        this.#stop(fault, name)
-        break
       case 'pause':
-        if (!world.machine(name).running) return
-        world.pause(name)
-        this.#undoLater(fault, () => world.resume(name))
+        this.#interrupt(fault, name, fault.fault)
         break
       case 'partition': {
         const partition = world.partitions.begin([name], undefined)
@@ -71,8 +63,7 @@ export class FaultRunner {
         break
       }
       case 'skewClock':
-        world.skewClock(name, skewMs)
-        this.#undoLater(fault, () => world.skewClock(name, -skewMs))
+        this.#undoLater(fault, jumpClocks([world.noted(name)])!.undo)
         break
       case 'corrupt':
         world.corrupt(name, 'any', `${fault.atMs}/${fault.target}`)
@@ -84,27 +75,14 @@ export class FaultRunner {
     }
   }
 
-  #crash(fault: Fault, name: string): void {
+  #interrupt(fault: Fault, name: string, how: Interruption): void {
     const world = this.#world
-    const machine = world.machine(name)
+    const machine = how === 'power' ? world.node(name) : world.machine(name)
     if (!machine.running) return
-    const crash = (): void => {
-      world.crash(name, 'kill')
-      this.#undoLater(fault, () => world.start(name))
-    }
+    const strike = (): void => this.#undoLater(fault, interrupt([world.noted(name)], how)!.undo)
     const { afterCalls } = fault
-    if (afterCalls === undefined || !(machine instanceof UserProcess)) crash()
-    else machine.crashAfter(afterCalls, crash)
-  }
-
-  #stop(fault: Fault, name: string): void {
-    const world = this.#world
-    const machine = world.machine(name)
-    if (!machine.running) return
-    world.note(`${name} is told to stop`)
-    void machine.stop()
-    // One that has not ended by then is killed, as supervisors do.
-    this.#undoLater(fault, () => world.restart(name))
+    if (afterCalls === undefined || !(machine instanceof UserProcess)) strike()
+    else machine.crashAfter(afterCalls, strike)
   }
 
   #undoLater({ forMs }: Fault, undo: () => void): void {

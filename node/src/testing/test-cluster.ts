@@ -157,7 +157,7 @@ export class TestCluster implements AsyncDisposable {
   /** Kills a node or a process. What does not run is left as it is. */
   crash(name: string, options: CrashOptions = {}): Promise<void> {
     const how = options.power === true ? 'power' : 'kill'
-    return this.#waits.act('crash', () => this.#world.crash(name, how))
+    return this.#waits.act('crash', () => this.#world.noted(name).crash(how))
   }
 
   /**
@@ -166,10 +166,7 @@ export class TestCluster implements AsyncDisposable {
    */
   async stop(name: string): Promise<void> {
     const stopping = this.#waits.track('stop', async () => {
-      const machine = this.#world.machine(name)
-      if (!machine.running) return
-      this.#world.note(`${name} is told to stop`)
-      await machine.stop()
+      if (this.#world.machine(name).running) await this.#world.noted(name).stop()
     })
     await stopping
     await this.until(() => !this.#world.machine(name).running)
@@ -177,21 +174,21 @@ export class TestCluster implements AsyncDisposable {
 
   /** Starts a node or a process; one that still runs is killed before. Does not wait for it. */
   restart(name: string): Promise<void> {
-    return this.#waits.act('restart', () => this.#world.restart(name))
+    return this.#waits.act('restart', () => this.#world.noted(name).startAfterStop())
   }
 
   /** A node or a process stands still, as under SIGSTOP, while all clocks go on. */
   pause(name: string, options: PauseOptions = {}): Promise<void> {
     return this.#waits.act('pause', () => {
       const forMs = options.for === undefined ? undefined : durationMs('for', options.for)
-      this.#world.pause(name)
-      if (forMs !== undefined) this.#world.after(forMs, () => this.#world.resume(name))
+      this.#world.noted(name).pause()
+      if (forMs !== undefined) this.#world.after(forMs, () => this.#world.noted(name).resume())
     })
   }
 
   /** Ends a pause: what waited meanwhile happens at once. */
   resume(name: string): Promise<void> {
-    return this.#waits.act('resume', () => this.#world.resume(name))
+    return this.#waits.act('resume', () => this.#world.noted(name).resume())
   }
 
   /**
@@ -227,7 +224,7 @@ export class TestCluster implements AsyncDisposable {
   skewClock(name: string, byMs: number): Promise<void> {
     return this.#waits.act('skewClock', () => {
       if (!Number.isSafeInteger(byMs)) throw invalid(`byMs is ${byMs}, no whole milliseconds`)
-      this.#world.skewClock(name, byMs)
+      this.#world.noted(name).jumpClock(byMs)
     })
   }
 

@@ -1,11 +1,12 @@
 // The simulated world of one test: a cluster, the machines of the user's processes and clients, and
 // everything that can be done to them, at once and without promises. Says who is who by name; unknown
-// names are errors. test-cluster.ts gives it to users, chaos-run.ts draws faults for it.
+// names are errors. test-cluster.ts gives it to users, chaos.ts draws faults for it.
 import { eventClass, type SimulatedHost } from '@quorate/actors/testing'
 import type { TopicSummary } from '@quorate/client'
 import { topicIndexOf } from '../handlers/topic-ids.ts'
 import { SimulatedCluster } from '../laboratory/cluster/cluster.ts'
 import { Damages } from '../laboratory/cluster/damage.ts'
+import type { Machine } from '../laboratory/cluster/machine-faults.ts'
 import { dataFolder, type SimulatedNode } from '../laboratory/cluster/simulated-node.ts'
 import type { FileKind } from '../laboratory/plan/fault-table.ts'
 import type { Plan } from '../laboratory/plan/plan.ts'
@@ -25,6 +26,11 @@ export interface WorldListener {
   guard(process: string, start: () => void): void
   /** Nothing goes on as the test expects. */
   failed(error: TestClusterError): void
+}
+
+interface NotedMachine extends Machine {
+  /** A process says when it has ended; a node does not. */
+  stop(): Promise<void> | void
 }
 
 /** Virtual time in which a cluster without faults must elect its first leader. */
@@ -183,42 +189,41 @@ export class World {
 
   // ── what is done to them ───────────────────────────────────────────────────────────────────
 
-  crash(name: string, how: 'power' | 'kill'): void {
-    const machine = this.machine(name)
-    if (!machine.running) return
-    this.note(how === 'power' ? `${name} loses its power` : `${name} is killed`)
-    machine.crash(how)
-  }
-
-  /** Begins a new life; one that still runs is killed before. */
-  restart(name: string): void {
-    this.crash(name, 'kill')
-    this.start(name)
-  }
-
-  start(name: string): void {
-    const machine = this.machine(name)
-    if (machine.running) return
-    // A process says so itself.
-    if (!(machine instanceof UserProcess)) this.note(`${name} starts`)
-    machine.start()
-  }
-
-  pause(name: string): void {
-    this.machine(name).pause()
-    this.note(`${name} stands still`)
-  }
-
-  resume(name: string): void {
-    this.machine(name).resume()
-    this.note(`${name} runs again`)
-  }
-
-  skewClock(name: string, byMs: number): void {
-    const client = this.#clients.get(name)
-    if (client !== undefined) client.jumpWall(byMs)
-    else this.machine(name).jumpClock(byMs)
-    this.note(`the clock of ${name} jumps by ${byMs} ms`)
+  /** The machine of that name, with a line in the timeline for all that is done to it. */
+  noted(name: string): NotedMachine {
+    const noting = (text: string): SimulatedNode | UserProcess => {
+      const machine = this.machine(name)
+      this.note(text)
+      return machine
+    }
+    const crash = (how: 'power' | 'kill'): void => {
+      if (!this.machine(name).running) return
+      noting(how === 'power' ? `${name} loses its power` : `${name} is killed`).crash(how)
+    }
+    const start = (): void => {
+      const machine = this.machine(name)
+      // A process says so itself.
+      if (!machine.running && !(machine instanceof UserProcess)) this.note(`${name} starts`)
+      machine.start()
+    }
+    return {
+      crash,
+      start,
+      stop: () => noting(`${name} is told to stop`).stop(),
+      startAfterStop: () => {
+        // One that has not ended yet is killed, as supervisors do.
+        crash('kill')
+        start()
+      },
+      pause: () => noting(`${name} stands still`).pause(),
+      resume: () => noting(`${name} runs again`).resume(),
+      jumpClock: (byMs) => {
+        const client = this.#clients.get(name)
+        if (client !== undefined) client.jumpWall(byMs)
+        else this.machine(name).jumpClock(byMs)
+        this.note(`the clock of ${name} jumps by ${byMs} ms`)
+      },
+    }
   }
 
   /** One bit of a file of the node changes. The path; undefined when no damage is small enough. */

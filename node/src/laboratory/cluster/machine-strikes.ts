@@ -4,29 +4,12 @@ import { eventClass } from '@quorate/actors/testing'
 import type { FaultName } from '../plan/fault-table.ts'
 import type { Step } from '../plan/plan.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import { interrupt, jumpClocks } from './machine-faults.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import { pathsOfKind } from './storage-faults.ts'
-import { nothingToUndo, type Struck } from './struck.ts'
+import { nothingToUndo, type Struck, strikeEach } from './struck.ts'
 
-export type MachineStrike = Extract<
-  FaultName,
-  | 'power'
-  | 'kill'
-  | 'stop'
-  | 'pause'
-  | 'slow-node'
-  | 'rolling-restart'
-  | 'transfer-storm'
-  | 'jump-clock'
-  | 'freeze-clock'
-  | 'drift-clock'
-  | 'stall-disk'
-  | 'stall-file'
-  | 'slow-disk'
-  | 'full-disk'
->
-
-const machineStrikes: ReadonlySet<string> = new Set<MachineStrike>([
+const machineStrikes = [
   'power',
   'kill',
   'stop',
@@ -41,13 +24,14 @@ const machineStrikes: ReadonlySet<string> = new Set<MachineStrike>([
   'stall-file',
   'slow-disk',
   'full-disk',
-])
+] as const satisfies readonly FaultName[]
+
+export type MachineStrike = (typeof machineStrikes)[number]
 
 export function isMachineStrike(step: Step): step is Step & { readonly fault: MachineStrike } {
-  return machineStrikes.has(step.fault)
+  return machineStrikes.some((fault) => fault === step.fault)
 }
 
-const clockJumpMs = 7_000
 const stillMs = 40
 const runsMs = 10
 const transferAgainMs = 100
@@ -74,46 +58,26 @@ export class MachineStrikes {
     switch (fault) {
       case 'power':
       case 'kill':
-        return each(
-          running,
-          (node) => node.crash(fault),
-          (node) => node.start(),
-        )
       case 'stop':
-        return each(
-          running,
-          (node) => node.stop(),
-          (node) => node.startAfterStop(),
-        )
       case 'pause':
-        return each(
-          running,
-          (node) => node.pause(),
-          (node) => node.resume(),
-        )
+        return interrupt(running, fault)
       case 'slow-node':
         return this.#slow(running, forMs)
       case 'rolling-restart':
         return this.#roll(running, forMs)
       case 'transfer-storm':
         return this.#transferAgain(nodes, forMs)
-      case 'jump-clock': {
-        const byMs = detail === '' ? clockJumpMs : Number(detail)
-        return each(
-          nodes,
-          (node) => node.jumpClock(byMs),
-          (node) => node.jumpClock(-byMs),
-        )
-      }
+      case 'jump-clock':
+        return jumpClocks(nodes, detail === '' ? undefined : Number(detail))
       case 'freeze-clock':
-        return each(
+        return strikeEach(
           nodes,
           (node) => node.freezeClock(true),
           (node) => node.freezeClock(false),
         )
       case 'drift-clock': {
         const ppm = Math.max(-driftPpmMax, Math.min(driftPpmMax, Number(detail)))
-        return each(
+        return strikeEach(
           nodes,
           (node) => node.driftClock(ppm),
           (node) => node.driftClock(0),
@@ -200,19 +164,6 @@ export class MachineStrikes {
       if (!this.#healed) run()
     })
   }
-}
-
-function each(
-  nodes: readonly SimulatedNode[],
-  begin: (node: SimulatedNode) => void,
-  end: (node: SimulatedNode) => void,
-): Struck | undefined {
-  if (nodes.length === 0) return undefined
-  for (const node of nodes) begin(node)
-  const undo = (): void => {
-    for (const node of nodes) end(node)
-  }
-  return { undo }
 }
 
 function slowDisks(nodes: readonly SimulatedNode[]): Struck {

@@ -10,3 +10,17 @@ export interface Struck {
 
 /** For what is over at once. */
 export const nothingToUndo = (): void => {}
+
+/** Undefined when there is nobody to strike. */
+export function strikeEach<Target>(
+  targets: readonly Target[],
+  begin: (target: Target) => void,
+  end: (target: Target) => void,
+): Struck | undefined {
+  if (targets.length === 0) return undefined
+  for (const target of targets) begin(target)
+  const undo = (): void => {
+    for (const target of targets) end(target)
+  }
+  return { undo }
+}
