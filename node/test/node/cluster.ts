@@ -1,13 +1,16 @@
-// Whole broker nodes in one process, on simulated clock, disks and network, with clients that speak
-// NATS as bytes. Nothing runs by itself: a test lets time pass. What a node must never do (fail an
-// actor, halt a replica, end by itself) is collected and looked at by the test.
+// Simulated nodes of the laboratory without its plans and checkers, with clients that speak NATS as
+// bytes. Nothing runs by itself: a test lets time pass. What a node must never do (fail an actor, halt
+// a replica, end by itself) is collected and looked at by the test.
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
-import type { QuorateError } from '@quorate/protocol'
-import { BrokerNode } from '../../src/assembly/node.ts'
 import type { NodeOptions } from '../../src/assembly/node-environment.ts'
 import { withMembers } from '../../src/cli/plan-file.ts'
-import type { EventLog, LogRecord } from '../../src/observe/log.ts'
+import {
+  dataFolder,
+  type NodeSurroundings,
+  SimulatedNode,
+} from '../../src/laboratory/cluster/simulated-node.ts'
+import type { LogRecord } from '../../src/observe/log.ts'
 import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
 import { formatNode } from '../../src/storage/folder/format.ts'
@@ -26,13 +29,11 @@ export interface TestClusterOptions {
   readonly probe?: (name: string) => Probe
 }
 
-interface Node {
-  readonly name: string
-  readonly address: string
-  readonly disk: SimulatedDisk
+/** With what tests look at of its present process. */
+class TestNode extends SimulatedNode {
   host: SimulatedHost | undefined
-  broker: BrokerNode | undefined
-  readonly records: LogRecord[]
+  options: Partial<NodeOptions> = {}
+  readonly records: LogRecord[] = []
 }
 
 export class TestCluster {
@@ -41,7 +42,7 @@ export class TestCluster {
   names: readonly string[]
   /** As the plan file of an operator would hold it. */
   plan: Plan
-  readonly nodes = new Map<string, Node>()
+  readonly nodes = new Map<string, TestNode>()
   /** What must not happen and did. */
   readonly defects: string[] = []
   readonly #options: TestClusterOptions
@@ -68,9 +69,8 @@ export class TestCluster {
       scheduler: simulation,
       random: simulation.random,
     })
-    formatNode(disk.process(), this.plan, id, '/data')
-    const node = { name: id, address, disk, host: undefined, broker: undefined, records: [] }
-    this.nodes.set(id, node)
+    formatNode(disk.process(), this.plan, id, dataFolder)
+    this.nodes.set(id, new TestNode(id, address, disk, this.#surroundings(id)))
   }
 
   /** As `cluster add-node` or `replace-node`, then `server format` and a start. */
@@ -104,41 +104,25 @@ export class TestCluster {
     return cluster
   }
 
-  node(name: string): Node {
+  node(name: string): TestNode {
     return this.nodes.get(name)!
   }
 
   start(name: string, options: Partial<NodeOptions> = {}): void {
     const node = this.node(name)
-    const { simulation } = this
-    const host = simulation.host(name)
-    const random = {
-      integer: (purpose: string, bound: number) =>
-        simulation.random.integer(`${name}/${purpose}`, bound),
-    }
-    const hex = () =>
-      random
-        .integer('nonce', 2 ** 32)
-        .toString(16)
-        .padStart(8, '0')
-    node.host = host
+    if (node.running) throw new Error(`${name} runs already`)
+    node.options = options
     node.records.length = 0
-    BrokerNode.start(
-      {
-        disk: node.disk.process(host),
-        network: this.network.host(name, host),
-        host,
-        random,
-        log: this.#log(node, host),
-        probe: this.#options.probe?.(name) ?? noProbe,
-        nonce: () => hex() + hex() + hex() + hex(),
-        failed: (reason) => this.defects.push(`${name} failed: ${reason}`),
-        session: 1 + random.integer('session', 2 ** 32 - 2),
-      },
-      {
-        folder: '/data',
-        bind: (listen) => ({ listen, advertise: undefined }),
-        peers: new Map(),
+    node.start()
+  }
+
+  #surroundings(name: string): NodeSurroundings {
+    return {
+      simulation: this.simulation,
+      network: this.network,
+      calendarSpeed: 1,
+      probe: this.#options.probe ?? (() => noProbe),
+      options: () => ({
         autoCreateTopics: this.#options.autoCreateTopics ?? false,
         version: '0.0.0-test',
         timing: { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 },
@@ -149,37 +133,37 @@ export class TestCluster {
           // A full disk is one that has no byte left.
           diskReserveBytes: 0,
         },
-        ...options,
+        ...this.node(name).options,
+      }),
+      environment: (_name, environment) => {
+        this.node(name).host = environment.host as SimulatedHost
+        // The process goes on, so that tests see what a failed node still answers.
+        return { ...environment, failed: (why) => this.defects.push(`${name} failed: ${why}`) }
       },
-      (error: QuorateError | undefined, broker) => {
-        if (error !== undefined) this.defects.push(`${name} cannot start: ${error.message}`)
-        node.broker = broker
+      opened: () => {},
+      logged: (_name, level, event, fields) =>
+        this.#logged(name, { level, event, fields: { ...fields } }),
+      exited: (_name, reason, code) => {
+        throw Object.assign(new Error(`${name} cannot start: ${reason}`), { code })
       },
-    )
+    }
   }
 
-  #log(node: Node, host: SimulatedHost): EventLog {
-    const keep =
-      (level: LogRecord['level']) =>
-      (event: string, fields: LogRecord['fields'] = {}): void => {
-        if (host.crashed) return
-        node.records.push({ level, event, fields })
-        if (!defects.has(event)) return
-        const error = fields['error']
-        const text = error instanceof Error ? error.stack : JSON.stringify(fields)
-        this.defects.push(`${node.name} ${event}: ${text}`)
-      }
-    return { info: keep('info'), warn: keep('warn'), error: keep('error') }
+  #logged(name: string, record: LogRecord): void {
+    this.node(name).records.push(record)
+    const { event, fields } = record
+    if (!defects.has(event)) return
+    const error = fields['error']
+    const text = error instanceof Error ? error.stack : JSON.stringify(fields)
+    this.defects.push(`${name} ${event}: ${text}`)
   }
 
   /** `kill`: what is written stays. `power`: what is not synced is lost. */
   crash(name: string, kind: 'kill' | 'power' = 'kill'): void {
     const node = this.node(name)
-    node.host?.crash()
-    node.disk.crash(kind)
-    this.network.crash(name, kind === 'power' ? 'machine' : 'process')
+    if (node.running) node.crash(kind)
+    else node.disk.crash(kind)
     node.host = undefined
-    node.broker = undefined
   }
 
   /** A clean stop, as after SIGTERM; then the process ends. */

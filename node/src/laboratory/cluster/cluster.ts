@@ -3,7 +3,7 @@
 // faults.ts, traffic by workload.ts.
 import { Simulation } from '@quorate/actors/testing'
 import { type ClusterMember, QuorateError } from '@quorate/protocol'
-import type { NodeEnvironment } from '../../assembly/node-environment.ts'
+import type { NodeEnvironment, NodeOptions } from '../../assembly/node-environment.ts'
 import { ProvokedFailure } from '../../background-work.ts'
 import type { MeshLimits } from '../../mesh/limits.ts'
 import { SimulatedDisk } from '../../simulation/simulated-disk.ts'
@@ -244,27 +244,16 @@ export class SimulatedCluster implements Aim {
 
   #surroundings(): NodeSurroundings {
     const { settings } = this.plan
-    const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs } = settings
-    const { appendBytesMax, inflightMessagesMax, walFileBytes, cacheBytesMax } = settings
-    const pace = { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs }
-    const sizes = limitsOf(settings, 'inflightBytesMax', 'snapshotChunkBytes')
     return {
       simulation: this.simulation,
       network: this.network,
-      probes: this.probes,
-      timing: { ...pace, appendBytesMax, inflightMessagesMax, ...sizes },
+      probe: (node) => this.probes.of(node),
+      options: () => nodeOptions(settings),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)
         this.ledger.opened(disk)
       },
       calendarSpeed: settings.calendarSpeed ?? 1,
-      storage: {
-        ...scrubOf(settings),
-        walFileBytes,
-        cacheBytesMax,
-        ...limitsOf(settings, ...storageLimits),
-      },
-      mesh: meshLimits(settings),
       logged: (node, level, event, fields) => this.#logged(node, level, event, fields),
       environment: (node, environment) => this.#environment(node, environment),
       exited: (node, reason, code) => this.#exited(node, reason, code),
@@ -315,6 +304,19 @@ export class SimulatedCluster implements Aim {
     if (code === 'QUORATE_DISK_FULL' || reason.includes('injected into')) return
     if (this.mayStop(node)) return
     this.alarms.push(`${node} ended by itself: ${reason}`)
+  }
+}
+
+function nodeOptions(settings: PlanSettings): Pick<NodeOptions, 'timing' | 'storage' | 'mesh'> {
+  const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs } = settings
+  const { appendBytesMax, inflightMessagesMax, walFileBytes, cacheBytesMax } = settings
+  const pace = { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs }
+  const sizes = limitsOf(settings, 'inflightBytesMax', 'snapshotChunkBytes')
+  const limits = limitsOf(settings, ...storageLimits)
+  return {
+    timing: { ...pace, appendBytesMax, inflightMessagesMax, ...sizes },
+    storage: { ...scrubOf(settings), walFileBytes, cacheBytesMax, ...limits },
+    mesh: meshLimits(settings),
   }
 }
 

@@ -2,7 +2,7 @@
 // simulated host, disk and network. A crash ends a life; `start` begins the next over the same disk.
 // A node that ends by itself (a failed disk, a folder it cannot open) is started again a little
 // later, and later each time while it fails, as a supervisor would do it.
-import type { Random } from '@quorate/actors'
+import type { Probe, Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors/testing'
 import { QuorateError } from '@quorate/protocol'
 import { BrokerNode } from '../../assembly/node.ts'
@@ -11,17 +11,15 @@ import type { EventLog } from '../../observe/log.ts'
 import { DiskCrash } from '../../simulation/crash-points.ts'
 import type { SimulatedDisk } from '../../simulation/simulated-disk.ts'
 import type { SimulatedNetwork } from '../../simulation/simulated-network.ts'
-import type { SimulatedProbes } from './simulated-probes.ts'
 
 export interface NodeSurroundings {
   readonly simulation: Simulation
   readonly network: SimulatedNetwork
-  readonly probes: SimulatedProbes
-  readonly timing: NodeOptions['timing']
   /** As of a simulated host. */
   readonly calendarSpeed: number
-  readonly storage: NonNullable<NodeOptions['storage']>
-  readonly mesh: NonNullable<NodeOptions['mesh']>
+  probe(node: string): Probe
+  /** Asked at each start. */
+  options(): Pick<NodeOptions, 'timing'> & Partial<NodeOptions>
   /** Sees through what a process of the node is started with. */
   environment(node: string, environment: NodeEnvironment): NodeEnvironment
   /** Recovery is over: the folder is open. */
@@ -219,7 +217,7 @@ export class SimulatedNode {
       host,
       random: this.#random,
       log: this.#log(host),
-      probe: this.#around.probes.of(this.name),
+      probe: this.#around.probe(this.name),
       nonce: () => hex() + hex() + hex() + hex(),
       failed: (reason, code) => this.#exit(host, reason, code),
       session: 1 + this.#random.integer('session', 0xffff_0000),
@@ -236,16 +234,13 @@ export class SimulatedNode {
   }
 
   #options(): NodeOptions {
-    const { timing, storage, mesh } = this.#around
     return {
       folder: dataFolder,
       bind: (planAddress) => ({ listen: planAddress, advertise: undefined }),
       peers: new Map(),
       autoCreateTopics: false,
       version: '0.0.0-simulated',
-      timing,
-      storage,
-      mesh,
+      ...this.#around.options(),
     }
   }
 }
