@@ -5,10 +5,10 @@ import {
   type Burst,
   burst,
   type Counted,
-  DevCluster,
   drains,
   fives,
   fresh,
+  PlannedCluster,
   replacements,
   type Servers,
   StockCluster,
@@ -30,7 +30,7 @@ const scenarios: Readonly<Record<string, (servers: Servers) => Promise<Played>>>
 }
 
 export async function coreMessaging(): Promise<Outcome> {
-  const ours = await DevCluster.start()
+  const ours = await PlannedCluster.start()
   const stock = await StockCluster.start()
   try {
     const sides = {

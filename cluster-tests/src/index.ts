@@ -21,8 +21,6 @@ export {
   temporaryFolder,
   waitUntil,
 } from 'quorate/laboratory'
-export type { DevOptions } from './process/dev-cluster.ts'
-export { DevCluster } from './process/dev-cluster.ts'
 export { RawConnection } from './process/raw-connection.ts'
 export type { Acknowledged, Refused } from './process/steady-producer.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'

@@ -8,19 +8,18 @@ import { type Client, topic } from '@quorate/client'
 import { apiSubject, chunksOf, joinChunks, natsWriter } from '@quorate/protocol'
 import { PlannedCluster, quorate, quorateScript, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { DevCluster } from '../../src/process/dev-cluster.ts'
 import { RawConnection } from '../../src/process/raw-connection.ts'
 import { stoppedAfterwards } from './support.ts'
 
 const before = Array.from({ length: 200 }, (_unused, index) => `record ${index}`)
 const orders = topic('orders', { codec: 'text' })
 
-let cluster: DevCluster
+let cluster: PlannedCluster
 let client: Client
 let pids: (number | undefined)[]
 
 beforeAll(async () => {
-  cluster = await DevCluster.start()
+  cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
   client = await cluster.connect()
   await client.admin.createTopic('orders')
   const producer = client.producer()
@@ -69,9 +68,10 @@ describe('at the door', () => {
   )
 
   test('a forged handshake of a node is refused', async () => {
+    const { clusterId } = await client.admin.clusterStatus()
     const forged = {
       verbose: false,
-      quorate_mesh: { version: 1, cluster: cluster.clusterId, node: 'n2', proof: '00'.repeat(32) },
+      quorate_mesh: { version: 1, cluster: clusterId, node: 'n2', proof: '00'.repeat(32) },
     }
     const said = await talk(cluster.nodes[0]!.address, natsWriter.connect(forged))
     expect(said).toMatch(/-ERR 'QUORATE_[A-Z_]+/)

@@ -2,8 +2,8 @@
 // fast it comes and however workers come and go. `npm run bench -- core-messaging` plays the same with
 // more rounds, and beside stock servers.
 import { connect } from '@nats-io/transport-node'
+import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { DevCluster } from '../../src/process/dev-cluster.ts'
 import {
   burst,
   drains,
@@ -14,11 +14,11 @@ import {
   shares,
 } from '../../src/stock-clients/scenarios.ts'
 
-let cluster: DevCluster
+let cluster: PlannedCluster
 let servers: Servers
 
 beforeAll(async () => {
-  cluster = await DevCluster.start()
+  cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
   servers = cluster.nodes.map(({ address }) => address) as unknown as Servers
 })
 afterAll(() => cluster.stop())

@@ -4,13 +4,13 @@
 import { differences } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { compareWithPartition, SteadyProducer } from '../../src/process/steady-producer.ts'
-import { devCluster } from './support.ts'
+import { plannedCluster } from './support.ts'
 
 const gapMsMax = 10_000
 
 // Guarantees 3 and 21.
 test('after SIGKILL of a leader another one acknowledges within 10 s, nothing acknowledged is lost, and the killed node catches up', async () => {
-  const cluster = await devCluster()
+  const cluster = await plannedCluster()
   const client = await cluster.connect()
   await client.admin.createTopic('orders')
   const leader = await cluster.leaderOf(client, 'orders', 0)

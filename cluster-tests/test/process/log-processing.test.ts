@@ -4,10 +4,9 @@
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { type Client, topic } from '@quorate/client'
-import { differences, dumpOf, runCommand } from 'quorate/laboratory'
+import { differences, dumpOf, type PlannedCluster, runCommand } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import type { DevCluster } from '../../src/process/dev-cluster.ts'
-import { devCluster } from './support.ts'
+import { plannedCluster } from './support.ts'
 
 const example = resolve(import.meta.dirname, '../../../examples/log-processing/main.ts')
 const name = 'log-lines'
@@ -16,7 +15,7 @@ const replicas = 3
 
 // Guarantee 18.
 test('200,000 lines come back equal, in order and dense although a leader is killed on the way, and all replicas end equal on disk', async () => {
-  const cluster = await devCluster()
+  const cluster = await plannedCluster()
   const client = await cluster.connect()
   const file = join(cluster.folder, 'lines.txt')
   const faults = killAndRestart(cluster, client)
@@ -51,7 +50,7 @@ test('200,000 lines come back equal, in order and dense although a leader is kil
 
 /** Kills the leader of partition 0 after a third of the lines, restarts it after two thirds. */
 function killAndRestart(
-  cluster: DevCluster,
+  cluster: PlannedCluster,
   client: Client,
 ): { onLine(line: string): void; done(): Promise<number> } {
   const killed = Promise.withResolvers<string>()
@@ -98,7 +97,7 @@ async function compareWithFile(client: Client, file: string): Promise<void> {
  * it was written while the nodes stopped one after the other and handed their leaderships over.
  */
 async function compareDumps(
-  cluster: DevCluster,
+  cluster: PlannedCluster,
   partition: number,
   commitIndex: number,
   chainAtCommit: string,

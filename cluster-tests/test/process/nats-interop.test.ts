@@ -3,9 +3,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { connect, headers, type NatsConnection } from '@nats-io/transport-node'
-import { quorate, runCommand } from 'quorate/laboratory'
+import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { DevCluster } from '../../src/process/dev-cluster.ts'
 
 const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
 const isInstalled = existsSync(natsCommand)
@@ -14,10 +13,10 @@ if (!isInstalled && !mustBeInstalled) {
   process.stderr.write(`SKIPPED 6: ${natsCommand} is not there; .ci/run builds it\n`)
 }
 
-let cluster: DevCluster
+let cluster: PlannedCluster
 
 beforeAll(async () => {
-  cluster = await DevCluster.start()
+  cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
 })
 afterAll(() => cluster.stop())
 

@@ -5,13 +5,13 @@ import { differences } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { compareWithPartition, SteadyProducer } from '../../src/process/steady-producer.ts'
 import { isProbe, StaleLeaderProbe } from './stale-leader.ts'
-import { devCluster } from './support.ts'
+import { plannedCluster } from './support.ts'
 
 const gapMsMax = 10_000
 
 // Guarantee 4.
 test('a leader that was stopped and continued acknowledges nothing in its old term, and nothing acknowledged is lost', async () => {
-  const cluster = await devCluster()
+  const cluster = await plannedCluster()
   const client = await cluster.connect()
   const { topicId } = await client.admin.createTopic('orders')
   const leader = await cluster.leaderOf(client, 'orders', 0)

@@ -2,8 +2,8 @@
 // and the clients of JavaScript, Go and Python do the same with both, and see the same.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { DevCluster } from '../../src/process/dev-cluster.ts'
 import { exchange } from '../../src/stock-clients/exchange.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages, StockClient } from '../../src/stock-clients/stock-client.ts'
@@ -15,7 +15,7 @@ const runs = isNatsServerInstalled() || process.env['CI'] !== undefined
 if (!runs)
   process.stderr.write('SKIPPED: .ci/run builds the stock server that this compares with\n')
 
-let ours: DevCluster
+let ours: PlannedCluster
 let stock: StockCluster
 
 interface Broker {
@@ -26,7 +26,7 @@ interface Broker {
 
 beforeAll(async () => {
   if (!runs) return
-  ours = await DevCluster.start()
+  ours = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
   stock = await StockCluster.start()
 })
 afterAll(() => Promise.all([ours?.stop(), stock?.stop()]))

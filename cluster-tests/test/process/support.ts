@@ -2,11 +2,6 @@
 
 import { PlannedCluster, type PlannedOptions } from 'quorate/laboratory'
 import { onTestFinished, type TestContext } from 'vitest'
-import { DevCluster, type DevOptions } from '../../src/process/dev-cluster.ts'
-
-export async function devCluster(options: DevOptions = {}): Promise<DevCluster> {
-  return stoppedAfterwards(await DevCluster.start(options))
-}
 
 export async function plannedCluster(options: PlannedOptions = {}): Promise<PlannedCluster> {
   return stoppedAfterwards(await PlannedCluster.start(options))

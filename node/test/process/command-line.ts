@@ -77,13 +77,18 @@ export class Started {
 
 /** Folders and processes of one test file. */
 export class Bench {
-  readonly script = script
+  readonly script: string
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-process-')))
   readonly #started: Started[] = []
   readonly #pids = new Set<number>()
 
+  /** `commandFile`: of an installed package perhaps. */
+  constructor(commandFile = script) {
+    this.script = commandFile
+  }
+
   start(args: readonly string[], options: RunOptions = {}): Started {
-    const node = [process.execPath, ...(options.nodeArguments ?? []), script]
+    const node = [process.execPath, ...(options.nodeArguments ?? []), this.script]
     return this.startCommand([...node, ...args], options)
   }
 

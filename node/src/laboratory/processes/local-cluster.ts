@@ -1,6 +1,6 @@
 // What a test does with a cluster of real node processes, however it was started: connect, kill,
 // freeze, restart, wait, look, stop. Deliberately the words of a test: nothing here decides what is
-// right. dev-cluster.ts and planned-cluster.ts start one.
+// right. planned-cluster.ts starts one.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -4,8 +4,8 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { runCommand, temporaryFolder } from 'quorate/laboratory'
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { devCluster } from './support.ts'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { Bench } from './command-line.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
 const compiler = join(repository, 'node_modules/.bin/tsc')
@@ -70,8 +70,9 @@ async function doMainJob(own: string): Promise<void> {
   const installed = join(own, 'node_modules/quorate')
   const { bin } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'))
   const [script] = Object.values(bin) as string[]
-  const { servers } = await devCluster({ script: join(installed, script!) })
-  const server = servers[0]!
+  const bench = new Bench(join(installed, script!))
+  onTestFinished(() => bench.clear())
+  const { server } = await bench.dev([])
   await run(own, 'npx', 'quorate', 'produce', 'greetings', '--server', server)
   const read = await run(own, 'npx', 'quorate', 'consume', 'greetings', '--server', server)
   expect(read).toBe('hello\n')
