@@ -12,6 +12,7 @@ import {
   QuorateError,
   type Verb,
 } from '@quorate/protocol'
+import type { Caller } from './caller.ts'
 
 export interface ReadonlyHeaders {
   /** First value under the name, whatever its case. */
@@ -37,8 +38,8 @@ export interface ApiRequest {
   readonly payload: Chunks
   /** Monotonic time after which nobody waits for the reply; absent when the asker gave none. */
   readonly deadlineMs?: number
-  /** A request of a peer is never forwarded again. */
-  readonly origin: 'client' | 'peer'
+  /** A request that came over the mesh is never forwarded again. */
+  readonly caller: Caller
   /** The asker may soon stop waiting, and does not say when. */
   readonly impatient?: boolean
   /**
@@ -56,7 +57,7 @@ export interface ApiCall {
   readonly headers: ReadonlyHeaders | undefined
   readonly payload: Chunks
   readonly deadlineMs?: number
-  readonly origin: 'client' | 'peer'
+  readonly caller: Caller
   readonly impatient?: boolean
 }
 

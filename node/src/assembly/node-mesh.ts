@@ -138,10 +138,10 @@ function meshEvents(wiring: MeshWiring): MeshEvents {
 }
 
 function servePeer(wiring: MeshWiring, request: PeerRequest): void {
-  const { subject, headers, payload, deadlineMs } = request
+  const { subject, headers, payload, deadlineMs, caller } = request
   const defect = (error: unknown) => wiring.broker().defect(subject, error)
   if (!subject.startsWith(internalPrefix)) {
-    const call = { subject, headers, payload, deadlineMs, origin: 'peer' } as const
+    const call = { subject, headers, payload, deadlineMs, caller }
     serveApi(call, wiring.handler, request.respond, defect)
     return
   }

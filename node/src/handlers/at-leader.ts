@@ -68,7 +68,7 @@ class LeaderRequest<Answer> {
       this.#attempt.failed(new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted'))
     } else if (leader === broker.node && partition !== undefined) this.#serve(partition)
     else if (leader === undefined || leader === broker.node) this.#again('QUORATE_NO_LEADER')
-    else if (request.origin === 'peer') this.#again('QUORATE_NOT_LEADER')
+    else if (request.caller.door === 'mesh') this.#again('QUORATE_NOT_LEADER')
     else this.#forward(leader)
   }
 
@@ -101,7 +101,7 @@ class LeaderRequest<Answer> {
   #again(code: ErrorCode): void {
     const { request } = this.#attempt
     const isLate = this.#broker.monotonicMs() + retryMs >= this.#untilMs
-    if (request.origin === 'peer') this.#attempt.failed(new QuorateError(code))
+    if (request.caller.door === 'mesh') this.#attempt.failed(new QuorateError(code))
     else if (isLate) {
       this.#attempt.failed(new QuorateError(ofOneNode.has(code) ? 'QUORATE_NO_LEADER' : code))
     } else

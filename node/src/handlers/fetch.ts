@@ -21,7 +21,7 @@ export function handleFetch(broker: Broker, request: ApiRequest): void {
     const leader = leaderHint(broker, fetch)
     const deleted = isDeleted(broker, fetch.topicId)
     respond(deleted ? refused('QUORATE_UNKNOWN_TOPIC') : refusedFetch(leader))
-  } else if (!partition.send({ type: 'fetch', request: fetch, respond })) {
+  } else if (!partition.send({ type: 'fetch', request: fetch, caller: request.caller, respond })) {
     respond(refused('QUORATE_OVERLOADED'))
   }
 }

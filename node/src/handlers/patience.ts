@@ -39,8 +39,9 @@ export class Patience {
   }
 
   #inTime(request: ApiRequest): ApiRequest {
-    const { verb, origin, impatient } = request
-    if (origin === 'peer' || request.deadlineMs !== undefined || binary.has(verb)) return request
+    const { verb, caller, impatient } = request
+    const isForwarded = caller.door === 'mesh'
+    if (isForwarded || request.deadlineMs !== undefined || binary.has(verb)) return request
     const reason = this.#whatIsMissing(request)
     if (reason === undefined) return impatient === true ? this.#watched(request) : request
     const broker = this.#broker

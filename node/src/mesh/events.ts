@@ -3,12 +3,15 @@
 // call into the mesh, except by `accept`.
 import type { Chunks, ErrorCode, QuorateError } from '@quorate/protocol'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
+import type { Caller } from '../caller.ts'
 import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
 import type { HeaderList, MeshMessageKind, MeshReply } from './call-codec.ts'
 import type { MeshChannel } from './handshake.ts'
 
 export interface PeerRequest {
   readonly fromNode: string
+  /** The link that it came over. */
+  readonly caller: Caller
   readonly subject: string
   readonly headers: HeaderList | undefined
   readonly payload: Chunks

@@ -3,6 +3,7 @@
 // out of order after a reconnect. Previous stop: the door's connection; next: MeshEvents.
 import type { Clock, RemoteEnvelope } from '@quorate/actors'
 import { type Chunks, QuorateError } from '@quorate/protocol'
+import { ConnectedCaller } from '../caller.ts'
 import {
   type MeshReply,
   type PreparedItem,
@@ -57,6 +58,7 @@ export interface InboxOptions {
 
 interface Incoming {
   readonly hello: MeshHello
+  readonly caller: ConnectedCaller
   readonly close: () => void
 }
 
@@ -66,6 +68,8 @@ export class Inbox {
   readonly #options: InboxOptions
   /** The connection that counts, by `node/channel`. */
   readonly #current = new Map<string, Incoming>()
+  /** Connections so far. */
+  #accepted = 0
   #closed = false
 
   constructor(options: InboxOptions) {
@@ -88,7 +92,8 @@ export class Inbox {
     }
     const { nodeId: node, channel } = hello
     const peerLabel = `${node}/${channel}`
-    const incoming: Incoming = { hello, close }
+    this.#accepted += 1
+    const incoming: Incoming = { hello, caller: new ConnectedCaller('mesh', this.#accepted), close }
     this.#close(peerLabel)
     this.#current.set(peerLabel, incoming)
     this.#options.opened(hello)
@@ -96,7 +101,7 @@ export class Inbox {
       info: { quorate_mesh: makeAnswer(self, hello, nonce) },
       peerLabel,
       frame: (payload) => {
-        if (this.#current.get(peerLabel) === incoming) this.#frame(hello, payload)
+        if (this.#current.get(peerLabel) === incoming) this.#frame(incoming, payload)
       },
       closed: () => {
         if (this.#current.get(peerLabel) === incoming) this.#leave(peerLabel)
@@ -138,9 +143,11 @@ export class Inbox {
     this.#current.delete(peerLabel)
     const { nodeId: node, channel } = incoming.hello
     this.#options.closed(node, channel)
+    incoming.caller.close()
   }
 
-  #frame(hello: MeshHello, payload: Chunks): void {
+  #frame(incoming: Incoming, payload: Chunks): void {
+    const { hello } = incoming
     const { nodeId: node, channel } = hello
     const counters = this.#options.counters(node, channel)
     const items = this.#decode(hello, payload, counters)
@@ -151,8 +158,8 @@ export class Inbox {
     }
     const { tap } = this.#options
     for (const item of items) {
-      if (tap === undefined) this.#dispatch(hello, item)
-      else tap.received(node, item, (delivered) => this.#dispatch(hello, delivered))
+      if (tap === undefined) this.#dispatch(incoming, item)
+      else tap.received(node, item, (delivered) => this.#dispatch(incoming, delivered))
     }
     this.#options.taken(node)
   }
@@ -170,7 +177,8 @@ export class Inbox {
     }
   }
 
-  #dispatch(hello: MeshHello, item: MeshItem): void {
+  #dispatch(incoming: Incoming, item: MeshItem): void {
+    const { hello } = incoming
     const { events } = this.#options
     switch (item.type) {
       case 'raft': {
@@ -179,7 +187,7 @@ export class Inbox {
         return
       }
       case 'request':
-        this.#serve(hello, item)
+        this.#serve(incoming, item)
         return
       case 'reply':
         this.#options.reply(hello.nodeId, item)
@@ -193,7 +201,7 @@ export class Inbox {
     }
   }
 
-  #serve(hello: MeshHello, item: RequestItem): void {
+  #serve({ hello, caller }: Incoming, item: RequestItem): void {
     this.requestsServed += 1
     const { clock, events, respond } = this.#options
     const { id, timeoutMs, subject, headers, payload } = item
@@ -201,6 +209,7 @@ export class Inbox {
     let answered = false
     events.request({
       fromNode,
+      caller,
       subject,
       headers,
       payload,

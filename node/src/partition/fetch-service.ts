@@ -13,7 +13,7 @@ import { type LeaderAddress, refusedFetch } from './refusal.ts'
 
 export class FetchService implements LeaderService {
   readonly #leadership: Leadership
-  readonly #queue = new FetchQueue()
+  readonly #queue = new FetchQueue((fetch) => this.#abandoned(fetch))
   /** Fetches that arrived before this leader may serve. */
   #early: FetchCommand[] = []
   #closed = false
@@ -75,6 +75,13 @@ export class FetchService implements LeaderService {
     const waiting = [...this.#early, ...this.#queue.takeAll()]
     this.#early = []
     for (const fetch of waiting) fetch.respond(refusedFetch(leader))
+  }
+
+  /** It is answered all the same: its door counts it as in work until then. */
+  #abandoned(fetch: FetchCommand): void {
+    this.#leadership.runLater(() => {
+      if (this.#queue.remove(fetch)) fetch.respond(this.#emptyReply())
+    })
   }
 
   #serve(command: FetchCommand): void {

@@ -11,6 +11,7 @@ import type {
   WriteResult,
 } from '@quorate/protocol'
 import type { ReplicaId } from '@quorate/raft'
+import type { Caller } from '../caller.ts'
 import type { HealthMessage } from '../replication/group-health.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
 import type { ReplicaDescription } from './replica-description.ts'
@@ -26,6 +27,7 @@ export interface WriteCommand {
 export interface FetchCommand {
   readonly type: 'fetch'
   readonly request: FetchRequest
+  readonly caller: Caller
   respond(reply: FetchReply): void
 }
 

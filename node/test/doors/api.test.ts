@@ -1,15 +1,17 @@
 import { chunksOf, emptyChunks, errorTable, joinChunks, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { type ApiReply, type ApiRequest, errorReply, serveApi } from '../../src/api.ts'
+import { ConnectedCaller } from '../../src/caller.ts'
 
-const call = { headers: undefined, payload: emptyChunks, origin: 'peer' } as const
+const caller = new ConnectedCaller('mesh', 1)
+const call = { headers: undefined, payload: emptyChunks, caller }
 
 function bodyOf(reply: ApiReply): unknown {
   return JSON.parse(new TextDecoder().decode(joinChunks(reply.payload)))
 }
 
 describe('serving an API call', () => {
-  test('passes subject, verb, topic, origin and payload to the handler', () => {
+  test('passes subject, verb, topic, caller and payload to the handler', () => {
     const seen: ApiRequest[] = []
     const payload = chunksOf(Uint8Array.of(1))
     const subject = '$Q.1.create.orders.eu'
@@ -20,7 +22,7 @@ describe('serving an API call', () => {
       () => {},
     )
     expect(seen[0]).toMatchObject({ subject, verb: 'create', topic: 'orders.eu', deadlineMs: 7 })
-    expect(seen[0]).toMatchObject({ origin: 'peer', payload })
+    expect(seen[0]).toMatchObject({ caller, payload })
   })
 
   test('answers with what a thrown QuorateError says, and does not report it as a defect', () => {

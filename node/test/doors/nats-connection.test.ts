@@ -390,9 +390,11 @@ describe('a connection of the NATS door', () => {
 
 describe('requests at the NATS door', () => {
   const echo = (request: ApiRequest): void => {
-    const { verb, topic, origin, subject, headers } = request
+    const { verb, topic, caller, subject, headers } = request
     const text = new TextDecoder().decode(joinChunks(request.payload))
-    request.respond(jsonReply({ verb, topic, origin, subject, key: headers?.get('q-key'), text }))
+    request.respond(
+      jsonReply({ verb, topic, door: caller.door, subject, key: headers?.get('q-key'), text }),
+    )
   }
 
   test('reach the handler free of NATS, and the reply goes to the reply subject', () => {
@@ -404,7 +406,7 @@ describe('requests at the NATS door', () => {
     expect(JSON.parse(body!)).toEqual({
       verb: 'produce',
       topic: 'a.b',
-      origin: 'client',
+      door: 'nats',
       subject: '$Q.1.produce.a.b',
       key: 'k',
       text: 'hi',

@@ -1,6 +1,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { errorReply, jsonReply } from '../../src/api.ts'
+import type { DoorKind } from '../../src/caller.ts'
 import { atLeader, type LocalOutcome } from '../../src/handlers/at-leader.ts'
 import { limits } from '../../src/limits.ts'
 import { FakeBroker, TestRequest } from './fake-broker.ts'
@@ -18,8 +19,8 @@ describe('at the leader', () => {
     local = []
   })
 
-  function go(origin: 'client' | 'peer' = 'client', deadlineMs?: number): TestRequest {
-    const request = new TestRequest('produce', 't', {}, { origin })
+  function go(door: DoorKind = 'nats', deadlineMs?: number): TestRequest {
+    const request = new TestRequest('produce', 't', {}, { door })
     if (deadlineMs !== undefined) Object.assign(request, { deadlineMs })
     atLeader<string>(broker, {
       group,
@@ -70,22 +71,22 @@ describe('at the leader', () => {
 
   test('what one node said of itself is not the answer to a client', () => {
     broker.leads(group, 'n2')
-    go('client', 40)
+    go('nats', 40)
     broker.forwards[0]!.done(new QuorateError('QUORATE_CONNECTION_FAILED'), undefined)
     broker.host(group)
     broker.leads(group, 'n1', 2)
-    go('client', 40)
+    go('nats', 40)
     local[0]!({ retry: 'QUORATE_NOT_LEADER' })
     const noLeader = 'failed QUORATE_NO_LEADER not-applied'
     expect(seen).toEqual([noLeader, noLeader])
   })
 
   test('a deadline of the asker is kept', () => {
-    go('client', 200)
+    go('nats', 200)
     broker.pass(200)
     expect(seen).toEqual(['failed QUORATE_NO_LEADER not-applied'])
     broker.leads(group, 'n2')
-    go('client', broker.nowMs + 321)
+    go('nats', broker.nowMs + 321)
     expect(broker.forwards[0]!.timeoutMs).toBe(321)
   })
 
@@ -127,12 +128,12 @@ describe('at the leader', () => {
 
   test('a request of a peer is never forwarded again, nor kept', () => {
     broker.leads(group, 'n2')
-    go('peer')
+    go('mesh')
     expect(seen).toEqual(['failed QUORATE_NOT_LEADER not-applied'])
     expect(broker.forwards).toEqual([])
     broker.leads(group, 'n1', 2)
     broker.host(group)
-    go('peer')
+    go('mesh')
     local[0]!({ retry: 'QUORATE_NOT_LEADER' })
     expect(seen).toHaveLength(2)
   })

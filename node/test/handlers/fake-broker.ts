@@ -3,6 +3,7 @@
 import type { ActorRef } from '@quorate/actors'
 import { type Chunks, chunksOf, joinChunks, type QuorateError, type Verb } from '@quorate/protocol'
 import type { ApiReply, ApiRequest, ReadonlyHeaders } from '../../src/api.ts'
+import { ConnectedCaller, type DoorKind } from '../../src/caller.ts'
 import type { Broker } from '../../src/handlers/broker.ts'
 import type { LedGroup } from '../../src/handlers/groups.ts'
 import { type AnswerReader, readAnswer } from '../../src/handlers/node-answers.ts'
@@ -206,7 +207,7 @@ export class TestRequest implements ApiRequest {
   readonly topic?: string
   readonly headers: ApiRequest['headers']
   readonly payload: Chunks
-  readonly origin: 'client' | 'peer'
+  readonly caller: ConnectedCaller
   readonly replies: ApiReply[] = []
 
   constructor(
@@ -217,7 +218,7 @@ export class TestRequest implements ApiRequest {
       readonly headers?: Readonly<Record<string, string>>
       /** Instead of `headers`, as a door read them. */
       readonly decoded?: ReadonlyHeaders
-      readonly origin?: 'client' | 'peer'
+      readonly door?: DoorKind
       readonly payload?: Chunks
     } = {},
   ) {
@@ -233,7 +234,7 @@ export class TestRequest implements ApiRequest {
             get: (name) => entries.find(([each]) => each.toLowerCase() === name.toLowerCase())?.[1],
           }
     this.payload = more.payload ?? jsonBytes(body)
-    this.origin = more.origin ?? 'client'
+    this.caller = new ConnectedCaller(more.door ?? 'nats', 1)
   }
 
   respond = (reply: ApiReply): void => {

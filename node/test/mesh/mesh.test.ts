@@ -1,5 +1,6 @@
 import { chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
+import type { Caller } from '../../src/caller.ts'
 import type { MeshReply } from '../../src/mesh/call-codec.ts'
 import type { GroupId } from '../../src/storage/log/log-entry.ts'
 import { comparable, entriesAfter, heartbeat, joined, logStart, type Message } from './entries.ts'
@@ -226,6 +227,32 @@ describe('requests', () => {
     expect(answer.outcomes).toHaveLength(1)
     expect(n1.mesh.metrics()).toMatchObject({ requestsSent: 1, requestsOutstanding: 0 })
     expect(n2.mesh.metrics().requestsServed).toBe(1)
+  })
+
+  test('have the link they came over as their caller, and learn when it closes', () => {
+    const { world, n1, n2 } = pair('caller')
+    const callers: Caller[] = []
+    const closed: number[] = []
+    n2.serve = ({ caller }) => {
+      const place = callers.push(caller)
+      caller.whenClosed(() => closed.push(place))
+    }
+    const ask = ({ mesh }: TestNode) => {
+      mesh.request('n2', 's', undefined, emptyChunks, 1_000, () => {})
+      world.run(50)
+    }
+    ask(n1)
+    ask(n1)
+    expect(callers[1]).toBe(callers[0])
+    expect(closed).toEqual([])
+    world.kill(n1)
+    world.run(50)
+    expect(closed).toEqual([1, 2])
+    const restarted = new TestNode(world, 'n1', 12)
+    world.run(200)
+    ask(restarted)
+    expect(callers[2]).toMatchObject({ door: 'mesh', closed: false })
+    expect(callers[2]!.connection).toBeGreaterThan(callers[0]!.connection)
   })
 
   test('bring back the error a handler gives, as it gave it', () => {

@@ -100,6 +100,10 @@ export class TestClient {
     return this.#closed
   }
 
+  hangUp(): void {
+    this.#link!.end()
+  }
+
   subscribe(subject: string, queue?: string): void {
     this.#inboxes += 1
     this.#link!.write(natsWriter.sub(subject, queue, `s${this.#inboxes}`))

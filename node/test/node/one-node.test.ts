@@ -37,6 +37,18 @@ describe('one node', () => {
     expect(reply).toMatchObject({ highWatermark: 2, logStartOffset: 0 })
   })
 
+  test('a long poll ends when its client hangs up', () => {
+    const topicId = client.create('orders')
+    const listener = cluster.client('n1')
+    listener.subscribe('_INBOX.>')
+    client.askFetch(topicId, 0, 0, { waitMs: 10_000 })
+    client.fetch(topicId, 0, 0, { waitMs: 500 })
+    cluster.until('the short poll is answered', () => listener.heard.length === 1, 100)
+    client.hangUp()
+    cluster.until('the long poll is answered', () => listener.heard.length > 1, 100)
+    expect(listener.heard).toHaveLength(2)
+  })
+
   test('keys choose the partition, a header overrides it, and a wrong one is refused', () => {
     client.create('keyed', { partitions: 4 })
     const byKey = new Set(

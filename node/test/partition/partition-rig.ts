@@ -5,6 +5,7 @@ import { Simulation } from '@quorate/actors/testing'
 import type { FetchReply, WriteResult } from '@quorate/protocol'
 import type { RaftMessage } from '@quorate/raft'
 import { BackgroundWork } from '../../src/background-work.ts'
+import { type Caller, ConnectedCaller } from '../../src/caller.ts'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { PartitionActor } from '../../src/partition/partition-actor.ts'
 import type { OffsetsAnswer, PartitionMessage } from '../../src/partition/partition-message.ts'
@@ -128,10 +129,10 @@ export class Rig {
     return answers
   }
 
-  fetch(offset: number, waitMs = 0): FetchReply[] {
+  fetch(offset: number, waitMs = 0, caller: Caller = new ConnectedCaller('nats', 1)): FetchReply[] {
     const answers: FetchReply[] = []
     const request = { ...group, offset, maxBytes: 100_000, waitMs }
-    this.ref.send({ type: 'fetch', request, respond: (reply) => answers.push(reply) })
+    this.ref.send({ type: 'fetch', request, caller, respond: (reply) => answers.push(reply) })
     this.turn()
     return answers
   }

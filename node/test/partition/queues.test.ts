@@ -1,6 +1,7 @@
 import type { FetchReply, WriteResult } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { ConnectedCaller } from '../../src/caller.ts'
 import { FetchQueue } from '../../src/partition/fetch-queue.ts'
 import type { FetchCommand, WriteCommand } from '../../src/partition/partition-message.ts'
 import { WriteQueue } from '../../src/partition/write-queue.ts'
@@ -93,11 +94,16 @@ describe('write queue', () => {
 describe('fetch queue', () => {
   const fetchAt = (offset: number): FetchCommand => {
     const respond = (_reply: FetchReply) => {}
-    return { type: 'fetch', request: { ...group, offset, maxBytes: 1, waitMs: 1 }, respond }
+    return {
+      type: 'fetch',
+      request: { ...group, offset, maxBytes: 1, waitMs: 1 },
+      caller: new ConnectedCaller('nats', 1),
+      respond,
+    }
   }
 
   test('the deadline is the earliest of those that wait, also when a later one comes after', () => {
-    const queue = new FetchQueue()
+    const queue = new FetchQueue(() => {})
     expect(queue.deadlineMs).toBe(Number.POSITIVE_INFINITY)
     queue.wait(fetchAt(5), 300)
     queue.wait(fetchAt(5), 900)
@@ -110,7 +116,7 @@ describe('fetch queue', () => {
   })
 
   test('gives out what records can answer, in the order of arrival, and keeps the rest', () => {
-    const queue = new FetchQueue()
+    const queue = new FetchQueue(() => {})
     const fetches = [5, 9, 6, 7].map(fetchAt)
     for (const [at, fetch] of fetches.entries()) queue.wait(fetch, 1000 + at)
     expect(queue.takeServable(5)).toEqual([])

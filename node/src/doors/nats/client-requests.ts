@@ -8,6 +8,7 @@ import {
   type ReadonlyHeaders,
   serveApi,
 } from '../../api.ts'
+import type { Caller } from '../../caller.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
 import type { DoorContext } from './door-context.ts'
 
@@ -17,13 +18,15 @@ const producePrefix = '$Q.1.produce.'
 
 export class ClientRequests {
   readonly #context: DoorContext
+  readonly #caller: Caller
   /** Something was taken or answered. */
   readonly #changed: () => void
   #count = 0
   #bytes = 0
 
-  constructor(context: DoorContext, changed: () => void) {
+  constructor(context: DoorContext, caller: Caller, changed: () => void) {
     this.#context = context
+    this.#caller = caller
     this.#changed = changed
   }
 
@@ -63,7 +66,7 @@ export class ClientRequests {
     }
     counts.requests += 1
     const impatient = name !== patientClient
-    this.#serve({ subject, headers: decoded, payload, origin: 'client', impatient }, reply)
+    this.#serve({ subject, headers: decoded, payload, caller: this.#caller, impatient }, reply)
   }
 
   #serve(call: ApiCall, reply: string | undefined): void {

@@ -10,6 +10,7 @@ import {
   validSubject,
 } from '@quorate/protocol'
 import { jsonReply } from '../../api.ts'
+import { ConnectedCaller } from '../../caller.ts'
 import { noResponders } from '../../core-messaging/no-responders.ts'
 import type { CoreMessage, Publisher, Subscription } from '../../core-messaging/subscription.ts'
 import type { ByteLink } from '../../mesh/network.ts'
@@ -51,6 +52,7 @@ export class ClientSession {
   readonly #context: DoorContext
   readonly #link: ByteLink
   readonly #clientId: number
+  readonly #caller: ConnectedCaller
   readonly #requests: ClientRequests
   readonly #events: SessionEvents
   readonly #subscriptions = new Map<string, ClientSubscription>()
@@ -76,7 +78,8 @@ export class ClientSession {
     this.#link = link
     this.#clientId = clientId
     this.#events = events
-    this.#requests = new ClientRequests(context, () => this.checkFlow())
+    this.#caller = new ConnectedCaller('nats', clientId)
+    this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
     this.#publisher = this.#asPublisher()
   }
@@ -227,6 +230,7 @@ export class ClientSession {
   close(): void {
     this.#open = false
     for (const subscription of this.#subscriptions.values()) this.#remove(subscription)
+    this.#caller.close()
   }
 
   #asPublisher(): Publisher {

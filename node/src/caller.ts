@@ -1,0 +1,59 @@
+// Who asks: the connection that a request came over. A door makes one caller for each connection and
+// gives it to all its requests, so a request pays for it only if it waits and wants to hear of the end.
+// Whatever a door finds out about the other side, such as a user, belongs here too. Previous stop: a
+// door's connection or mesh/inbox.ts; next stop: api.ts.
+
+/**
+ * `mesh`: another node asks, perhaps for a client of its own. Of that client nothing is known here:
+ * the caller is the link from that node.
+ */
+export type DoorKind = 'nats' | 'mesh'
+
+export interface Caller {
+  readonly door: DoorKind
+  /** Unique at its door while the process lives; a later connection has a higher one. */
+  readonly connection: number
+  /**
+   * No more requests come from it. Those that came are still carried out and answered: an answer may
+   * reach the asker by another connection.
+   */
+  readonly closed: boolean
+  /**
+   * Calls `listener` once when the connection closes, at once if it is closed. That is in the door's
+   * turn, so an actor's listener only sends it a message. Who stops waiting calls what is returned.
+   */
+  whenClosed(listener: () => void): () => void
+}
+
+/** A caller as its door holds it. */
+export class ConnectedCaller implements Caller {
+  readonly door: DoorKind
+  readonly connection: number
+  /** Invariant: empty once it is closed. */
+  readonly #watches = new Set<{ readonly listener: () => void }>()
+  #closed = false
+
+  constructor(door: DoorKind, connection: number) {
+    this.door = door
+    this.connection = connection
+  }
+
+  get closed(): boolean {
+    return this.#closed
+  }
+
+  whenClosed(listener: () => void): () => void {
+    const watch = { listener }
+    if (this.#closed) listener()
+    else this.#watches.add(watch)
+    return () => void this.#watches.delete(watch)
+  }
+
+  close(): void {
+    this.#closed = true
+    for (const watch of this.#watches) {
+      this.#watches.delete(watch)
+      watch.listener()
+    }
+  }
+}
