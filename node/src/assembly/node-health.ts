@@ -30,7 +30,6 @@ export interface HealthSources {
 export class NodeHealth {
   /** As this node's metadata replica knows it. */
   metadataLeader: MetadataLeader = { node: undefined, term: 0 }
-  electionsWon = 0
   readonly #sources: HealthSources
   readonly #halted = new Set<GroupKey>()
   readonly #retentionHeld = new Map<GroupKey, string>()

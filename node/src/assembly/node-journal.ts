@@ -30,6 +30,8 @@ const workOfEvent: Readonly<Record<string, WorkName>> = {
 }
 
 export class NodeJournal {
+  /** By replicas of this node, since it started. */
+  electionsWon = 0
   readonly #environment: NodeEnvironment
   readonly #count: (work: WorkName) => void
 
@@ -39,6 +41,7 @@ export class NodeJournal {
   }
 
   event(name: string, fields: Readonly<Record<string, unknown>>): void {
+    if (name === 'raft.leader-elected') this.electionsWon += 1
     const work = workOfEvent[name]
     if (work !== undefined) this.#count(work)
     this.#environment.log[alarming.has(name) ? 'warn' : 'info'](name, fields)

@@ -14,10 +14,10 @@ import type { NodeProbe } from '../probes.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
 import { GroupNodes } from '../replication/group-nodes.ts'
 import type { RaftTiming } from '../replication/raft-owner.ts'
-import type { FetchEntries } from '../replication/repair-driver.ts'
+import type { Journal } from '../replication/replica-events.ts'
 import { SharedBeat } from '../replication/shared-beat.ts'
-import type { IsGone } from '../replication/shell-owner.ts'
-import type { FetchState } from '../replication/state-fetch.ts'
+import type { IsGone, ShellOptions } from '../replication/shell-owner.ts'
+import type { SnapshotPacer } from '../replication/snapshot-pacer.ts'
 import { type GroupKey, groupKey, metadataGroup, metadataKey } from '../storage/log/log-entry.ts'
 import type { OpenedStorage, Storage } from '../storage/storage.ts'
 import { meshForwarder } from './metadata-forwarder.ts'
@@ -46,9 +46,7 @@ export interface ReplicaWiring {
   readonly timing: RaftTiming
   /** Boot session of the process. */
   readonly session: number
-  readonly admitsSnapshot: (bytes: number) => boolean
-  readonly fetchEntries: FetchEntries
-  readonly fetchState: FetchState
+  readonly pacer: SnapshotPacer
   readonly isGone: IsGone
   metadata(): MetadataMachine
   /** The metadata moved. `topicsChanged`: who acts on topics has to look. */
@@ -57,12 +55,29 @@ export interface ReplicaWiring {
   addressOf(node: string): string | undefined
   /** Built after the replicas. */
   tell(): Registrar
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  readonly journal: Journal
   readonly background: BackgroundWork
 }
 
+function sharedByReplicas(wiring: ReplicaWiring): Omit<ShellOptions, 'nodes' | 'history'> {
+  const { session, timing, storage, probe, background, journal, mesh, pacer, isGone } = wiring
+  return {
+    session,
+    timing,
+    storage,
+    probe,
+    background,
+    journal,
+    mesh,
+    isGone,
+    calendar: wiring.leadership.clocks,
+    send: (toNode, group, from, to, message) => mesh.sendRaft(toNode, group, from, to, message),
+    admitsSnapshot: (bytes) => pacer.admits(bytes),
+  }
+}
+
 export function spawnMetadata(wiring: ReplicaWiring): ActorRef<MetadataMessage> {
-  const { system, storage, opened, mesh, timing, session } = wiring
+  const { system, opened, mesh } = wiring
   const { plan, nodeId } = opened.identity
   const nodes = new GroupNodes(() => wiring.metadata().metadataReplicas())
   const history = new ApplyHistory()
@@ -70,21 +85,11 @@ export function spawnMetadata(wiring: ReplicaWiring): ActorRef<MetadataMessage> 
   let lost = lostMetadataReplica(opened)
   const create = () =>
     new MetadataActor({
+      ...sharedByReplicas(wiring),
       node: nodeId,
       nodes,
       history,
-      session,
-      storage,
-      probe: wiring.probe,
-      background: wiring.background,
-      timing,
       initial: () => initialMetadata(plan),
-      send: (...call) => mesh.sendRaft(...call),
-      admitsSnapshot: wiring.admitsSnapshot,
-      fetchEntries: wiring.fetchEntries,
-      fetchState: wiring.fetchState,
-      isGone: wiring.isGone,
-      calendar: wiring.leadership.clocks,
       forwarder: meshForwarder(() => wiring.broker()),
       lost: () => lost,
       replaced: () => {
@@ -127,7 +132,6 @@ function metadataEvents(wiring: ReplicaWiring): MetadataEvents {
       health.metadataLeader = { node, term }
     },
     retentionHeld: (reason) => health.retentionHeld(metadataKey, reason),
-    event: (name, fields) => wiring.event(name, fields),
     halted: () => {
       health.halted(metadataKey)
       health.metadataLeader = { node: undefined, term: 0 }
@@ -136,7 +140,7 @@ function metadataEvents(wiring: ReplicaWiring): MetadataEvents {
 }
 
 export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessage> {
-  const { system, storage, opened, mesh, timing, session, leadership, health } = wiring
+  const { system, opened, mesh, leadership, health } = wiring
   const files = new Map<GroupKey, number>()
   for (const [key, { replicaId }] of opened.groups) {
     if (key !== metadataKey) files.set(key, replicaId)
@@ -145,14 +149,10 @@ export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessa
   const create = () =>
     new PartitionSupervisor(
       {
+        ...sharedByReplicas(wiring),
         node: opened.identity.nodeId,
         incarnation: opened.identity.incarnation,
-        session,
-        timing,
         beats,
-        storage,
-        probe: wiring.probe,
-        background: wiring.background,
         files,
         isLost: (group, replicaId) =>
           opened.amnesiac.some(
@@ -160,19 +160,13 @@ export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessa
           ),
         executedIndex: opened.executedIndex,
         metadata: () => wiring.metadata(),
-        send: (toNode, group, from, to, message) => mesh.sendRaft(toNode, group, from, to, message),
-        admitsSnapshot: wiring.admitsSnapshot,
-        fetchEntries: wiring.fetchEntries,
-        fetchState: wiring.fetchState,
-        isGone: wiring.isGone,
         level: wiring.level,
         addressOf: (node) => wiring.addressOf(node),
-        calendar: leadership.clocks,
         trustedWallMs: () => leadership.clocks.trustedWallMs(),
         events: {
           leaderChanged: (hint) => leadership.observe(hint),
           retentionHeld: (key, reason) => health.retentionHeld(key, reason),
-          event: (name, fields) => wiring.event(name, fields),
+          halted: (key) => health.halted(key),
         },
         dropping: (group) => {
           leadership.dropped(group)

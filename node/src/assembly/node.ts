@@ -20,10 +20,7 @@ import { Metrics } from '../observe/metrics.ts'
 import { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { LeaderHint } from '../replication/leader-table.ts'
-import { fetchOver } from '../replication/peer-fetch.ts'
-import { decodeFound, entriesQuestion } from '../replication/repair-codec.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
-import { decodeStatePiece, stateQuestion } from '../replication/state-codec.ts'
 import { type GroupKey, metadataGroup, parseGroupKey } from '../storage/log/log-entry.ts'
 import { type LogHole, type OpenedStorage, openStorage, type Storage } from '../storage/storage.ts'
 import { guardedHost } from './guarded-host.ts'
@@ -338,7 +335,7 @@ export class BrokerNode {
       router: this.#router,
       leading: () => this.#leadership.leading,
       replicas: () => this.#directory.count('running'),
-      elections: () => this.#health.electionsWon,
+      elections: () => this.#journal.electionsWon,
       failures: () => this.#background.counts,
       actors: () => this.#system.statistics,
     })
@@ -346,12 +343,9 @@ export class BrokerNode {
   }
 
   #replicaWiring(): ReplicaWiring {
-    const pacer = this.#pacer
     return {
       host: this.#environment.host,
-      admitsSnapshot: (bytes) => pacer.admits(bytes),
-      fetchEntries: fetchOver(this.#mesh, entriesQuestion, decodeFound),
-      fetchState: fetchOver(this.#mesh, stateQuestion, decodeStatePiece),
+      pacer: this.#pacer,
       isGone: (group, replica, node) =>
         this.#machine.isGoneForGood(group, replica) ||
         this.#members.isOutlived(this.#machine, group, replica) ||
@@ -379,7 +373,7 @@ export class BrokerNode {
       broker: () => this.#broker,
       addressOf: (node) => this.#addressOf(node),
       tell: () => this.#registrar,
-      event: (name, fields) => this.#event(name, fields),
+      journal: this.#journal,
       background: this.#background,
     }
   }
@@ -445,7 +439,8 @@ export class BrokerNode {
       growOlder: () => this.#background.attempt('gossip', () => this.#age.grow()),
       compareClocks: () => this.#background.attempt('clock', () => this.#leadership.clocks.look()),
       mayFail: () => mayFail(this.#probe, 'watch'),
-      event: (name: string, fields: Readonly<Record<string, unknown>>) => this.#event(name, fields),
+      event: (name: string, fields: Readonly<Record<string, unknown>>) =>
+        this.#journal.event(name, fields),
     }
     this.#system.spawn<'look'>('watch', () => new NodeWatch(watched))
   }
@@ -468,15 +463,9 @@ export class BrokerNode {
     this.#door.pushEvent(leaderEventSubject, { ...leader, topicId })
   }
 
-  #event(name: string, fields: Readonly<Record<string, unknown>>): void {
-    if (name === 'raft.leader-elected') this.#health.electionsWon += 1
-    if (name === 'partition.halted') this.#health.halted(String(fields['group']))
-    this.#journal.event(name, fields)
-  }
-
   #holeFound(key: GroupKey, hole: LogHole): void {
     const { file, from, to, firstIndex, lastIndex } = hole
-    this.#event('storage.damaged', { group: key, file, from, to, firstIndex, lastIndex })
+    this.#journal.event('storage.damaged', { group: key, file, from, to, firstIndex, lastIndex })
     const group = parseGroupKey(key)
     if (group.topicId === metadataGroup.topicId) this.#metadataActor.reply({ type: 'holes' })
     else this.#directory.ref(group)?.reply({ type: 'holes' })

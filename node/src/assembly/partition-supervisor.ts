@@ -317,30 +317,12 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
   #run(replica: HostedReplica, assignment: Assignment): void {
     const { group, config, replicaId, initial } = assignment
-    const { node, session, timing, storage, send, addressOf, trustedWallMs } = this.#options
-    const { metadata, events, admitsSnapshot, fetchEntries, fetchState, replicasChanged } =
-      this.#options
-    const { probe, background, isGone, level, calendar, beats } = this.#options
+    const { metadata, events } = this.#options
     const places = () => metadata().replicasOf(group)
     const { self } = this.#context
     const options: PartitionActorOptions = {
-      node,
-      session,
-      timing,
-      ...(beats === undefined ? {} : { beats }),
-      storage,
-      probe,
-      background,
-      send,
-      admitsSnapshot,
-      fetchEntries,
-      fetchState,
-      isGone,
+      ...this.#options,
       giveUp: () => self.reply({ type: 'give-up', replica }),
-      level,
-      addressOf,
-      calendar,
-      trustedWallMs,
       group,
       config,
       nodes: new GroupNodes(places),
@@ -349,7 +331,6 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
       },
       preferred: () => places()[0]?.replicaId,
       desired: () => metadata().desiredOf(group),
-      replicasChanged,
       history: new ApplyHistory(),
       events: {
         ...events,
@@ -390,6 +371,6 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   }
 
   #event(name: string, group: GroupId, fields: Readonly<Record<string, unknown>>): void {
-    this.#options.events.event(name, { group: groupKey(group), ...fields })
+    this.#options.journal.event(name, { group: groupKey(group), ...fields })
   }
 }

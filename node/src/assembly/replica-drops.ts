@@ -8,7 +8,7 @@ import type { PartitionSurroundings } from '../partition/partition-options.ts'
 import { type GroupId, type GroupKey, groupKey, metadataGroup } from '../storage/log/log-entry.ts'
 
 export interface DropSurroundings
-  extends Pick<PartitionSurroundings, 'node' | 'storage' | 'probe' | 'events'> {
+  extends Pick<PartitionSurroundings, 'node' | 'storage' | 'probe' | 'journal'> {
   readonly metadata: () => MetadataMachine
   readonly files: Map<GroupKey, number>
   dropping(group: GroupId): void
@@ -79,9 +79,9 @@ export class ReplicaDrops {
   #dropped(order: DropOrder, error: Error | undefined): void {
     if (this.#drops.get(dropKey(order)) !== 'dropping') return
     const { group, replicaId } = order
-    const { files, removed, events, probe } = this.#around
+    const { files, removed, journal, probe } = this.#around
     if (error !== undefined) {
-      events.event('replica.drop-failed', { group: groupKey(group), reason: error.message })
+      journal.event('replica.drop-failed', { group: groupKey(group), reason: error.message })
       this.#owner.later(() => this.#removeFiles(order))
       return
     }

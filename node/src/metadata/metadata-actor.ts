@@ -29,7 +29,6 @@ export interface MetadataEvents {
   applied(machine: MetadataMachine, topicsChanged: boolean): void
   leaderChanged(node: string | undefined, term: number): void
   retentionHeld(reason: string | undefined): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
   /** This replica cannot go on: the node serves what it knows, and learns of nothing new. */
   halted(reason: string): void
 }
@@ -98,7 +97,7 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
   #replace(replicaId: number): void {
     const { self } = this.#context
     const inTurn = (run: () => void) => self.reply({ type: 'forwarded', run })
-    this.event('replica.amnesiac', { replica: replicaId })
+    this.#shell.event('replica.amnesiac', { replica: replicaId })
     this.#replacement = new MetadataReplacement({
       ...this.#options,
       replicaId,
@@ -257,7 +256,7 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
 
   roleChanged(role: Role, term: number, leader: ReplicaId): void {
     if (role === 'leader') {
-      this.event('raft.leader-elected', { term })
+      this.#shell.event('raft.leader-elected', { term })
       const { self } = this.#context
       this.#leader = new MetadataLeader({
         host: this.#shell.host!,
@@ -287,7 +286,7 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
   halted(reason: string): void {
     this.#leader?.close()
     this.#leader = undefined
-    this.event('metadata.halted', { reason })
+    this.#shell.event('metadata.halted', { reason })
     this.#options.events.halted(reason)
   }
 
@@ -296,10 +295,6 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
     if (this.#lookAgainAsked || this.#requests.waiting === 0) return
     this.#lookAgainAsked = true
     this.#context.self.reply({ type: 'look-again' })
-  }
-
-  event(name: string, fields: Readonly<Record<string, unknown>>): void {
-    this.#options.events.event(name, { group: metadataKey, ...fields })
   }
 }
 

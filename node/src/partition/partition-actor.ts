@@ -199,7 +199,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       this.#leaderSinceMs = this.#context.clock.monotonicMs()
       const { host, machine } = this.#shell
       this.#leader = this.#createLeader(host!, machine!)
-      this.event('raft.leader-elected', { term, replica: host!.replicaId })
+      this.#shell.event('raft.leader-elected', { term, replica: host!.replicaId })
     } else if (role !== 'leader') this.#close()
     this.#context.inspect('role', { role, term, leader })
     this.#tellLeader(term, this.#options.nodes.nodeOf(leader))
@@ -235,7 +235,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   halted(reason: string): void {
     this.#halted = reason
-    this.event('partition.halted', { reason })
+    this.#options.events.halted(this.#key)
+    this.#shell.event('partition.halted', { reason })
     this.#close()
     // What the others do without this replica is theirs; it leads nothing any more.
     this.#tellLeader(this.#shell.host?.term ?? 0, undefined)
@@ -323,10 +324,6 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   retentionHeld(reason: string | undefined): void {
     this.#options.events.retentionHeld(this.#key, reason)
-  }
-
-  event(name: string, fields: Readonly<Record<string, unknown>>): void {
-    this.#options.events.event(name, { group: this.#key, ...fields })
   }
 
   #describe(): ReplicaDescription {

@@ -15,7 +15,8 @@ export interface PartitionEvents {
   leaderChanged(hint: LeaderHint): void
   /** Why retention of a partition led here waits; undefined when it does not any more. */
   retentionHeld(group: GroupKey, reason: string | undefined): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  /** This replica cannot go on. */
+  halted(group: GroupKey): void
 }
 
 export interface PartitionActorOptions extends ShellOptions {
@@ -39,23 +40,15 @@ export interface PartitionActorOptions extends ShellOptions {
 }
 
 /** The same for every partition of the node. */
-export type PartitionSurroundings = Pick<
+export type PartitionSurroundings = Omit<
   PartitionActorOptions,
-  | 'node'
-  | 'session'
-  | 'timing'
-  | 'beats'
-  | 'storage'
-  | 'probe'
-  | 'background'
-  | 'send'
-  | 'admitsSnapshot'
-  | 'fetchEntries'
-  | 'fetchState'
-  | 'isGone'
-  | 'level'
-  | 'addressOf'
-  | 'calendar'
-  | 'trustedWallMs'
-  | 'replicasChanged'
+  | 'group'
+  | 'config'
+  | 'nodes'
+  | 'history'
+  | 'hosted'
+  | 'preferred'
+  | 'desired'
+  | 'giveUp'
+  | 'events'
 > & { readonly events: Omit<PartitionEvents, 'settled'> }

@@ -1,14 +1,17 @@
 // What a replica has lost and gets back from others: entries of its log (repair-driver.ts) and the
 // state at log start (state-fetch.ts). Joins both to the replica's mailbox, its peers and its host;
 // decides nothing about what a damaged replica may do meanwhile. Previous stop: replica-shell.ts.
-
 import type { ReplicaId } from '@quorate/raft'
+import type { Mesh } from '../mesh/mesh.ts'
 import type { GroupKey } from '../storage/log/log-entry.ts'
 import type { RecoveredGroup, Storage } from '../storage/storage.ts'
 import type { GroupNodes } from './group-nodes.ts'
+import { fetchOver } from './peer-fetch.ts'
 import type { RaftHost } from './raft-host.ts'
-import { type FetchEntries, peerNodes, RepairDriver } from './repair-driver.ts'
-import { type FetchState, StateFetch, type StateFetchOptions } from './state-fetch.ts'
+import { decodeFound, entriesQuestion } from './repair-codec.ts'
+import { peerNodes, RepairDriver } from './repair-driver.ts'
+import { decodeStatePiece, stateQuestion } from './state-codec.ts'
+import { StateFetch, type StateFetchOptions } from './state-fetch.ts'
 import type { StateSink } from './state-intake.ts'
 
 export interface LostPartsOptions {
@@ -16,8 +19,7 @@ export interface LostPartsOptions {
   readonly recovered: RecoveredGroup
   readonly nodes: GroupNodes
   readonly storage: Storage
-  readonly fetchEntries: FetchEntries
-  readonly fetchState: FetchState
+  readonly mesh: Pick<Mesh, 'request'>
   stateSink(): StateSink
   /** The log need not begin before this index: others have retired what is below. */
   retired(throughIndex: number): void
@@ -77,12 +79,12 @@ export class LostParts {
   }
 
   #repairDriver(host: RaftHost): RepairDriver {
-    const { key, storage, fetchEntries, retired, inTurn, runAfter, event } = this.#options
+    const { key, storage, mesh, retired, inTurn, runAfter, event } = this.#options
     const driver: RepairDriver = new RepairDriver({
       key,
       log: host.log,
       storage,
-      fetch: fetchEntries,
+      fetch: fetchOver(mesh, entriesQuestion, decodeFound),
       peers: () => this.#peers(),
       inTurn,
       lookAfter: (delayMs) => runAfter('repair', delayMs, () => driver.waited()),
@@ -94,13 +96,12 @@ export class LostParts {
   }
 
   #stateFetch(missing: StateFetchOptions['missing'], fetched: () => void): StateFetch {
-    const { key, recovered, storage, fetchState, stateSink, inTurn, runAfter, event } =
-      this.#options
+    const { key, recovered, storage, mesh, stateSink, inTurn, runAfter, event } = this.#options
     return new StateFetch({
       key,
       log: recovered.log,
       storage,
-      fetch: fetchState,
+      fetch: fetchOver(mesh, stateQuestion, decodeStatePiece),
       missing,
       peers: () => this.#peers(),
       stateSink,

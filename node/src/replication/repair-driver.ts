@@ -4,7 +4,7 @@
 // and their chain ends where the hole's does. A peer that lacks them or gives others is passed over. If
 // nobody has all, the first ones that somebody has are written, where a hole may be filled in part.
 // Otherwise it waits and begins again. What a replica with holes may do is decided by the Raft core.
-// Previous stop: replica-shell.ts; next stops: storage, the peers' repair-server.ts.
+// Previous stop: lost-parts.ts; next stops: storage, the peers' repair-server.ts.
 import type { LogPoint, ReplicaId } from '@quorate/raft'
 import { limits } from '../limits.ts'
 import { sameChain } from '../storage/log/chain.ts'
@@ -15,13 +15,11 @@ import type { GroupLog, LogHole, Storage } from '../storage/storage.ts'
 import type { PeerFetch } from './peer-fetch.ts'
 import type { EntriesFound, EntriesWanted } from './repair-codec.ts'
 
-export type FetchEntries = PeerFetch<EntriesWanted, EntriesFound>
-
 export interface RepairOptions {
   readonly key: GroupKey
   readonly log: GroupLog
   readonly storage: Pick<Storage, 'repair' | 'reread'>
-  readonly fetch: FetchEntries
+  readonly fetch: PeerFetch<EntriesWanted, EntriesFound>
   /** Nodes of the group's other replicas, as far as they are known. */
   peers(): readonly string[]
   /** Runs it in the replica's own turn, if the replica still lives then. */

@@ -18,6 +18,7 @@ import { MachineBuilder } from './machine-builder.ts'
 import { MembershipDriver } from './membership-driver.ts'
 import { RaftHost } from './raft-host.ts'
 import { type HostCompletion, type RaftHostOwner, replicaSession } from './raft-owner.ts'
+import { replicaEvents, type TellEvent } from './replica-events.ts'
 import { type MaintainedMachine, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
 import type { ShellContext, ShellOptions, ShellOwner } from './shell-owner.ts'
@@ -28,6 +29,7 @@ import { StuckHole } from './stuck-hole.ts'
 const lateMs = 5
 
 export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHostOwner {
+  readonly event: TellEvent
   readonly #key: GroupKey
   readonly #options: ShellOptions
   readonly #owner: ShellOwner<Machine>
@@ -51,6 +53,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     owner: ShellOwner<Machine>,
     context: ShellContext,
   ) {
+    this.event = replicaEvents(options.journal, key)
     this.#key = key
     this.#options = options
     this.#owner = owner
@@ -59,7 +62,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     this.#awaited = new AwaitedReplicas({
       nodes: options.nodes,
       isGone: options.isGone,
-      event: (name, fields) => owner.event(name, fields),
+      event: this.event,
     })
   }
 
@@ -167,7 +170,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       inTurn: (run) => self.reply({ type: 'repair', incarnation, run }),
       runAfter: (name, delayMs, run) =>
         this.#context.setTimer(name, delayMs, { type: 'repair', incarnation, run }),
-      event: (name, fields) => this.#owner.event(name, fields),
+      event: this.event,
     })
   }
 
@@ -202,7 +205,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       work: (name, run) => this.#work(name, run),
       saved: (index, error) => self.reply({ type: 'checkpoint-saved', incarnation, index, error }),
       inTurn: (run) => self.reply({ type: 'repair', incarnation, run }),
-      event: (name, fields) => owner.event(name, fields),
+      event: this.event,
       retentionHeld: (reason) => owner.retentionHeld(reason),
     })
   }
@@ -297,7 +300,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       desired: () => owner.desired(),
       transfer: (to) => owner.transfer(to),
       changed: (now, done) => owner.changed(now, done),
-      event: (name, fields) => owner.event(name, fields),
+      event: this.event,
     })
   }
 
@@ -311,19 +314,15 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     const machine = this.#builder.installed()
     this.#machine = machine
     this.#maintenance!.restored(machine, index)
-    this.#owner.event('snapshot.installed', { index })
+    this.event('snapshot.installed', { index })
     this.#owner.restored?.(machine)
   }
 
   configurationChanged(configuration: Configuration, committed: boolean): void {
     const { voters, outgoing, learners } = configuration
-    this.#owner.event('raft.configuration', { voters, outgoing, learners, committed })
+    this.event('raft.configuration', { voters, outgoing, learners, committed })
     // In a message of its own: it is the time for the next step.
     if (committed) this.#context.self.reply({ type: 'members' })
-  }
-
-  event(name: string, fields: Readonly<Record<string, unknown>>): void {
-    this.#owner.event(name, fields)
   }
 
   proposed(entry: LogEntry): void {
@@ -389,7 +388,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   }
 
   damagedMessage(from: ReplicaId, reason: string): void {
-    this.#owner.event('replication.damaged-message', { from, reason })
+    this.event('replication.damaged-message', { from, reason })
   }
 
   /** The actor ends: nobody is held by what this replica knew. */

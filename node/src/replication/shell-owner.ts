@@ -4,16 +4,16 @@
 import type { Clock, Random } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
 import type { BackgroundWork } from '../background-work.ts'
+import type { Mesh } from '../mesh/mesh.ts'
 import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
 import type { ApplyHistory } from './apply-history.ts'
 import type { StateCodec } from './machine-builder.ts'
 import type { DesiredConfiguration, ReplicasNow } from './places.ts'
 import type { RaftHost } from './raft-host.ts'
 import type { RaftHostOptions, RaftHostOwner } from './raft-owner.ts'
-import type { FetchEntries } from './repair-driver.ts'
+import type { Journal } from './replica-events.ts'
 import type { AppliedFiles, MaintenanceOptions, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
-import type { FetchState } from './state-fetch.ts'
 
 export interface ShellOptions
   extends Omit<RaftHostOptions, 'recovered' | 'clock' | 'draw' | 'session' | 'patienceMs'> {
@@ -22,10 +22,9 @@ export interface ShellOptions
   readonly background: BackgroundWork
   /** Survives restarts of the actor. */
   readonly history: ApplyHistory
-  /** Asks a node for entries of this node's groups. */
-  readonly fetchEntries: FetchEntries
-  /** Asks a node for the state of one of this node's groups. */
-  readonly fetchState: FetchState
+  /** To ask other nodes for what this replica has lost. */
+  readonly mesh: Pick<Mesh, 'request'>
+  readonly journal: Journal
   /** Is this replica gone for good, with the disk it was on? `node`: where it was. */
   readonly isGone: IsGone
   /** Nobody can repair this replica, and nothing is lost with it: another one is to take its place. */
@@ -66,5 +65,4 @@ export interface ShellOwner<Machine>
   /** See MembershipDriver. */
   changed(now: ReplicasNow, done: () => void): void
   retentionHeld(reason: string | undefined): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
 }

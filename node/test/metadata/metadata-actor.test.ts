@@ -53,8 +53,8 @@ class Rig {
           node: 'n1',
           nodes: nodesOf(1, 2, 3),
           admitsSnapshot: () => true,
-          fetchEntries: () => {},
-          fetchState: () => {},
+          mesh: { request: () => {} },
+          journal: { event: () => {} },
           isGone: () => false,
           session: 1,
           history,
@@ -83,7 +83,6 @@ class Rig {
               this.leader = node
             },
             retentionHeld: () => {},
-            event: () => {},
             halted: (reason) => this.halts.push(reason),
           },
         }),

@@ -64,8 +64,8 @@ export class Rig {
       admitsSnapshot: () => true,
       probe: noProbe,
       background: new BackgroundWork(this.host, noProbe, ({ error }) => this.failures.push(error)),
-      fetchEntries: () => {},
-      fetchState: () => {},
+      mesh: { request: () => {} },
+      journal: { event: (name) => this.events.push(name) },
       isGone: (_group, replica) => this.gone.has(replica),
       level: atLevel(),
       hosted: () => {},
@@ -82,7 +82,7 @@ export class Rig {
         },
         leaderChanged: (hint) => this.hints.push(hint),
         retentionHeld: (_group, reason) => this.held.push(reason),
-        event: (name) => this.events.push(name),
+        halted: () => {},
       },
     }
     this.ref = this.system.spawn('partition', () => new PartitionActor(options))

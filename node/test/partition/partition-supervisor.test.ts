@@ -22,11 +22,10 @@ interface Creation {
   done(error?: Error): void
 }
 
-const unheard = { leaderChanged: () => {}, retentionHeld: () => {} }
+const unheard = { leaderChanged: () => {}, retentionHeld: () => {}, halted: () => {} }
 
 const alone = {
-  fetchEntries: () => {},
-  fetchState: () => {},
+  mesh: { request: () => {} },
   calendar: { monotonicMs: () => 0, wallMs: () => 0 },
 }
 
@@ -116,7 +115,8 @@ class Rig {
             isGone: () => false,
             addressOf: () => undefined,
             trustedWallMs: () => undefined,
-            events: { ...unheard, event: (name) => this.events.push(name) },
+            events: unheard,
+            journal: { event: (name) => this.events.push(name) },
             metadata: () => this.machine,
             files: this.files,
             isLost: (_group, replicaId) => this.lostHere.has(replicaId),
