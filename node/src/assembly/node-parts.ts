@@ -1,0 +1,196 @@
+// The parts of a node that need no address, and so are made before its door opens: storage, the actor
+// system, what it knows of the cluster, its health. Decides nothing about messages. node.ts adds door,
+// mesh, replicas and handlers.
+import { type ActorRef, type ActorSystem, noProbe } from '@quorate/actors'
+import { leaderEventSubject } from '@quorate/protocol'
+import { BackgroundWork } from '../background-work.ts'
+import { CoreRouter } from '../core-messaging/router.ts'
+import type { NatsDoor } from '../doors/nats/listener.ts'
+import { TopicIds } from '../handlers/topic-ids.ts'
+import { firstLevel } from '../level.ts'
+import type { Mesh } from '../mesh/mesh.ts'
+import { initialMetadata } from '../metadata/initial.ts'
+import type { MetadataMachine } from '../metadata/machine.ts'
+import type { MetadataMessage } from '../metadata/metadata-message.ts'
+import { Metrics } from '../observe/metrics.ts'
+import { PartitionDirectory } from '../partition/partition-directory.ts'
+import type { NodeProbe } from '../probes.ts'
+import type { LeaderHint } from '../replication/leader-table.ts'
+import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
+import { type GroupKey, metadataGroup, parseGroupKey } from '../storage/log/log-entry.ts'
+import type { LogHole, OpenedStorage, Storage } from '../storage/storage.ts'
+import { guardedHost } from './guarded-host.ts'
+import { Later, type LaterMessage } from './later.ts'
+import { ageOfNode, type NodeAge } from './node-age.ts'
+import type { NodeBroker } from './node-broker.ts'
+import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
+import { type GivenUpNodes, givenUpByNode } from './node-given-up.ts'
+import { NodeHealth } from './node-health.ts'
+import { NodeJournal } from './node-journal.ts'
+import { NodeLeadership } from './node-leadership.ts'
+import { levelOfNode, type NodeLevel } from './node-level.ts'
+import { membersOfNode, type NodeMembers } from './node-members.ts'
+import { systemOfNode } from './node-system.ts'
+
+/** What there is once the door is open. */
+export interface OpenNode {
+  door(): NatsDoor
+  mesh(): Mesh
+  broker(): NodeBroker
+  metadataActor(): ActorRef<MetadataMessage>
+  address(): string
+  stopping(): boolean
+}
+
+export class NodeParts {
+  readonly nodeId: string
+  readonly metrics: Metrics
+  readonly environment: NodeEnvironment
+  readonly options: NodeOptions
+  readonly probe: NodeProbe
+  readonly journal: NodeJournal
+  readonly background: BackgroundWork
+  readonly opened: OpenedStorage
+  readonly system: ActorSystem
+  readonly storage: Storage
+  readonly directory = new PartitionDirectory()
+  readonly members: NodeMembers
+  readonly givenUp: GivenUpNodes
+  readonly level: NodeLevel
+  readonly age: NodeAge
+  readonly topicIds: TopicIds
+  readonly leadership: NodeLeadership
+  readonly health: NodeHealth
+  readonly later: ActorRef<LaterMessage>
+  readonly router: CoreRouter
+  readonly pacer: SnapshotPacer
+  /** This node's copy of the cluster metadata, as far as it has applied them. */
+  machine: MetadataMachine
+  readonly #open: OpenNode
+
+  constructor(given: NodeEnvironment, options: NodeOptions, opened: OpenedStorage, open: OpenNode) {
+    this.#open = open
+    this.nodeId = opened.identity.nodeId
+    this.journal = new NodeJournal(given, (work) => this.background.count(work))
+    const journal = this.journal
+    const guarded = guardedHost(given.host, (error) => journal.defect('timer', error))
+    const environment = { ...given, host: guarded }
+    this.environment = environment
+    this.options = options
+    this.opened = opened
+    const probe = environment.probe ?? noProbe
+    this.probe = probe
+    const { host, log } = environment
+    const { nodeId, plan } = opened.identity
+    this.background = new BackgroundWork(host, probe, (failure) =>
+      log.error('background.failed', { ...failure }),
+    )
+    this.metrics = new Metrics((run) => this.background.once('metrics', run))
+    const background = this.background
+    this.system = systemOfNode({ environment: given, name: nodeId, probe, background, journal })
+    for (const { state, ...report } of opened.damage) {
+      // Replicas that may not run tell so themselves.
+      if (state !== 'amnesiac') log.warn('storage.damaged', { state, ...report })
+    }
+    this.machine = initialMetadata(plan)
+    this.pacer = new SnapshotPacer(host)
+    this.storage = opened.start(this.system, {
+      failed: (error) => journal.failed(error.message, 'QUORATE_STORAGE_FAILED'),
+      workFailed: (work, error) => background.failed({ work, error }),
+      event: ({ event, ...fields }) => log.warn(event, fields),
+      holeFound: (group, hole) => this.#holeFound(group, hole),
+    })
+    this.members = membersOfNode(environment, options, opened.identity, open.mesh)
+    this.givenUp = givenUpByNode(environment, options, this.members, nodeId, open.mesh)
+    this.level = this.#createLevel()
+    this.age = ageOfNode(environment, options, opened.identity, {
+      members: this.members,
+      peers: () => (this.level.has(2) ? this.leadership.peersUp : []),
+      broker: this.#open.broker,
+      saveFailed: (error) => background.failed({ work: 'gossip', error }),
+    })
+    this.topicIds = new TopicIds(plan.clusterId, plan.formatVersion > firstLevel)
+    this.leadership = new NodeLeadership({
+      node: nodeId,
+      clock: environment.calendar ?? host,
+      metadata: () => this.machine,
+      addressOf: (node) => this.addressOf(node),
+      gossip: (peer, bytes) => this.#open.mesh().send(peer, 'leaders', [bytes]),
+      announce: (leader) => this.#announce(leader),
+      soon: (run) => host.nextTurn(() => background.once('gossip', run)),
+      clockTrusted: (trusted, skewMs) =>
+        log.warn(trusted ? 'clock.trusted-again' : 'clock.skewed', { skewMs }),
+    })
+    this.health = this.#createHealth()
+    this.later = this.system.spawn<LaterMessage>(
+      'later',
+      () => new Later((error) => journal.defect('later', error)),
+    )
+    this.router = this.#createRouter()
+  }
+
+  #createHealth(): NodeHealth {
+    const { nodeId, incarnation } = this.opened.identity
+    return new NodeHealth({
+      identity: {
+        node: nodeId,
+        incarnation,
+        version: this.options.version,
+        http: this.options.httpAddress ?? null,
+      },
+      nodes: () => this.members.ids().length,
+      directory: this.directory,
+      leadership: this.leadership,
+      storage: this.storage,
+      address: this.#open.address,
+      stopping: this.#open.stopping,
+      metadata: () => this.machine,
+    })
+  }
+
+  #createRouter(): CoreRouter {
+    const { host, random } = this.environment
+    return new CoreRouter({
+      nodeId: this.nodeId,
+      random,
+      transport: {
+        send: (node, kind, parts) => this.#open.mesh().send(node, kind, parts),
+        fill: (node) => this.#open.mesh().coreFill(node),
+      },
+      after: (delayMs, run) => void host.setTimer(run, delayMs),
+    })
+  }
+
+  #createLevel(): NodeLevel {
+    return levelOfNode(this.environment, this.options, this.opened.identity, {
+      metadata: () => this.machine,
+      leadsMetadata: () => this.health.metadataLeader.node === this.nodeId,
+      mesh: this.#open.mesh,
+      broker: this.#open.broker,
+    })
+  }
+
+  addressOf(node: string): string | undefined {
+    if (node === this.nodeId) return this.#open.address()
+    return this.machine.nodeById(node)?.address ?? this.members.get(node)?.address
+  }
+
+  /** Of the members, also of those that are down. */
+  otherAddresses(): string[] {
+    const others = this.members.ids().filter((node) => node !== this.nodeId)
+    return others.flatMap((node) => this.addressOf(node) ?? [])
+  }
+
+  #announce(leader: LeaderHint): void {
+    const topicId = this.topicIds.toClient(leader.topicId)
+    this.#open.door().pushEvent(leaderEventSubject, { ...leader, topicId })
+  }
+
+  #holeFound(key: GroupKey, hole: LogHole): void {
+    const { file, from, to, firstIndex, lastIndex } = hole
+    this.journal.event('storage.damaged', { group: key, file, from, to, firstIndex, lastIndex })
+    const group = parseGroupKey(key)
+    if (group.topicId === metadataGroup.topicId) this.#open.metadataActor().reply({ type: 'holes' })
+    else this.directory.ref(group)?.reply({ type: 'holes' })
+  }
+}
