@@ -1,5 +1,5 @@
 // The mesh of one node: three outgoing links to each peer, and the incoming ones that the door hands
-// over. Decides which channel a message takes and whether a peer is up; carries bytes, and knows
+// over. Decides which channel a message takes, and link-changes.ts whether a peer is up. Knows
 // nothing of what Raft messages, requests and messages mean. Frames from a to b go only over links
 // that a dialled. Previous stop: raft-host, handlers, the core router; next: peer-link.ts, and at
 // the other node `accept`, which gives what arrives to MeshEvents.
@@ -15,21 +15,15 @@ import {
   prepareMessage,
 } from './call-codec.ts'
 import type { MeshEvents } from './events.ts'
-import {
-  type MeshAnswer,
-  type MeshChannel,
-  type MeshHello,
-  type MeshSelf,
-  meshChannels,
-} from './handshake.ts'
+import { type MeshChannel, type MeshSelf, meshChannels } from './handshake.ts'
 import { type AcceptedPeer, Inbox } from './inbox.ts'
 import { defaultMeshLimits, type MeshLimits } from './limits.ts'
+import { LinkChanges } from './link-changes.ts'
 import type { MeshMetrics } from './metrics.ts'
 import type { Network } from './network.ts'
 import { type OutgoingLink, spawnLink } from './outgoing-link.ts'
-import { type LinkPlace, type MeshPeer, PeerState } from './peer-book.ts'
+import { type MeshPeer, PeerState } from './peer-book.ts'
 import { coreLink, isSignOfLife, type PeerEntry, raftChannel, tellLinks } from './peer-entry.ts'
-import type { PeerLinkEvents } from './peer-link.ts'
 import {
   type RequestCounters,
   type RequestDone,
@@ -111,6 +105,7 @@ class NodeMesh implements Mesh {
   readonly #options: MeshOptions
   readonly #limits: MeshLimits
   readonly #peers = new Map<string, PeerEntry>()
+  readonly #changes: LinkChanges
   readonly #inbox: Inbox
   readonly #requests: ActorRef<RequestTableMessage>
   readonly #requestCounters: RequestCounters = { sent: 0, outstanding: 0, timedOut: 0 }
@@ -119,18 +114,20 @@ class NodeMesh implements Mesh {
   constructor(options: MeshOptions) {
     this.#options = options
     this.#limits = { ...defaultMeshLimits, ...options.limits }
-    const { system, self, clock, events } = options
+    const { system, self, clock, events, probe } = options
     this.#requests = system.spawn('mesh/requests', () => this.#requestTable(), {
       capacity: this.#limits.linkMailboxMessages,
     })
+    this.#changes = new LinkChanges({ peers: this.#peers, requests: this.#requests, events, probe })
     this.#inbox = new Inbox({
       self,
       clock,
       events,
       incarnationOf: (node) => this.#peers.get(node)?.state.peer.incarnation,
       counters: (node, channel) => this.#peers.get(node)?.links[channel].counters,
-      opened: (hello) => this.#linkUp(hello.nodeId, `in/${hello.channel}`, hello, hello.address),
-      closed: (node, channel) => this.#linkDown(node, `in/${channel}`),
+      opened: (hello) =>
+        this.#changes.linkUp(hello.nodeId, `in/${hello.channel}`, hello, hello.address),
+      closed: (node, channel) => this.#changes.linkDown(node, `in/${channel}`),
       reply: (fromNode, item) => this.#requests.reply({ type: 'reply', fromNode, item }),
       respond: (toNode, item, id, session) =>
         this.#peers.get(toNode)?.links.bulk.ref.reply({ type: 'item', item, id, session }),
@@ -250,7 +247,7 @@ class NodeMesh implements Mesh {
     if (entry === undefined) return
     const { system } = this.#options
     this.#inbox.drop(nodeId)
-    this.#peerLost(nodeId)
+    this.#changes.peerLost(nodeId)
     this.#peers.delete(nodeId)
     for (const channel of meshChannels) system.stop(entry.links[channel].ref)
   }
@@ -311,92 +308,8 @@ class NodeMesh implements Mesh {
   }
 
   #spawnLink(node: string, state: PeerState, channel: MeshChannel): OutgoingLink {
-    const events = this.#linkEvents(node, channel)
+    const events = this.#changes.linkEvents(node, channel)
     return spawnLink(this.#options, this.#limits, node, state, channel, events)
-  }
-
-  #linkEvents(node: string, channel: MeshChannel): PeerLinkEvents {
-    const { events } = this.#options
-    return {
-      up: (answer, takesCore) => {
-        this.#takesCore(node, takesCore)
-        this.#linkUp(node, `out/${channel}`, answer, undefined)
-      },
-      down: () => this.#linkDown(node, `out/${channel}`),
-      lost: () => {
-        if (channel === 'control') this.#peerLost(node)
-      },
-      refused: (ids, error) => this.#requests.reply({ type: 'refused', ids, error }),
-      log: (record) => events.log(record),
-    }
-  }
-
-  #peerLost(node: string): void {
-    const { events, probe } = this.#options
-    probe.reached('mesh.peer-lost')
-    events.log({ event: 'mesh.connection-lost', node })
-    this.#requests.reply({ type: 'lost', node })
-    events.connectionLost(node)
-  }
-
-  #takesCore(node: string, takesCore: boolean): void {
-    const entry = this.#peers.get(node)
-    if (entry === undefined || entry.state.takesCore === takesCore) return
-    entry.state.takesCore = takesCore
-    entry.links.core.ref.reply({ type: 'dial' })
-  }
-
-  /** `address`: where an incoming link says its node is reached. */
-  #linkUp(
-    node: string,
-    place: LinkPlace,
-    { session, level }: MeshAnswer | MeshHello,
-    address: string | undefined,
-  ): void {
-    const entry = this.#peers.get(node)
-    if (entry === undefined) return
-    this.#mark(entry, place, true)
-    const { restarted } = entry.state.linkUp(place, session)
-    entry.state.level = level
-    if (restarted) this.#requests.reply({ type: 'lost', node })
-    if (address !== undefined) {
-      this.#learnAddress(node, entry, address)
-      // It lives: no need to wait for the next attempt.
-      tellLinks(entry, { type: 'dial' })
-    }
-    this.#tell(node, entry)
-  }
-
-  #linkDown(node: string, place: LinkPlace): void {
-    const entry = this.#peers.get(node)
-    if (entry === undefined) return
-    this.#mark(entry, place, false)
-    entry.state.linkDown(place)
-    this.#tell(node, entry)
-  }
-
-  #tell(node: string, { state }: PeerEntry): void {
-    const { events } = this.#options
-    const change = state.judge()
-    if (change === 'up') events.peerUp(node)
-    else if (change === 'down') events.peerDown(node)
-    const coreChange = state.judgeCore()
-    if (coreChange === 'up') events.coreUp(node, state.takesCore)
-    else if (coreChange === 'down') events.coreDown(node)
-  }
-
-  #mark({ links }: PeerEntry, place: LinkPlace, up: boolean): void {
-    const channel = meshChannels.find((each) => place === `out/${each}`)
-    if (channel !== undefined) links[channel].up = up
-  }
-
-  #learnAddress(node: string, entry: PeerEntry, address: string): void {
-    const { peer } = entry.state
-    if (peer.pinned === true || peer.address === address) return
-    entry.state.peer = { ...peer, address }
-    const { events } = this.#options
-    events.log({ event: 'mesh.address-changed', node, detail: address })
-    events.addressChanged(node, address)
   }
 
   #dropLinks(nodeId: string, entry: PeerEntry, error: QuorateError): void {

@@ -1,5 +1,5 @@
 // A peer with the links that lead to it, and which of them something takes. Knows nothing of bytes.
-// Used by mesh.ts.
+// Used by mesh.ts and link-changes.ts.
 import type { RaftMessage } from '@quorate/raft'
 import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
 import { type MeshChannel, meshChannels } from './handshake.ts'
