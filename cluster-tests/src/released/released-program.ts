@@ -16,7 +16,7 @@ import { dirname, join, resolve } from 'node:path'
 export const releasedCommit = 'bb54337'
 
 const repository = resolve(import.meta.dirname, '../../..')
-const workspaces = ['protocol', 'raft', 'actors', 'client', 'node']
+export const workspaces: readonly string[] = ['protocol', 'raft', 'actors', 'client', 'node']
 
 /** Folder of its sources. Throws when they cannot be had, or its packages. */
 export function releasedProgram(): string {

@@ -1,0 +1,58 @@
+// What the packages in a folder of sources export, for comparing this checkout with a release. Values
+// are found by loading each entry. Types leave nothing to load, so they are read from the entry's list
+// of names; that the list is true is held by the compiler.
+import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { workspaces } from './released-program.ts'
+
+const load = createRequire(import.meta.url)
+
+interface Manifest {
+  readonly name: string
+  readonly exports: Readonly<Record<string, string>>
+}
+
+/** Source files by what a program imports, such as `quorate/testing`. */
+export function entriesOf(folder: string): ReadonlyMap<string, string> {
+  const entries = new Map<string, string>()
+  for (const workspace of workspaces) {
+    const { name, exports } = load(join(folder, workspace, 'package.json')) as Manifest
+    for (const [path, target] of Object.entries(exports)) {
+      const file = join(folder, workspace, target)
+      // The release names a file for `quorate` itself that it does not have.
+      if (file.endsWith('.ts') && existsSync(file)) entries.set(name + path.slice(1), file)
+    }
+  }
+  return entries
+}
+
+/** Of values and types. Throws at an export that is no list, since names would be missed. */
+export function listedNames(source: string): string[] {
+  const code = source.replace(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
+  const lists = [...code.matchAll(/^export (?:type )?\{([^}]*)\}/gm)]
+  if (lists.length !== code.match(/^export\b/gm)?.length) {
+    throw new Error('an entry exports something that is not in a list of names')
+  }
+  return lists.flatMap(([, list]) => list!.match(/[\w$]+(?=\s*(?:,|$))/g) ?? [])
+}
+
+/** Each value with its kind, the keys of tables, and the methods and accessors of classes. */
+export function loadedNames(file: string): string[] {
+  return Object.entries(load(file) as Record<string, unknown>).flatMap(([name, value]) => [
+    `${name}: ${typeof value}`,
+    ...(Array.isArray(value) ? [] : membersOf(value).map((member) => `${name}.${member}`)),
+    ...membersOf(isClass(value) ? value.prototype : undefined).map((member) => `${name}#${member}`),
+  ])
+}
+
+function isClass(value: unknown): value is { readonly prototype: object } {
+  return typeof value === 'function' && String(value).startsWith('class')
+}
+
+/** Inherited ones too: a method may move to a base class. */
+function membersOf(value: unknown): string[] {
+  const hasMembers = isClass(value) || (typeof value === 'object' && value !== null)
+  if (!hasMembers || value === Object.prototype) return []
+  return [...Reflect.ownKeys(value).map(String), ...membersOf(Object.getPrototypeOf(value))]
+}
