@@ -14,7 +14,7 @@ import {
   natsWriter,
 } from '@quorate/protocol'
 import { clusterIdIn } from './core/reply.ts'
-import type { Link, LinkMessage, LinkOpener, RequestFailure } from './link.ts'
+import type { ChunkLink, LinkMessage, LinkOpener, RequestFailure } from './link.ts'
 
 export interface ByteLink {
   write(bytes: Chunks | Uint8Array): void
@@ -115,7 +115,7 @@ interface PendingRequest {
   timer: TimerHandle
 }
 
-class BytesLink implements Link {
+class BytesLink implements ChunkLink {
   readonly address: string
   clusterId: string | undefined
   readonly takesChunks = true

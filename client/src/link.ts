@@ -16,13 +16,11 @@ export interface Link {
   readonly address: string
   /** Of the cluster the node belongs to; nodes of the first released version do not say. */
   readonly clusterId?: string | undefined
-  /** Payloads of requests may be in pieces, so that nobody has to join them. */
-  readonly takesChunks?: boolean
   publish(subject: string, payload: Uint8Array, headers?: Readonly<Record<string, string>>): void
   /** Calls `done` exactly once. After `timeoutMs` without reply the failure is `'timeout'`. */
   request(
     subject: string,
-    payload: Chunks | Uint8Array,
+    payload: Uint8Array,
     timeoutMs: number,
     done: (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void,
     headers?: Readonly<Record<string, string>>,
@@ -31,6 +29,22 @@ export interface Link {
   subscribe(subject: string, receive: (message: LinkMessage) => void): () => void
   /** Ends the connection; `closed` of the opener is called. */
   close(): void
+}
+
+/** Payloads of its requests may be in pieces, so that nobody has to join them. */
+export interface ChunkLink extends Link {
+  readonly takesChunks: true
+  request(
+    subject: string,
+    payload: Chunks | Uint8Array,
+    timeoutMs: number,
+    done: (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void,
+    headers?: Readonly<Record<string, string>>,
+  ): void
+}
+
+export function takesChunks(link: Link): link is ChunkLink {
+  return 'takesChunks' in link && link.takesChunks === true
 }
 
 export interface LinkOpener {

@@ -78,7 +78,7 @@ class ServerProcess {
       nonce: () => randomBytes(16).toString('hex'),
       // Leaves room for the incarnations of actors, which are added to it.
       session: (randomBytes(4).readUInt32LE(0) >>> 1) + 1,
-      failed: (reason, code) => this.#crash(reason, code),
+      failed: (reason, code = 'QUORATE_INTERNAL') => this.#crash(reason, code),
     }
     process.on('uncaughtException', (error) => {
       try {

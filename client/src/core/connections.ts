@@ -5,7 +5,7 @@
 import type { TimerHandle } from '@quorate/actors'
 import type { Chunks, LeaderEvent, NodeAddress } from '@quorate/protocol'
 import { joinChunks, leaderEventSubject, QuorateError } from '@quorate/protocol'
-import type { Link, LinkMessage, RequestFailure } from '../link.ts'
+import { type Link, type LinkMessage, type RequestFailure, takesChunks } from '../link.ts'
 import { Backoff } from './backoff.ts'
 import type { Environment } from './environment.ts'
 import { isLeaderEvent, parseJson } from './reply.ts'
@@ -152,14 +152,15 @@ export class Connections {
     }
     const { host } = this.#environment
     const sentMs = host.monotonicMs()
-    const { generation } = peer
-    const isWhole = payload instanceof Uint8Array || peer.link.takesChunks === true
-    const bytes = isWhole ? payload : joinChunks(payload)
-    peer.link.request(subject, bytes, timeoutMs, (failure, reply) => {
+    const { generation, link } = peer
+    const replied: RequestDone = (failure, reply) => {
       if (failure === undefined || failure === 'no-responders') this.#heard(peer, generation)
       done(failure, reply)
       if (failure === 'timeout' && peer.generation === generation) this.#dropIfDead(peer, sentMs)
-    })
+    }
+    if (payload instanceof Uint8Array) link.request(subject, payload, timeoutMs, replied)
+    else if (takesChunks(link)) link.request(subject, payload, timeoutMs, replied)
+    else link.request(subject, joinChunks(payload), timeoutMs, replied)
   }
 
   /** A request to this address went unanswered for the silence limit. */

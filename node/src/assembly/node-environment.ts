@@ -26,7 +26,7 @@ export interface NodeEnvironment {
   /** 32 hex digits nobody can guess, for proofs between nodes. */
   nonce(): string
   /** The node cannot go on: end the process, crash-safe. `code` tells a disk from a defect. */
-  failed(reason: string, code: ErrorCode): void
+  failed(reason: string, code?: ErrorCode): void
   /** Random number above zero, new for each start of the process. */
   readonly session: number
   /** Stands between the mesh and what arrives through it; for simulations. Default: nothing does. */

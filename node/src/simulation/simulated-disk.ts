@@ -222,9 +222,9 @@ export class SimulatedDisk {
   }
 
   /** For the process disk: whether a write may end at this size of the file. */
-  hasRoomFor(path: string, content: SimulatedContent, size: number): boolean {
+  hasRoomFor(content: SimulatedContent, size: number, path?: string): boolean {
     if (this.capacityBytes === Number.POSITIVE_INFINITY) return true
-    const isRewritten = this.rewritten?.test(path) === true
+    const isRewritten = path !== undefined && this.rewritten?.test(path) === true
     if (size <= content.size && !isRewritten) return true
     const kept = isRewritten ? 0 : rounded(content.size)
     const fits = this.usedBytes() - kept + rounded(size) <= this.capacityBytes

@@ -331,7 +331,7 @@ class SimulatedFile implements DiskFile {
   }
 
   #hasRoom(position: number, bytes: Uint8Array): boolean {
-    return this.#process.disk.hasRoomFor(this.path, this.#content, position + bytes.byteLength)
+    return this.#process.disk.hasRoomFor(this.#content, position + bytes.byteLength, this.path)
   }
 
   #fitting(position: number, bytes: Uint8Array): Uint8Array {
