@@ -3,9 +3,9 @@
 import type { SpawnOptions } from './actor.ts'
 
 /** Messages a mailbox holds when the spawner names no capacity. */
-export const defaultCapacity = 10_000
+const defaultCapacity = 10_000
 /** Largest capacity a spawner may ask for. */
-export const maxCapacity = 1_000_000
+const maxCapacity = 1_000_000
 /** Messages one actor may take before the next ready actor has its slot. */
 export const slotMessages = 64
 /** Messages one turn may deliver before input and output get their chance again. */
@@ -13,9 +13,9 @@ export const defaultTurnMessages = 4_096
 /** Milliseconds after which a turn ends, whatever is left of its messages. */
 export const defaultTurnMs = 10
 /** Pause before the first restart, in milliseconds. */
-export const defaultRestartDelayMs = 100
+const defaultRestartDelayMs = 100
 /** Longest pause before a restart, and the failure-free time after which the pause is short again. */
-export const defaultRestartDelayMaxMs = 10_000
+const defaultRestartDelayMaxMs = 10_000
 /** Longest delay handed to the host in one piece: above 2^31 - 1 ms real timers fire at once. */
 export const maxHostDelayMs = 2_147_483_647
 

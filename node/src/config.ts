@@ -119,7 +119,7 @@ export function addressesOf(config: ServerConfig, planAddress: string): BoundAdd
 }
 
 /** Clients are not authenticated, so only this machine may reach a node unless told otherwise. */
-export function checkBind(option: string, bind: HostAndPort, insecure: boolean): void {
+function checkBind(option: string, bind: HostAndPort, insecure: boolean): void {
   if (insecure || isLoopback(bind.host)) return
   throw new QuorateError(
     'QUORATE_INSECURE_BIND',

@@ -24,7 +24,7 @@ import { lockDataFolder } from './storage/folder/lock-node.ts'
 import { version } from './version.ts'
 
 /** The real clock, timers and turns. */
-export function hostOfNode(): Host {
+function hostOfNode(): Host {
   return {
     monotonicMs: () => Math.floor(performance.now()),
     wallMs: () => Date.now(),

@@ -66,10 +66,7 @@ export function propose<Entry extends RaftEntry>(
 }
 
 /** Also tells each peer how far it may commit, and asks it to confirm all reads up to now. */
-export function sendHeartbeats<Entry extends RaftEntry>(
-  raft: Raft<Entry>,
-  leadership: Leadership,
-): void {
+function sendHeartbeats<Entry extends RaftEntry>(raft: Raft<Entry>, leadership: Leadership): void {
   const { term, log } = raft
   const { reads } = leadership
   reads.sent = reads.position

@@ -111,7 +111,7 @@ function keepSmallest(name: string, plan: NonNullable<Answer['shrunk']>['plan'])
 }
 
 /** Median and worst over all lines of each mutant, and over all of them. */
-export function tableOf(lines: readonly MutantLine[]): readonly string[] {
+function tableOf(lines: readonly MutantLine[]): readonly string[] {
   const names = [...new Set(lines.map(({ mutant }) => mutant))]
   const row = (name: string, own: readonly MutantLine[]): string => {
     const cells = [

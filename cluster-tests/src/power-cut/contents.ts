@@ -4,7 +4,7 @@
 // ends it has had. A truncation that is lost takes along what was written after it. Knows no names.
 import type { ContentChange } from './journal.ts'
 
-export const pageBytes = 4096
+const pageBytes = 4096
 
 /** How much of what may be lost is lost. */
 export interface Choice {

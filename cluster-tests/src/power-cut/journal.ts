@@ -66,7 +66,7 @@ export interface Journal {
   idOf(inode: number): FileId
 }
 
-export const journalPrefix = 'journal-'
+const journalPrefix = 'journal-'
 export const savedPrefix = 'saved-'
 
 export function readJournal(folder: string): Journal {

@@ -34,7 +34,7 @@ export async function membershipChaos(commandLine: readonly string[]): Promise<n
 }
 
 /** In even rounds the nodes that were added leave again, in odd ones two of the first three. */
-export function stepsOf(seed: number, number: number): MembershipStep[] {
+function stepsOf(seed: number, number: number): MembershipStep[] {
   const random = keyedRandom(`${seed}/${number}`)
   const aLeader = () => ({ partition: random.integer('partition', partitions) })
   const kill = (): MembershipStep => ({ change: 'kill-leader', ...aLeader() })

@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 
-export const releasedCommit = 'bb54337'
+const releasedCommit = 'bb54337'
 
 const repository = resolve(import.meta.dirname, '../../..')
 export const workspaces: readonly string[] = ['protocol', 'raft', 'actors', 'client', 'node']

@@ -129,8 +129,6 @@ function meshEvents(wiring: MeshWiring): MeshEvents {
       for (const partition of directory.running())
         partition.reply({ type: 'connection-lost', node })
     },
-    // The mesh itself dials the new address; clients learn it from metadata.
-    addressChanged: () => {},
     log: ({ event, node: peer, ...fields }) => {
       if (event !== 'mesh.connection-lost') log.info(event, { peer, ...fields })
     },

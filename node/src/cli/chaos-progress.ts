@@ -66,7 +66,7 @@ export class ChaosProgress {
 }
 
 /** Short enough for 80 columns. */
-export function progressLines(tally: Tally, goal: Goal, elapsedMs: number): string[] {
+function progressLines(tally: Tally, goal: Goal, elapsedMs: number): string[] {
   const { plans, simulatedMs, acked, unknown, violations, struck, kind } = tally
   const rate = plans / Math.max(elapsedMs / 1000, 0.001)
   const part = partDone(plans, goal, elapsedMs)

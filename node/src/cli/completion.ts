@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { commandPath, commandsBelow } from './command-path.ts'
 import { UsageError } from './usage-error.ts'
 
-export const shells = ['bash', 'zsh'] as const
+const shells = ['bash', 'zsh'] as const
 
 export function completionScript(shell: string, program: Command): string {
   if (shell === 'bash') return bashScript(program)

@@ -38,7 +38,7 @@ export async function runDev(options: DevOptions, late?: AbortSignal): Promise<v
   }
 }
 
-export function nodeCount(text: string | undefined): number | undefined {
+function nodeCount(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   if (['1', '3', '5'].includes(text)) return Number(text)
   throw new UsageError(`--nodes is 1, 3 or 5, not ${text}`)

@@ -23,7 +23,7 @@ export interface LineRecord {
 /** Nothing for a line that is no record. `place`: e.g. `line 3`. */
 export type LineReader = (line: Uint8Array, place: string) => LineRecord | undefined
 
-export const inputFormats = ['raw', 'jsonl'] as const
+const inputFormats = ['raw', 'jsonl'] as const
 
 /** Throws a UsageError when the options do not go together. */
 export function lineReader(options: LineOptions): LineReader {

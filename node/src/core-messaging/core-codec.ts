@@ -29,7 +29,7 @@ export const partBodyBytes: number = 960 * 1024
 /** Names of queue groups in one head, so that head and body stay below it together. */
 const queuesBytesMax = 32 * 1024
 /** A head that announces more is malformed: no door takes so large a message. */
-export const bodyBytesMax: number = 16 * 1024 * 1024
+const bodyBytesMax: number = 16 * 1024 * 1024
 
 const flag = {
   reply: 1,

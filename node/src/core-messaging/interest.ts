@@ -42,10 +42,6 @@ export class Interest {
     )
   }
 
-  get size(): number {
-    return this.#wanted.size
-  }
-
   add(pattern: string, queue: string | undefined): void {
     const key = interestKey(pattern, queue)
     const counted = this.#wanted.get(key) ?? { pattern, queue, count: 0 }

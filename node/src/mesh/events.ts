@@ -52,8 +52,6 @@ export interface MeshEvents {
   strangerRefused(): void
   /** A proven peer may send what only a data folder of this level may hold, and is refused until then. */
   levelNeeded(level: number): void
-  /** A proven peer says it is reached elsewhere; the mesh dials there from now on. */
-  addressChanged(nodeId: string, address: string): void
   log(record: MeshLogRecord): void
 }
 

@@ -99,12 +99,12 @@ export class LinkChanges {
     if (channel !== undefined) links[channel].up = up
   }
 
+  /** The mesh dials the new address by itself; clients learn it from metadata. */
   #learnAddress(node: string, entry: PeerEntry, address: string): void {
     const { peer } = entry.state
     if (peer.pinned === true || peer.address === address) return
     entry.state.peer = { ...peer, address }
     const { events } = this.#options
     events.log({ event: 'mesh.address-changed', node, detail: address })
-    events.addressChanged(node, address)
   }
 }

@@ -83,7 +83,6 @@ export interface Mesh {
   requireLevel(level: number): void
   /** Adds a node, or changes its address or incarnation. */
   setPeer(nodeId: string, peer: MeshPeer): void
-  setPeerAddress(nodeId: string, address: string): void
   /** The node is none of the cluster's any more: from here on it is refused. */
   removePeer(nodeId: string): void
   /** For the door: judges a CONNECT with `quorate_mesh`. */
@@ -234,12 +233,6 @@ class NodeMesh implements Mesh {
       const error = new QuorateError('QUORATE_WRONG_NODE', `${nodeId} was replaced`)
       this.#dropLinks(nodeId, known, error)
     } else tellLinks(known, { type: 'dial' })
-  }
-
-  setPeerAddress(nodeId: string, address: string): void {
-    const entry = this.#peers.get(nodeId)
-    if (entry === undefined) throw new Error(`no node ${nodeId} is known`)
-    this.setPeer(nodeId, { ...entry.state.peer, address })
   }
 
   removePeer(nodeId: string): void {

@@ -84,7 +84,7 @@ export interface PeerLinkOptions {
   readonly events: PeerLinkEvents
 }
 
-export function meshSubject(node: string): string {
+function meshSubject(node: string): string {
   return `$Q.mesh.${node}`
 }
 

@@ -42,7 +42,7 @@ export const topicConfigRanges: Readonly<Record<keyof TopicConfig, Range>> = {
   segmentMs: { min: 250, max: 30 * dayMs, unlimited: false },
 }
 
-export const defaultRetentionMs = 7 * dayMs
+const defaultRetentionMs = 7 * dayMs
 export const defaultSegmentBytes = 64 * 1024 * kib
 export const defaultSegmentMs = dayMs
 

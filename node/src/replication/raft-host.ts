@@ -134,9 +134,6 @@ export class RaftHost {
   get commit(): number {
     return this.#feed.commit
   }
-  get halted(): boolean {
-    return this.#halted
-  }
 
   /** What broke a step off: this host is half alive, and only another one may go on. */
   get defect(): unknown {

@@ -5,7 +5,7 @@
 
 import { textHash } from '@quorate/actors/testing'
 
-export const networkFaults = [
+const networkFaults = [
   /** A path is cut: bytes and new connections wait; links break after a while. */
   'cut',
   /** A host is cut off from all others. */

@@ -148,7 +148,11 @@ describe('a restarted peer', () => {
     world.plan.set('n2', { ...world.plan.get('n2')!, address: 'n2.test:9999' })
     const again = new TestNode(world, 'n2', 23)
     world.run(3_000)
-    expect(n1.peers).toContain('at n2 n2.test:9999')
+    expect(n1.log).toContainEqual({
+      event: 'mesh.address-changed',
+      node: 'n2',
+      detail: 'n2.test:9999',
+    })
     expect(n1.peers.at(-1)).toBe('up n2')
     expect(again.peers).toEqual(['up n1'])
 
@@ -158,7 +162,7 @@ describe('a restarted peer', () => {
     world.run(3_000)
     expect(n1.peers.at(-1)).not.toBe('up n2')
     expect(again.mesh.peerState('n1')).toBe('down')
-    n1.mesh.setPeerAddress('n2', 'n2.test:9999')
+    n1.mesh.setPeer('n2', { ...pinned, address: 'n2.test:9999' })
     world.run(3_000)
     expect(n1.peers.at(-1)).toBe('up n2')
   })

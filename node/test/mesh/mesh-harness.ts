@@ -119,7 +119,6 @@ export class TestNode {
       strangerRefused: () => {
         this.strangers += 1
       },
-      addressChanged: (node, address) => this.peers.push(`at ${node} ${address}`),
       log: (record) => this.log.push(record),
     }
   }

@@ -77,7 +77,6 @@ async function start(id: string, peerId: string, peerAddress: string): Promise<R
       connectionLost: () => lost.resolve(),
       strangerRefused: () => {},
       levelNeeded: () => {},
-      addressChanged: () => {},
       log: () => {},
     },
   })

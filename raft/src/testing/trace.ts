@@ -19,7 +19,7 @@ function entriesText(entries: readonly RaftEntry[]): string {
 }
 
 /** `1,2,3` or, joint and with a learner, `1,2,4 (1,2,3) +5`. */
-export function configurationText({ voters, outgoing, learners }: Configuration): string {
+function configurationText({ voters, outgoing, learners }: Configuration): string {
   const joint = outgoing === undefined ? '' : ` (${outgoing.join()})`
   const added = learners === undefined ? '' : ` +${learners.join()}`
   return `{${voters.join()}${joint}${added}}`

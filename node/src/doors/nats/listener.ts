@@ -68,7 +68,7 @@ export interface NatsDoor {
  * The stock server whose behaviour clients find here (cluster-tests compare): some look at the
  * version to know what they may use.
  */
-export const natsVersion = '2.15.2'
+const natsVersion = '2.15.2'
 
 const sweepMs = 1000
 const encoder = new TextEncoder()

@@ -3,8 +3,8 @@
 import { type ProbeName, probeNames } from '../plan/probe-table.ts'
 import type { RunSummary } from './run-result.ts'
 
-export const countedMs = 10_000
-export const countedAcks = 100
+const countedMs = 10_000
+const countedAcks = 100
 
 /** A plan that proved something: bounds of the run, not of its result. */
 export function counts(result: RunSummary): boolean {

@@ -18,7 +18,7 @@ export const fileKinds = ['any', ...damageableKinds] as const
 export type FileKind = (typeof fileKinds)[number]
 
 /** Kinds of messages between nodes that a fault is aimed at. */
-export const messageNames = Object.keys(messageKinds) as readonly MessageKind[]
+const messageNames = Object.keys(messageKinds) as readonly MessageKind[]
 
 export const faultTable = {
   isolate: {

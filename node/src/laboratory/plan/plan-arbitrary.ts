@@ -74,7 +74,7 @@ const fresh = (role: string) =>
       const late = lateMs === 0 ? '' : `+${lateMs}`
       return `new-${role}:${group}${role === 'leader' ? '' : `:${number}`}${late}`
     })
-export const singles: fc.Arbitrary<string> = fc.oneof(
+const singles: fc.Arbitrary<string> = fc.oneof(
   { weight: 4, arbitrary: fc.constantFrom(...groups.map((group) => `leader:${group}`)) },
   { weight: 2, arbitrary: fc.constantFrom('follower:0:0', 'follower:0:1', 'follower:1:0') },
   { weight: 3, arbitrary: fresh('leader') },
@@ -82,7 +82,7 @@ export const singles: fc.Arbitrary<string> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('node:0', 'node:1', 'node:2', 'node:3', 'node:4') },
 )
 
-export const nodePairs: fc.Arbitrary<string> = fc.constantFrom(
+const nodePairs: fc.Arbitrary<string> = fc.constantFrom(
   ...['leader:0/follower:0:0', 'leader:0/follower:0:1', 'follower:0:0/follower:0:1'],
   ...['follower:0:0/leader:0', 'follower:0:1/leader:0', 'follower:0:1/follower:0:0'],
   ...['node:0/node:1', 'node:1/node:2', 'node:0/node:2'],

@@ -8,7 +8,7 @@ import { limitNames, limitRanges, type PlanLimits } from './plan-limits.ts'
 import { isProvoked, type Provoked } from './probe-table.ts'
 import { parseTarget, type TargetKind } from './target-grammar.ts'
 
-export const planVersion = 1
+const planVersion = 1
 
 export interface Plan {
   readonly version: 1
@@ -101,7 +101,7 @@ export interface Step {
 }
 
 /** Longest simulated time of the faulted phase. */
-export const durationMsMax = 3_600_000
+const durationMsMax = 3_600_000
 
 type Range = readonly [min: number, max: number]
 

@@ -40,7 +40,7 @@ export interface Slice {
   readonly hashes: string
 }
 
-export const hashDigits = 16
+const hashDigits = 16
 
 export function sliceOf(
   tally: Tally,

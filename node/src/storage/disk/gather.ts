@@ -3,10 +3,10 @@
 // Knows nothing of what the bytes mean. Used by the WAL (wal-batch.ts) and the segment writer.
 
 /** Pieces below this are copied: below it a copy is cheaper than another buffer in the list. */
-export const copyBelowBytes = 512
+const copyBelowBytes = 512
 
 /** The kernel takes 1,024 buffers in one writev; more would become several writes. */
-export const piecesMax = 1_000
+const piecesMax = 1_000
 
 const slabBytes = 64 * 1024
 

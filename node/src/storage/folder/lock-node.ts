@@ -68,7 +68,7 @@ export function acquireDataLock(folder: string, done: LockDone, options: LockOpt
 }
 
 /** Pid of the process that holds the folder, as its pid file says; undefined without one. */
-export function readPid(folder: string): number | undefined {
+function readPid(folder: string): number | undefined {
   try {
     const pid = Number.parseInt(fs.readFileSync(pidPath(folder), 'utf8'), 10)
     return Number.isSafeInteger(pid) && pid > 0 ? pid : undefined

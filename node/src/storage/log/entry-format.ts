@@ -23,7 +23,7 @@ export { chainText, parseChainText } from './chain.ts'
 export const entryHeaderBytes = 64
 
 /** Larger than any payload a node accepts; a length above it is damage, not a wish for memory. */
-export const payloadBytesMax = 64 * 1024 * 1024
+const payloadBytesMax = 64 * 1024 * 1024
 
 /** Positions in the header. 0 holds the CRC-32C of the 60 bytes after it. */
 const at = {

@@ -10,7 +10,7 @@ export function damageOf(store: RecoveredStore): readonly DamageReport[] {
 }
 
 /** All but holes. */
-export function foundAtStart(store: RecoveredStore): readonly DamageReport[] {
+function foundAtStart(store: RecoveredStore): readonly DamageReport[] {
   const lost = store.lost.map(({ group, replicaId, reason }): DamageReport => {
     const detail = `replica ${replicaId}: ${reason}`
     return { group: groupKey(group), state: 'amnesiac', file: 'hard.A', from: 0, to: 0, detail }
@@ -22,11 +22,7 @@ function holesOf(log: GroupLogState): DamageReport[] {
   return log.holes().map((hole) => holeReport(log.key, hole, 'faulty'))
 }
 
-export function holeReport(
-  group: string,
-  hole: LogHole,
-  state: 'faulty' | 'repaired',
-): DamageReport {
+function holeReport(group: string, hole: LogHole, state: 'faulty' | 'repaired'): DamageReport {
   const { file, from, to, firstIndex, lastIndex, evidence, where } = hole
   const what = where === 'checkpoint' ? 'the state at the log start' : 'entries'
   const detail =

@@ -18,7 +18,7 @@ const indexMagic = 0x5153_4958
 export const segmentHeaderBytes = 128
 /** Not an EntryType: what follows is no log entry. */
 export const indexBlockType = 255
-export const indexRowBytes = 48
+const indexRowBytes = 48
 const indexPreludeBytes = 16
 
 export interface SegmentHeader {

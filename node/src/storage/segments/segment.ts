@@ -57,11 +57,6 @@ export class Segment {
     }
   }
 
-  manifest(): ManifestSegment {
-    const { firstIndex, last, sizeBytes, indexPosition, ended } = this
-    return { firstIndex, last, sizeBytes, indexPosition, ended }
-  }
-
   /** Reading may begin here too: something before it cannot be read. */
   addRow(row: IndexRow): void {
     const at = this.rows.findIndex(({ index }) => index >= row.index)

@@ -35,7 +35,7 @@ export interface WalWork {
 }
 
 /** Directory records of a batch; one more request may add a few. */
-export const recordsMax = 1_000
+const recordsMax = 1_000
 
 /** Small requests of one group that follow each other share a record. */
 function continues(work: WalWork, first: LogEntry, last: DirectoryRecord): boolean {

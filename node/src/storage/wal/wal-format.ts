@@ -13,10 +13,10 @@ const walMagic = 0x5157_414c
 const batchMagic = 0x5142_4154
 const walHeaderBytes = 128
 
-export const directoryHeaderBytes = 64
+const directoryHeaderBytes = 64
 const copiedFlag = 1
 const begunFlag = 2
-export const directoryRecordBytes = 64
+const directoryRecordBytes = 64
 
 export function blocksFor(byteLength: number): number {
   return Math.ceil(byteLength / blockBytes)
