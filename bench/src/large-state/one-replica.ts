@@ -9,7 +9,7 @@ import type { ClusterLevel } from '../../../node/src/level.ts'
 import { defaultSegmentBytes, defaultSegmentMs } from '../../../node/src/metadata/topic-config.ts'
 import { Admission } from '../../../node/src/partition/admission.ts'
 import { PartitionMachine } from '../../../node/src/partition/machine.ts'
-import { partKinds } from '../../../node/src/partition/part-kinds.ts'
+import { partKinds } from '../../../node/src/partition/parts/part-kinds.ts'
 import { EntryRun } from '../../../node/src/replication/entry-run.ts'
 import { ballast } from '../../../node/src/simulation/ballast.ts'
 import {

@@ -1,7 +1,8 @@
 // `quorate chaos check`: judges the history in a file and says what is wrong. Ends with 1 when something
 // fatal is, with 2 when the file cannot be read or makes no sense. The judges: laboratory/history.
+
+import { type HistoryCounts, reportOnHistory } from '../laboratory/checkers/check-history.ts'
 import { type Anomaly, isFatal } from '../laboratory/history/anomaly.ts'
-import { type HistoryCounts, reportOnHistory } from '../laboratory/history/check-history.ts'
 import { HistoryError, type HistoryHeader } from '../laboratory/history/event.ts'
 import { readHistory } from '../laboratory/history/file-node.ts'
 import { outputFormat, table } from './output.ts'

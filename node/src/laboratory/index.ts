@@ -51,6 +51,7 @@ export {
   parseGroupKey,
 } from '../storage/log/log-entry.ts'
 export { type Dump, dumpStorage } from '../storage/repair/dump.ts'
+export { checkHistory } from './checkers/check-history.ts'
 export { OneLeader } from './checkers/one-leader.ts'
 export { checkRemade, type ReadOfName, type SentToName } from './checkers/remade.ts'
 export { FaultAtlas } from './cluster/atlas.ts'
@@ -63,7 +64,6 @@ export type { SimulatedNode } from './cluster/simulated-node.ts'
 export { dataFolder } from './cluster/simulated-node.ts'
 export { aim } from './cluster/targets.ts'
 export { counts, Totals } from './cluster/totals.ts'
-export { makeValue, valueMark, valueMarks } from './cluster/values.ts'
 export { topicName, Workload } from './cluster/workload.ts'
 export {
   type Anomaly,
@@ -73,7 +73,6 @@ export {
   type Severity,
   sameNameMax,
 } from './history/anomaly.ts'
-export { checkHistory } from './history/check-history.ts'
 export {
   type History,
   HistoryError,
@@ -90,6 +89,7 @@ export {
   type SequentialObject,
 } from './history/linearize.ts'
 export { HistoryRecorder } from './history/recorder.ts'
+export { makeValue, valueMark, valueMarks } from './history/values.ts'
 export { type FaultName, faultTable } from './plan/fault-table.ts'
 export { type Plan, parsePlan, type Step } from './plan/plan.ts'
 export { type PlanKind, planKinds } from './plan/plan-kinds.ts'

@@ -40,16 +40,6 @@ export class Admission {
     return this.#end.nextOffset
   }
 
-  /** Index of the last entry this view holds. */
-  get lastIndex(): number {
-    return this.#end.applied.index
-  }
-
-  /** Append time of an entry proposed now: log time never goes back. */
-  appendTimeMs(wallMs: number): number {
-    return Math.max(wallMs, this.#end.lastAppendTimeMs)
-  }
-
   /** `appendTimeMs`: the append time the entry will carry. */
   admit(header: BatchHeader, appendTimeMs: number): Admitted {
     const table = this.#end.part(producers)

@@ -17,7 +17,7 @@ import { limits } from '../limits.ts'
 import type { LogProgressState, RollPoint } from '../replication/log-progress.ts'
 import type { StateReader } from '../replication/state-intake.ts'
 import type { FrozenState } from '../storage/storage.ts'
-import type { Part, PartKind, Section } from './part.ts'
+import type { Part, PartKind, Section } from './parts/part.ts'
 
 export interface MachineState {
   readonly log: LogProgressState

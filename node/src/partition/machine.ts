@@ -14,8 +14,8 @@ import type { StateReader } from '../replication/state-intake.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
 import { encodeMachine, MachineDecoder, type MachineState } from './machine-codec.ts'
-import type { Part, PartKind, Step } from './part.ts'
-import { partKinds } from './part-kinds.ts'
+import type { Part, PartKind, Step } from './parts/part.ts'
+import { partKinds } from './parts/part-kinds.ts'
 
 export interface ApplyResult {
   readonly index: number

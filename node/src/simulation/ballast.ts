@@ -1,11 +1,11 @@
 // A part of the partition machine that only makes its state large: a row of text for each record. Tests
 // and benchmarks add it to their nodes to see checkpoints, snapshots and elections at that size. It is
-// also the shortest example of a part (partition/part.ts).
+// also the shortest example of a part (partition/parts/part.ts).
 import { type FieldReader, QuorateError } from '@quorate/protocol'
-import type { Part, PartKind, Section, Step } from '../partition/part.ts'
-import { partKinds } from '../partition/part-kinds.ts'
-import { type Row, type Rows, Table } from '../partition/table.ts'
-import { TableLayer } from '../partition/table-layer.ts'
+import type { Part, PartKind, Section, Step } from '../partition/parts/part.ts'
+import { partKinds } from '../partition/parts/part-kinds.ts'
+import { type Row, type Rows, Table } from '../partition/tables/table.ts'
+import { TableLayer } from '../partition/tables/table-layer.ts'
 
 export interface BallastSize {
   readonly rowBytes: number

@@ -2,8 +2,8 @@
 // the laboratory. A send is known by its place once it is acknowledged: values of users may repeat. Only
 // what holds of any program is judged: nobody must read everything, and many readers begin anywhere.
 import { QuorateError, type TopicSummary } from '@quorate/protocol'
+import { checkHistory } from '../laboratory/checkers/check-history.ts'
 import type { AnomalyName } from '../laboratory/history/anomaly.ts'
-import { checkHistory } from '../laboratory/history/check-history.ts'
 import type { History } from '../laboratory/history/event.ts'
 import { HistoryRecorder } from '../laboratory/history/recorder.ts'
 import type { PromisedTopic } from './kept-promises.ts'

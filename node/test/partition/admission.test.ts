@@ -61,7 +61,6 @@ describe('admission', () => {
     expect(leader.send({ count: 3 })).toEqual({ kind: 'append', baseOffset: 0 })
     expect(leader.send({ count: 2 })).toEqual({ kind: 'append', baseOffset: 3 })
     expect(leader.admission.nextOffset).toBe(5)
-    expect(leader.admission.lastIndex).toBe(2)
     expect(leader.machine.nextOffset).toBe(0)
   })
 
@@ -151,8 +150,8 @@ describe('admission', () => {
   test('never lets log time go back', () => {
     const leader = new Leader()
     leader.send({})
-    expect(leader.admission.appendTimeMs(leader.log.timeMs - 500)).toBe(leader.log.timeMs)
-    expect(leader.admission.appendTimeMs(leader.log.timeMs + 500)).toBe(leader.log.timeMs + 500)
+    leader.log.timeMs -= 500
+    expect(() => leader.send({})).toThrow('append time goes back')
   })
 })
 

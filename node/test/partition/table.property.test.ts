@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type Rows, Table } from '../../src/partition/table.ts'
-import { TableLayer } from '../../src/partition/table-layer.ts'
+import { type Rows, Table } from '../../src/partition/tables/table.ts'
+import { TableLayer } from '../../src/partition/tables/table-layer.ts'
 
 const keys = 24
 const change = fc.record({

@@ -11,7 +11,7 @@ import {
   decodeConfiguration,
 } from '../../storage/log/configuration-entry.ts'
 import { EntryType, type GroupKey, parseGroupKey } from '../../storage/log/log-entry.ts'
-import { type AckedRecord, valueMark, valueMarks } from '../cluster/values.ts'
+import { type AckedRecord, valueMark, valueMarks } from '../history/values.ts'
 
 interface Change extends DecodedConfiguration {
   readonly header: Header

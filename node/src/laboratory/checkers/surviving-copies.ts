@@ -7,7 +7,7 @@ import { decodeBatch, QuorateError } from '@quorate/protocol'
 import type { SimulatedDisk } from '../../simulation/simulated-disk.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { dumpStorage } from '../../storage/repair/dump.ts'
-import { type AckedRecord, valueMark } from '../cluster/values.ts'
+import { type AckedRecord, valueMark } from '../history/values.ts'
 
 export interface SurvivingCopies {
   readonly acked: readonly AckedRecord[]

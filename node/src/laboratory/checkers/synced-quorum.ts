@@ -3,7 +3,7 @@
 // notes of all disks at the moment of every ack. It trusts the disks and nothing of the nodes;
 // surviving-copies.ts looks at the same from the other end, by recovery. Guarantee 1. Invariant 2.
 import type { SimulatedDisk } from '../../simulation/simulated-disk.ts'
-import { type AckedRecord, valueMark, valueMarks } from '../cluster/values.ts'
+import { type AckedRecord, valueMark, valueMarks } from '../history/values.ts'
 
 export class SyncedQuorum {
   /** Acks looked at so far. */

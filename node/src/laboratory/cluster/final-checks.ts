@@ -2,10 +2,10 @@
 // replicas and gives everything back, or names what it has lost. A check that waits gives false when
 // its time is over. Which checks a run needs, and in which order, is decided by run-plan.ts.
 import type { ClusterStatus } from '@quorate/protocol'
+import { checkHistory } from '../checkers/check-history.ts'
 import { checkEqualReplicas } from '../checkers/equal-replicas.ts'
 import { checkSurvivingCopies } from '../checkers/surviving-copies.ts'
 import { isFatal } from '../history/anomaly.ts'
-import { checkHistory } from '../history/check-history.ts'
 import { checkLostEntries, isNamed, isRetained } from './beyond.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Damages } from './damage.ts'

@@ -4,11 +4,11 @@
 import type { OffsetsReply, QuorateError } from '@quorate/protocol'
 import type { ReadPosition, ReadRecord } from '../history/event.ts'
 import { HistoryRecorder } from '../history/recorder.ts'
+import { makeValue, valueMark } from '../history/values.ts'
 import type { Reading } from './beyond.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { SimulatedClient } from './simulated-client.ts'
 import { takeRecords } from './take-records.ts'
-import { makeValue, valueMark } from './values.ts'
 
 export const topicName = 'chaos'
 

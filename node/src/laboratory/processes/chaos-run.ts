@@ -1,12 +1,12 @@
 // One run of chaos on real processes: starts a cluster behind proxies, loads it, carries out a plan,
 // heals everything, waits until the cluster is whole, reads all back, and judges what clients saw, the
 // replicas and the files. Decides nothing itself: faults are process-faults.ts, load and history
-// chaos-load.ts, the judge of histories ../history/check-history.ts, the report chaos-report.ts.
+// chaos-load.ts, the judge of histories ../checkers/check-history.ts, the report chaos-report.ts.
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { keyedRandom } from '@quorate/actors'
 import type { Client } from '@quorate/client'
-import { checkHistory } from '../history/check-history.ts'
+import { checkHistory } from '../checkers/check-history.ts'
 import type { HistoryRecorder } from '../history/recorder.ts'
 import type { Plan } from '../plan/plan.ts'
 import { ChaosLoad } from './chaos-load.ts'

@@ -1,5 +1,5 @@
 // A first look while the run goes on: whether one offset was ever told with two values. The judgement
-// over the whole history comes in the end, from ../history/check-history.ts.
+// over the whole history comes in the end, from ../checkers/check-history.ts.
 
 export class LiveLog {
   contradictions = 0

@@ -3,8 +3,8 @@
 // wait: what could not be sent then is not sent later. Next stop: ../history/recorder.ts.
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type Producer, topic } from '@quorate/client'
-import { makeValue, valueMark } from '../cluster/values.ts'
 import type { HistoryRecorder } from '../history/recorder.ts'
+import { makeValue, valueMark } from '../history/values.ts'
 import type { LiveLog } from './live-log.ts'
 
 export interface PacedOptions {

@@ -9,11 +9,11 @@ import {
   QuorateError,
   topic,
 } from '@quorate/client'
-import { makeValue, valueMark } from '../cluster/values.ts'
+import { checkHistory } from '../checkers/check-history.ts'
 import { isFatal } from '../history/anomaly.ts'
-import { checkHistory } from '../history/check-history.ts'
 import type { ReadRecord } from '../history/event.ts'
 import { HistoryRecorder } from '../history/recorder.ts'
+import { makeValue, valueMark } from '../history/values.ts'
 
 export interface LoadOptions {
   readonly topic: string

@@ -2,9 +2,9 @@
 // happens and goes on where it was after an error, and one that reads all there is in the end.
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type StreamRecord, topic } from '@quorate/client'
-import { valueMark } from '../cluster/values.ts'
 import type { HistoryTopic, ReadRecord } from '../history/event.ts'
 import type { HistoryRecorder } from '../history/recorder.ts'
+import { valueMark } from '../history/values.ts'
 import type { LiveLog } from './live-log.ts'
 
 const reopenMs = 200

@@ -1,6 +1,6 @@
 // Which records of the workload are in some bytes, in few words: what a trace says of messages and
-// writes. Values are recognised by their marks (cluster/values.ts).
-import { valueMarks } from '../cluster/values.ts'
+// writes. Values are recognised by their marks (history/values.ts).
+import { valueMarks } from '../history/values.ts'
 
 const namedMax = 4
 

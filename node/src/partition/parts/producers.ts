@@ -17,9 +17,9 @@ import {
 } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
-import type { Part, PartKind, Section, Step } from '../part.ts'
-import { type Row, type Rows, Table } from '../table.ts'
-import { TableLayer } from '../table-layer.ts'
+import { type Row, type Rows, Table } from '../tables/table.ts'
+import { TableLayer } from '../tables/table-layer.ts'
+import type { Part, PartKind, Section, Step } from './part.ts'
 
 /** A batch that can be recognised. */
 interface RememberedBatch {

@@ -3,7 +3,7 @@
 // waits and its own section in the checkpoint, and a line in part-kinds.ts. Types only; machine.ts
 // calls the parts, and machine-codec.ts frames their sections.
 import type { BatchHeader, FieldReader, FieldWriter } from '@quorate/protocol'
-import type { EntryType, LogEntry } from '../storage/log/log-entry.ts'
+import type { EntryType, LogEntry } from '../../storage/log/log-entry.ts'
 
 /** An entry, with what the machine has read of it. */
 export interface Step {

@@ -1,22 +1,23 @@
 // Judges a history: does what clients saw keep the promises of a log? Every checker looks at the same
 // facts for its own anomalies. Used alike by the simulator, by loads on real processes and by
 // `quorate chaos check`. Linear in the events, n log n where it sorts.
-import { checkEnds } from '../checkers/ends.ts'
-import { checkGroups } from '../checkers/groups.ts'
-import { checkLag } from '../checkers/lag.ts'
-import { checkLost } from '../checkers/lost.ts'
-import { checkNotes } from '../checkers/notes.ts'
-import { checkPlaces } from '../checkers/places.ts'
-import { checkPolls } from '../checkers/polls.ts'
-import { checkReads } from '../checkers/reads.ts'
-import { checkRegisters } from '../checkers/registers.ts'
-import { checkSendOrder } from '../checkers/send-order.ts'
-import { checkSequences } from '../checkers/sequences.ts'
-import { checkSplitKeys } from '../checkers/split-keys.ts'
-import { checkTransactions } from '../checkers/transactions.ts'
-import { type Anomaly, Findings } from './anomaly.ts'
-import type { History } from './event.ts'
-import { Facts } from './facts.ts'
+
+import { type Anomaly, Findings } from '../history/anomaly.ts'
+import type { History } from '../history/event.ts'
+import { Facts } from '../history/facts.ts'
+import { checkEnds } from './ends.ts'
+import { checkGroups } from './groups.ts'
+import { checkLag } from './lag.ts'
+import { checkLost } from './lost.ts'
+import { checkNotes } from './notes.ts'
+import { checkPlaces } from './places.ts'
+import { checkPolls } from './polls.ts'
+import { checkReads } from './reads.ts'
+import { checkRegisters } from './registers.ts'
+import { checkSendOrder } from './send-order.ts'
+import { checkSequences } from './sequences.ts'
+import { checkSplitKeys } from './split-keys.ts'
+import { checkTransactions } from './transactions.ts'
 
 const checks: readonly ((facts: Facts, findings: Findings) => void)[] = [
   checkPlaces,
