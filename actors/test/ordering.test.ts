@@ -63,15 +63,15 @@ describe('order and turns', () => {
         gathered.push(message)
       },
     }))
-    const groups: ActorRef<number>[] = []
+    const shards: ActorRef<number>[] = []
     for (let i = 0; i < 5; i += 1) {
-      const group = system.spawn<number>(`g${i}`, () => ({ receive: (n) => link.send(n) }))
-      groups.push(group)
+      const shard = system.spawn<number>(`g${i}`, () => ({ receive: (n) => link.send(n) }))
+      shards.push(shard)
     }
     settle()
-    // The link is ready before the groups, and still its flush comes after what they send it.
+    // The link is ready before the shards, and still its flush comes after what they send it.
     link.send(99)
-    for (const [i, group] of groups.entries()) group.send(i)
+    for (const [i, shard] of shards.entries()) shard.send(i)
     settle()
     expect(batches).toEqual([[99, 0, 1, 2, 3, 4]])
   })

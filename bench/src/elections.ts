@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import type { LocalNode } from '@quorate/cluster-tests'
 
 export interface Election {
-  readonly group: string
+  readonly shard: string
   readonly term: number
   readonly node: string
   readonly atMs: number
@@ -29,8 +29,8 @@ export class Elections {
     const found = this.#nodes.flatMap((node) => this.#news(node))
     this.won += found.length
     for (const election of found) {
-      if (election.term > (this.#latest.get(election.group)?.term ?? 0)) {
-        this.#latest.set(election.group, election)
+      if (election.term > (this.#latest.get(election.shard)?.term ?? 0)) {
+        this.#latest.set(election.shard, election)
       }
     }
     return found
@@ -40,15 +40,15 @@ export class Elections {
   ledBy(nodes: readonly LocalNode[]): ReadonlySet<string> {
     const ids = new Set(nodes.map(({ id }) => id))
     const led = [...this.#latest.values()].filter(({ node }) => ids.has(node))
-    return new Set(led.map(({ group }) => group))
+    return new Set(led.map(({ shard }) => shard))
   }
 
   #news({ id, logFile }: LocalNode): Election[] {
     return this.#lines(logFile)
       .filter((line) => line.includes('"raft.leader-elected"'))
       .map((line) => JSON.parse(line) as { group: string; term: number; time: string })
-      .filter(({ group }) => !group.startsWith('0-'))
-      .map(({ group, term, time }) => ({ group, term, node: id, atMs: Date.parse(time) }))
+      .filter(({ group: shard }) => !shard.startsWith('0-'))
+      .map(({ group: shard, term, time }) => ({ shard, term, node: id, atMs: Date.parse(time) }))
   }
 
   #lines(file: string): string[] {

@@ -109,8 +109,8 @@ async function elected(
   const used = processorTime(cluster.nodes)
   const first = new Map<string, number>()
   const isLed = () => {
-    for (const { group, atMs } of elections.look()) {
-      if (!led.has(group)) first.set(group, Math.min(first.get(group) ?? Infinity, atMs))
+    for (const { shard, atMs } of elections.look()) {
+      if (!led.has(shard)) first.set(shard, Math.min(first.get(shard) ?? Infinity, atMs))
     }
     return led.size + first.size === partitions
   }

@@ -20,7 +20,7 @@ interface Run {
 const loadSeconds = 60
 const ordinaryPlans = 20
 
-/** 5 nodes, 19 partitions of 3 replicas and the metadata group of 5, 500 sends a second in all. */
+/** 5 nodes, 19 partitions of 3 replicas and the metadata shard of 5, 500 sends a second in all. */
 const load: Plan = {
   version: 1,
   seed: 1,
@@ -69,8 +69,8 @@ const someFaults: Plan['steps'] = [
 ]
 
 const cases: Readonly<Record<string, () => readonly Plan[]>> = {
-  '5 nodes × 20 groups, 500 sends/s, no faults': () => [load],
-  '5 nodes × 20 groups, 500 sends/s, 8 faults': () => [{ ...load, steps: someFaults }],
+  '5 nodes × 20 shards, 500 sends/s, no faults': () => [load],
+  '5 nodes × 20 shards, 500 sends/s, 8 faults': () => [{ ...load, steps: someFaults }],
   [`ordinary plans 1 to ${ordinaryPlans}`]: () =>
     Array.from({ length: ordinaryPlans }, (_, number) => planOfSeed(number + 1)),
 }

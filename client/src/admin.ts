@@ -224,8 +224,8 @@ export class Admin {
   }
 
   /**
-   * The disk of this node is gone for good, and nobody leads the metadata group that could replace it:
-   * the nodes that can be reached refuse it from now on, and their groups no longer wait for it. Refused
+   * The disk of this node is gone for good, and nobody leads the metadata shard that could replace it:
+   * the nodes that can be reached refuse it from now on, and their shards no longer wait for it. Refused
    * while any of them is connected to it.
    */
   async giveUpNode(node: string, options: GiveUpNodeOptions = {}): Promise<GiveUpReply> {
@@ -266,7 +266,7 @@ export class Admin {
     return this.#call<RebalanceReply>('rebalance', undefined, body, 'repeatable', options)
   }
 
-  /** Whether every group keeps a quorum without the node. */
+  /** Whether every shard keeps a quorum without the node. */
   async canStop(node: string, options: CallSettings = {}): Promise<CanStopReply> {
     checkOptions('canStop', options, settings)
     return this.#call<CanStopReply>(

@@ -3,13 +3,13 @@ import {
   dataFolder,
   dumpStorage,
   FaultAtlas,
-  groupKey,
   type IntactCopies,
   type IntactReplica,
   intactCopies,
   planOfSeed,
   SimulatedCluster,
   type SimulatedDisk,
+  groupKey as shardKey,
   staysAway,
   syncedImage,
   topicName,
@@ -229,10 +229,10 @@ test('what is intact is what a start would find, entry by entry', () => {
   cluster.waitUntil(() => false, 8_000)
   for (const { disk } of cluster.nodes) {
     const intact = intactCopies(syncedImage(disk), dataFolder)
-    const { groups } = dumpStorage(disk.syncedView(), dataFolder)
-    expect(groups.length).toBe(3)
-    for (const { group, replicaId, rows } of groups) {
-      const replica = intact.replicas.get(`${groupKey(group)}.${replicaId}`)!
+    const { groups: shards } = dumpStorage(disk.syncedView(), dataFolder)
+    expect(shards.length).toBe(3)
+    for (const { group: shard, replicaId, rows } of shards) {
+      const replica = intact.replicas.get(`${shardKey(shard)}.${replicaId}`)!
       const dumped = [...rows].map(({ index, chain }) => [index, chain] as const)
       expect(dumped.length).toBeGreaterThan(2)
       expect(replica.entries).toEqual(new Map(dumped))

@@ -16,7 +16,7 @@ function plan(number: number, fault: FaultName): Plan {
   return { ...drawn, nodes: 3, workload, damage: 'beyond', steps }
 }
 
-test('an entry that is lost on all disks is named and served to nobody, and other groups go on', () => {
+test('an entry that is lost on all disks is named and served to nobody, and other shards go on', () => {
   const stopped = numbers.map((number) => {
     const result = runPlan(plan(number, 'spoil-all'))
     expect(result.violations, `plan ${number}`).toEqual([])

@@ -2,7 +2,7 @@ import { limitNames, type Plan, type PlanLimits, runPlan, tinyLimits } from 'quo
 import { describe, expect, test } from 'vitest'
 import { smallPlan } from './support/small-plan.ts'
 
-/** Bursts, many files of groups with one leader, a follower that has to catch up, and a replica that begins with a snapshot. */
+/** Bursts, many files of shards with one leader, a follower that has to catch up, and a replica that begins with a snapshot. */
 function plan(limits: PlanLimits): Plan {
   const drawn = smallPlan([
     { fault: 'add-node' },

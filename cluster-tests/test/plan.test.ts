@@ -51,8 +51,8 @@ describe('targets', () => {
   const at = {
     nodeNames: ['n1', 'n2', 'n3', 'n4', 'n5'],
     clientNames: ['c1', 'c2'],
-    leaderOf: (group: unknown) => (group === 'metadata' ? 'n2' : group === 0 ? 'n4' : undefined),
-    membersOf: (group: unknown) => (group === 'metadata' ? ['n1', 'n2', 'n3'] : ['n3', 'n4', 'n5']),
+    leaderOf: (shard: unknown) => (shard === 'metadata' ? 'n2' : shard === 0 ? 'n4' : undefined),
+    membersOf: (shard: unknown) => (shard === 'metadata' ? ['n1', 'n2', 'n3'] : ['n3', 'n4', 'n5']),
   }
   const cases: readonly [string, readonly string[]][] = [
     ['node:6', ['n2']],

@@ -65,7 +65,7 @@ export class BackgroundWork {
   readonly #probe: NodeProbe
   readonly #told: (failure: WorkFailure) => void
   readonly #counts = new Map<WorkName, number>()
-  /** By work and group: those that failed a while ago. */
+  /** By work and shard: those that failed a while ago. */
   readonly #pauses = new Map<string, FailurePause>()
 
   constructor(clock: Clock, probe: NodeProbe, told: (failure: WorkFailure) => void) {
@@ -80,8 +80,8 @@ export class BackgroundWork {
   }
 
   /** Runs it now, or not at all while it pauses: whoever calls does so again and again. */
-  attempt(work: WorkName, run: () => void, group?: string): void {
-    const key = group === undefined ? work : `${work} ${group}`
+  attempt(work: WorkName, run: () => void, shard?: string): void {
+    const key = shard === undefined ? work : `${work} ${shard}`
     const pause = this.#pauses.size === 0 ? undefined : this.#pauses.get(key)
     const nowMs = pause === undefined ? 0 : this.#clock.monotonicMs()
     if (pause !== undefined && nowMs < pause.untilMs) return
@@ -93,7 +93,7 @@ export class BackgroundWork {
       const failed = pause ?? new FailurePause()
       this.#pauses.set(key, failed)
       failed.begin(this.#clock.monotonicMs())
-      this.failed(group === undefined ? { work, error } : { work, error, group })
+      this.failed(shard === undefined ? { work, error } : { work, error, group: shard })
     }
   }
 

@@ -208,13 +208,13 @@ export const limitTable = {
     unit: 'count',
     error: 'none',
     about:
-      'groups or moves named one by one in an answer about the cluster; of more only the count',
+      'shards or moves named one by one in an answer about the cluster; of more only the count',
   },
   adminTimeoutMs: {
     value: 10_000,
     unit: 'ms',
     error: 'QUORATE_TIMEOUT',
-    about: 'time a node gives a change or a linearizable read of the metadata group',
+    about: 'time a node gives a change or a linearizable read of the metadata',
   },
   levelWaitMs: {
     value: 10_000,
@@ -272,7 +272,7 @@ export const limitTable = {
     value: 500,
     unit: 'ms',
     error: 'none',
-    about: 'time after which a node tells the metadata group again what was not committed',
+    about: 'time after which a node tells the metadata again what was not committed',
   },
   replicaFailuresMax: {
     value: 3,
@@ -286,7 +286,7 @@ export const limitTable = {
     value: 1024,
     unit: 'requests',
     error: 'QUORATE_OVERLOADED',
-    about: 'requests to the metadata group that wait on one node',
+    about: 'requests to the metadata that wait on one node',
   },
   metadataSegmentBytes: {
     value: mib,
@@ -362,7 +362,7 @@ export const limitTable = {
     value: 1000,
     unit: 'count',
     error: 'none',
-    about: 'producer ids a node takes out of the metadata group at once',
+    about: 'producer ids a node takes out of the metadata at once',
   },
   autoCreatePartitions: {
     value: 6,

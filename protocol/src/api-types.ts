@@ -181,7 +181,7 @@ export interface NodeState {
   readonly timeAhead?: TimeAhead
 }
 
-/** So many groups, and the one that is furthest ahead. */
+/** So many shards, and the one that is furthest ahead. */
 export interface TimeAhead {
   readonly groups: number
   readonly group: string
@@ -217,7 +217,7 @@ export interface ClusterStatus {
   readonly answeredBy: string
   readonly metadataLeader: string | null
   readonly metadataTerm: number
-  /** Nodes that vote in the metadata group. */
+  /** Nodes that vote in the metadata shard. */
   readonly metadataVoters: readonly string[]
   readonly topics: number
   readonly nodes: readonly NodeStatus[]
@@ -226,7 +226,7 @@ export interface ClusterStatus {
   /** Partitions whose replicas change nodes: the first ones, of `movesCount`. */
   readonly moves: readonly MoveInFlight[]
   readonly movesCount: number
-  /** Groups with voters that are down or behind: the first ones, of `underReplicatedCount`. */
+  /** Shards with voters that are down or behind: the first ones, of `underReplicatedCount`. */
   readonly underReplicated: readonly UnderReplicated[]
   readonly underReplicatedCount: number
   /** The cluster evens out replicas by itself until they are even. */
@@ -246,14 +246,14 @@ export interface MoveInFlight {
   readonly removing: readonly string[]
 }
 
-/** A group as people know it. */
-export interface GroupName {
-  /** Null: the metadata group. */
+/** A shard as people know it. */
+export interface ShardName {
+  /** Null: the metadata shard. */
   readonly topic: string | null
   readonly partition: number
 }
 
-export interface UnderReplicated extends GroupName {
+export interface UnderReplicated extends ShardName {
   readonly voters: number
   /** Nodes of voters that are down or behind. */
   readonly missing: readonly string[]
@@ -317,7 +317,7 @@ export interface GiveUpRequest extends NodeRequest {
   readonly incarnation?: string
 }
 
-/** The node is refused from now on, until it is replaced, and no group waits for it. */
+/** The node is refused from now on, until it is replaced, and no shard waits for it. */
 export interface GiveUpReply {
   readonly node: string
   /** That was given up, 16 hex digits. */
@@ -331,14 +331,14 @@ export interface GiveUpReply {
 export interface CanStopReply {
   readonly node: string
   readonly canStop: boolean
-  /** Groups with a replica on the node. */
+  /** Shards with a replica on the node. */
   readonly checked: number
-  /** Groups that speak against it: the first ones, of `count`. */
-  readonly groups: readonly CriticalGroup[]
+  /** Shards that speak against it: the first ones, of `count`. */
+  readonly groups: readonly CriticalShard[]
   readonly count: number
 }
 
-export interface CriticalGroup extends GroupName {
+export interface CriticalShard extends ShardName {
   /** It would lose its quorum, or has no leader that could be asked. */
   readonly reason: 'quorum' | 'no-leader'
 }

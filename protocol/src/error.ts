@@ -24,7 +24,7 @@ export interface ErrorRow {
 
 type Row = readonly [number, 'retriable' | 'final', Outcome, message: string]
 
-// Grouped by what a reader looks for; numbers leave room in each group.
+// Sorted by what a reader looks for; numbers leave room in each section.
 const rows = {
   // Topics
   QUORATE_UNKNOWN_TOPIC: [1, 'final', 'not-applied', 'there is no such topic'],

@@ -168,7 +168,7 @@ export const verbTable: readonly VerbRow[] = [
     'any',
     'JSON NodeRequest',
     'JSON CanStopReply',
-    'which groups would lose their quorum without a node',
+    'which shards would lose their quorum without a node',
   ),
   verb(
     'node-give-up',

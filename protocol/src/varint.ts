@@ -1,6 +1,6 @@
 // Variable-length integers of Kafka's records, through Numbers only.
 //
-//   varint  = zigzag of an int32 in groups of 7 bits, lowest first, bit 7 set on all but the last
+//   varint  = zigzag of an int32 in pieces of 7 bits, lowest first, bit 7 set on all but the last
 //   varlong = the same of an int64; here within ±(2^53 - 1)
 //   zigzag  = n >= 0 ? 2n : -2n - 1
 
@@ -15,7 +15,7 @@ export function varintByteLength(value: number): number {
 }
 
 export function varlongByteLength(value: number): number {
-  // Zigzag would need 54 bits: count the magnitude, whose first group holds 6 bits beside the sign.
+  // Zigzag would need 54 bits: count the magnitude, whose first septet holds 6 bits beside the sign.
   let rest = Math.floor((value >= 0 ? value : -value - 1) / 0x40)
   let byteLength = 1
   for (; rest > 0; rest = Math.floor(rest / 0x80)) byteLength += 1
@@ -37,15 +37,15 @@ export function writeVarint(bytes: Uint8Array, position: number, value: number):
 /** Returns the position after the value. */
 export function writeVarlong(bytes: Uint8Array, position: number, value: number): number {
   const magnitude = value >= 0 ? value : -value - 1
-  let group = (magnitude % 0x40) * 2 + (value < 0 ? 1 : 0)
+  let septet = (magnitude % 0x40) * 2 + (value < 0 ? 1 : 0)
   let rest = Math.floor(magnitude / 0x40)
   let at = position
   while (rest > 0) {
-    bytes[at++] = group | 0x80
-    group = rest % 0x80
+    bytes[at++] = septet | 0x80
+    septet = rest % 0x80
     rest = Math.floor(rest / 0x80)
   }
-  bytes[at++] = group
+  bytes[at++] = septet
   return at
 }
 

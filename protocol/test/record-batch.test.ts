@@ -104,8 +104,8 @@ describe('stamping', () => {
 describe('splitting', () => {
   test('gives back the batches that were joined, however the run is cut', () => {
     fc.assert(
-      fc.property(fc.array(records, { maxLength: 4 }), cuts, (groups, places) => {
-        const batches = groups.map((inputs) => encodeBatch(inputs, notIdempotent))
+      fc.property(fc.array(records, { maxLength: 4 }), cuts, (lists, places) => {
+        const batches = lists.map((inputs) => encodeBatch(inputs, notIdempotent))
         const run = new Uint8Array(Buffer.concat(batches))
         const split = splitBatches(cutAt(run, places))
         expect(split.map(({ bytes }) => new Uint8Array(joinChunks(bytes)))).toEqual(batches)

@@ -9,7 +9,7 @@ import {
 } from '../src/varint.ts'
 import { bytes, codeOf } from './arbitraries.ts'
 
-/** The definition, in BigInt: zigzag, then groups of 7 bits, lowest first. */
+/** The definition, in BigInt: zigzag, then pieces of 7 bits, lowest first. */
 function model(value: number): number[] {
   let zigzag = value >= 0 ? 2n * BigInt(value) : -2n * BigInt(value) - 1n
   const encoded: number[] = []

@@ -1,4 +1,4 @@
-// The host of a small Raft group, as short as a host can be. Network and disks are in memory and the
+// The host of a small shard, as short as a host can be. Network and disks are in memory and the
 // clock is a loop of milliseconds; what is left is what any host writes: carry out effects, give
 // inputs, apply what is committed. All entries stay in memory here; ../README.md says how to release
 // them and how to send snapshots. key-value.ts is a machine that runs on it.
@@ -38,7 +38,7 @@ interface Replica {
   applied: number
 }
 
-export class Group {
+export class Shard {
   private nowMs = 0
   private session = 0
   private readonly up = new Map<ReplicaId, Replica>()

@@ -1,7 +1,7 @@
 // A replicated key-value store for somebody who only wants Raft: `node raft/examples/key-value.ts`.
 // Three replicas, a fourth joins, one is replaced, the leader crashes; every line that is printed is
 // something that happened. The machine is here, the host of the replicas in host.ts.
-import { Group, type Machine } from './host.ts'
+import { type Machine, Shard } from './host.ts'
 
 class KeyValue implements Machine {
   readonly data = new Map<string, string>()
@@ -19,27 +19,27 @@ export function main(print: (line: string) => void): void {
     stores.set(id, store)
     return store
   }
-  const group = new Group(machine, print)
-  for (const id of [1, 2, 3]) group.start(id, [1, 2, 3])
-  group.write('set colour green')
+  const shard = new Shard(machine, print)
+  for (const id of [1, 2, 3]) shard.start(id, [1, 2, 3])
+  shard.write('set colour green')
 
-  group.start(4)
-  group.members([1, 2, 3], [4])
-  group.members([1, 2, 3, 4])
-  group.write('set size large')
+  shard.start(4)
+  shard.members([1, 2, 3], [4])
+  shard.members([1, 2, 3, 4])
+  shard.write('set size large')
 
-  group.start(5)
-  group.members([1, 2, 3, 4], [5])
-  group.members([1, 3, 4, 5])
-  group.stop(2)
+  shard.start(5)
+  shard.members([1, 2, 3, 4], [5])
+  shard.members([1, 3, 4, 5])
+  shard.stop(2)
   stores.delete(2)
 
-  const { id } = group.leader()
-  group.stop(id)
-  group.write('set colour blue')
-  group.start(id)
+  const { id } = shard.leader()
+  shard.stop(id)
+  shard.write('set colour blue')
+  shard.start(id)
 
-  group.converge()
+  shard.converge()
   for (const [replica, { data }] of stores) {
     print(`  replica ${replica}: ${JSON.stringify(Object.fromEntries(data))}`)
   }

@@ -4,7 +4,7 @@ import type { Leadership, Raft } from './raft.ts'
 import type { RaftEntry } from './types.ts'
 
 /**
- * Whole multiples of the interval, so that all groups of a node beat together and share frames. Once
+ * Whole multiples of the interval, so that all shards of a node beat together and share frames. Once
  * everybody has all there is, a beat only says that the leader lives: three in the shortest election
  * time-out are enough.
  */
@@ -26,7 +26,7 @@ export function beatSoon<Entry extends RaftEntry>(
   leadership.heartbeatDeadlineMs = Math.min(leadership.heartbeatDeadlineMs, soonMs)
 }
 
-/** Exactly, also of a clock with fractions: groups that are due together find each other by it. */
+/** Exactly, also of a clock with fractions: shards that are due together find each other by it. */
 function nextMultiple(nowMs: number, intervalMs: number): number {
   return (Math.floor(nowMs / intervalMs) + 1) * intervalMs
 }

@@ -183,7 +183,7 @@ export function onLeaderConnectionLost<Entry extends RaftEntry>(
 
 /**
  * The host prefers this replica: no need to wait for a time-out where nobody leads. Nor to ask first in
- * a group that is new: the first term is above nobody's, so it cannot disturb a leader.
+ * a shard that is new: the first term is above nobody's, so it cannot disturb a leader.
  */
 export function onCampaign<Entry extends RaftEntry>(raft: Raft<Entry>): void {
   const waiting = raft.role === 'follower' || raft.role === 'pre-candidate'

@@ -35,7 +35,7 @@ export function becomeLeader<Entry extends RaftEntry>(raft: Raft<Entry>): void {
   raft.leadership = leadership
   beatSoon(raft, leadership)
   reportRole(raft)
-  // In a new group the first entry follows in this turn and says the same.
+  // In a new shard the first entry follows in this turn and says the same.
   if (raft.log.lastIndex > 0) sendHeartbeats(raft, leadership)
 }
 

@@ -23,7 +23,7 @@ function require(condition: boolean, relation: string): void {
 
 export function assertOptions(options: RaftOptions): void {
   require(isReplicaId(options.id), 'id is an integer above 0')
-  // A replica that joins a group knows none of its members, not even itself, until it has the log.
+  // A replica that joins a shard knows none of its members, not even itself, until it has the log.
   const disorder = disorderOf(options.configuration)
   require(disorder === undefined, `configuration: ${disorder}`)
   require(options.session > 0, 'session is above 0')

@@ -23,7 +23,7 @@ export function majority(voters: number): number {
 
 /** The highest value that a majority has reached. Sorts `values` in place; it must not be empty. */
 export function quorumValue(values: number[]): number {
-  // Insertion sort, descending: a group has at most a handful of voters, and this allocates nothing.
+  // Insertion sort, descending: a shard has at most a handful of voters, and this allocates nothing.
   for (let place = 1; place < values.length; place++) {
     const value = values[place] as number
     let before = place - 1

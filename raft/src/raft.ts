@@ -1,4 +1,4 @@
-// State of one replica of one group. Created from what the host found on disk, changed only by
+// State of one replica of one shard. Created from what the host found on disk, changed only by
 // `step`; a host may read its fields but never writes them. Everything volatile of a role lives in
 // `candidacy` or `leadership` and is gone as soon as the role is.
 import { Log } from './log.ts'

@@ -1,5 +1,5 @@
-// What happens in a group in which nothing happens: its leader beats five times a second, its
-// followers answer. A node with many groups does little else, so these three have a way of their own,
+// What happens in a shard in which nothing happens: its leader beats five times a second, its
+// followers answer. A node with many shards does little else, so these three have a way of their own,
 // which makes no effects and touches little memory. Whatever is more than a sign of life is left to
 // step.ts, with nothing done; what is taken here ends as it would there.
 import { isQuiet, nextBeatMs } from './beat.ts'

@@ -91,7 +91,7 @@ function collect<Entry extends RaftEntry>(raft: Raft<Entry>, message: SnapshotCh
 }
 
 /**
- * A replica that joined later does not know what the group began with. If its snapshot is older than
+ * A replica that joined later does not know what the shard began with. If its snapshot is older than
  * the first change, it says so by naming no voters, and what this replica knows still holds.
  */
 function configurationOf<Entry extends RaftEntry>(

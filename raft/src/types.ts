@@ -3,7 +3,7 @@
 // Paper: Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended);
 // thesis sections are cited where a rule comes from there.
 
-/** Identity of one replica of one group. Never reused, a safe integer above zero. */
+/** Identity of one replica of one shard. Never reused, a safe integer above zero. */
 export type ReplicaId = number
 
 /** 64-bit hash over the whole log up to an entry. Opaque here: compared for equality only. */
@@ -41,7 +41,7 @@ export interface LogPoint {
   readonly chain: Chain
 }
 
-/** Who takes part in the group. A replica is in `learners` or among the voters, never both. */
+/** Who takes part in the shard. A replica is in `learners` or among the voters, never both. */
 export interface Configuration {
   readonly voters: readonly ReplicaId[]
   /** Joint configuration: the voters of before. Every decision needs a majority of both halves. */
@@ -106,7 +106,7 @@ export interface RaftRestore<Entry extends RaftEntry> {
   readonly undecided?: readonly number[]
 }
 
-/** Messages between replicas of one group. Every one carries the sender's term. */
+/** Messages between replicas of one shard. Every one carries the sender's term. */
 export type RaftMessage<Entry extends RaftEntry> =
   | VoteRequest
   | VoteReply
@@ -330,7 +330,7 @@ export type RaftEffect<Entry extends RaftEntry> =
   /**
    * Make durable in this order: hard state, then truncation or snapshot, then entries; then give
    * `stored`.
-   * Requests of a group complete in order of their ids. Messages that promise durability are held
+   * Requests of a shard complete in order of their ids. Messages that promise durability are held
    * in the core and come out as `send` with `stored`.
    */
   | {

@@ -1,5 +1,5 @@
 // Random schedules with damaged logs under the checker of ../src/testing: what is committed stays,
-// nobody leads without it, and when the faults are over every log is whole and the group goes on.
+// nobody leads without it, and when the faults are over every log is whole and the shard goes on.
 // `PROPERTY_SEED=… npx vitest run --project raft damage` plays other runs.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'

@@ -183,7 +183,7 @@ class DamageRun {
     return cluster.ids.some((each) => each !== id && cluster.replica(each).disk.hasGood(entry))
   }
 
-  /** The faults end: whatever was damaged is whole again, and the group goes on. */
+  /** The faults end: whatever was damaged is whole again, and the shard goes on. */
   recover(): void {
     const { cluster } = this
     cluster.run(30)

@@ -14,7 +14,7 @@ export const knownBugs: Readonly<Record<number, KnownBug>> = {
   // rule that lets them, and both gates gone.
   2: { about: 'a single-server membership change that overlaps a leader change' },
   3: { about: 'a joint configuration lost on restore, or left twice' },
-  4: { about: 'a configuration taken at apply: the group is stuck after the leader dies' },
+  4: { about: 'a configuration taken at apply: the shard is stuck after the leader dies' },
   5: { about: 'a learner made leader; a learner with an empty disk panics' },
   6: { about: 'a read answered before the own term has committed' },
   7: { about: 'late heartbeat acks confirm a later read' },
@@ -32,7 +32,7 @@ export const knownBugs: Readonly<Record<number, KnownBug>> = {
     about: 'a timer not reset by refused messages; replies without a term',
     elsewhere: 'every reply has the term, and a heartbeat renews contact whatever the log says',
   },
-  16: { about: 'election storms of quiesced groups', elsewhere: 'groups do not quiesce' },
+  16: { about: 'election storms of quiesced shards', elsewhere: 'shards do not quiesce' },
   17: { about: 'a late completion of storage marks a newer suffix stable' },
   18: {
     about: 'an applied index ahead of the written log',

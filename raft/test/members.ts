@@ -1,4 +1,4 @@
-// Who is to be in the group of a random schedule, and the steps there: every replica that thinks it
+// Who is to be in the shard of a random schedule, and the steps there: every replica that thinks it
 // leads takes the next one whenever it may, as hosts do.
 import { expect } from 'vitest'
 import type { ReplicaId } from '../src/index.ts'
@@ -43,7 +43,7 @@ export class Members {
     for (const { id } of this.cluster.live()) this.cluster.change(id, this)
   }
 
-  /** The faults are over: the group must come to have these members. */
+  /** The faults are over: the shard must come to have these members. */
   arrive(): void {
     for (let steps = 0; steps < 6 && !this.isThere(); steps++) {
       this.pursue()

@@ -1,5 +1,5 @@
 // Changes of members together with everything else that goes wrong: leader changes, partitions,
-// crashes, empty disks and compacted logs, on a whole group under the checker. Numbers in brackets
+// crashes, empty disks and compacted logs, on a whole shard under the checker. Numbers in brackets
 // are those of known-bugs.ts.
 import { describe, expect, test } from 'vitest'
 import { inspectRaft, type ReplicaId } from '../src/index.ts'
@@ -30,7 +30,7 @@ function onlyLinks(cluster: RaftCluster, ...links: [ReplicaId, ReplicaId][]): vo
   for (const [one, other] of links) cluster.mend(one, other)
 }
 
-/** A group of 1 to 5 whose leader 1 is in the middle of a change to 1, 2, 3, 4 and 6. */
+/** A shard of 1 to 5 whose leader 1 is in the middle of a change to 1, 2, 3, 4 and 6. */
 function heldInJoint(): RaftCluster {
   const cluster = led(5)
   cluster.add(6)
@@ -82,7 +82,7 @@ describe('two changes in two terms [2]', () => {
   })
 })
 
-describe('a group of two that gets a third [4]', () => {
+describe('a shard of two that gets a third [4]', () => {
   test('goes on without the leader that dies as soon as the change is committed', () => {
     const cluster = led(2)
     cluster.add(3)
@@ -122,7 +122,7 @@ describe('a group of two that gets a third [4]', () => {
 })
 
 describe('a crash in a joint configuration [3]', () => {
-  test('of the whole group leaves it joint, and the next leader leaves it', () => {
+  test('of the whole shard leaves it joint, and the next leader leaves it', () => {
     const cluster = heldInJoint()
     for (const id of cluster.ids) cluster.crash(id)
     cluster.network.passes = () => true
@@ -343,7 +343,7 @@ describe('a snapshot for a replica that was away', () => {
     cluster.transfer(1, 4)
     cluster.runUntil(() => cluster.leader() === 4, 200)
     cluster.run(200)
-    // 4 knows the log from its first entry on, and not the members the group began with.
+    // 4 knows the log from its first entry on, and not the members the shard began with.
     cluster.compact(4, 2)
     cluster.release(4, cluster.raft(4).log.commit)
     cluster.network.passes = ({ to, message }) =>

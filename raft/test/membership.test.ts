@@ -1,4 +1,4 @@
-// Changes of members, step by step and on whole groups, with the bugs that others had in them.
+// Changes of members, step by step and on whole shards, with the bugs that others had in them.
 // Numbers in brackets are those of known-bugs.ts.
 import { describe, expect, test } from 'vitest'
 import { type Configuration, configurationProblem, deadlineMs, inspectRaft } from '../src/index.ts'
@@ -9,7 +9,7 @@ import {
   origin,
   type TestEntry,
 } from '../src/testing/index.ts'
-import { arrive, change, led, settled, votersOn } from './groups.ts'
+import { arrive, change, led, settled, votersOn } from './shards.ts'
 import {
   append,
   heartbeat,

@@ -93,7 +93,7 @@ describe('a read', () => {
     expect(only(effects, 'read-refused')).toEqual([{ type: 'read-refused', readId: 2 }])
   })
 
-  test('in a group of one is answered at once, after the own term has committed', () => {
+  test('in a shard of one is answered at once, after the own term has committed', () => {
     const solo = new Solo({ voters: 1 })
     solo.becomeLeader()
     solo.propose('own')

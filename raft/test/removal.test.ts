@@ -1,9 +1,9 @@
-// Replicas that leave: the leader that removes itself, and what the group hears of those that were
+// Replicas that leave: the leader that removes itself, and what the shard hears of those that were
 // removed. Numbers in brackets are those of known-bugs.ts.
 import { describe, expect, test } from 'vitest'
 import { deadlineMs, inspectRaft, type ReplicaId } from '../src/index.ts'
 import type { RaftCluster } from '../src/testing/index.ts'
-import { arrive, change, led, settled, votersOn } from './groups.ts'
+import { arrive, change, led, settled, votersOn } from './shards.ts'
 import { appendReply, heartbeat, heartbeatReply, only, Solo } from './solo.ts'
 
 describe('a leader that is no voter any more', () => {

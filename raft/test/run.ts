@@ -1,4 +1,4 @@
-// Plays a random schedule (schedule.ts) on a RaftCluster, move by move, and lets the group recover.
+// Plays a random schedule (schedule.ts) on a RaftCluster, move by move, and lets the shard recover.
 import { expect } from 'vitest'
 import { votersOf } from '../src/membership.ts'
 import { RaftCluster } from '../src/testing/index.ts'
@@ -193,7 +193,7 @@ class Run {
     else this.cluster.later(afterMs, () => this.cluster.isolate(leader))
   }
 
-  /** The faults end; the group must elect a leader and commit what it is given, everywhere. */
+  /** The faults end; the shard must elect a leader and commit what it is given, everywhere. */
   recover(): void {
     const { cluster } = this
     this.provoking?.stop()

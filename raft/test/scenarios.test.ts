@@ -1,4 +1,4 @@
-// Elections and partitions that broke other implementations, replayed on a whole group under the
+// Elections and partitions that broke other implementations, replayed on a whole shard under the
 // checker. Numbers in brackets are those of known-bugs.ts.
 import { describe, expect, test } from 'vitest'
 import { deadlineMs, type ReplicaId } from '../src/index.ts'
@@ -124,7 +124,7 @@ describe('a leader without a quorum', () => {
 })
 
 describe('partial partitions [13]', () => {
-  test('a leader and its term survive replicas that see only part of the group', () => {
+  test('a leader and its term survive replicas that see only part of the shard', () => {
     const cluster = new RaftCluster({ replicas: 5 })
     cluster.elect(1)
     cluster.settle()
@@ -290,7 +290,7 @@ describe('a lost connection to the leader', () => {
   })
 })
 
-describe('a healthy group', () => {
+describe('a healthy shard', () => {
   test('keeps its leader for ten minutes on a slow and jittery network and disk', () => {
     const cluster = new RaftCluster({
       replicas: 3,
@@ -308,7 +308,7 @@ describe('a healthy group', () => {
   })
 })
 
-describe('group sizes', () => {
+describe('shard sizes', () => {
   test('a single voter elects itself at once and commits what it has stored', () => {
     const cluster = new RaftCluster({ replicas: 1, storeMs: { min: 5, max: 5 } })
     cluster.run(5)
@@ -373,7 +373,7 @@ describe('the host asks for a campaign', () => {
     expect(cluster.leader()).toBe(2)
   })
 
-  test('asks nobody first in a group that is new, and repeats its requests when asked again', () => {
+  test('asks nobody first in a shard that is new, and repeats its requests when asked again', () => {
     const solo = new Solo()
     const requests = [2, 3].map((to) => [to, voteRequest(1, { index: 0, term: 0 })])
     expect(sent(solo.input({ type: 'campaign' }), 'vote-request')).toEqual([])
@@ -382,7 +382,7 @@ describe('the host asks for a campaign', () => {
     expect(solo.raft.term).toBe(1)
   })
 
-  test('disturbs no leader that a late replica of a new group does not know', () => {
+  test('disturbs no leader that a late replica of a new shard does not know', () => {
     const cluster = new RaftCluster({ replicas: 3 })
     cluster.isolate(3)
     cluster.elect(1)

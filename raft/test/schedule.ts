@@ -1,8 +1,8 @@
-// Random schedules of everything that may happen to a group: the arbitrary. run.ts plays one of them
+// Random schedules of everything that may happen to a shard: the arbitrary. run.ts plays one of them
 // on a RaftCluster; model.property.test.ts asserts over many.
 import fc from 'fast-check'
 
-/** Replicas are meant by their place, counted over the group. */
+/** Replicas are meant by their place, counted over the shard. */
 export type Action =
   | { readonly type: 'propose'; readonly count: number }
   | { readonly type: 'read' }
@@ -34,7 +34,7 @@ export type Action =
 
 interface Move {
   readonly action: Action
-  /** How long the group runs after the action. */
+  /** How long the shard runs after the action. */
   readonly forMs: number
 }
 

@@ -303,7 +303,7 @@ describe('what a host must not do is refused', () => {
 })
 
 describe('messages that mean nothing here', () => {
-  test('from itself, and answers of replicas outside the group, are ignored', () => {
+  test('from itself, and answers of replicas outside the shard, are ignored', () => {
     const solo = new Solo({ term: 1 })
     expect(solo.receive(1, heartbeat(5))).toEqual([])
     expect(solo.receive(9, heartbeatReply(5))).toEqual([])

@@ -96,7 +96,7 @@ describe('a transfer', () => {
     expect(lost).toBeGreaterThan(1)
   })
 
-  test('whose target dies as candidate leaves a group that elects again', () => {
+  test('whose target dies as candidate leaves a shard that elects again', () => {
     const cluster = led()
     cluster.transfer(1, 3)
     cluster.runUntil(() => cluster.raft(3).role === 'candidate', 20)
@@ -122,7 +122,7 @@ describe('a transfer', () => {
     expect(transferring(cluster, 1)).toBe(0)
   })
 
-  test('asked of a follower, or in a group of one, is ignored', () => {
+  test('asked of a follower, or in a shard of one, is ignored', () => {
     const cluster = led()
     expect(cluster.input(2, { type: 'transfer', to: 3 })).toEqual([])
     const single = new RaftCluster({ replicas: 1 })

@@ -32,7 +32,7 @@ const recordsPerBatch = 10
 const uncommittedEntries = 100
 const level: ClusterLevel = { has: () => true, await: (_level, done) => done(undefined) }
 const identity = { clusterId: '0'.repeat(16), incarnation: '0'.repeat(16) }
-const owner = { identity, group: { topicId: 1, partition: 0 }, replicaId: 1 }
+const owner = { identity, shard: { topicId: 1, partition: 0 }, replicaId: 1 }
 const record = { key: null, value: new Uint8Array(8), timestampMs: 0 }
 const batch = chunksOf(
   encodeBatch(

@@ -26,11 +26,11 @@ export interface Entry {
   /** `queued` records can be taken back; `sent` ones are in an encoded batch. */
   state: 'waiting' | 'queued' | 'sent' | 'settled'
   /** Counts what a flush waits for. */
-  group: FlushGroup | undefined
+  group: FlushSpan | undefined
 }
 
 /** Records admitted between two calls of flush. */
-export interface FlushGroup {
+export interface FlushSpan {
   unsettled: number
   readonly done: (() => void)[]
 }

@@ -11,7 +11,7 @@ import { BufferSpace } from './buffer-space.ts'
 import type { Calls } from './calls.ts'
 import type { CoreParts } from './delivery.ts'
 import { Delivery } from './delivery.ts'
-import { FlushGroups } from './flush-groups.ts'
+import { FlushSpans } from './flush-spans.ts'
 import { Identity } from './identity.ts'
 import { Lane } from './lane.ts'
 import { missedDeadline, obstacleOf } from './missed-deadline.ts'
@@ -36,7 +36,7 @@ export class ProducerCore {
   readonly #delivery: Delivery
   readonly #topics = new Map<string, ProducerTopic>()
   readonly #waiting: WaitingSends
-  readonly #groups = new FlushGroups()
+  readonly #spans = new FlushSpans()
   #woken = new Set<Lane>()
   #turnAsked = false
   readonly #space: BufferSpace
@@ -90,9 +90,9 @@ export class ProducerCore {
       record.settled(refused, -1, -1)
       return undefined
     }
-    const group = this.#groups.current
-    group.unsettled += 1
-    const entry: Entry = { record, sizeBytes, deadlineMs: 0, state: 'waiting', group }
+    const span = this.#spans.current
+    span.unsettled += 1
+    const entry: Entry = { record, sizeBytes, deadlineMs: 0, state: 'waiting', group: span }
     if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#waiting.push(entry)
     else this.#admit(entry)
     return entry
@@ -115,7 +115,7 @@ export class ProducerCore {
       lane.open.due = true
       this.#wake(lane)
     }
-    this.#groups.close(done)
+    this.#spans.close(done)
   }
 
   /** Takes no more records, settles those it has, then ends. */
@@ -234,7 +234,7 @@ export class ProducerCore {
     }
     lane.append(entry, nowMs, most, this.#parts.environment.limits.gatherMs)
     lane.closeIfFull(most)
-    if (this.#groups.flushing && lane.open !== undefined) lane.open.due = true
+    if (this.#spans.flushing && lane.open !== undefined) lane.open.due = true
     this.#wake(lane)
   }
 
@@ -346,7 +346,7 @@ export class ProducerCore {
     while (this.#waiting.first !== undefined && this.#space.fits(this.#waiting.first.sizeBytes)) {
       this.#admit(this.#waiting.take()!)
     }
-    this.#groups.release()
+    this.#spans.release()
   }
 
   #armDeadline(atMs: number, nowMs: number): void {

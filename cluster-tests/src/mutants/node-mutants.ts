@@ -101,11 +101,11 @@ export const nodeMutants: readonly Mutant[] = [
         find: '    this.#drops.forget([...assignments, ...orders])\n',
         replace:
           '    for (const [key, replicaId] of this.#options.files) {\n' +
-          '      if (assignments.some(({ group }) => groupKey(group) === key)) continue\n' +
+          '      if (assignments.some(({ shard }) => shardKey(shard) === key)) continue\n' +
           "      const [topicId, partition] = key.split('-').map(Number)\n" +
           '      if (topicId === 0) continue\n' +
           '      this.#drops.carryOut({\n' +
-          '        group: { topicId: topicId!, partition: partition! },\n' +
+          '        shard: { topicId: topicId!, partition: partition! },\n' +
           "        replicaId, deletedIndex: 0, scope: 'replica',\n" +
           '      })\n' +
           '    }\n' +

@@ -78,7 +78,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: 'half-is-a-majority',
     bug: 27,
-    harm: 'two halves of a group decide without each other',
+    harm: 'two halves of a shard decide without each other',
     patches: [
       {
         file: 'raft/src/quorum.ts',

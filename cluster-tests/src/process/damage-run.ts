@@ -57,7 +57,7 @@ export class DamageRun {
   readonly #load: RecordedLoad
   readonly #bulk: RecordedLoad
   readonly #random: Random
-  /** Nodes that a start does not tell all of: it reads the newest checkpoint of a group only. */
+  /** Nodes that a start does not tell all of: it reads the newest checkpoint of a shard only. */
   readonly #toBeChecked = new Set<string>()
 
   private constructor(cluster: PlannedCluster, client: Client, seed: number) {

@@ -1,5 +1,5 @@
 // A cluster whose nodes change under load: nodes are added, removed and replaced by the commands an
-// operator has, and killed in between. The next change begins only when every group has all its
+// operator has, and killed in between. The next change begins only when every shard has all its
 // voters caught up. It measures how long the partitions of a killed leader stood still.
 import type { Client } from '@quorate/client'
 import type { LocalNode } from 'quorate/laboratory'
@@ -75,7 +75,7 @@ export class MembershipRun {
     await this.settled()
   }
 
-  /** Every group has all its voters, up and caught up, and records flow in every partition. */
+  /** Every shard has all its voters, up and caught up, and records flow in every partition. */
   async settled(): Promise<void> {
     await complete(this.cluster, this.#client, [topicName])
     await this.#flows(performance.now())

@@ -4,8 +4,8 @@ import type { ActorRef, Clock, Random } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { type ApiReply, type ApiRequest, internalPrefix, jsonReply } from '../api.ts'
 import type { Broker } from '../handlers/broker.ts'
-import type { LedGroup } from '../handlers/groups.ts'
 import { type AnswerReader, readAnswer } from '../handlers/node-answers.ts'
+import type { LedShard } from '../handlers/shards.ts'
 import type { NodeStatus } from '../handlers/status.ts'
 import type { TopicIds } from '../handlers/topic-ids.ts'
 import type { ClusterLevel } from '../level.ts'
@@ -21,11 +21,11 @@ import type {
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
-import type { GroupHealth, HealthMessage } from '../replication/group-health.ts'
 import type { LeaderTable } from '../replication/leader-table.ts'
+import type { HealthMessage, ShardHealth } from '../replication/shard-health.ts'
 import type { GivenUpNode } from '../storage/folder/given-up-file.ts'
 import type { Members } from '../storage/folder/plan.ts'
-import { type GroupId, metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
 import type { LaterMessage } from './later.ts'
 import type { GivenUpNodes } from './node-given-up.ts'
 import type { NodeLevel } from './node-level.ts'
@@ -111,8 +111,8 @@ export class NodeBroker implements Broker {
     if (!sent) respond({ error: new QuorateError('QUORATE_OVERLOADED') })
   }
 
-  partition(group: GroupId): ActorRef<PartitionMessage> | undefined {
-    return this.#parts.directory.ref(group)
+  partition(shard: ShardId): ActorRef<PartitionMessage> | undefined {
+    return this.#parts.directory.ref(shard)
   }
 
   addressOf(node: string): string | undefined {
@@ -198,25 +198,25 @@ export class NodeBroker implements Broker {
     this.#parts.givenUp.giveUp(node, this.#guarded('give-up', done))
   }
 
-  ledGroups(done: (groups: readonly LedGroup[]) => void): void {
+  ledShards(done: (shards: readonly LedShard[]) => void): void {
     const { directory, metadataActor } = this.#parts
-    const found: LedGroup[] = []
+    const found: LedShard[] = []
     const guarded = this.#guarded('groups', done)
     let open = 1
     const settle = () => {
       open -= 1
       if (open === 0) guarded(found)
     }
-    const ask = (group: GroupId, ref: Pick<ActorRef<HealthMessage>, 'send'>) => {
+    const ask = (shard: ShardId, ref: Pick<ActorRef<HealthMessage>, 'send'>) => {
       open += 1
-      const respond = (health: GroupHealth | undefined) => {
-        if (health !== undefined) found.push({ group, health })
+      const respond = (health: ShardHealth | undefined) => {
+        if (health !== undefined) found.push({ shard, health })
         settle()
       }
       if (!ref.send({ type: 'health', respond })) settle()
     }
-    ask(metadataGroup, metadataActor)
-    for (const { group, ref } of directory.all()) if (ref !== undefined) ask(group, ref)
+    ask(metadataShard, metadataActor)
+    for (const { shard, ref } of directory.all()) if (ref !== undefined) ask(shard, ref)
     settle()
   }
 

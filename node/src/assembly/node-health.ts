@@ -6,7 +6,7 @@ import type { NodeStatus } from '../handlers/status.ts'
 import { limits } from '../limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
-import { type GroupId, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
 import type { NodeLeadership } from './node-leadership.ts'
 
@@ -31,8 +31,8 @@ export class NodeHealth {
   /** As this node's metadata replica knows it. */
   metadataLeader: MetadataLeader = { node: undefined, term: 0 }
   readonly #sources: HealthSources
-  readonly #halted = new Set<GroupKey>()
-  readonly #retentionHeld = new Map<GroupKey, string>()
+  readonly #halted = new Set<ShardKey>()
+  readonly #retentionHeld = new Map<ShardKey, string>()
   /** Metadata index at which this node was registered in this life. */
   #registeredIndex = Number.POSITIVE_INFINITY
 
@@ -45,17 +45,17 @@ export class NodeHealth {
     this.#registeredIndex = Math.min(this.#registeredIndex, index)
   }
 
-  halted(group: GroupKey): void {
-    this.#halted.add(group)
+  halted(shard: ShardKey): void {
+    this.#halted.add(shard)
   }
 
-  retentionHeld(group: GroupKey, reason: string | undefined): void {
-    if (reason === undefined) this.#retentionHeld.delete(group)
-    else this.#retentionHeld.set(group, reason)
+  retentionHeld(shard: ShardKey, reason: string | undefined): void {
+    if (reason === undefined) this.#retentionHeld.delete(shard)
+    else this.#retentionHeld.set(shard, reason)
   }
 
-  dropped(group: GroupId): void {
-    const key = groupKey(group)
+  dropped(shard: ShardId): void {
+    const key = shardKey(shard)
     this.#halted.delete(key)
     this.#retentionHeld.delete(key)
   }
@@ -91,7 +91,7 @@ export class NodeHealth {
       leaders: leadership.leading,
       halted: [...this.#halted],
       amnesiac: directory.amnesiac(),
-      retentionHeld: [...this.#retentionHeld].map(([group, reason]) => ({ group, reason })),
+      retentionHeld: [...this.#retentionHeld].map(([shard, reason]) => ({ group: shard, reason })),
       ...damageOf(storage.damage()),
       refusing: storage.writable() ?? null,
       peersUp: [...leadership.peersUp].sort(),
@@ -102,8 +102,8 @@ export class NodeHealth {
   #timeAhead(): Pick<NodeStatus, 'timeAhead'> {
     const { leadership, storage } = this.#sources
     const wallMs = leadership.clocks.wallMs()
-    const ahead = [...storage.groups]
-      .map(([group, { log }]) => ({ group, aheadMs: log.lastAppendTimeMs - wallMs }))
+    const ahead = [...storage.shards]
+      .map(([shard, { log }]) => ({ group: shard, aheadMs: log.lastAppendTimeMs - wallMs }))
       .filter(({ aheadMs }) => aheadMs > limits.logTimeAheadMsMax)
       .sort((one, other) => other.aheadMs - one.aheadMs)
     const [furthest] = ahead

@@ -1,5 +1,5 @@
 // Who leads what, as far as this node knows, and whom it tells: its own new leaderships go to every
-// peer, and every news to the clients subscribed here. Holds the set of groups led by this node.
+// peer, and every news to the clients subscribed here. Holds the set of shards led by this node.
 // Previous stops: local replicas and gossip of peers; next: handlers, mesh and door.
 import type { Clock } from '@quorate/actors'
 import type { Chunks } from '@quorate/protocol'
@@ -7,7 +7,7 @@ import type { MetadataMachine } from '../metadata/machine.ts'
 import { ClockWatch } from '../replication/clock-watch.ts'
 import { decodeGossip, encodeGossip } from '../replication/leader-gossip.ts'
 import { type LeaderHint, LeaderTable } from '../replication/leader-table.ts'
-import { type GroupId, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 
 export interface LeadershipSurroundings {
   readonly node: string
@@ -29,7 +29,7 @@ export class NodeLeadership {
   readonly #around: LeadershipSurroundings
   /** What time it is, as the nodes agree on it. */
   readonly clocks: ClockWatch
-  readonly #leading = new Map<GroupKey, LeaderHint>()
+  readonly #leading = new Map<ShardKey, LeaderHint>()
   /** New leaderships of this node that peers are still to hear of: together, for there may be many. */
   #news: LeaderHint[] = []
 
@@ -57,7 +57,7 @@ export class NodeLeadership {
 
   /** A replica of this node knows better than before. */
   observe(hint: LeaderHint): void {
-    const key = groupKey(hint)
+    const key = shardKey(hint)
     const isHere = hint.node === this.#around.node
     if (isHere) this.#leading.set(key, hint)
     else if (hint.term >= (this.#leading.get(key)?.term ?? 0)) this.#leading.delete(key)
@@ -102,8 +102,8 @@ export class NodeLeadership {
   }
 
   /** The replica here is stopped for good. */
-  dropped(group: GroupId): void {
-    this.#leading.delete(groupKey(group))
+  dropped(shard: ShardId): void {
+    this.#leading.delete(shardKey(shard))
   }
 
   /** Topics or nodes are not what they were: hints about deleted ones go. */

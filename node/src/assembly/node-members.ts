@@ -12,7 +12,7 @@ import { placesOf } from '../metadata/views.ts'
 import type { Identity } from '../storage/folder/identity.ts'
 import { readMembersSync, saveMembers } from '../storage/folder/members-file.ts'
 import { type Members, membersOfPlan, type Plan, type PlanMember } from '../storage/folder/plan.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
 
 export interface MemberSurroundings {
@@ -62,9 +62,9 @@ export class NodeMembers {
    * Is the replica gone with an earlier incarnation of its node? Its own entry may be committed and not
    * applied: after a start nothing more is applied before a leader is elected, who may wait for it.
    */
-  isOutlived({ applied, state }: MetadataMachine, group: GroupId, replicaId: number): boolean {
+  isOutlived({ applied, state }: MetadataMachine, shard: ShardId, replicaId: number): boolean {
     if (this.#index <= applied.index) return false
-    const place = placesOf(state, group).find((each) => each.replicaId === replicaId)
+    const place = placesOf(state, shard).find((each) => each.replicaId === replicaId)
     const host = place && state.nodes.get(place.nodeId)
     return host !== undefined && this.get(host.nodeId)?.incarnation !== host.incarnation
   }
@@ -75,7 +75,7 @@ export class NodeMembers {
     const before = this.#nodes
     this.#index = index
     this.#nodes = byId(nodes)
-    // Most of what the metadata group commits is about topics.
+    // Most of what the metadata shard commits is about topics.
     if (areSame(before, this.#nodes)) return
     this.#save()
     const { self, pinned, mesh } = this.#around

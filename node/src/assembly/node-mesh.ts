@@ -18,7 +18,7 @@ import { entriesQuestion } from '../replication/repair-codec.ts'
 import { type RepairServerOptions, serveEntries } from '../replication/repair-server.ts'
 import { stateQuestion } from '../replication/state-codec.ts'
 import { type StateServerOptions, serveState } from '../replication/state-server.ts'
-import { metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard } from '../storage/log/log-entry.ts'
 import type { OpenedStorage } from '../storage/storage.ts'
 import { ageQuestion, type NodeAge } from './node-age.ts'
 import type { NodeEnvironment } from './node-environment.ts'
@@ -97,12 +97,12 @@ function meshEvents(wiring: MeshWiring): MeshEvents {
   const { router, directory, leadership, members, metadata, background } = wiring
   const { log } = wiring.environment
   return {
-    raft: (group, from, toReplica, message, node) => {
-      if (group.topicId === metadataGroup.topicId) {
+    raft: (shard, from, toReplica, message, node) => {
+      if (shard.topicId === metadataShard.topicId) {
         metadata().send({ type: 'raft', from, node, message })
         return
       }
-      const replica = directory.get(group)
+      const replica = directory.get(shard)
       if (replica?.replicaId !== toReplica) return
       if (replica.host?.receiveAhead(from, node, message) === true) return
       const arrival = { type: 'raft', from, node, message } as const

@@ -17,7 +17,7 @@ import { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { LeaderHint } from '../replication/leader-table.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
-import { type GroupKey, metadataGroup, parseGroupKey } from '../storage/log/log-entry.ts'
+import { metadataShard, parseShardKey, type ShardKey } from '../storage/log/log-entry.ts'
 import type { LogHole, OpenedStorage, Storage } from '../storage/storage.ts'
 import { guardedHost } from './guarded-host.ts'
 import { Later, type LaterMessage } from './later.ts'
@@ -98,7 +98,7 @@ export class NodeParts {
       failed: (error) => journal.failed(error.message, 'QUORATE_STORAGE_FAILED'),
       workFailed: (work, error) => background.failed({ work, error }),
       event: ({ event, ...fields }) => log.warn(event, fields),
-      holeFound: (group, hole) => this.#holeFound(group, hole),
+      holeFound: (shard, hole) => this.#holeFound(shard, hole),
     })
     this.members = membersOfNode(environment, options, opened.identity, open.mesh)
     this.givenUp = givenUpByNode(environment, options, this.members, nodeId, open.mesh)
@@ -186,11 +186,11 @@ export class NodeParts {
     this.#open.door().pushEvent(leaderEventSubject, { ...leader, topicId })
   }
 
-  #holeFound(key: GroupKey, hole: LogHole): void {
+  #holeFound(key: ShardKey, hole: LogHole): void {
     const { file, from, to, firstIndex, lastIndex } = hole
     this.journal.event('storage.damaged', { group: key, file, from, to, firstIndex, lastIndex })
-    const group = parseGroupKey(key)
-    if (group.topicId === metadataGroup.topicId) this.#open.metadataActor().reply({ type: 'holes' })
-    else this.directory.ref(group)?.reply({ type: 'holes' })
+    const shard = parseShardKey(key)
+    if (shard.topicId === metadataShard.topicId) this.#open.metadataActor().reply({ type: 'holes' })
+    else this.directory.ref(shard)?.reply({ type: 'holes' })
   }
 }

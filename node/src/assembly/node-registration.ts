@@ -1,12 +1,12 @@
-// What a node tells the metadata group: where it is, which deleted topics it has removed, which of
-// its replicas is lost, and what the groups it leads have become. Told again until it has been
+// What a node tells the metadata shard: where it is, which deleted topics it has removed, which of
+// its replicas is lost, and what the shards it leads have become. Told again until it has been
 // committed or the node stops. Knows nothing of how a request gets there (metadata-actor.ts).
 import type { QuorateError } from '@quorate/protocol'
 import type { Broker } from '../handlers/broker.ts'
 import { limits } from '../limits.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import type { ReplicasNow } from '../replication/places.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 
 export interface Registrar {
   readonly broker: Broker
@@ -36,25 +36,25 @@ export function confirmDrop(registrar: Registrar, topicId: number, replicaId?: n
 }
 
 /** A replica here lost what it had promised: it is to be replaced. */
-export function replaceReplica(registrar: Registrar, group: GroupId, replicaId: number): void {
+export function replaceReplica(registrar: Registrar, shard: ShardId, replicaId: number): void {
   const { broker, node } = registrar
-  const lost = { ...group, nodeId: node.nodeId, replicaId }
+  const lost = { ...shard, nodeId: node.nodeId, replicaId }
   const requestId = broker.requestId()
   tell(registrar, { kind: 'replace-replica', requestId, ...lost }, () => {})
 }
 
-/** The configuration of a group led here is what was wanted. `done` when that is settled. */
+/** The configuration of a shard led here is what was wanted. `done` when that is settled. */
 export function replicasChanged(
   registrar: Registrar,
-  group: GroupId,
+  shard: ShardId,
   now: ReplicasNow,
   done: () => void,
 ): void {
   const requestId = registrar.broker.requestId()
-  tell(registrar, { kind: 'replicas-changed', requestId, ...group, ...now }, done)
+  tell(registrar, { kind: 'replicas-changed', requestId, ...shard, ...now }, done)
 }
 
-/** Asked again until a leader of the metadata group confirms it, or the node stops. */
+/** Asked again until a leader of the metadata shard confirms it, or the node stops. */
 export function whenCaughtUp(registrar: Registrar, run: () => void): void {
   const { broker } = registrar
   if (registrar.stopping()) return

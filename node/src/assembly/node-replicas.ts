@@ -12,13 +12,13 @@ import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeProbe } from '../probes.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
-import { GroupNodes } from '../replication/group-nodes.ts'
 import type { RaftTiming } from '../replication/raft-owner.ts'
 import type { Journal } from '../replication/replica-events.ts'
+import { ShardNodes } from '../replication/shard-nodes.ts'
 import { SharedBeat } from '../replication/shared-beat.ts'
 import type { IsGone, ShellOptions } from '../replication/shell-owner.ts'
 import type { SnapshotPacer } from '../replication/snapshot-pacer.ts'
-import { type GroupKey, groupKey, metadataGroup, metadataKey } from '../storage/log/log-entry.ts'
+import { metadataKey, metadataShard, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { OpenedStorage, Storage } from '../storage/storage.ts'
 import { meshForwarder } from './metadata-forwarder.ts'
 import type { NodeHealth } from './node-health.ts'
@@ -71,7 +71,7 @@ function sharedByReplicas(wiring: ReplicaWiring): Omit<ShellOptions, 'nodes' | '
     mesh,
     isGone,
     calendar: wiring.leadership.clocks,
-    send: (toNode, group, from, to, message) => mesh.sendRaft(toNode, group, from, to, message),
+    send: (toNode, shard, from, to, message) => mesh.sendRaft(toNode, shard, from, to, message),
     admitsSnapshot: (bytes) => pacer.admits(bytes),
   }
 }
@@ -79,7 +79,7 @@ function sharedByReplicas(wiring: ReplicaWiring): Omit<ShellOptions, 'nodes' | '
 export function spawnMetadata(wiring: ReplicaWiring): ActorRef<MetadataMessage> {
   const { system, opened, mesh } = wiring
   const { plan, nodeId } = opened.identity
-  const nodes = new GroupNodes(() => wiring.metadata().metadataReplicas())
+  const nodes = new ShardNodes(() => wiring.metadata().metadataReplicas())
   const history = new ApplyHistory()
   const events = metadataEvents(wiring)
   let lost = lostMetadataReplica(opened)
@@ -107,10 +107,10 @@ export function spawnMetadata(wiring: ReplicaWiring): ActorRef<MetadataMessage> 
 }
 
 /** The latest one, when there is none in its place. */
-function lostMetadataReplica({ groups, amnesiac }: OpenedStorage): number | undefined {
-  if (groups.has(metadataKey)) return undefined
+function lostMetadataReplica({ shards, amnesiac }: OpenedStorage): number | undefined {
+  if (shards.has(metadataKey)) return undefined
   const ids = amnesiac
-    .filter(({ group }) => group.topicId === metadataGroup.topicId)
+    .filter(({ shard }) => shard.topicId === metadataShard.topicId)
     .map(({ replicaId }) => replicaId)
   return ids.length === 0 ? undefined : Math.max(...ids)
 }
@@ -141,8 +141,8 @@ function metadataEvents(wiring: ReplicaWiring): MetadataEvents {
 
 export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessage> {
   const { system, opened, mesh, leadership, health } = wiring
-  const files = new Map<GroupKey, number>()
-  for (const [key, { replicaId }] of opened.groups) {
+  const files = new Map<ShardKey, number>()
+  for (const [key, { replicaId }] of opened.shards) {
     if (key !== metadataKey) files.set(key, replicaId)
   }
   const beats = new SharedBeat(wiring.host, () => mesh.flushSigns())
@@ -154,9 +154,9 @@ export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessa
         incarnation: opened.identity.incarnation,
         beats,
         files,
-        isLost: (group, replicaId) =>
+        isLost: (shard, replicaId) =>
           opened.amnesiac.some(
-            (lost) => lost.replicaId === replicaId && groupKey(lost.group) === groupKey(group),
+            (lost) => lost.replicaId === replicaId && shardKey(lost.shard) === shardKey(shard),
           ),
         executedIndex: opened.executedIndex,
         metadata: () => wiring.metadata(),
@@ -168,14 +168,14 @@ export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessa
           retentionHeld: (key, reason) => health.retentionHeld(key, reason),
           halted: (key) => health.halted(key),
         },
-        dropping: (group) => {
-          leadership.dropped(group)
-          health.dropped(group)
+        dropping: (shard) => {
+          leadership.dropped(shard)
+          health.dropped(shard)
         },
         removed: (topicId, replicaId) => confirmDrop(wiring.tell(), topicId, replicaId),
         whenCaughtUp: (run) => whenCaughtUp(wiring.tell(), run),
-        lost: (group, replicaId) => replaceReplica(wiring.tell(), group, replicaId),
-        replicasChanged: (group, now, done) => replicasChanged(wiring.tell(), group, now, done),
+        lost: (shard, replicaId) => replaceReplica(wiring.tell(), shard, replicaId),
+        replicasChanged: (shard, now, done) => replicasChanged(wiring.tell(), shard, now, done),
       },
       wiring.directory,
     )

@@ -222,9 +222,9 @@ export class BrokerNode {
     return {
       ...parts,
       host: parts.environment.host,
-      isGone: (group, replica, node) =>
-        parts.machine.isGoneForGood(group, replica) ||
-        parts.members.isOutlived(parts.machine, group, replica) ||
+      isGone: (shard, replica, node) =>
+        parts.machine.isGoneForGood(shard, replica) ||
+        parts.members.isOutlived(parts.machine, shard, replica) ||
         parts.givenUp.has(node),
       mesh: this.#mesh,
       timing: parts.options.timing,

@@ -1,4 +1,4 @@
-// Which of the replicas that are to run here begin now. A thousand groups that begin all at once would
+// Which of the replicas that are to run here begin now. A thousand shards that begin all at once would
 // time out and elect again and again before their first votes are counted; so the next ones begin when
 // those before have a leader, or have had time enough: others may not be there to elect one. All nodes
 // take them in the same order. Asked by partition-supervisor.ts, which carries out what comes of it.

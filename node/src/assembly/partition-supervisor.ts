@@ -1,4 +1,4 @@
-// Keeps the partition actors of this node equal to what the metadata group has committed: creates a
+// Keeps the partition actors of this node equal to what the metadata shard has committed: creates a
 // replica only when a committed entry assigns it here, starts those whose files were found, drops
 // one only by its committed tombstone. A replica that must exist but has no files is amnesiac: it
 // is reported and never created anew. Fed by the metadata actor; next stop: partition-actor.ts.
@@ -12,8 +12,8 @@ import type {
   PartitionSurroundings,
 } from '../partition/partition-options.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
-import { GroupNodes } from '../replication/group-nodes.ts'
-import { type GroupId, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { ShardNodes } from '../replication/shard-nodes.ts'
+import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { PacedStart } from './paced-start.ts'
 import { ReplicaDrops } from './replica-drops.ts'
 
@@ -33,8 +33,8 @@ export type SupervisorMessage =
   | { readonly type: 'begin-more' }
   /** The replica knows who leads. */
   | { readonly type: 'led'; readonly replica: HostedReplica }
-  | { readonly type: 'settled'; readonly group: GroupId }
-  /** Nobody can repair it: it goes, and the metadata group is to replace it. */
+  | { readonly type: 'settled'; readonly shard: ShardId }
+  /** Nobody can repair it: it goes, and the metadata shard is to replace it. */
   | { readonly type: 'give-up'; readonly replica: HostedReplica }
   | { readonly type: 'continue'; readonly run: () => void }
 
@@ -42,23 +42,23 @@ export interface SupervisorOptions extends PartitionSurroundings {
   /** Of this node, 16 hex digits. */
   readonly incarnation: string
   readonly metadata: () => MetadataMachine
-  /** Replica ids of the groups whose files are on disk: those found at start, kept up to date. */
-  readonly files: Map<GroupKey, number>
+  /** Replica ids of the shards whose files are on disk: those found at start, kept up to date. */
+  readonly files: Map<ShardKey, number>
   /** Found at start without term and vote, whenever it was created: never to run again. */
-  isLost(group: GroupId, replicaId: number): boolean
+  isLost(shard: ShardId, replicaId: number): boolean
   /** Creations up to this metadata index were carried out in an earlier life. */
   readonly executedIndex: number
-  /** The replica here is stopped for good: hints about its group are worthless. */
-  dropping(group: GroupId): void
+  /** The replica here is stopped for good: hints about its shard are worthless. */
+  dropping(shard: ShardId): void
   /**
    * This replica, or without an id every replica of a deleted topic, is gone from this node; to be
-   * told to the metadata group.
+   * told to the metadata shard.
    */
   removed(topicId: number, replicaId?: number): void
   /** Calls, on a later turn, when the metadata here hold all that was committed at the call. */
   whenCaughtUp(run: () => void): void
-  /** A replica must exist and does not: the metadata group is to replace it. Once for each. */
-  lost(group: GroupId, replicaId: number): void
+  /** A replica must exist and does not: the metadata shard is to replace it. Once for each. */
+  lost(shard: ShardId, replicaId: number): void
 }
 
 /** After this time what failed for want of disk is tried again. */
@@ -97,7 +97,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     this.#context = context
     // A restart of this actor has stopped all its partitions: they are started again.
     for (const replica of [...this.#directory.all()]) {
-      if (replica.state !== 'amnesiac') this.#directory.remove(replica.group)
+      if (replica.state !== 'amnesiac') this.#directory.remove(replica.shard)
     }
     this.#reconcile()
   }
@@ -125,7 +125,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
         this.#missed(message.replica)
         return
       case 'settled': {
-        const replica = this.#directory.get(message.group)
+        const replica = this.#directory.get(message.shard)
         if (replica !== undefined) replica.settled = true
         return
       }
@@ -163,9 +163,9 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     this.#tellPlaces(machine)
   }
 
-  /** Not here yet, and nothing of the group lives here in its place. */
-  #isNew({ group, replicaId }: Assignment): boolean {
-    const present = this.#directory.get(group)
+  /** Not here yet, and nothing of the shard lives here in its place. */
+  #isNew({ shard, replicaId }: Assignment): boolean {
+    const present = this.#directory.get(shard)
     if (present === undefined) return true
     const isDead = present.state === 'amnesiac' || present.state === 'gone'
     return isDead && present.replicaId !== replicaId
@@ -174,7 +174,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   /** Leaders act on places that are not what they were. */
   #tellPlaces(machine: MetadataMachine): void {
     for (const replica of this.#directory.all()) {
-      const { topicId, partition } = replica.group
+      const { topicId, partition } = replica.shard
       const places = machine.topicById(topicId)?.partitions[partition]
       if (places === undefined || places === replica.places) continue
       const isFirst = replica.places === undefined
@@ -186,12 +186,12 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   /** All orders are known before the first is carried out: none is counted as executed too early. */
   #enter(assignment: Assignment): HostedReplica {
     const { files, executedIndex, isLost } = this.#options
-    const { group, replicaId, createdIndex } = assignment
-    const hasFiles = files.get(groupKey(group)) === replicaId
-    const mustHaveFiles = createdIndex <= executedIndex || isLost(group, replicaId)
+    const { shard, replicaId, createdIndex } = assignment
+    const hasFiles = files.get(shardKey(shard)) === replicaId
+    const mustHaveFiles = createdIndex <= executedIndex || isLost(shard, replicaId)
     const state = hasFiles ? 'running' : mustHaveFiles ? 'amnesiac' : 'creating'
     const replica: HostedReplica = {
-      group,
+      shard,
       replicaId,
       createdIndex,
       state,
@@ -209,7 +209,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   }
 
   #begin(replica: HostedReplica, assignment: Assignment): void {
-    const isDropped = this.#directory.get(replica.group) !== replica
+    const isDropped = this.#directory.get(replica.shard) !== replica
     if (isDropped || replica.state === 'amnesiac') this.#start.ended(replica)
     if (isDropped) return
     if (replica.state === 'running') this.#run(replica, assignment)
@@ -222,18 +222,18 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
   /** Metadata that are still read back may know a topic that was deleted with its files long ago. */
   #missed(replica: HostedReplica): void {
-    const { group, replicaId } = replica
-    if (this.#directory.get(group) !== replica) return
+    const { shard, replicaId } = replica
+    if (this.#directory.get(shard) !== replica) return
     this.#options.probe.reached('replicas.amnesiac')
-    this.#event('replica.amnesiac', group, { replica: replicaId })
-    this.#options.lost(group, replicaId)
+    this.#event('replica.amnesiac', shard, { replica: replicaId })
+    this.#options.lost(shard, replicaId)
   }
 
   #giveUp(replica: HostedReplica): void {
-    const { group, ref } = replica
-    if (this.#directory.get(group) !== replica || replica.state !== 'running') return
+    const { shard, ref } = replica
+    if (this.#directory.get(shard) !== replica || replica.state !== 'running') return
     replica.state = 'dropping'
-    this.#options.dropping(group)
+    this.#options.dropping(shard)
     const { self } = this.#context
     const respond = () => self.reply({ type: 'continue', run: () => this.#empty(replica) })
     if (ref?.reply({ type: 'retire', respond }) !== true) this.#empty(replica)
@@ -242,28 +242,28 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   /** From here on it is as one whose files are lost, over a crash too. */
   #empty(replica: HostedReplica): void {
     const { storage, files } = this.#options
-    const { group, replicaId } = replica
+    const { shard, replicaId } = replica
     const { self } = this.#context
     const emptied = (error: Error | undefined): void => {
       if (error !== undefined) {
-        this.#event('replica.drop-failed', group, { reason: error.message })
+        this.#event('replica.drop-failed', shard, { reason: error.message })
         this.#later(() => this.#empty(replica))
         return
       }
-      files.delete(groupKey(group))
+      files.delete(shardKey(shard))
       replica.state = 'amnesiac'
       this.#options.whenCaughtUp(() => self.reply({ type: 'missed', replica }))
     }
-    storage.dropReplica(group, replicaId, this.#executedBut(undefined), (error) =>
+    storage.dropReplica(shard, replicaId, this.#executedBut(undefined), (error) =>
       self.reply({ type: 'continue', run: () => emptied(error) }),
     )
   }
 
   #create(replica: HostedReplica, assignment: Assignment): void {
     const { self } = this.#context
-    const { group, replicaId, configuration } = assignment
+    const { shard, replicaId, configuration } = assignment
     this.#options.storage.createReplica(
-      group,
+      shard,
       replicaId,
       configuration,
       { term: 0, votedFor: 0 },
@@ -289,15 +289,15 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   }
 
   #created(assignment: Assignment, error: Error | undefined): void {
-    const replica = this.#directory.get(assignment.group)
+    const replica = this.#directory.get(assignment.shard)
     if (replica?.state !== 'creating') return
     const { metadata, node } = this.#options
-    const isWanted = metadata().assignmentOf(replica.group, node)?.replicaId === replica.replicaId
+    const isWanted = metadata().assignmentOf(replica.shard, node)?.replicaId === replica.replicaId
     if (error !== undefined) {
-      this.#event('replica.create-failed', replica.group, { reason: error.message })
+      this.#event('replica.create-failed', replica.shard, { reason: error.message })
       if (isWanted) this.#later(() => this.#create(replica, assignment))
     } else {
-      this.#options.files.set(groupKey(replica.group), replica.replicaId)
+      this.#options.files.set(shardKey(replica.shard), replica.replicaId)
       this.#createdSince = true
     }
     if (error !== undefined && isWanted) return
@@ -316,25 +316,25 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   }
 
   #run(replica: HostedReplica, assignment: Assignment): void {
-    const { group, config, replicaId, initial } = assignment
+    const { shard, config, replicaId, initial } = assignment
     const { metadata, events } = this.#options
-    const places = () => metadata().replicasOf(group)
+    const places = () => metadata().replicasOf(shard)
     const { self } = this.#context
     const options: PartitionActorOptions = {
       ...this.#options,
       giveUp: () => self.reply({ type: 'give-up', replica }),
-      group,
+      shard,
       config,
-      nodes: new GroupNodes(places),
+      nodes: new ShardNodes(places),
       hosted: (host) => {
         replica.host = host
       },
       preferred: () => places()[0]?.replicaId,
-      desired: () => metadata().desiredOf(group),
+      desired: () => metadata().desiredOf(shard),
       history: new ApplyHistory(),
       events: {
         ...events,
-        settled: (settled) => self.reply({ type: 'settled', group: settled }),
+        settled: (settled) => self.reply({ type: 'settled', shard: settled }),
         leaderChanged: (hint) => {
           if (hint.node !== undefined && this.#start.isOpen(replica)) {
             self.reply({ type: 'led', replica })
@@ -343,10 +343,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
         },
       },
     }
-    // Its predecessor of the same group may still be ending.
+    // Its predecessor of the same shard may still be ending.
     const name = initial
-      ? `partition-${groupKey(group)}`
-      : `partition-${groupKey(group)}.${replicaId}`
+      ? `partition-${shardKey(shard)}`
+      : `partition-${shardKey(shard)}.${replicaId}`
     const ref = this.#context.spawn(name, () => new PartitionActor(options))
     replica.state = 'running'
     replica.ref = ref
@@ -370,7 +370,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     this.#context.setTimer('retry', retryMs, { type: 'retry' })
   }
 
-  #event(name: string, group: GroupId, fields: Readonly<Record<string, unknown>>): void {
-    this.#options.journal.event(name, { group: groupKey(group), ...fields })
+  #event(name: string, shard: ShardId, fields: Readonly<Record<string, unknown>>): void {
+    this.#options.journal.event(name, { group: shardKey(shard), ...fields })
   }
 }

@@ -1,17 +1,17 @@
 // Removes replicas from this node as committed tombstones say: whoever waits is answered, the files go, and
-// the metadata group is told. Also of replicas that were given up while this node was away. Driven by
+// the metadata shard is told. Also of replicas that were given up while this node was away. Driven by
 // partition-supervisor.ts.
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { DropOrder } from '../metadata/views.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { PartitionSurroundings } from '../partition/partition-options.ts'
-import { type GroupId, type GroupKey, groupKey, metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard, type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 
 export interface DropSurroundings
   extends Pick<PartitionSurroundings, 'node' | 'storage' | 'probe' | 'journal'> {
   readonly metadata: () => MetadataMachine
-  readonly files: Map<GroupKey, number>
-  dropping(group: GroupId): void
+  readonly files: Map<ShardKey, number>
+  dropping(shard: ShardId): void
   removed(topicId: number, replicaId?: number): void
 }
 
@@ -30,7 +30,7 @@ export class ReplicaDrops {
   readonly #around: DropSurroundings
   readonly #directory: PartitionDirectory
   readonly #owner: DropsOwner
-  /** What is being removed, or is removed and not confirmed yet, by group and replica. */
+  /** What is being removed, or is removed and not confirmed yet, by shard and replica. */
   readonly #drops = new Map<string, 'dropping' | 'gone'>()
   /** Deleted topics of which a replica is gone since they were last confirmed. */
   readonly #emptied = new Set<number>()
@@ -42,11 +42,11 @@ export class ReplicaDrops {
   }
 
   carryOut(order: DropOrder): void {
-    const { group, replicaId } = order
-    const present = this.#directory.get(group)
-    // Of the metadata group only a replica that was replaced is dropped, and never runs here.
+    const { shard, replicaId } = order
+    const present = this.#directory.get(shard)
+    // Of the metadata shard only a replica that was replaced is dropped, and never runs here.
     const isOther = present !== undefined && present.replicaId !== replicaId
-    const isPresent = !isOther && group.topicId !== metadataGroup.topicId
+    const isPresent = !isOther && shard.topicId !== metadataShard.topicId
     if (this.#drops.has(dropKey(order)) || (isPresent && present?.state === 'creating')) return
     this.#drops.set(dropKey(order), 'dropping')
     if (!isPresent) {
@@ -54,7 +54,7 @@ export class ReplicaDrops {
       return
     }
     const dropping = {
-      group,
+      shard,
       replicaId,
       createdIndex: 0,
       ref: undefined,
@@ -62,7 +62,7 @@ export class ReplicaDrops {
       settled: true,
     }
     this.#directory.put({ ...dropping, places: undefined, state: 'dropping' })
-    this.#around.dropping(group)
+    this.#around.dropping(shard)
     // Who has written to it is answered before it ends: nobody can reach it from here on.
     const respond = () => this.#owner.inTurn(() => this.#removeFiles(order))
     if (present?.ref?.reply({ type: 'retire', respond }) !== true) this.#removeFiles(order)
@@ -70,28 +70,28 @@ export class ReplicaDrops {
 
   #removeFiles(order: DropOrder): void {
     if (this.#drops.get(dropKey(order)) !== 'dropping') return
-    const { group, replicaId } = order
-    this.#around.storage.dropReplica(group, replicaId, this.#owner.executed(), (error) =>
+    const { shard, replicaId } = order
+    this.#around.storage.dropReplica(shard, replicaId, this.#owner.executed(), (error) =>
       this.#owner.inTurn(() => this.#dropped(order, error)),
     )
   }
 
   #dropped(order: DropOrder, error: Error | undefined): void {
     if (this.#drops.get(dropKey(order)) !== 'dropping') return
-    const { group, replicaId } = order
+    const { shard, replicaId } = order
     const { files, removed, journal, probe } = this.#around
     if (error !== undefined) {
-      journal.event('replica.drop-failed', { group: groupKey(group), reason: error.message })
+      journal.event('replica.drop-failed', { group: shardKey(shard), reason: error.message })
       this.#owner.later(() => this.#removeFiles(order))
       return
     }
     this.#drops.set(dropKey(order), 'gone')
     probe.reached('replicas.tombstone-obeyed')
-    if (files.get(groupKey(group)) === replicaId) files.delete(groupKey(group))
-    const present = this.#directory.get(group)
+    if (files.get(shardKey(shard)) === replicaId) files.delete(shardKey(shard))
+    const present = this.#directory.get(shard)
     if (present?.replicaId === replicaId) present.state = 'gone'
-    if (order.scope === 'replica') removed(group.topicId, replicaId)
-    else this.#emptied.add(group.topicId)
+    if (order.scope === 'replica') removed(shard.topicId, replicaId)
+    else this.#emptied.add(shard.topicId)
     this.#owner.carriedOut()
   }
 
@@ -100,18 +100,18 @@ export class ReplicaDrops {
     if (this.#emptied.size === 0) return
     const { metadata, node, removed } = this.#around
     for (const order of metadata().dropOrdersOf(node)) {
-      if (this.#drops.get(dropKey(order)) !== 'gone') this.#emptied.delete(order.group.topicId)
+      if (this.#drops.get(dropKey(order)) !== 'gone') this.#emptied.delete(order.shard.topicId)
     }
     for (const topicId of this.#emptied) removed(topicId)
     this.#emptied.clear()
   }
 
   /** What is gone and confirmed, or was missed only because this node's metadata was old. */
-  forget(known: readonly { readonly group: GroupId; readonly replicaId: number }[]): void {
+  forget(known: readonly { readonly shard: ShardId; readonly replicaId: number }[]): void {
     const keys = new Set(known.map(dropKey))
     for (const replica of [...this.#directory.all()]) {
       const isDead = replica.state === 'gone' || replica.state === 'amnesiac'
-      if (isDead && !keys.has(dropKey(replica))) this.#directory.remove(replica.group)
+      if (isDead && !keys.has(dropKey(replica))) this.#directory.remove(replica.shard)
     }
     for (const [key, state] of this.#drops) {
       if (state === 'gone' && !keys.has(key)) this.#drops.delete(key)
@@ -119,6 +119,6 @@ export class ReplicaDrops {
   }
 }
 
-function dropKey({ group, replicaId }: { group: GroupId; replicaId: number }): string {
-  return `${groupKey(group)}.${replicaId}`
+function dropKey({ shard, replicaId }: { shard: ShardId; replicaId: number }): string {
+  return `${shardKey(shard)}.${replicaId}`
 }

@@ -1,4 +1,4 @@
-// `quorate cluster give-up-node`: the disk of a node is gone for good, and the metadata group has no
+// `quorate cluster give-up-node`: the disk of a node is gone for good, and the metadata shard has no
 // leader that could replace the node, because it waits for it.
 import { confirmed } from './confirmed.ts'
 import { outputFormat, printRows } from './output.ts'

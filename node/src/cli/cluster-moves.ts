@@ -117,7 +117,7 @@ export async function runCanStop(node: string, options: ClientOptions): Promise<
   const format = outputFormat(options.output, formats)
   const reply = await withClient(options, (client) => client.admin.canStop(node))
   const rows = reply.groups.map(({ topic, partition, reason }) => ({
-    group: groupText({ topic, partition }),
+    group: shardText({ topic, partition }),
     reason,
   }))
   printRows(format, rows, reply)
@@ -125,7 +125,7 @@ export async function runCanStop(node: string, options: ClientOptions): Promise<
   process.exitCode = reply.canStop ? 0 : 1
 }
 
-export function groupText({
+export function shardText({
   topic,
   partition,
 }: {
@@ -136,7 +136,7 @@ export function groupText({
 }
 
 export function stopText({ node, canStop, checked, count }: CanStopReply): string {
-  if (canStop) return `${node} can be stopped: the ${checked} groups on it keep a quorum without it`
-  const which = count === 1 ? '1 group' : `${count} groups`
+  if (canStop) return `${node} can be stopped: the ${checked} shards on it keep a quorum without it`
+  const which = count === 1 ? '1 shard' : `${count} shards`
   return `${node} cannot be stopped: ${which} of ${checked} on it would have no quorum`
 }

@@ -1,7 +1,7 @@
 // `quorate cluster status`: nodes, leaders, and what needs attention.
 import type { ClusterStatus, NodeStatus } from '@quorate/client'
 import type { NodeDamage, TimeAhead } from '@quorate/protocol'
-import { groupText } from './cluster-moves.ts'
+import { shardText } from './cluster-moves.ts'
 import { outputFormat, printRows, type Row } from './output.ts'
 import { type ClientOptions, withClient } from './session.ts'
 
@@ -57,8 +57,8 @@ const linesMax = 10
 
 function movement({ leaving, moves, movesCount, rebalancing }: ClusterStatus): string[] {
   const lines = moves.map(({ topic, partition, replicas, removing }) => {
-    const group = groupText({ topic, partition })
-    return `~ ${group} moves to ${replicas.join(', ')}; leaving: ${removing.join(', ')}`
+    const shard = shardText({ topic, partition })
+    return `~ ${shard} moves to ${replicas.join(', ')}; leaving: ${removing.join(', ')}`
   })
   return [
     ...leaving.map(({ node, replicas }) => `~ ${node} is leaving: ${replicas} replicas left`),
@@ -69,10 +69,10 @@ function movement({ leaving, moves, movesCount, rebalancing }: ClusterStatus): s
 
 function underReplicated(status: ClusterStatus): string[] {
   const lines = status.underReplicated.map(({ topic, partition, voters, missing }) => {
-    const group = groupText({ topic, partition })
-    return `! ${group} has ${voters} replicas; down or behind: ${missing.join(', ')}`
+    const shard = shardText({ topic, partition })
+    return `! ${shard} has ${voters} replicas; down or behind: ${missing.join(', ')}`
   })
-  const more = (count: number) => `! ${count} more groups have replicas that are down or behind`
+  const more = (count: number) => `! ${count} more shards have replicas that are down or behind`
   return firstOf(lines, status.underReplicatedCount, more)
 }
 
@@ -92,39 +92,39 @@ function attention(node: NodeStatus): string[] {
   const moreDamage = (count: number) => `! ${name}: ${count} more damaged ranges`
   return [
     ...(ready ? [] : [`! ${name} is not ready: see /readyz on ${node.http ?? 'its HTTP port'}`]),
-    ...halted.map((group) => `! ${name}: replica of ${group} has halted; its log says why`),
-    ...amnesiac.map((group) => `! ${name}: the files of its replica of ${group} are missing`),
+    ...halted.map((shard) => `! ${name}: replica of ${shard} has halted; its log says why`),
+    ...amnesiac.map((shard) => `! ${name}: the files of its replica of ${shard} are missing`),
     ...firstOf(
       damage.map((each) => `! ${name}: ${damageText(each)}`),
       damageCount,
       moreDamage,
     ),
     ...retentionHeld.map(
-      ({ group, reason }) => `! ${name}: retention of ${group} waits: ${reason}`,
+      ({ group: shard, reason }) => `! ${name}: retention of ${shard} waits: ${reason}`,
     ),
     ...(refusing === null ? [] : [`! ${name} refuses produce: ${refusing}`]),
     ...(timeAhead === undefined ? [] : [`! ${name}: ${aheadText(timeAhead)}`]),
   ]
 }
 
-function aheadText({ groups, group, aheadMs }: TimeAhead): string {
+function aheadText({ groups: shards, group: shard, aheadMs }: TimeAhead): string {
   const hours = Math.round(aheadMs / 3_600_000)
   const far = hours < 48 ? `${hours} hours` : `${Math.round(hours / 24)} days`
-  const which = groups === 1 ? `of ${group}` : `of ${groups} logs, ${group} the furthest,`
+  const which = shards === 1 ? `of ${shard}` : `of ${shards} logs, ${shard} the furthest,`
   return `log time ${which} is ${far} ahead of the clock, which was set back; log time never is`
 }
 
 function damageText(damage: NodeDamage): string {
-  const { state, group, file, from, to, firstIndex, lastIndex, detail } = damage
+  const { state, group: shard, file, from, to, firstIndex, lastIndex, detail } = damage
   const place = `${file} bytes ${from} to ${to}`
   switch (state) {
     case 'faulty':
       return firstIndex === undefined
         ? `${place}: ${detail}`
-        : `entries ${firstIndex} to ${lastIndex} of ${group} cannot be read (${place}) and are fetched from other nodes`
+        : `entries ${firstIndex} to ${lastIndex} of ${shard} cannot be read (${place}) and are fetched from other nodes`
     case 'unknown-tail':
-      return `its replica of ${group} may have lost its latest entries; it gets them from its leader`
+      return `its replica of ${shard} may have lost its latest entries; it gets them from its leader`
     case 'amnesiac':
-      return `its replica of ${group} is lost and is replaced: ${detail}`
+      return `its replica of ${shard} is lost and is replaced: ${detail}`
   }
 }

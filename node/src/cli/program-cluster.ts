@@ -19,7 +19,7 @@ export function addCluster(program: Command, server: string): void {
   example(giveUp, 'quorate cluster give-up-node n2')
   addMoves(cluster, server)
   const canStop = client(cluster.command('can-stop <node>'), server)
-    .description('tell whether every group keeps a quorum without a node; exit code 1: not')
+    .description('tell whether every shard keeps a quorum without a node; exit code 1: not')
     .action(async (node, options) => (await import('./cluster-moves.ts')).runCanStop(node, options))
   example(canStop, 'quorate cluster can-stop n2')
 }

@@ -1,6 +1,6 @@
 // `quorate storage dump`: the log entries in the data folder of a stopped node. Changes nothing. A
 // line holds only what is the same on every replica, so that dumps of two nodes can be compared
-// with `diff`. Topic names come from the node's own replica of the metadata group. Reading and
+// with `diff`. Topic names come from the node's own replica of the metadata shard. Reading and
 // checking of files: storage/repair/dump.ts.
 import { resolve } from 'node:path'
 import { initialMetadata } from '../metadata/initial.ts'
@@ -8,8 +8,8 @@ import { MetadataMachine } from '../metadata/machine.ts'
 import { createNodeDisk } from '../storage/disk/disk-node.ts'
 import { type Identity, readIdentitySync } from '../storage/folder/identity.ts'
 import { lockDataFolder } from '../storage/folder/lock-node.ts'
-import { type GroupId, metadataGroup } from '../storage/log/log-entry.ts'
-import { type DumpedGroup, type DumpRow, dumpStorage } from '../storage/repair/dump.ts'
+import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
+import { type DumpedShard, type DumpRow, dumpStorage } from '../storage/repair/dump.ts'
 import { optionalWholeNumber } from './arguments.ts'
 import { Output, outputFormat } from './output.ts'
 import { UsageError } from './usage-error.ts'
@@ -20,7 +20,7 @@ interface DumpOptions {
   readonly output: string
 }
 
-/** Name of the metadata group's log, which belongs to no topic. */
+/** Name of the metadata shard's log, which belongs to no topic. */
 const metadataName = '$metadata'
 
 export async function runDump(data: string, options: DumpOptions): Promise<void> {
@@ -51,9 +51,9 @@ async function print(folder: string, format: 'table' | 'jsonl', wanted: Wanted):
   }
   try {
     if (format === 'table') await line(tableLine(columns.map(([heading]) => heading)))
-    for (const group of selectGroups(dump.groups, names, wanted)) {
-      const topic = nameOf(group.group, names)
-      for (const row of group.rows) {
+    for (const shard of selectShards(dump.groups, names, wanted)) {
+      const topic = nameOf(shard.group, names)
+      for (const row of shard.rows) {
         const fields = dumpFields(topic, row)
         await line(format === 'jsonl' ? JSON.stringify(fields) : tableLine(cells(fields)))
       }
@@ -80,11 +80,11 @@ export interface DumpFields {
 }
 
 export function dumpFields(topic: string, row: DumpRow): DumpFields {
-  const { group, index, term, type, chain, payloadCrc, payloadBytes, baseOffset } = row
+  const { group: shard, index, term, type, chain, payloadCrc, payloadBytes, baseOffset } = row
   return {
     topic,
-    topicId: group.topicId,
-    partition: group.partition,
+    topicId: shard.topicId,
+    partition: shard.partition,
     index,
     term,
     type,
@@ -130,35 +130,35 @@ export interface Wanted {
 /** By topic id; a name used again stands at several ids. */
 export type TopicNames = ReadonlyMap<number, string>
 
-export function selectGroups(
-  groups: readonly DumpedGroup[],
+export function selectShards(
+  shards: readonly DumpedShard[],
   names: TopicNames,
   { topic, partition }: Wanted,
-): readonly DumpedGroup[] {
-  if (topic === undefined) return groups
+): readonly DumpedShard[] {
+  if (topic === undefined) return shards
   const byName = [...names].filter(([, name]) => name === topic).map(([id]) => id)
   // A topic may be called 7: names come first, as everywhere else.
   const ids = byName.length > 0 || !/^\d+$/.test(topic) ? byName : [Number(topic)]
-  const found = groups.filter(
-    ({ group }) =>
-      ids.includes(group.topicId) && (partition === undefined || group.partition === partition),
+  const found = shards.filter(
+    ({ group: shard }) =>
+      ids.includes(shard.topicId) && (partition === undefined || shard.partition === partition),
   )
   if (found.length === 0) {
     const which = partition === undefined ? topic : `${topic} --partition ${partition}`
-    const known = [...new Set(groups.map(({ group }) => nameOf(group, names)))].join(', ')
+    const known = [...new Set(shards.map(({ group: shard }) => nameOf(shard, names)))].join(', ')
     throw new UsageError(`--topic ${which} is not on this node, which has ${known}`)
   }
   return found
 }
 
-function nameOf({ topicId }: GroupId, names: TopicNames): string {
+function nameOf({ topicId }: ShardId, names: TopicNames): string {
   return names.get(topicId) ?? `#${topicId}`
 }
 
 /** Also of topics that were deleted: their files may be here still. */
-function topicNames(groups: readonly DumpedGroup[], { plan }: Identity): TopicNames {
-  const names = new Map([[metadataGroup.topicId, metadataName]])
-  const metadata = groups.find(({ group }) => group.topicId === metadataGroup.topicId)
+function topicNames(shards: readonly DumpedShard[], { plan }: Identity): TopicNames {
+  const names = new Map([[metadataShard.topicId, metadataName]])
+  const metadata = shards.find(({ group: shard }) => shard.topicId === metadataShard.topicId)
   if (metadata === undefined) return names
   try {
     const state = metadata.checkpoint?.state

@@ -1,5 +1,5 @@
 // `quorate storage verify`: reads all files of a stopped node and prints what is good and what is
-// not, per file and per group. Ends with 1 when something is damaged or missing. Changes nothing.
+// not, per file and per shard. Ends with 1 when something is damaged or missing. Changes nothing.
 // Reading and checking: storage/repair/verify.ts.
 import { relative, resolve } from 'node:path'
 import { createNodeDisk } from '../storage/disk/disk-node.ts'
@@ -26,10 +26,10 @@ export function verificationText(
   format: OutputFormat,
 ): string {
   const files = found.ranges.map(
-    ({ state, kind, file, from, to, group, replicaId, firstIndex, lastIndex, detail }): Row => ({
+    ({ state, kind, file, from, to, shard, replicaId, firstIndex, lastIndex, detail }): Row => ({
       state,
       kind,
-      group: group ?? null,
+      group: shard ?? null,
       replicaId: replicaId ?? null,
       from,
       to,
@@ -39,17 +39,17 @@ export function verificationText(
       detail: detail ?? null,
     }),
   )
-  const groups = found.groups.map((group): Row => ({ ...group }))
+  const shards = found.shards.map((shard): Row => ({ ...shard }))
   const { nodeId, clean } = found
-  if (format === 'json') return formatRows(format, [], { nodeId, clean, files, groups })
+  if (format === 'json') return formatRows(format, [], { nodeId, clean, files, groups: shards })
   if (format === 'jsonl') {
     const lines = [
       ...files.map((file) => ({ type: 'file', ...file })),
-      ...groups.map((group) => ({ type: 'group', ...group })),
+      ...shards.map((shard) => ({ type: 'group', ...shard })),
     ]
     return formatRows(format, lines, lines)
   }
   const verdict = clean ? 'no damage found' : 'DAMAGE FOUND'
-  const tables = [files, groups].map((rows) => formatRows(format, rows, rows))
+  const tables = [files, shards].map((rows) => formatRows(format, rows, rows))
   return `${[...tables, `${verdict}\n`].filter((text) => text !== '').join('\n')}`
 }

@@ -1,4 +1,4 @@
-// A change of the metadata group on behalf of a client: proposed, and answered after this node has
+// A change of the metadata shard on behalf of a client: proposed, and answered after this node has
 // applied it, so that the next request through it sees it.
 import { QuorateError } from '@quorate/protocol'
 import { type ApiRequest, jsonReply } from '../api.ts'

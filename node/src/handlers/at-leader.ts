@@ -6,7 +6,7 @@ import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import type { ApiReply, ApiRequest } from '../api.ts'
 import { limits } from '../limits.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import { answering } from './answering.ts'
 import type { Broker } from './broker.ts'
 
@@ -17,7 +17,7 @@ export type LocalOutcome<Answer> =
   | { readonly failed: QuorateError }
 
 export interface LeaderAttempt<Answer> {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly request: ApiRequest
   /** It changes nothing: an attempt whose outcome is unknown is made again. */
   readonly repeatable: boolean
@@ -60,11 +60,11 @@ class LeaderRequest<Answer> {
   }
 
   tryOnce(): void {
-    const { group, request } = this.#attempt
+    const { shard, request } = this.#attempt
     const broker = this.#broker
-    const leader = broker.leaders.get(group)?.node
-    const partition = broker.partition(group)
-    if (broker.metadata().topicById(group.topicId) === undefined) {
+    const leader = broker.leaders.get(shard)?.node
+    const partition = broker.partition(shard)
+    if (broker.metadata().topicById(shard.topicId) === undefined) {
       this.#attempt.failed(new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted'))
     } else if (leader === broker.node && partition !== undefined) this.#serve(partition)
     else if (leader === undefined || leader === broker.node) this.#again('QUORATE_NO_LEADER')

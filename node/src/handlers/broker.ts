@@ -11,9 +11,9 @@ import type { PartitionMessage } from '../partition/partition-message.ts'
 import type { LeaderTable } from '../replication/leader-table.ts'
 import type { GivenUpNode } from '../storage/folder/given-up-file.ts'
 import type { Members } from '../storage/folder/plan.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
-import type { LedGroup } from './groups.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import type { AnswerReader } from './node-answers.ts'
+import type { LedShard } from './shards.ts'
 import type { NodeStatus } from './status.ts'
 import type { TopicIds } from './topic-ids.ts'
 
@@ -26,13 +26,13 @@ export interface Broker {
   /** Whether something new may be written. */
   readonly level: ClusterLevel
   monotonicMs(): number
-  /** Names one request of this node to the metadata group for ever. */
+  /** Names one request of this node to the metadata shard for ever. */
   requestId(): string
   /** Uniform in [0, bound). */
   draw(purpose: string, bound: number): number
   /** Runs later, in a turn of the node. */
   after(delayMs: number, run: () => void): void
-  /** This node's copy of the cluster metadata; may lag behind the group's leader. */
+  /** This node's copy of the cluster metadata; may lag behind the shard's leader. */
   metadata(): MetadataMachine
   propose(
     request: MetadataRequest,
@@ -41,8 +41,8 @@ export interface Broker {
   ): void
   /** After this, `metadata()` shows everything committed before the call. */
   synchronize(deadlineMs: number, done: (outcome: Outcome<number>) => void): void
-  /** The replica of this group on this node, if there is one. */
-  partition(group: GroupId): ActorRef<PartitionMessage> | undefined
+  /** The replica of this shard on this node, if there is one. */
+  partition(shard: ShardId): ActorRef<PartitionMessage> | undefined
   addressOf(node: string): string | undefined
   /** Who is in the cluster, as far as this node knows. */
   members(): Members
@@ -77,8 +77,8 @@ export interface Broker {
   /** Keeps on disk that it is gone for good; see node-given-up.ts. */
   isGivenUp(node: GivenUpNode): boolean
   giveUp(node: GivenUpNode, done: (error: QuorateError | undefined) => void): void
-  /** How the groups stand that this node leads; `done` is called once, on a later turn. */
-  ledGroups(done: (groups: readonly LedGroup[]) => void): void
+  /** How the shards stand that this node leads; `done` is called once, on a later turn. */
+  ledShards(done: (shards: readonly LedShard[]) => void): void
   status(): NodeStatus
   /** A mistake in quorate itself showed up while `subject` was served. */
   defect(subject: string, error: unknown): void

@@ -1,7 +1,7 @@
 // `node-give-up`: a person says that the disk of a node is gone for good. It needs no leader of the
-// metadata group, which may be the one that waits for that node. Every node that can be reached is asked
+// metadata shard, which may be the one that waits for that node. Every node that can be reached is asked
 // first whether it is connected to it; only if none is, each of them keeps it on its disk. What follows
-// from it is node-given-up.ts and the groups'.
+// from it is node-given-up.ts and the shards'.
 import { type GiveUpReply, QuorateError } from '@quorate/protocol'
 import { type ApiRequest, jsonReply } from '../api.ts'
 import type { Outcome } from '../metadata/metadata-message.ts'
@@ -60,12 +60,12 @@ export function handleGiveUp(broker: Broker, request: ApiRequest): void {
   })
 }
 
-/** With a leader of the metadata group a node is replaced, and nobody waits for it then. */
+/** With a leader of the metadata shard a node is replaced, and nobody waits for it then. */
 function replaceable(broker: Broker, nodeId: string): QuorateError | undefined {
   const { node: leader } = broker.metadataLeader()
   const isLeaving = broker.metadata().nodeById(nodeId)?.leaving === true
   if (isLeaving || leader === undefined || !broker.isUp(leader)) return undefined
-  const detail = `the metadata group has a leader, ${leader}: replace ${nodeId} instead`
+  const detail = `the metadata has a leader, ${leader}: replace ${nodeId} instead`
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 

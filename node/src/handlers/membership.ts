@@ -3,11 +3,11 @@
 // longer and is seen in `status` and `describe`.
 import {
   type CanStopReply,
-  type GroupName,
   type MoveReply,
   type NodeAddReply,
   QuorateError,
   type RebalanceReply,
+  type GroupName as ShardName,
 } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'
@@ -17,20 +17,20 @@ import { rebalance } from '../metadata/rebalance.ts'
 import type { NodeRecord } from '../metadata/state.ts'
 import { isMember, type PlanMember } from '../storage/folder/plan.ts'
 import {
-  type GroupKey,
-  groupKey,
-  metadataGroup,
   metadataKey,
-  parseGroupKey,
+  metadataShard,
+  parseShardKey,
+  type ShardKey,
+  shardKey,
 } from '../storage/log/log-entry.ts'
 import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
 import type { Broker, TopicResolution } from './broker.ts'
-import { gatherGroups } from './groups.ts'
 import { invalidRequest, type JsonBody, optionalFlag, wholeNumber } from './json-body.ts'
 import { adminDeadlineMs } from './patience.ts'
 import { requestBody } from './request-fields.ts'
 import { resolveTopic, withoutAdvice } from './resolve-topic.ts'
+import { gatherShards } from './shards.ts'
 
 export function handleNodeAdd(broker: Broker, request: ApiRequest): void {
   const body = requestBody(request)
@@ -146,41 +146,41 @@ export function handleCanStop(broker: Broker, request: ApiRequest): void {
     const done = answering(broker, request, (answer: Parameters<typeof stopReply>[2]) =>
       request.respond(jsonReply(stopReply(machine, node, answer))),
     )
-    gatherGroups(broker, node, done)
+    gatherShards(broker, node, done)
   })
 }
 
 function stopReply(
   machine: MetadataMachine,
   node: string,
-  { led, critical }: { readonly led: readonly GroupKey[]; readonly critical: readonly GroupKey[] },
+  { led, critical }: { readonly led: readonly ShardKey[]; readonly critical: readonly ShardKey[] },
 ): CanStopReply {
   const answered = new Set(led)
   const own = keysOn(machine, node)
-  const reasons = new Map<GroupKey, 'no-leader' | 'quorum'>()
+  const reasons = new Map<ShardKey, 'no-leader' | 'quorum'>()
   for (const key of own) if (!answered.has(key)) reasons.set(key, 'no-leader')
   for (const key of critical) reasons.set(key, 'quorum')
-  const groups = [...reasons].map(([key, reason]) => ({ ...groupName(machine, key), reason }))
+  const shards = [...reasons].map(([key, reason]) => ({ ...shardName(machine, key), reason }))
   return {
     node,
-    canStop: groups.length === 0,
+    canStop: shards.length === 0,
     checked: own.length,
-    count: groups.length,
-    groups: groups.slice(0, limits.listedGroupsMax),
+    count: shards.length,
+    groups: shards.slice(0, limits.listedGroupsMax),
   }
 }
 
-/** Groups with a replica on the node. */
-function keysOn(machine: MetadataMachine, node: string): GroupKey[] {
-  const keys = machine.assignmentsOf(node).map(({ group }) => groupKey(group))
+/** Shards with a replica on the node. */
+function keysOn(machine: MetadataMachine, node: string): ShardKey[] {
+  const keys = machine.assignmentsOf(node).map(({ shard }) => shardKey(shard))
   const inMetadata = machine.metadataReplicas().some(({ nodeId }) => nodeId === node)
   return inMetadata ? [metadataKey, ...keys] : keys
 }
 
 /** As people know it; a deleted topic by its id. */
-export function groupName(machine: MetadataMachine, key: GroupKey): GroupName {
-  const { topicId, partition } = parseGroupKey(key)
-  if (topicId === metadataGroup.topicId) return { topic: null, partition }
+export function shardName(machine: MetadataMachine, key: ShardKey): ShardName {
+  const { topicId, partition } = parseShardKey(key)
+  if (topicId === metadataShard.topicId) return { topic: null, partition }
   return { topic: machine.topicById(topicId)?.name ?? String(topicId), partition }
 }
 

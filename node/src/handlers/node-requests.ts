@@ -1,4 +1,4 @@
-// Questions between nodes, JSON in and out over the mesh: proposals and reads of the metadata group
+// Questions between nodes, JSON in and out over the mesh: proposals and reads of the metadata shard
 // on their way to its leader, and what describe and status ask of each node. Subjects start with
 // `$Q.internal.` and are served only over proven mesh links. Answers are read by node-answers.ts.
 // Next stops: the metadata actor, the partition actors of this node.
@@ -11,9 +11,9 @@ import { parseMetadataRequest } from '../metadata/metadata-request.ts'
 import type { Broker } from './broker.ts'
 import { describeHere, describeQuestion } from './describe.ts'
 import { giveUpHere, giveUpQuestion } from './give-up.ts'
-import { groupsHere, groupsQuestion } from './groups.ts'
 import { invalidRequest, type JsonBody, wholeNumber } from './json-body.ts'
 import { membersQuestion } from './members.ts'
+import { shardsHere, shardsQuestion } from './shards.ts'
 import { statusQuestion } from './status.ts'
 
 export const proposeQuestion = 'metadata.propose'
@@ -41,9 +41,9 @@ export function answerNode(
     case statusQuestion:
       answer({ value: broker.status() })
       return
-    case groupsQuestion: {
+    case shardsQuestion: {
       const { without } = body
-      groupsHere(broker, typeof without === 'string' ? without : '', (found) =>
+      shardsHere(broker, typeof without === 'string' ? without : '', (found) =>
         answer({ value: found }),
       )
       return

@@ -3,7 +3,7 @@
 import { errorByCode, QuorateError } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import type { OffsetPosition, OffsetsAnswer } from '../partition/partition-message.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import { answering } from './answering.ts'
 import { atLeader, type LocalOutcome } from './at-leader.ts'
 import type { Broker, TopicResolution } from './broker.ts'
@@ -34,10 +34,10 @@ export function handleOffsets(broker: Broker, request: ApiRequest): void {
 
 type Position = Extract<OffsetsAnswer, { offset: number }>
 
-function askLeader(broker: Broker, request: ApiRequest, group: GroupId, at: OffsetPosition): void {
-  const { partition } = group
+function askLeader(broker: Broker, request: ApiRequest, shard: ShardId, at: OffsetPosition): void {
+  const { partition } = shard
   atLeader<Position>(broker, {
-    group,
+    shard,
     request,
     repeatable: true,
     local: (replica, done) => {

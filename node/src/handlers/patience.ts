@@ -101,7 +101,7 @@ function withReason(reply: ApiReply, reason: string): ApiReply {
   return errorReply(new QuorateError(error.code, reason, { outcome: error.outcome }))
 }
 
-/** Until when a change or a linearizable read of the metadata group is waited for. */
+/** Until when a change or a linearizable read of the metadata shard is waited for. */
 export function adminDeadlineMs(
   broker: Broker,
   asked: { readonly deadlineMs?: number | undefined },
@@ -110,7 +110,7 @@ export function adminDeadlineMs(
   return Math.min(asked.deadlineMs ?? longestMs, longestMs)
 }
 
-/** Of the metadata group, and of each partition of the topic. */
+/** Of the metadata shard, and of each partition of the topic. */
 function hasQuorum(broker: Broker, topicName: string | undefined): boolean {
   const topic = topicName === undefined ? undefined : broker.metadata().topicByName(topicName)
   const places = topic?.partitions.map(({ replicas }) => replicas.map(({ nodeId }) => nodeId)) ?? []

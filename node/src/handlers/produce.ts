@@ -51,7 +51,7 @@ function produceTo(
   const chunks = { pieces: [batch], byteLength: batch.byteLength }
   const item = { topicId: topic.id, partition, batch: chunks }
   atLeader<WriteResult>(broker, {
-    group: item,
+    shard: item,
     repeatable: false,
     // The leader's node chooses nothing: the partition travels with the forwarded request.
     request: { ...request, headers: withPartition(request.headers, partition) },

@@ -1,5 +1,5 @@
 // `producer`: a producer id that nobody else has or ever had. Ids come in blocks out of the metadata
-// group, one block per node at a time; what is left of a block when the node stops is never used.
+// shard, one block per node at a time; what is left of a block when the node stops is never used.
 import { QuorateError } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'

@@ -48,9 +48,9 @@ export function handleLeader(broker: Broker, request: ApiRequest): void {
     request.respond(jsonReply({ term: 0 }))
     return
   }
-  const group = { topicId, partition }
-  const hint = leaderHint(broker, group)
-  const term = broker.leaders.get(group)?.term ?? 0
+  const shard = { topicId, partition }
+  const hint = leaderHint(broker, shard)
+  const term = broker.leaders.get(shard)?.term ?? 0
   request.respond(
     jsonReply(
       hint === undefined ? { term } : { leader: { node: hint.node, address: hint.address }, term },

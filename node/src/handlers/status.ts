@@ -8,9 +8,9 @@ import type { MetadataMachine } from '../metadata/machine.ts'
 import { isInFlight } from '../metadata/rebalance.ts'
 import { answering } from './answering.ts'
 import type { Broker } from './broker.ts'
-import { type GroupsAnswer, gatherGroups } from './groups.ts'
-import { groupName } from './membership.ts'
+import { shardName } from './membership.ts'
 import { statusAnswer } from './node-answers.ts'
+import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 export const statusQuestion = 'status'
 
@@ -19,14 +19,14 @@ export type NodeStatus = Omit<NodeState, 'up'>
 
 export function handleStatus(broker: Broker, request: ApiRequest): void {
   const nodes: ReportedNode[] = []
-  let groups: GroupsAnswer | undefined
+  let shards: ShardsAnswer | undefined
   const peers = broker.nodeIds().filter((node) => node !== broker.node)
   let open = peers.length + 2
   const settle = answering(broker, request, () => {
     open -= 1
     if (open > 0) return
     nodes.sort((left, right) => (left.node < right.node ? -1 : 1))
-    request.respond(jsonReply(statusOf(broker, nodes, groups!)))
+    request.respond(jsonReply(statusOf(broker, nodes, shards!)))
   })
   for (const node of peers) {
     broker.askNode(node, statusQuestion, {}, statusAnswer(node), (outcome) => {
@@ -34,8 +34,8 @@ export function handleStatus(broker: Broker, request: ApiRequest): void {
       settle()
     })
   }
-  gatherGroups(broker, '', (answer) => {
-    groups = answer
+  gatherShards(broker, '', (answer) => {
+    shards = answer
     settle()
   })
   nodes.push({ ...broker.status(), up: true })
@@ -50,7 +50,7 @@ function unreachable(broker: Broker, node: string): ReportedNode {
 function statusOf(
   broker: Broker,
   nodes: readonly ReportedNode[],
-  groups: GroupsAnswer,
+  shards: ShardsAnswer,
 ): ClusterStatus {
   const machine = broker.metadata()
   const leader = broker.metadataLeader()
@@ -69,12 +69,12 @@ function statusOf(
       .map(({ nodeId }) => ({ node: nodeId, replicas: machine.assignmentsOf(nodeId).length })),
     moves: moves.slice(0, limits.listedGroupsMax),
     movesCount: moves.length,
-    underReplicated: groups.missing.map(({ key, voters, nodes: missing }) => ({
-      ...groupName(machine, key),
+    underReplicated: shards.missing.map(({ key, voters, nodes: missing }) => ({
+      ...shardName(machine, key),
       voters,
       missing,
     })),
-    underReplicatedCount: groups.missingCount,
+    underReplicatedCount: shards.missingCount,
     rebalancing: machine.state.rebalancing,
     level: machine.state.level,
     levelHeldBy: broker.levelHeldBy(),

@@ -1,4 +1,4 @@
-// `create`, `delete`, `list`: topics as committed in the metadata group. Answers come after this
+// `create`, `delete`, `list`: topics as committed in the metadata shard. Answers come after this
 // node has applied the change, so that the next request through it sees it.
 import { QuorateError, validTopicName } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'

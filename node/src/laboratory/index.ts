@@ -44,11 +44,11 @@ export {
 } from '../storage/log/configuration-entry.ts'
 export {
   EntryType,
-  type GroupId,
-  type GroupKey,
-  groupKey,
-  metadataGroup,
-  parseGroupKey,
+  metadataShard as metadataGroup,
+  parseShardKey as parseGroupKey,
+  type ShardId as GroupId,
+  type ShardKey as GroupKey,
+  shardKey as groupKey,
 } from '../storage/log/log-entry.ts'
 export { type Dump, dumpStorage } from '../storage/repair/dump.ts'
 export { checkHistory } from './checkers/check-history.ts'

@@ -4,7 +4,7 @@
 import type { Chunks, ErrorCode, QuorateError } from '@quorate/protocol'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { Caller } from '../caller.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { HeaderList, MeshMessageKind, MeshReply } from './call-codec.ts'
 import type { MeshChannel } from './handshake.ts'
 
@@ -23,7 +23,7 @@ export interface PeerRequest {
 
 export interface MeshEvents {
   raft(
-    group: GroupId,
+    shard: ShardId,
     fromReplica: ReplicaId,
     toReplica: ReplicaId,
     message: RaftMessage<LogEntry>,

@@ -182,8 +182,8 @@ export class Inbox {
     const { events } = this.#options
     switch (item.type) {
       case 'raft': {
-        const { group, from, to, message } = item
-        events.raft(group, from, to, message, hello.nodeId, hello.session)
+        const { group: shard, from, to, message } = item
+        events.raft(shard, from, to, message, hello.nodeId, hello.session)
         return
       }
       case 'request':

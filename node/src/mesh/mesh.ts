@@ -7,7 +7,7 @@ import type { ActorRef, ActorSystem, Clock, RemoteEnvelope } from '@quorate/acto
 import { type Chunks, QuorateError } from '@quorate/protocol'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import {
   type MeshMessageKind,
   type PreparedItem,
@@ -51,7 +51,7 @@ export interface Mesh {
   /** At most once; dropped and counted while the link is down or full. */
   sendRaft(
     toNode: string,
-    group: GroupId,
+    shard: ShardId,
     fromReplica: ReplicaId,
     toReplica: ReplicaId,
     message: RaftMessage<LogEntry>,
@@ -140,19 +140,19 @@ class NodeMesh implements Mesh {
 
   sendRaft(
     toNode: string,
-    group: GroupId,
+    shard: ShardId,
     from: ReplicaId,
     to: ReplicaId,
     message: RaftMessage<LogEntry>,
   ): void {
     const entry = this.#peers.get(toNode)
     if (entry === undefined) return
-    const link = entry.links[raftChannel(group, message)]
+    const link = entry.links[raftChannel(shard, message)]
     if (isSignOfLife(message) && link.actor !== undefined) {
-      link.actor.sendNow(group, from, to, message)
+      link.actor.sendNow(shard, from, to, message)
       return
     }
-    if (link.ref.send({ type: 'raft', group, from, to, message })) return
+    if (link.ref.send({ type: 'raft', shard, from, to, message })) return
     link.counters.droppedFull += 1
   }
 

@@ -5,7 +5,7 @@
 import { natsWriter, QuorateError } from '@quorate/protocol'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type PreparedItem, preparedBodyBytes, writePrepared } from './call-codec.ts'
 import { FrameWriter, frameCrcBytes, itemBytesMax, itemHeadBytes } from './frame-writer.ts'
 import type { LinkCounters } from './metrics.ts'
@@ -64,13 +64,13 @@ export class Outbox {
   }
 
   addRaft(
-    group: GroupId,
+    shard: ShardId,
     from: ReplicaId,
     to: ReplicaId,
     message: RaftMessage<LogEntry>,
   ): Placement {
     const placement = this.#place(raftBodyBytes(message))
-    if (placement === 'queued') writeRaft(this.#writer, group, from, to, message)
+    if (placement === 'queued') writeRaft(this.#writer, shard, from, to, message)
     return placement
   }
 

@@ -1,7 +1,7 @@
 // A peer with the links that lead to it, and which of them something takes. Knows nothing of bytes.
 // Used by mesh.ts and link-changes.ts.
 import type { RaftMessage } from '@quorate/raft'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type MeshChannel, meshChannels } from './handshake.ts'
 import type { OutgoingLink } from './outgoing-link.ts'
 import type { PeerState } from './peer-book.ts'
@@ -13,13 +13,13 @@ export interface PeerEntry {
 }
 
 /** Small and urgent goes on control, so that no queue of record batches delays an election. */
-export function raftChannel(group: GroupId, message: RaftMessage<LogEntry>): MeshChannel {
+export function raftChannel(shard: ShardId, message: RaftMessage<LogEntry>): MeshChannel {
   if (message.type === 'snapshot') return 'bulk'
-  if (group.topicId === 0) return 'control'
+  if (shard.topicId === 0) return 'control'
   return message.type === 'append' || message.type === 'append-reply' ? 'bulk' : 'control'
 }
 
-/** Most messages of a node with many groups; they need no order. */
+/** Most messages of a node with many shards; they need no order. */
 export function isSignOfLife({ type }: RaftMessage<LogEntry>): boolean {
   return type === 'heartbeat' || type === 'heartbeat-reply'
 }

@@ -6,7 +6,7 @@ import type { Actor, ActorContext } from '@quorate/actors'
 import { natsWriter, QuorateError } from '@quorate/protocol'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type PreparedItem, prepareReply } from './call-codec.ts'
 import type { MeshLogRecord } from './events.ts'
 import type { MeshAnswer, MeshChannel, MeshSelf } from './handshake.ts'
@@ -25,7 +25,7 @@ const resetAfterMs = 5_000
 export type PeerLinkMessage =
   | {
       readonly type: 'raft'
-      readonly group: GroupId
+      readonly shard: ShardId
       readonly from: ReplicaId
       readonly to: ReplicaId
       readonly message: RaftMessage<LogEntry>
@@ -143,7 +143,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
   receive(message: PeerLinkMessage, context: ActorContext<PeerLinkMessage>): void {
     switch (message.type) {
       case 'raft':
-        this.sendNow(message.group, message.from, message.to, message.message)
+        this.sendNow(message.shard, message.from, message.to, message.message)
         return
       case 'item':
         this.#add(message.item, message.id, message.session)
@@ -314,8 +314,8 @@ export class PeerLink implements Actor<PeerLinkMessage> {
   // ── Sending ───────────────────────────────────────────────────────────────────────────────────
 
   /** Into the frame in work, ahead of what waits in the mailbox. */
-  sendNow(group: GroupId, from: ReplicaId, to: ReplicaId, message: RaftMessage<LogEntry>): void {
-    this.#placed(this.#outbox.addRaft(group, from, to, message), 'raft')
+  sendNow(shard: ShardId, from: ReplicaId, to: ReplicaId, message: RaftMessage<LogEntry>): void {
+    this.#placed(this.#outbox.addRaft(shard, from, to, message), 'raft')
   }
 
   flushNow(): void {

@@ -23,7 +23,7 @@ import {
   entryOf,
   writeEntryHeader,
 } from '../storage/log/entry-format.ts'
-import { EntryType, type GroupId, type LogEntry } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardId } from '../storage/log/log-entry.ts'
 import { damaged, type FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
 import { ItemKind } from './item-kind.ts'
@@ -41,7 +41,7 @@ type Message = RaftMessage<LogEntry>
 
 export interface RaftItem {
   readonly type: 'raft'
-  readonly group: GroupId
+  readonly group: ShardId
   readonly from: ReplicaId
   readonly to: ReplicaId
   readonly message: Message
@@ -79,7 +79,7 @@ export function raftBodyBytes(message: Message): number {
 
 export function writeRaft(
   writer: FrameWriter,
-  group: GroupId,
+  shard: ShardId,
   from: ReplicaId,
   to: ReplicaId,
   message: Message,
@@ -87,8 +87,8 @@ export function writeRaft(
   const { kind, own } = layouts[message.type]
   writer.begin(kind, raftBodyBytes(message))
   const at = writer.head(commonBytes + own)
-  writer.uint64(at, group.topicId)
-  writer.view.setUint32(at + 8, group.partition)
+  writer.uint64(at, shard.topicId)
+  writer.view.setUint32(at + 8, shard.partition)
   writer.uint64(at + 12, from)
   writer.uint64(at + 20, to)
   writer.uint64(at + 28, message.term)

@@ -65,7 +65,7 @@ export function addNode(state: MetadataState, command: AddNode, entry: EntryPlac
   return { reply: { replicaId: metadataReplicaId }, change: { kind: 'node-added', node } }
 }
 
-/** Of the desired replicas; undefined when the node leaves the group. */
+/** Of the desired replicas; undefined when the node leaves the shard. */
 export function metadataPlaceOf(state: MetadataState, nodeId: string): ReplicaPlace | undefined {
   const { voters, learners } = state.metadataPlaces
   return [...voters, ...learners].find((place) => place.nodeId === nodeId)
@@ -190,7 +190,7 @@ export function forgetNode(state: MetadataState, { nodeId }: ForgetNode): Execut
   return { reply: {}, change: { kind: 'node-forgotten', node } }
 }
 
-/** Some group has, or wants, a replica on the node. */
+/** Some shard has, or wants, a replica on the node. */
 export function holdsPlaces(state: MetadataState, nodeId: string): boolean {
   const isHere = (place: ReplicaPlace) => place.nodeId === nodeId
   const { removing } = state.metadataPlaces

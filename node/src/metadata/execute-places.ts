@@ -1,5 +1,5 @@
-// What the commands about places do: which replicas a group is to have, and that it has them now.
-// Called by execute.ts. A replica that left its group leaves a tombstone until its node has removed
+// What the commands about places do: which replicas a shard is to have, and that it has them now.
+// Called by execute.ts. A replica that left its shard leaves a tombstone until its node has removed
 // it; one that lay on a replaced or departed node does not.
 import { firstLevel } from '../level.ts'
 import { limits } from '../limits.ts'
@@ -13,7 +13,7 @@ import {
   placesSettled,
   type ReplicaPlace,
 } from '../replication/places.ts'
-import { metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard } from '../storage/log/log-entry.ts'
 import { metadataPlaceOf, replaceMetadataPlace } from './execute-nodes.ts'
 import { type EntryPlace, type Execution, refused, unchanged } from './execution.ts'
 import type {
@@ -122,7 +122,7 @@ export function replicasChanged(
   entry: EntryPlace,
 ): Execution {
   const { topicId, partition } = command
-  const isMetadata = topicId === metadataGroup.topicId
+  const isMetadata = topicId === metadataShard.topicId
   const topic = state.topics.get(topicId)
   const places = topic?.partitions[partition]
   const wanted = isMetadata
@@ -163,7 +163,7 @@ function bury(
 ): void {
   const { nodeId, replicaId } = place
   if (!isAlive(state, place, topicId)) return
-  if (topicId === metadataGroup.topicId && state.nodes.get(nodeId)?.leaving === true) return
+  if (topicId === metadataShard.topicId && state.nodes.get(nodeId)?.leaving === true) return
   const tombstone = { topicId, partition, nodeId, replicaId, deletedIndex: index }
   state.replicaTombstones.set(replicaId, tombstone)
 }
@@ -174,7 +174,7 @@ export function replaceReplica(
   entry: EntryPlace,
 ): Execution {
   const { topicId, partition, nodeId, replicaId, newReplicaId } = command
-  const isMetadata = topicId === metadataGroup.topicId
+  const isMetadata = topicId === metadataShard.topicId
   const topic = state.topics.get(topicId)
   const places = topic?.partitions[partition]
   const own = isMetadata
@@ -218,15 +218,15 @@ export function setMetadataVoters(
   const left = [...before.removing, ...before.voters, ...before.learners]
   const removing = left.filter((place) => !isPlaced(place, kept))
   state.metadataPlaces = { ...wanted, removing, ...changedAt(index, removing) }
-  const { topicId, partition } = metadataGroup
+  const { topicId, partition } = metadataShard
   return { reply: {}, change: { kind: 'places-changed', topicId, partition } }
 }
 
-/** Replicas of the metadata group the node has, the latest last. */
+/** Replicas of the metadata shard the node has, the latest last. */
 function metadataPlacesOn(state: MetadataState, nodeId: string): ReplicaPlace[] {
   const { removing, voters, learners } = state.metadataPlaces
   return [...removing, ...voters, ...learners].filter(
-    (place) => place.nodeId === nodeId && isAlive(state, place, metadataGroup.topicId),
+    (place) => place.nodeId === nodeId && isAlive(state, place, metadataShard.topicId),
   )
 }
 
@@ -239,7 +239,7 @@ function votersProblem(
   if (![1, 3, 5].includes(voters.length)) return `${voters.length} voters, not 1, 3 or 5`
   if (named.size !== voters.length + learners.length) return 'a node is named twice'
   const unknown = [...named].find((nodeId) => metadataPlacesOn(state, nodeId).length === 0)
-  if (unknown !== undefined) return `node ${unknown} has no replica of the metadata group`
+  if (unknown !== undefined) return `node ${unknown} has no replica of the metadata`
   const missing = [...state.nodes.values()].find(
     ({ nodeId, leaving }) => !leaving && !named.has(nodeId),
   )

@@ -13,7 +13,7 @@ export type MetadataChange =
   | { readonly kind: 'node-replaced'; readonly node: NodeRecord }
   | { readonly kind: 'node-leaving'; readonly node: NodeRecord }
   | { readonly kind: 'node-forgotten'; readonly node: NodeRecord }
-  /** Places or tombstones of one partition, or of the metadata group (topic 0). */
+  /** Places or tombstones of one partition, or of the metadata shard (topic 0). */
   | { readonly kind: 'places-changed'; readonly topicId: number; readonly partition: number }
   | { readonly kind: 'rebalancing-changed'; readonly on: boolean }
   | { readonly kind: 'level-raised'; readonly level: number }

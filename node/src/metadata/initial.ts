@@ -19,7 +19,7 @@ export interface PlanNodes {
 }
 
 /**
- * The i-th voter of the plan has replica id i of the metadata group; the plan's other nodes follow
+ * The i-th voter of the plan has replica id i of the metadata shard; the plan's other nodes follow
  * it, with the ids after those.
  */
 export function initialMetadata(plan: PlanNodes): MetadataMachine {

@@ -1,6 +1,6 @@
-// The state machine of the metadata group: topics, desired placement, nodes, producer ids. Pure;
-// run over committed entries by metadata-actor.ts on every node that follows the group. Leader
-// information is not in here: a partition's own Raft group is the only authority on it. What a
+// The state machine of the metadata shard: topics, desired placement, nodes, producer ids. Pure;
+// run over committed entries by metadata-actor.ts on every node that follows the shard. Leader
+// information is not in here: a partition's own shard is the only authority on it. What a
 // command does is in execute.ts, what is computed from the state in views.ts.
 import { joinChunks } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
@@ -9,7 +9,7 @@ import { MachineDisagreement } from '../replication/disagreement.ts'
 import { LogProgress, type RollPoint, type SegmentRule } from '../replication/log-progress.ts'
 import { decodeLogStart, type LogStart } from '../replication/log-start.ts'
 import type { DesiredConfiguration, ReplicaPlace } from '../replication/places.ts'
-import { EntryType, type GroupId, type LogEntry, metadataGroup } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, metadataShard, type ShardId } from '../storage/log/log-entry.ts'
 import { decodeCommand } from './commands.ts'
 import { execute } from './execute.ts'
 import type { MetadataChange } from './execution.ts'
@@ -119,24 +119,24 @@ export class MetadataMachine {
   topicById(topicId: number): Topic | undefined {
     return this.state.topics.get(topicId)
   }
-  /** What the configuration of a partition, or of the metadata group, is to become. */
-  desiredOf(group: GroupId): DesiredConfiguration | undefined {
-    return desiredOf(this.state, group)
+  /** What the configuration of a partition, or of the metadata shard, is to become. */
+  desiredOf(shard: ShardId): DesiredConfiguration | undefined {
+    return desiredOf(this.state, shard)
   }
   /** Will this replica certainly never run again? */
-  isGoneForGood(group: GroupId, replicaId: number): boolean {
-    return isGoneForGood(this.state, group, replicaId)
+  isGoneForGood(shard: ShardId, replicaId: number): boolean {
+    return isGoneForGood(this.state, shard, replicaId)
   }
-  /** Places of all replicas of a group, those that are to go included; the preferred leader first. */
-  replicasOf(group: GroupId): readonly ReplicaPlace[] {
-    return placesOf(this.state, group)
+  /** Places of all replicas of a shard, those that are to go included; the preferred leader first. */
+  replicasOf(shard: ShardId): readonly ReplicaPlace[] {
+    return placesOf(this.state, shard)
   }
-  /** Places of all replicas of the metadata group, also of those that are leaving it. */
+  /** Places of all replicas of the metadata shard, also of those that are leaving it. */
   metadataReplicas(): readonly ReplicaPlace[] {
-    return this.replicasOf(metadataGroup)
+    return this.replicasOf(metadataShard)
   }
   /** Desired places of one partition's replicas, the preferred leader first. */
-  membersOf({ topicId, partition }: GroupId): readonly ReplicaPlace[] | undefined {
+  membersOf({ topicId, partition }: ShardId): readonly ReplicaPlace[] | undefined {
     return this.topicById(topicId)?.partitions[partition]?.replicas
   }
   /** By node id. */
@@ -151,8 +151,8 @@ export class MetadataMachine {
     return assignmentsOf(this.state, nodeId)
   }
   /** The replica of this partition that the node must host. */
-  assignmentOf(group: GroupId, nodeId: string): Assignment | undefined {
-    return assignmentOf(this.state, group, nodeId)
+  assignmentOf(shard: ShardId, nodeId: string): Assignment | undefined {
+    return assignmentOf(this.state, shard, nodeId)
   }
   /** Replicas the node must remove and has not yet confirmed. */
   dropOrdersOf(nodeId: string): DropOrder[] {

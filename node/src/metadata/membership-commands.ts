@@ -13,7 +13,7 @@ export interface AddNode {
   /** 16 hex digits. */
   readonly incarnation: string
   readonly address: string
-  /** Of its replica of the metadata group, a learner. */
+  /** Of its replica of the metadata shard, a learner. */
   readonly metadataReplicaId: number
 }
 
@@ -55,11 +55,11 @@ export interface ChangeReplicas {
   readonly replicas: readonly { readonly nodeId: string; readonly replicaId: number }[]
 }
 
-/** A group's own committed configuration, told by its leader. */
+/** A shard's own committed configuration, told by its leader. */
 export interface ReplicasChanged extends ReplicasNow {
   readonly kind: 'replicas-changed'
   readonly requestId: string
-  /** 0: the metadata group. */
+  /** 0: the metadata shard. */
   readonly topicId: number
   readonly partition: number
 }
@@ -68,7 +68,7 @@ export interface ReplicasChanged extends ReplicasNow {
 export interface ReplaceReplica {
   readonly kind: 'replace-replica'
   readonly requestId: string
-  /** 0: the metadata group. */
+  /** 0: the metadata shard. */
   readonly topicId: number
   readonly partition: number
   readonly nodeId: string
@@ -76,7 +76,7 @@ export interface ReplaceReplica {
   readonly newReplicaId: number
 }
 
-/** Who votes in the metadata group, and who only follows it. Nodes in neither list leave it. */
+/** Who votes in the metadata shard, and who only follows it. Nodes in neither list leave it. */
 export interface SetMetadataVoters {
   readonly kind: 'set-metadata-voters'
   readonly requestId: string
@@ -108,7 +108,7 @@ const requestId = z.string().min(1).max(128)
 const incarnation = z.string().regex(/^[0-9a-f]{16}$/)
 const address = z.string().max(261)
 const place = z.strictObject({ nodeId, replicaId: count })
-const group = { topicId: count, partition: count }
+const shard = { topicId: count, partition: count }
 
 export const membershipSchemas = [
   z.strictObject({
@@ -133,13 +133,13 @@ export const membershipSchemas = [
   z.strictObject({
     kind: z.literal('change-replicas'),
     requestId,
-    ...group,
+    ...shard,
     replicas: z.array(place),
   }),
   z.strictObject({
     kind: z.literal('replicas-changed'),
     requestId,
-    ...group,
+    ...shard,
     voters: z.array(count),
     learners: z.array(count),
     changedIndex: count,
@@ -147,7 +147,7 @@ export const membershipSchemas = [
   z.strictObject({
     kind: z.literal('replace-replica'),
     requestId,
-    ...group,
+    ...shard,
     nodeId,
     replicaId: count,
     newReplicaId: count,

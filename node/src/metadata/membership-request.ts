@@ -1,4 +1,4 @@
-// What is asked of the metadata group about nodes and places, and the command its leader makes of
+// What is asked of the metadata shard about nodes and places, and the command its leader makes of
 // it: replica ids come from the counter, everything else is as it was asked. Part of the union in
 // metadata-request.ts; what a command does, and what is refused, is decided by `apply`.
 import { QuorateError } from '@quorate/protocol'
@@ -38,7 +38,7 @@ export type MembershipRequest =
 const whole = z.int().min(0)
 const text = z.string().max(300)
 const requestId = z.string().min(1).max(128)
-const group = { topicId: whole, partition: whole }
+const shard = { topicId: whole, partition: whole }
 const ids = z.array(whole).max(64)
 const nodes = z.array(text).max(64)
 
@@ -59,11 +59,11 @@ export const membershipRequestSchemas = [
   }),
   z.strictObject({ kind: z.literal('remove-node'), requestId, nodeId: text }),
   z.strictObject({ kind: z.literal('forget-node'), requestId, nodeId: text }),
-  z.strictObject({ kind: z.literal('change-replicas'), requestId, ...group, nodes }),
+  z.strictObject({ kind: z.literal('change-replicas'), requestId, ...shard, nodes }),
   z.strictObject({
     kind: z.literal('replicas-changed'),
     requestId,
-    ...group,
+    ...shard,
     voters: ids,
     learners: ids,
     changedIndex: whole,
@@ -71,7 +71,7 @@ export const membershipRequestSchemas = [
   z.strictObject({
     kind: z.literal('replace-replica'),
     requestId,
-    ...group,
+    ...shard,
     nodeId: text,
     replicaId: whole,
   }),

@@ -1,4 +1,4 @@
-// This node's replica of the metadata group, and the way to it: requests and linearizable reads are
+// This node's replica of the metadata shard, and the way to it: requests and linearizable reads are
 // proposed here when this replica leads, else forwarded to the leader's node, and retried until
 // their deadline (a request id makes a retry harmless). It holds no rules: machine.ts decides what
 // a command does, placement.ts where replicas go. Previous stop: handlers/; next: raft-host.ts.
@@ -13,7 +13,7 @@ import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
 import { ReplicaShell } from '../replication/replica-shell.ts'
 import type { ShellOptions, ShellOwner } from '../replication/shell-owner.ts'
 import type { StateReader } from '../replication/state-intake.ts'
-import { EntryType, type LogEntry, metadataGroup, metadataKey } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, metadataKey, metadataShard } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
 import { MetadataMachine, type MetadataResult } from './machine.ts'
 import { MetadataLeader } from './metadata-leader.ts'
@@ -205,7 +205,7 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
   }
 
   desired(): DesiredConfiguration | undefined {
-    return this.#shell.machine?.desiredOf(metadataGroup)
+    return this.#shell.machine?.desiredOf(metadataShard)
   }
 
   transfer(to: ReplicaId): void {
@@ -299,5 +299,5 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
 }
 
 function notLeader(): QuorateError {
-  return new QuorateError('QUORATE_NOT_LEADER', 'metadata group')
+  return new QuorateError('QUORATE_NOT_LEADER', 'metadata')
 }

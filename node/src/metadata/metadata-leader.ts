@@ -7,7 +7,7 @@ import { limits } from '../limits.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { ReplicasNow } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
-import { EntryType, type LogEntry, metadataGroup } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, metadataShard } from '../storage/log/log-entry.ts'
 import { encodeCommand } from './commands.ts'
 import type { MetadataMachine, MetadataResult } from './machine.ts'
 import type { ProposalResult, Respond } from './metadata-message.ts'
@@ -57,16 +57,16 @@ export class MetadataLeader {
   propose(request: MetadataRequest, respond: Respond<ProposalResult>): void {
     if (!this.#ready) respond({ error: notLeader() })
     else if (this.#queue.length >= limits.metadataRequestsMax) {
-      respond({ error: new QuorateError('QUORATE_OVERLOADED', 'metadata group') })
+      respond({ error: new QuorateError('QUORATE_OVERLOADED', 'metadata') })
     } else {
       this.#queue.push({ request, respond })
       this.#askToPropose()
     }
   }
 
-  /** The metadata group's own configuration is this by now. */
+  /** The metadata shard's own configuration is this by now. */
   replicasChanged(now: ReplicasNow, done: () => void): void {
-    const step = { kind: 'replicas-changed', ...metadataGroup, ...now } as const
+    const step = { kind: 'replicas-changed', ...metadataShard, ...now } as const
     this.propose({ ...step, requestId: this.#stepId() }, done)
   }
 
@@ -166,7 +166,7 @@ export class MetadataLeader {
     const proposed = this.#proposed
     this.#proposed = undefined
     if (proposed !== undefined) this.#around.probe.reached('metadata.outcome-unknown')
-    proposed?.respond({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'metadata group') })
+    proposed?.respond({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'metadata') })
     const reads = [...this.#reads.values()]
     this.#reads.clear()
     for (const respond of reads) respond({ error: notLeader() })
@@ -183,5 +183,5 @@ export class MetadataLeader {
 }
 
 function notLeader(): QuorateError {
-  return new QuorateError('QUORATE_NOT_LEADER', 'metadata group')
+  return new QuorateError('QUORATE_NOT_LEADER', 'metadata')
 }

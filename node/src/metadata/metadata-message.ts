@@ -3,8 +3,8 @@
 // attempt, answered at once).
 import type { QuorateError } from '@quorate/protocol'
 import type { ReplicaId } from '@quorate/raft'
-import type { HealthMessage } from '../replication/group-health.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
+import type { HealthMessage } from '../replication/shard-health.ts'
 import type { CommandReply } from './machine.ts'
 import type { MetadataRequest } from './metadata-request.ts'
 

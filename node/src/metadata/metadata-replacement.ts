@@ -1,9 +1,9 @@
-// A node whose replica of the metadata group lost its term and vote: it may never run again, so the
-// group is asked for another one in its place, by way of whichever peer leads it, and that one is
+// A node whose replica of the metadata shard lost its term and vote: it may never run again, so the
+// shard is asked for another one in its place, by way of whichever peer leads it, and that one is
 // created here as a learner of nobody. Before that this node knows nothing newer than its plan.
 // Driven by metadata-actor.ts, which then goes on as with any replica.
 import type { QuorateError } from '@quorate/protocol'
-import { metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { MetadataForwarder } from './metadata-requests.ts'
 
@@ -39,7 +39,7 @@ export class MetadataReplacement {
     this.#asked += 1
     if (peer === undefined) return
     const requestId = `${node}/lost-${replicaId}-${session}`
-    const lost = { ...metadataGroup, nodeId: node, replicaId }
+    const lost = { ...metadataShard, nodeId: node, replicaId }
     forwarder.propose(peer, { kind: 'replace-replica', requestId, ...lost }, (outcome) => {
       if ('error' in outcome) failed(outcome.error)
       else this.#granted(outcome.value.reply)
@@ -50,13 +50,13 @@ export class MetadataReplacement {
     const { storage, replaced, failed } = this.#around
     const { replicaId, error } = reply
     if (replicaId === undefined) {
-      failed(new Error(error?.detail ?? 'this node is none of the metadata group'))
+      failed(new Error(error?.detail ?? 'this node has no replica of the metadata'))
       return
     }
     const hardState = { term: 0, votedFor: 0 }
     const { executedIndex } = storage
     storage.createReplica(
-      metadataGroup,
+      metadataShard,
       replicaId,
       { voters: [] },
       hardState,

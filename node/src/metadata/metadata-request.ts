@@ -1,4 +1,4 @@
-// What a node asks of the metadata group, and the command the group's leader makes of it. A request
+// What a node asks of the metadata shard, and the command the shard's leader makes of it. A request
 // is a wish ("six partitions, three replicas"); the command carries the decision (which replica on
 // which node, under which id), computed from a machine that has applied everything before it.
 // Previous stop: metadata-actor.ts of the leader; next: commands.ts and the log.

@@ -1,4 +1,4 @@
-// Requests and linearizable reads of this node on their way to the leader of the metadata group:
+// Requests and linearizable reads of this node on their way to the leader of the metadata shard:
 // served here when this replica leads, else forwarded to the leader's node, and tried again until
 // their deadline. A retry is harmless: a request carries an id, a read changes nothing. Previous
 // stop: handlers/; next stop: metadata-actor.ts here or on the leader's node.
@@ -99,13 +99,13 @@ export class MetadataRequests {
     this.#pending.clear()
     for (const pending of open) {
       const code = isDoubtful(pending) ? 'QUORATE_UNKNOWN_OUTCOME' : 'QUORATE_SHUTTING_DOWN'
-      pending.respond({ error: new QuorateError(code, 'metadata group') })
+      pending.respond({ error: new QuorateError(code, 'metadata') })
     }
   }
 
   #admit(pending: PendingProposal | PendingRead): void {
     if (this.#pending.size >= limits.metadataRequestsMax) {
-      pending.respond({ error: new QuorateError('QUORATE_OVERLOADED', 'metadata group') })
+      pending.respond({ error: new QuorateError('QUORATE_OVERLOADED', 'metadata') })
       return
     }
     this.#pending.add(pending)
@@ -179,7 +179,7 @@ function isDoubtful(pending: PendingProposal | PendingRead): boolean {
 function lateError(pending: PendingProposal | PendingRead): QuorateError {
   const code =
     pending.kind === 'propose' && !isDoubtful(pending) ? 'QUORATE_NO_LEADER' : 'QUORATE_TIMEOUT'
-  return new QuorateError(code, 'metadata group')
+  return new QuorateError(code, 'metadata')
 }
 
 function doubted(error: QuorateError): QuorateError {

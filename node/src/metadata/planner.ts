@@ -1,7 +1,7 @@
 // What the metadata leader does by itself: moves replicas off leaving nodes, keeps the voters of the
-// metadata group, forgets nodes that hold nothing any more, and evens out when told to. Pure and
+// metadata shard, forgets nodes that hold nothing any more, and evens out when told to. Pure and
 // deterministic; each step is an ordinary command, decided anew from the state after the one before.
-// Driven by metadata-leader.ts. A group's own leader changes its configuration (partition/).
+// Driven by metadata-leader.ts. A shard's own leader changes its configuration (partition/).
 import { limits } from '../limits.ts'
 import type { ReplicaPlace } from '../replication/places.ts'
 import { votersAmong } from '../storage/folder/plan.ts'
@@ -106,7 +106,7 @@ function hasConfirmed(state: MetadataState, nodeId: string, isUp: Up): boolean {
   )
 }
 
-// ── the metadata group ──────────────────────────────────────────────────────────────────────────
+// ── the metadata shard ──────────────────────────────────────────────────────────────────────────
 
 function metadataStep(state: MetadataState, isUp: Up): PlannedStep | undefined {
   const { voters, learners } = state.metadataPlaces

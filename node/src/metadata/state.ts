@@ -51,9 +51,9 @@ export interface Tombstone {
   readonly replicas: readonly TombstoneReplica[]
 }
 
-/** One replica that left its group and that its node has not yet reported as removed. */
+/** One replica that left its shard and that its node has not yet reported as removed. */
 export interface ReplicaTombstone {
-  /** 0: the metadata group. */
+  /** 0: the metadata shard. */
   readonly topicId: number
   readonly partition: number
   readonly nodeId: string
@@ -82,7 +82,7 @@ export interface RememberedRequest {
   readonly reply: CommandReply
 }
 
-/** Replica ids below it are those of the metadata group's first replicas. */
+/** Replica ids below it are those of the metadata shard's first replicas. */
 export const firstReplicaId = 1001
 export const firstProducerId = 1
 

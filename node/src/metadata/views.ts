@@ -3,7 +3,7 @@
 // the node's supervisor, handlers and placement use them.
 import type { Configuration } from '@quorate/raft'
 import { type DesiredConfiguration, isPlaced, type ReplicaPlace } from '../replication/places.ts'
-import { type GroupId, metadataGroup } from '../storage/log/log-entry.ts'
+import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
 import type { NodeLoad } from './placement.ts'
 import {
   isAlive,
@@ -16,7 +16,7 @@ import type { TopicConfig } from './topic-config.ts'
 
 /** One replica a node must host. */
 export interface Assignment {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly topic: string
   readonly config: TopicConfig
@@ -32,11 +32,11 @@ export interface Assignment {
 
 /** One replica a node must remove. */
 export interface DropOrder {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   /** Metadata index of the entry that ordered it. */
   readonly deletedIndex: number
-  /** The topic is no more, or this replica alone is no more of its group. */
+  /** The topic is no more, or this replica alone is no more of its shard. */
   readonly scope: 'topic' | 'replica'
 }
 
@@ -51,7 +51,7 @@ function assignmentsOfTopic(state: MetadataState, topic: Topic, nodeId: string):
 /** Of one partition; undefined when the node has no replica of it to host. */
 export function assignmentOf(
   state: MetadataState,
-  { topicId, partition }: GroupId,
+  { topicId, partition }: ShardId,
   nodeId: string,
 ): Assignment | undefined {
   const topic = state.topics.get(topicId)
@@ -73,7 +73,7 @@ function assignedIn(
   const initial = own.sinceIndex === undefined
   const known = [...replicas, ...removing]
   return {
-    group: { topicId: topic.id, partition },
+    shard: { topicId: topic.id, partition },
     replicaId: own.replicaId,
     topic: topic.name,
     config: topic.config,
@@ -90,7 +90,7 @@ export function dropOrdersOf(state: MetadataState, nodeId: string): DropOrder[] 
     replicas
       .filter((replica) => replica.nodeId === nodeId)
       .map(({ partition, replicaId }) => ({
-        group: { topicId, partition },
+        shard: { topicId, partition },
         replicaId,
         deletedIndex,
         scope: 'topic' as const,
@@ -99,7 +99,7 @@ export function dropOrdersOf(state: MetadataState, nodeId: string): DropOrder[] 
   const alone = [...state.replicaTombstones.values()]
     .filter((tombstone) => tombstone.nodeId === nodeId)
     .map(({ topicId, partition, replicaId, deletedIndex }) => ({
-      group: { topicId, partition },
+      shard: { topicId, partition },
       replicaId,
       deletedIndex,
       scope: 'replica' as const,
@@ -112,22 +112,22 @@ export function dropOrdersOf(state: MetadataState, nodeId: string): DropOrder[] 
  * or has left, and when another replica has its place on the node, because it had lost its term and vote.
  * False for a replica that is not known.
  */
-export function isGoneForGood(state: MetadataState, group: GroupId, replicaId: number): boolean {
-  const places = placesOf(state, group)
+export function isGoneForGood(state: MetadataState, shard: ShardId, replicaId: number): boolean {
+  const places = placesOf(state, shard)
   const place = places.find((each) => each.replicaId === replicaId)
   if (place === undefined) return false
   const isReplaced = places.some(
     (other) => other.nodeId === place.nodeId && other.replicaId > replicaId,
   )
-  return isReplaced || !isAlive(state, place, group.topicId)
+  return isReplaced || !isAlive(state, place, shard.topicId)
 }
 
-/** Where replicas of the group are, those that are to go included; the preferred leader first. */
+/** Where replicas of the shard are, those that are to go included; the preferred leader first. */
 export function placesOf(
   state: MetadataState,
-  { topicId, partition }: GroupId,
+  { topicId, partition }: ShardId,
 ): readonly ReplicaPlace[] {
-  if (topicId === metadataGroup.topicId) {
+  if (topicId === metadataShard.topicId) {
     const { voters, learners, removing } = state.metadataPlaces
     return [...voters, ...learners, ...removing]
   }
@@ -136,10 +136,10 @@ export function placesOf(
   return [...places.replicas, ...places.removing, ...(places.first ?? [])]
 }
 
-/** What a group's own configuration is to become; undefined when the group is none. */
-export function desiredOf(state: MetadataState, group: GroupId): DesiredConfiguration | undefined {
-  if (group.topicId === metadataGroup.topicId) return state.metadataPlaces
-  const places = state.topics.get(group.topicId)?.partitions[group.partition]
+/** What a shard's own configuration is to become; undefined when the shard is none. */
+export function desiredOf(state: MetadataState, shard: ShardId): DesiredConfiguration | undefined {
+  if (shard.topicId === metadataShard.topicId) return state.metadataPlaces
+  const places = state.topics.get(shard.topicId)?.partitions[shard.partition]
   if (places === undefined) return undefined
   const { replicas: voters, removing, changedIndex } = places
   const desired = { voters, learners: [], removing }

@@ -12,7 +12,7 @@ import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
 import { ReplicaShell } from '../replication/replica-shell.ts'
 import type { ShellOwner } from '../replication/shell-owner.ts'
 import type { StateReader } from '../replication/state-intake.ts'
-import { type GroupKey, groupKey, type LogEntry } from '../storage/log/log-entry.ts'
+import { type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
 import { type ApplyResult, PartitionMachine } from './machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
@@ -25,7 +25,7 @@ type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'hea
 
 export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<PartitionMachine> {
   readonly #options: PartitionActorOptions
-  readonly #key: GroupKey
+  readonly #key: ShardKey
   #context!: ActorContext<PartitionMessage>
   #shell!: ReplicaShell<PartitionMachine>
   #leader: PartitionLeader | undefined
@@ -41,7 +41,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   constructor(options: PartitionActorOptions) {
     this.#options = options
-    this.#key = groupKey(options.group)
+    this.#key = shardKey(options.shard)
   }
 
   get rule(): { readonly retentionMs: number; readonly retentionBytes: number } {
@@ -153,7 +153,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#options.hosted(host)
     // An incarnation before this one may have led.
     this.#tellLeader(host.term, undefined)
-    this.#options.events.settled(this.#options.group)
+    this.#options.events.settled(this.#options.shard)
     const early = this.#early
     this.#early = []
     for (const message of early) this.#receive(message, host)
@@ -182,7 +182,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   changed(now: ReplicasNow, done: () => void): void {
-    this.#options.replicasChanged(this.#options.group, now, done)
+    this.#options.replicasChanged(this.#options.shard, now, done)
   }
 
   proposed(entry: LogEntry): void {
@@ -240,7 +240,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#close()
     // What the others do without this replica is theirs; it leads nothing any more.
     this.#tellLeader(this.#shell.host?.term ?? 0, undefined)
-    this.#options.events.settled(this.#options.group)
+    this.#options.events.settled(this.#options.shard)
   }
 
   // ── serving ────────────────────────────────────────────────────────────────────────────────
@@ -258,7 +258,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   #refuse(message: ServedCommand): void {
-    refuse(message, this.#options.group, this.#leaderAddress())
+    refuse(message, this.#options.shard, this.#leaderAddress())
   }
 
   /** Answers everybody who waits here. */
@@ -280,7 +280,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   #tellLeader(term: number, node: string | undefined): void {
-    const { topicId, partition } = this.#options.group
+    const { topicId, partition } = this.#options.shard
     const hint = { topicId, partition, term }
     this.#options.events.leaderChanged(node === undefined ? hint : { ...hint, node })
   }
@@ -328,7 +328,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   #describe(): ReplicaDescription {
     return describeReplica({
-      group: this.#options.group,
+      shard: this.#options.shard,
       node: this.#options.node,
       host: this.#shell.host,
       machine: this.#shell.machine,

@@ -4,19 +4,19 @@
 import type { ActorRef } from '@quorate/actors'
 import type { PartitionPlaces } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
-import { type GroupId, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { PartitionMessage } from './partition-message.ts'
 
 type RaftArrival = Extract<PartitionMessage, { type: 'raft' }>
 
 /**
  * creating: files are being made. running: its actor lives. dropping: its topic is deleted or it is
- * no more of its group, files are being removed. gone: they are removed. amnesiac: must exist, but its files are not there.
+ * no more of its shard, files are being removed. gone: they are removed. amnesiac: must exist, but its files are not there.
  */
 export type ReplicaState = 'creating' | 'running' | 'dropping' | 'gone' | 'amnesiac'
 
 export interface HostedReplica {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   /** Metadata index of the entry that ordered it; 0 when only its removal is known. */
   readonly createdIndex: number
@@ -48,17 +48,17 @@ export class PartitionDirectory {
   /** By topic id, then by partition. */
   readonly #topics = new Map<number, (HostedReplica | undefined)[]>()
 
-  get({ topicId, partition }: GroupId): HostedReplica | undefined {
+  get({ topicId, partition }: ShardId): HostedReplica | undefined {
     return this.#topics.get(topicId)?.[partition]
   }
 
-  /** Where to send what is meant for this group; undefined while it is not running here. */
-  ref(group: GroupId): ActorRef<PartitionMessage> | undefined {
-    return this.get(group)?.ref
+  /** Where to send what is meant for this shard; undefined while it is not running here. */
+  ref(shard: ShardId): ActorRef<PartitionMessage> | undefined {
+    return this.get(shard)?.ref
   }
 
   put(replica: HostedReplica): void {
-    const { topicId, partition } = replica.group
+    const { topicId, partition } = replica.shard
     const partitions = this.#topics.get(topicId)
     if (partitions !== undefined) partitions[partition] = replica
     else {
@@ -68,7 +68,7 @@ export class PartitionDirectory {
     }
   }
 
-  remove({ topicId, partition }: GroupId): void {
+  remove({ topicId, partition }: ShardId): void {
     const partitions = this.#topics.get(topicId)
     if (partitions === undefined) return
     delete partitions[partition]
@@ -93,9 +93,9 @@ export class PartitionDirectory {
     return count
   }
 
-  amnesiac(): GroupKey[] {
-    const keys: GroupKey[] = []
-    for (const { state, group } of this.all()) if (state === 'amnesiac') keys.push(groupKey(group))
+  amnesiac(): ShardKey[] {
+    const keys: ShardKey[] = []
+    for (const { state, shard } of this.all()) if (state === 'amnesiac') keys.push(shardKey(shard))
     return keys
   }
 

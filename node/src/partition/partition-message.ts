@@ -12,8 +12,8 @@ import type {
 } from '@quorate/protocol'
 import type { ReplicaId } from '@quorate/raft'
 import type { Caller } from '../caller.ts'
-import type { HealthMessage } from '../replication/group-health.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
+import type { HealthMessage } from '../replication/shard-health.ts'
 import type { ReplicaDescription } from './replica-description.ts'
 
 export interface WriteCommand {

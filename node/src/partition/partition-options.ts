@@ -7,20 +7,20 @@ import type { LeaderHint } from '../replication/leader-table.ts'
 import type { DesiredConfiguration, ReplicasNow } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import type { ShellOptions } from '../replication/shell-owner.ts'
-import type { GroupId, GroupKey } from '../storage/log/log-entry.ts'
+import type { ShardId, ShardKey } from '../storage/log/log-entry.ts'
 
 export interface PartitionEvents {
   /** The replica has been read back from disk, or has halted: it is as ready as it gets. */
-  settled(group: GroupId): void
+  settled(shard: ShardId): void
   leaderChanged(hint: LeaderHint): void
   /** Why retention of a partition led here waits; undefined when it does not any more. */
-  retentionHeld(group: GroupKey, reason: string | undefined): void
+  retentionHeld(shard: ShardKey, reason: string | undefined): void
   /** This replica cannot go on. */
-  halted(group: GroupKey): void
+  halted(shard: ShardKey): void
 }
 
 export interface PartitionActorOptions extends ShellOptions {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly node: string
   readonly config: TopicConfig
   readonly events: PartitionEvents
@@ -28,12 +28,12 @@ export interface PartitionActorOptions extends ShellOptions {
   readonly level: ClusterLevel
   /** Undefined when the replica ends, or begins anew. */
   hosted(host: RaftHost | undefined): void
-  /** Replica the metadata group wants to lead, as known now. */
+  /** Replica the metadata shard wants to lead, as known now. */
   preferred(): ReplicaId | undefined
-  /** What the group's configuration is to become, as known now. */
+  /** What the shard's configuration is to become, as known now. */
   desired(): DesiredConfiguration | undefined
-  /** To be told to the metadata group. `done` once it has taken or refused it. */
-  replicasChanged(group: GroupId, now: ReplicasNow, done: () => void): void
+  /** To be told to the metadata shard. `done` once it has taken or refused it. */
+  replicasChanged(shard: ShardId, now: ReplicasNow, done: () => void): void
   addressOf(node: string): string | undefined
   /** Wall clock; undefined while it cannot be trusted with retiring records by age. */
   trustedWallMs(): number | undefined
@@ -42,7 +42,7 @@ export interface PartitionActorOptions extends ShellOptions {
 /** The same for every partition of the node. */
 export type PartitionSurroundings = Omit<
   PartitionActorOptions,
-  | 'group'
+  | 'shard'
   | 'config'
   | 'nodes'
   | 'history'

@@ -1,7 +1,7 @@
 // What a replica answers to commands it may not serve: not the leader, and, when it is known, who is.
 // Nothing of a refused command was done, so the refusal is certain.
 import type { FetchReply, WriteResult } from '@quorate/protocol'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import type { ServedCommand } from './partition-message.ts'
 
 /** A leader as clients reach it. */
@@ -13,16 +13,16 @@ export interface LeaderAddress {
 
 export function refuse(
   command: ServedCommand,
-  group: GroupId,
+  shard: ShardId,
   leader: LeaderAddress | undefined,
 ): void {
-  if (command.type === 'write') command.respond(refusedWrite(group, leader))
+  if (command.type === 'write') command.respond(refusedWrite(shard, leader))
   else if (command.type === 'fetch') command.respond(refusedFetch(leader))
   else command.respond({ error: 'QUORATE_NOT_LEADER' })
 }
 
 export function refusedWrite(
-  { topicId, partition }: GroupId,
+  { topicId, partition }: ShardId,
   leader: LeaderAddress | undefined,
 ): WriteResult {
   const place = { topicId, partition, error: 'QUORATE_NOT_LEADER', offset: -1 } as const

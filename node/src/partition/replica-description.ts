@@ -1,30 +1,30 @@
 // One replica as `topic describe` shows it. Reads, decides nothing.
 import type { ReplicaState } from '@quorate/protocol'
-import type { GroupNodes } from '../replication/group-nodes.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
+import type { ShardNodes } from '../replication/shard-nodes.ts'
 import { chainText } from '../storage/log/chain.ts'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import type { PartitionMachine } from './machine.ts'
 
-/** The state as the API shows it, with the group it belongs to. */
-export type ReplicaDescription = ReplicaState & GroupId
+/** The state as the API shows it, with the shard it belongs to. */
+export type ReplicaDescription = ReplicaState & ShardId
 
 export interface DescribedReplica {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly node: string
   /** Absent while the replica is being read back from disk. */
   readonly host: RaftHost | undefined
   readonly machine: PartitionMachine | undefined
   readonly halted: string | undefined
   readonly heldBy: string | undefined
-  readonly nodes: GroupNodes
+  readonly nodes: ShardNodes
 }
 
 export function describeReplica(replica: DescribedReplica): ReplicaDescription {
-  const { group, node, host, machine, halted, heldBy, nodes } = replica
+  const { shard, node, host, machine, halted, heldBy, nodes } = replica
   const point = host?.log.pointAt(host.commit)
   return {
-    ...group,
+    ...shard,
     node,
     replicaId: host?.replicaId ?? 0,
     role: halted !== undefined ? 'halted' : (host?.role ?? 'recovering'),
@@ -47,7 +47,7 @@ export function describeReplica(replica: DescribedReplica): ReplicaDescription {
 /** What makes it less than a voter with a whole log. */
 function standingOf(
   host: RaftHost,
-  nodes: GroupNodes,
+  nodes: ShardNodes,
 ): Pick<ReplicaState, 'learner' | 'condition' | 'waitsFor'> {
   const { configuration, condition, waitsFor } = host.inspect()
   const isLearner = configuration.learners?.includes(host.replicaId) === true

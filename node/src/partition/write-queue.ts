@@ -3,7 +3,7 @@
 // log. Every write is answered exactly once, and one whose fate is open when leadership ends is
 // answered as unknown, never as failed.
 import type { ErrorCode, WriteResult } from '@quorate/protocol'
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import type { WriteCommand } from './partition-message.ts'
 import type { LeaderAddress } from './refusal.ts'
 
@@ -14,15 +14,15 @@ interface Waiter {
 }
 
 export class WriteQueue {
-  readonly #group: GroupId
+  readonly #shard: ShardId
   #gathered: WriteCommand[] = []
   #gatheredBytes = 0
   #waitingBytes = 0
   /** Writes answered by the entry at an index; several when a batch was sent again. */
   readonly #waiting = new Map<number, Waiter[]>()
 
-  constructor(group: GroupId) {
-    this.#group = group
+  constructor(shard: ShardId) {
+    this.#shard = shard
   }
 
   get gatheredBytes(): number {
@@ -70,12 +70,12 @@ export class WriteQueue {
 
   /** A resend answered here is no duplicate to its sender: it has never had an answer. */
   succeed(write: WriteCommand, offset: number): void {
-    const { topicId, partition } = this.#group
+    const { topicId, partition } = this.#shard
     write.respond({ topicId, partition, offset, duplicate: false })
   }
 
   refuse(write: WriteCommand, error: ErrorCode, leader?: LeaderAddress, detail?: string): void {
-    const { topicId, partition } = this.#group
+    const { topicId, partition } = this.#shard
     const result: WriteResult = {
       topicId,
       partition,

@@ -28,7 +28,7 @@ export class WriteService implements LeaderService {
 
   constructor(leadership: Leadership) {
     this.#leadership = leadership
-    this.#queue = new WriteQueue(leadership.host.group)
+    this.#queue = new WriteQueue(leadership.host.shard)
   }
 
   write(command: WriteCommand, handingOver: boolean): void {

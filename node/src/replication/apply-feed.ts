@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import type { NodeProbe } from '../probes.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog } from '../storage/storage.ts'
+import type { ShardLog } from '../storage/storage.ts'
 
 const applyBytesMax = 4 * 1024 * 1024
 
@@ -27,7 +27,7 @@ export interface AppliedRead {
 
 export class ApplyFeed {
   readonly #key: string
-  readonly #log: GroupLog
+  readonly #log: ShardLog
   readonly #owner: FeedOwner
   /** Invariant: #applied ≤ #commit ≤ log.lastIndex. */
   #applied: number
@@ -39,7 +39,7 @@ export class ApplyFeed {
   #epoch = 0
   #stopped = false
 
-  constructor(key: string, log: GroupLog, owner: FeedOwner, applied: number, commit: number) {
+  constructor(key: string, log: ShardLog, owner: FeedOwner, applied: number, commit: number) {
     this.#key = key
     this.#log = log
     this.#owner = owner

@@ -1,11 +1,12 @@
 // Whom a damaged replica waits for when nobody may lead and nothing can be decided about a hole: says so to
 // a person, and waits no longer for whoever is gone for good. Looked at by replica-shell.ts.
-import type { GroupNodes } from './group-nodes.ts'
+
 import type { RaftHost } from './raft-host.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 import type { IsGone } from './shell-owner.ts'
 
 export interface AwaitedOptions {
-  readonly nodes: GroupNodes
+  readonly nodes: ShardNodes
   readonly isGone: IsGone
   event(name: string, fields: Readonly<Record<string, unknown>>): void
 }
@@ -35,7 +36,7 @@ export class AwaitedReplicas {
     const { nodes, isGone, event } = this.#options
     const gone = host.inspect().waitsFor.filter((replica) => {
       const node = nodes.nodeOf(replica)
-      return node !== undefined && isGone(host.group, replica, node)
+      return node !== undefined && isGone(host.shard, replica, node)
     })
     if (gone.length === 0) return
     const names = gone.map((replica) => nodes.nodeOf(replica)!)

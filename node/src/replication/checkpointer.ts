@@ -2,16 +2,16 @@
 // disk holds its index, one at a time: no checkpoint covers what the WAL has not synced. One that
 // could not be written is tried again. Knows nothing of what the state means. Fed by the partition
 // and metadata actors; next stop: storage/checkpoints/checkpoint-store.ts.
-import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { Checkpoint, GroupLog, Storage } from '../storage/storage.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
+import type { Checkpoint, ShardLog, Storage } from '../storage/storage.ts'
 
 /** States held in memory; above it the oldest is let go, and retention takes a later one. */
 const waitingMax = 8
 
 export class Checkpointer {
-  readonly #key: GroupKey
+  readonly #key: ShardKey
   readonly #storage: Storage
-  readonly #log: GroupLog
+  readonly #log: ShardLog
   /** Called out of storage's turn with the outcome of one file; its owner calls `written` later. */
   readonly #saved: (index: number, error: Error | undefined) => void
   readonly #waiting: Checkpoint[] = []
@@ -22,9 +22,9 @@ export class Checkpointer {
   #lastIndex: number
 
   constructor(
-    key: GroupKey,
+    key: ShardKey,
     storage: Storage,
-    log: GroupLog,
+    log: ShardLog,
     lastIndex: number,
     saved: (index: number, error: Error | undefined) => void,
   ) {

@@ -7,7 +7,7 @@ import { sameChain } from '../storage/log/chain.ts'
 import { encodeConfiguration, type NodeOf } from '../storage/log/configuration-entry.ts'
 import { makeEntry, verifyEntry } from '../storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog } from '../storage/storage.ts'
+import type { ShardLog } from '../storage/storage.ts'
 
 /** Entries on their way into the log: each is chained to the one before it as it is added. */
 export class EntryRun {
@@ -75,7 +75,7 @@ export function firstDamage(
 }
 
 /** Whether a log has an entry, the same to the hash. */
-export function heldBy(log: Pick<GroupLog, 'lastIndex' | 'pointAt'>): (entry: LogEntry) => boolean {
+export function heldBy(log: Pick<ShardLog, 'lastIndex' | 'pointAt'>): (entry: LogEntry) => boolean {
   return (entry) => {
     if (entry.index > log.lastIndex) return false
     const point = log.pointAt(entry.index)

@@ -46,7 +46,7 @@ export class HostTimer implements Beating {
     this.#wakeMs = Number.POSITIVE_INFINITY
   }
 
-  /** Other groups beat after this one: it throws nothing. */
+  /** Other shards beat after this one: it throws nothing. */
   beat(dueMs: number): void {
     if (dueMs !== this.#wakeMs || this.#ended) return
     try {
@@ -66,13 +66,13 @@ export class HostTimer implements Beating {
     }
   }
 
-  /** The replica is no more, or another host goes on: this one speaks for the group no longer. */
+  /** The replica is no more, or another host goes on: this one speaks for the shard no longer. */
   end(): void {
     this.#ended = true
   }
 
   /**
-   * A time shared with other groups at which to look again: that of a heartbeat, or the last one before
+   * A time shared with other shards at which to look again: that of a heartbeat, or the last one before
    * an election time-out, which is mostly put off by then.
    */
   #sharedBefore(deadline: number): number | undefined {

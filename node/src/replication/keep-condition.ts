@@ -2,7 +2,7 @@
 // gone, or that all of them are there again. And tells a person. Previous stop: raft-host.ts; next:
 // the hard state in storage.
 import type { RaftEffect } from '@quorate/raft'
-import type { GroupKey, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardKey } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { RaftHostOwner } from './raft-owner.ts'
 
@@ -13,7 +13,7 @@ export type ConditionEffect = Extract<
 
 export function keepCondition(
   effect: ConditionEffect,
-  key: GroupKey,
+  key: ShardKey,
   storage: Storage,
   owner: Pick<RaftHostOwner, 'completeLater' | 'event'>,
 ): void {

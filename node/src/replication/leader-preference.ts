@@ -16,7 +16,7 @@ export interface Leadership {
   readonly preferredUp?: boolean
 }
 
-/** A group this young has hardly been used: its first leader is whoever woke first. */
+/** A shard this young has hardly been used: its first leader is whoever woke first. */
 const youngIndexes = 16
 const settleYoungMs = 1000
 const settleMs = 15_000

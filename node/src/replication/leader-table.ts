@@ -1,12 +1,12 @@
-// What this node has heard of who leads which group. A hint only: a partition's own Raft group is
+// What this node has heard of who leads which shard. A hint only: a partition's own shard is
 // the authority. The highest term wins; within a term a known leader is never replaced by nobody.
 // Fed by local replicas and by the mesh; read by handlers and pushed to clients.
-import type { GroupId } from '../storage/log/log-entry.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 
 export interface LeaderHint {
   readonly topicId: number
   readonly partition: number
-  /** Absent while the group is known to have no leader in this term. */
+  /** Absent while the shard is known to have no leader in this term. */
   readonly node?: string
   readonly term: number
 }
@@ -30,7 +30,7 @@ export class LeaderTable {
     return true
   }
 
-  get({ topicId, partition }: GroupId): LeaderHint | undefined {
+  get({ topicId, partition }: ShardId): LeaderHint | undefined {
     return this.#topics.get(topicId)?.get(partition)
   }
 

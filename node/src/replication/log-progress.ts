@@ -1,5 +1,5 @@
 // How far a machine has got in its log, where the log begins and where its segments end. Shared by
-// the partition and the metadata machine, because every group rolls, checkpoints and retires its
+// the partition and the metadata machine, because every shard rolls, checkpoints and retires its
 // log by the same rules. All of it is a function of the entries, so every replica ends its segments
 // and takes its checkpoints at the same indexes. It must, since a log can only begin where every
 // replica has a checkpoint, and files can only go as a whole. Knows nothing of what entries mean.

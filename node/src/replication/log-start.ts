@@ -6,7 +6,7 @@ import type { Chain } from '@quorate/raft'
 import { chainText, parseChainText } from '../storage/log/chain.ts'
 
 export interface LogStart {
-  /** Last index removed. The machine state at this index is the group's Raft snapshot. */
+  /** Last index removed. The machine state at this index is the shard's Raft snapshot. */
   readonly index: number
   /** First offset that can still be read. */
   readonly offset: number

@@ -3,21 +3,21 @@
 // decides nothing about what a damaged replica may do meanwhile. Previous stop: replica-shell.ts.
 import type { ReplicaId } from '@quorate/raft'
 import type { Mesh } from '../mesh/mesh.ts'
-import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { RecoveredGroup, Storage } from '../storage/storage.ts'
-import type { GroupNodes } from './group-nodes.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
+import type { RecoveredShard, Storage } from '../storage/storage.ts'
 import { fetchOver } from './peer-fetch.ts'
 import type { RaftHost } from './raft-host.ts'
 import { decodeFound, entriesQuestion } from './repair-codec.ts'
 import { peerNodes, RepairDriver } from './repair-driver.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 import { decodeStatePiece, stateQuestion } from './state-codec.ts'
 import { StateFetch, type StateFetchOptions } from './state-fetch.ts'
 import type { StateSink } from './state-intake.ts'
 
 export interface LostPartsOptions {
-  readonly key: GroupKey
-  readonly recovered: RecoveredGroup
-  readonly nodes: GroupNodes
+  readonly key: ShardKey
+  readonly recovered: RecoveredShard
+  readonly nodes: ShardNodes
   readonly storage: Storage
   readonly mesh: Pick<Mesh, 'request'>
   stateSink(): StateSink

@@ -1,18 +1,18 @@
-// Moves the configuration of a group that this replica leads towards what the metadata want, one
+// Moves the configuration of a shard that this replica leads towards what the metadata want, one
 // step at each look, and tells when it is there. What the next step is decides membership.ts; what
 // may be proposed the raft package. Driven by replica-shell.ts, for partitions and for the metadata
-// group alike; lives as long as one leadership.
+// shard alike; lives as long as one leadership.
 import type { Clock } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupNodes } from './group-nodes.ts'
 import { handOversMax, type MembershipStep, nextStep } from './membership.ts'
 import type { DesiredConfiguration, ReplicasNow } from './places.ts'
 import type { RaftHost } from './raft-host.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 
 export interface DriverSurroundings {
   readonly host: RaftHost
-  readonly nodes: GroupNodes
+  readonly nodes: ShardNodes
   readonly clock: Clock
   readonly probe: NodeProbe
   /** A peer that has not answered for so long counts as silent. */
@@ -20,7 +20,7 @@ export interface DriverSurroundings {
   desired(): DesiredConfiguration | undefined
   transfer(to: ReplicaId): void
   /**
-   * The group's committed configuration is this, and the metadata should know: replicas of before
+   * The shard's committed configuration is this, and the metadata should know: replicas of before
    * may go. `done` once they do, or will not listen.
    */
   changed(now: ReplicasNow, done: () => void): void
@@ -80,7 +80,7 @@ export class MembershipDriver {
     const { host, clock, silenceMs } = this.#around
     const inspection = host.inspect()
     const nowMs = clock.monotonicMs()
-    const group = {
+    const shard = {
       self: host.replicaId,
       configuration: inspection.configuration,
       configurationIndex: inspection.configurationIndex,
@@ -96,7 +96,7 @@ export class MembershipDriver {
         alive: session !== 0 && nowMs - heardMs < silenceMs,
       })),
     }
-    return nextStep(group, { voters, learners })
+    return nextStep(shard, { voters, learners })
   }
 
   #tell(now: ReplicasNow): void {

@@ -1,5 +1,5 @@
-// The next step on a group's way from the configuration in force to the one that is wanted. Pure:
-// what the leader knows of its group goes in, one step or the reason for waiting comes out; asked
+// The next step on a shard's way from the configuration in force to the one that is wanted. Pure:
+// what the leader knows of its shard goes in, one step or the reason for waiting comes out; asked
 // again whenever something may have changed. Whoever is to vote first learns the whole log; voters
 // then change at once, through a joint configuration; a leader that is to go hands over before. The
 // raft package knows which steps are legal, this file which are wise.
@@ -20,7 +20,7 @@ export interface PeerState {
   readonly alive: boolean
 }
 
-export interface GroupState {
+export interface ShardState {
   readonly self: ReplicaId
   /** In force. */
   readonly configuration: Configuration
@@ -52,29 +52,29 @@ export type MembershipStep =
       readonly reason: WaitReason
       readonly replicas: readonly ReplicaId[]
     }
-  /** The group is what it is to be. */
+  /** The shard is what it is to be. */
   | { readonly kind: 'done' }
 
 /** Entries that may still be on their way to a replica that keeps up under load. */
 const lagMax = 256
 export const handOversMax = 3
 
-export function nextStep(group: GroupState, target: ConfigurationTarget): MembershipStep {
-  if (!group.settled || group.transferring) return wait('change-under-way', [])
-  const next = nextConfiguration(group.configuration, target)
+export function nextStep(shard: ShardState, target: ConfigurationTarget): MembershipStep {
+  if (!shard.settled || shard.transferring) return wait('change-under-way', [])
+  const next = nextConfiguration(shard.configuration, target)
   if (next === undefined) {
-    return group.configuration.outgoing === undefined
+    return shard.configuration.outgoing === undefined
       ? { kind: 'done' }
       : wait('change-under-way', [])
   }
   // Learners come and go at once: they count for nothing.
   if (next.outgoing === undefined) return { kind: 'propose', configuration: next }
-  const behind = next.voters.filter((id) => isNew(group, id) && !keepsUp(group, id))
+  const behind = next.voters.filter((id) => isNew(shard, id) && !keepsUp(shard, id))
   if (behind.length > 0) return wait('catching-up', behind)
-  const silent = next.voters.filter((id) => !isAlive(group, id))
+  const silent = next.voters.filter((id) => !isAlive(shard, id))
   if (2 * silent.length >= next.voters.length) return wait('too-few-alive', silent)
-  const heir = next.voters.includes(group.self) ? undefined : heirOf(group, next.voters)
-  if (heir !== undefined && group.handOvers < handOversMax) return { kind: 'hand-over', to: heir }
+  const heir = next.voters.includes(shard.self) ? undefined : heirOf(shard, next.voters)
+  if (heir !== undefined && shard.handOvers < handOversMax) return { kind: 'hand-over', to: heir }
   return { kind: 'propose', configuration: next }
 }
 
@@ -82,11 +82,11 @@ function wait(reason: WaitReason, replicas: readonly ReplicaId[]): MembershipSte
   return { kind: 'wait', reason, replicas }
 }
 
-function isNew({ configuration }: GroupState, id: ReplicaId): boolean {
+function isNew({ configuration }: ShardState, id: ReplicaId): boolean {
   return !configuration.voters.includes(id)
 }
 
-function isAlive({ self, peers }: GroupState, id: ReplicaId): boolean {
+function isAlive({ self, peers }: ShardState, id: ReplicaId): boolean {
   return id === self || peers.some((peer) => peer.id === id && peer.alive)
 }
 
@@ -94,14 +94,14 @@ function isAlive({ self, peers }: GroupState, id: ReplicaId): boolean {
  * It has the whole log, the entry that let it in included, but for what a replica that is never
  * behind lacks too.
  */
-function keepsUp(group: GroupState, id: ReplicaId): boolean {
-  if (id === group.self) return true
-  const peer = group.peers.find((each) => each.id === id)
+function keepsUp(shard: ShardState, id: ReplicaId): boolean {
+  if (id === shard.self) return true
+  const peer = shard.peers.find((each) => each.id === id)
   if (peer === undefined || !peer.alive || peer.incomplete) return false
-  return peer.match >= group.configurationIndex && group.lastIndex - peer.match <= lagMax
+  return peer.match >= shard.configurationIndex && shard.lastIndex - peer.match <= lagMax
 }
 
 /** Voter of both that keeps up, in the order of preference: who leads on when this leader goes. */
-function heirOf(group: GroupState, voters: readonly ReplicaId[]): ReplicaId | undefined {
-  return voters.find((id) => id !== group.self && !isNew(group, id) && keepsUp(group, id))
+function heirOf(shard: ShardState, voters: readonly ReplicaId[]): ReplicaId | undefined {
+  return voters.find((id) => id !== shard.self && !isNew(shard, id) && keepsUp(shard, id))
 }

@@ -4,14 +4,14 @@
 import type { Configuration, RaftInput, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog } from '../storage/storage.ts'
+import type { ShardLog } from '../storage/storage.ts'
 import type { RaftHostOptions } from './raft-owner.ts'
 import { SnapshotSource } from './snapshot-source.ts'
 
 type Answer = (input: RaftInput<LogEntry>) => void
 
 export class PeerFeed {
-  readonly #log: GroupLog
+  readonly #log: ShardLog
   readonly #source: SnapshotSource
   readonly #answer: Answer
   readonly #probe: NodeProbe

@@ -1,8 +1,8 @@
-// Where replicas are: the places of a partition or of the metadata group, desired ones and those of
+// Where replicas are: the places of a partition or of the metadata shard, desired ones and those of
 // before, and what follows from them. Pure records and questions to them; who changes places is
 // execute-membership.ts.
 
-/** One replica of one partition, or of the metadata group. */
+/** One replica of one partition, or of the metadata shard. */
 export interface ReplicaPlace {
   readonly nodeId: string
   readonly replicaId: number
@@ -13,7 +13,7 @@ export interface ReplicaPlace {
 export interface PartitionPlaces {
   /** The desired set, the preferred leader first. */
   readonly replicas: readonly ReplicaPlace[]
-  /** Those of before, which serve until the group's own configuration has changed. */
+  /** Those of before, which serve until the shard's own configuration has changed. */
   readonly removing: readonly ReplicaPlace[]
   /** Metadata index of the latest change; absent while nobody is removing. */
   readonly changedIndex?: number
@@ -24,7 +24,7 @@ export interface PartitionPlaces {
   readonly first?: readonly ReplicaPlace[]
 }
 
-/** Of the metadata group itself: every node follows it. */
+/** Of the metadata shard itself: every node follows it. */
 export interface MetadataPlaces {
   readonly voters: readonly ReplicaPlace[]
   readonly learners: readonly ReplicaPlace[]
@@ -33,15 +33,15 @@ export interface MetadataPlaces {
   readonly changedIndex?: number
 }
 
-/** What a group's own configuration is to become. */
+/** What a shard's own configuration is to become. */
 export interface DesiredConfiguration extends MetadataPlaces {}
 
-/** What a group's own configuration has become, in replica ids. */
+/** What a shard's own configuration has become, in replica ids. */
 export interface ReplicasNow {
   readonly voters: readonly number[]
   readonly learners: readonly number[]
   /**
-   * The change that it is the end of. The same replicas may be wanted again later, when the group is
+   * The change that it is the end of. The same replicas may be wanted again later, when the shard is
    * on its way back to them and those that are to go still serve.
    */
   readonly changedIndex: number
@@ -72,7 +72,7 @@ export function placesAfter(
   return withFirst(places, before.first ?? before.replicas)
 }
 
-/** The group's configuration is `replicas` now. */
+/** The shard's configuration is `replicas` now. */
 export function placesSettled({ replicas, first }: PartitionPlaces): PartitionPlaces {
   return withFirst({ replicas, removing: [] }, first)
 }

@@ -17,17 +17,17 @@ import {
   type Role,
   step,
 } from '@quorate/raft'
-import { EntryType, type GroupId, groupKey, type LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog } from '../storage/storage.ts'
+import { EntryType, type LogEntry, type ShardId, shardKey } from '../storage/log/log-entry.ts'
+import type { ShardLog } from '../storage/storage.ts'
 import { type AppliedRead, ApplyFeed, type FeedOwner } from './apply-feed.ts'
 import { EntryRun, firstDamage, heldBy } from './entry-run.ts'
-import { GroupMembers } from './group-members.ts'
 import { HostTimer } from './host-timer.ts'
 import { keepCondition } from './keep-condition.ts'
 import { LogClock } from './log-clock.ts'
 import { PeerFeed } from './peer-feed.ts'
 import type { HostCompletion, RaftHostOptions, RaftHostOwner } from './raft-owner.ts'
 import { appliedAtStart, holesOf, restoreRaft } from './restore-raft.ts'
+import { ShardMembers } from './shard-members.ts'
 import { SnapshotIntake } from './snapshot-intake.ts'
 
 /** Applied entries the core keeps at most, for followers a little behind. */
@@ -36,9 +36,9 @@ const retainedEntries = 512
 const releasedAtLeast = 64
 
 export class RaftHost {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: ReplicaId
-  readonly log: GroupLog
+  readonly log: ShardLog
   readonly #key: string
   readonly #raft: Raft<LogEntry>
   readonly #options: RaftHostOptions
@@ -50,7 +50,7 @@ export class RaftHost {
   readonly #feed: ApplyFeed
   readonly #peers: PeerFeed
   readonly #intake: SnapshotIntake
-  readonly #members: GroupMembers
+  readonly #members: ShardMembers
   readonly #logClock: LogClock
   #released: number
   /** What the effects of this step ask to be given in within the same turn. */
@@ -66,15 +66,15 @@ export class RaftHost {
     const { recovered } = options
     this.#options = options
     this.#owner = owner
-    this.group = recovered.group
+    this.shard = recovered.shard
     this.replicaId = recovered.replicaId
     this.log = recovered.log
-    this.#key = groupKey(recovered.group)
+    this.#key = shardKey(recovered.shard)
     const applied = appliedAtStart(recovered)
     const commit = Math.max(applied, this.log.base.index)
     this.#holds = heldBy(this.log)
     this.#feed = this.#feedFrom(applied, commit)
-    this.#members = new GroupMembers(this.log, options.nodes, recovered.configuration)
+    this.#members = new ShardMembers(this.log, options.nodes, recovered.configuration)
     const committed = () => this.#members.committed
     this.#peers = new PeerFeed(this.#key, options, committed, (input) =>
       owner.completeLater({ kind: 'input', input }),
@@ -189,18 +189,18 @@ export class RaftHost {
 
   /**
    * Takes a message at once that only says that its sender lives, ahead of what waits in the mailbox:
-   * most messages of a node with many groups are such, and a late one costs an election. False: it has
+   * most messages of a node with many shards are such, and a late one costs an election. False: it has
    * to wait its turn.
    */
   receiveAhead(from: ReplicaId, node: string, message: RaftMessage<LogEntry>): boolean {
     if (this.#busy || this.#halted) return false
     const answer = hearRoutine(this.#raft, from, message, this.#options.clock.monotonicMs())
     if (answer === undefined) return false
-    if (answer !== 'heard') this.#options.send(node, this.group, this.replicaId, from, answer)
+    if (answer !== 'heard') this.#options.send(node, this.shard, this.replicaId, from, answer)
     return true
   }
 
-  /** Another host goes on, or none: this one speaks for its group no longer. */
+  /** Another host goes on, or none: this one speaks for its shard no longer. */
   end(): void {
     this.#timer.end()
   }
@@ -345,7 +345,7 @@ export class RaftHost {
 
   #send(to: ReplicaId, message: RaftMessage<LogEntry>): void {
     const node = this.#options.nodes.nodeOf(to)
-    if (node !== undefined) this.#options.send(node, this.group, this.replicaId, to, message)
+    if (node !== undefined) this.#options.send(node, this.shard, this.replicaId, to, message)
   }
 
   #persist(effect: Extract<RaftEffect<LogEntry>, { type: 'persist' }>): void {
@@ -437,7 +437,7 @@ export class RaftHost {
 
   /**
    * Lets go of entries that storage does not hold in memory either, and of an unused snapshot. Called now and then, since
-   * storage evicts entries of a group in which nothing happens, too.
+   * storage evicts entries of a shard in which nothing happens, too.
    */
   releaseEvicted(): void {
     if (!this.#halted) {

@@ -4,10 +4,10 @@
 import type { Clock } from '@quorate/actors'
 import type { Configuration, Draw, RaftInput, RaftMessage, ReplicaId, Role } from '@quorate/raft'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
-import type { RecoveredGroup, Storage } from '../storage/storage.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
+import type { RecoveredShard, Storage } from '../storage/storage.ts'
 import type { AppliedRead } from './apply-feed.ts'
-import type { GroupNodes } from './group-nodes.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 import type { SharedBeat } from './shared-beat.ts'
 import type { StateSink } from './state-intake.ts'
 
@@ -32,7 +32,7 @@ export interface RaftHostOwner {
   configurationChanged(configuration: Configuration, committed: boolean): void
   /** For a person to look at. */
   event(name: string, fields: Readonly<Record<string, unknown>>): void
-  /** The host itself puts this entry into the log of the group it leads. */
+  /** The host itself puts this entry into the log of the shard it leads. */
   proposed(entry: LogEntry): void
   /** The replica must not go on: its log or its disk cannot be trusted. */
   halted(reason: string): void
@@ -45,9 +45,9 @@ export interface RaftHostOwner {
 }
 
 export interface RaftHostOptions {
-  readonly recovered: RecoveredGroup
+  readonly recovered: RecoveredShard
   /** Outlives the host: what was learned stays known. */
-  readonly nodes: GroupNodes
+  readonly nodes: ShardNodes
   readonly session: number
   readonly storage: Storage
   readonly probe: NodeProbe
@@ -58,13 +58,13 @@ export interface RaftHostOptions {
   readonly timing: RaftTiming
   /** The first election time-out is so much longer: another replica campaigns at once. */
   readonly patienceMs?: number
-  /** Of all groups of the node. Without it each heartbeat is a tick of the owner. */
+  /** Of all shards of the node. Without it each heartbeat is a tick of the owner. */
   readonly beats?: Pick<SharedBeat, 'join'>
   /** Whether this node may send so much of a snapshot now. */
   admitsSnapshot(bytes: number): boolean
   send(
     toNode: string,
-    group: GroupId,
+    shard: ShardId,
     from: ReplicaId,
     to: ReplicaId,
     message: RaftMessage<LogEntry>,

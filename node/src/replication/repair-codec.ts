@@ -17,13 +17,13 @@ import {
   entryHeaderBytes,
   entryOf,
 } from '../storage/log/entry-format.ts'
-import { EntryType, type GroupKey, type LogEntry } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardKey } from '../storage/log/log-entry.ts'
 
 /** A question between nodes (handlers/node-requests.ts has the others), answered in bytes. */
 export const entriesQuestion = 'entries'
 
 export interface EntriesWanted {
-  readonly group: GroupKey
+  readonly group: ShardKey
   readonly fromIndex: number
   /** The answer may end before. */
   readonly lastIndex: number
@@ -31,9 +31,9 @@ export interface EntriesWanted {
 
 /** Undefined when it is none. */
 export function readWanted(body: Readonly<Record<string, unknown>>): EntriesWanted | undefined {
-  const { group, fromIndex, lastIndex } = body
-  if (typeof group !== 'string' || !isIndex(fromIndex) || !isIndex(lastIndex)) return undefined
-  return fromIndex <= lastIndex ? { group, fromIndex, lastIndex } : undefined
+  const { group: shard, fromIndex, lastIndex } = body
+  if (typeof shard !== 'string' || !isIndex(fromIndex) || !isIndex(lastIndex)) return undefined
+  return fromIndex <= lastIndex ? { group: shard, fromIndex, lastIndex } : undefined
 }
 
 function isIndex(value: unknown): value is number {

@@ -9,18 +9,18 @@ import type { LogPoint, ReplicaId } from '@quorate/raft'
 import { limits } from '../limits.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import { verifyEntry, verifyPayload } from '../storage/log/entry-format.ts'
-import type { GroupKey, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardKey } from '../storage/log/log-entry.ts'
 import { takesPart } from '../storage/repair/log-hole.ts'
-import type { GroupLog, LogHole, Storage } from '../storage/storage.ts'
+import type { LogHole, ShardLog, Storage } from '../storage/storage.ts'
 import type { PeerFetch } from './peer-fetch.ts'
 import type { EntriesFound, EntriesWanted } from './repair-codec.ts'
 
 export interface RepairOptions {
-  readonly key: GroupKey
-  readonly log: GroupLog
+  readonly key: ShardKey
+  readonly log: ShardLog
   readonly storage: Pick<Storage, 'repair' | 'reread'>
   readonly fetch: PeerFetch<EntriesWanted, EntriesFound>
-  /** Nodes of the group's other replicas, as far as they are known. */
+  /** Nodes of the shard's other replicas, as far as they are known. */
   peers(): readonly string[]
   /** Runs it in the replica's own turn, if the replica still lives then. */
   inTurn(run: () => void): void

@@ -1,6 +1,6 @@
-// Gives other replicas of a group the entries they cannot read any more, whoever leads: from memory
+// Gives other replicas of a shard the entries they cannot read any more, whoever leads: from memory
 // or from disk, verified there. Bounded in bytes for each question, and in all by what a node sends
-// that is not replication. Previous stop: node-mesh.ts; next: the group's log.
+// that is not replication. Previous stop: node-mesh.ts; next: the shard's log.
 import { QuorateError } from '@quorate/protocol'
 import type { ApiReply } from '../api.ts'
 import { limits } from '../limits.ts'
@@ -8,7 +8,7 @@ import type { Storage } from '../storage/storage.ts'
 import { encodeEntries, encodeRetired, readWanted } from './repair-codec.ts'
 
 export interface RepairServerOptions {
-  readonly storage: Pick<Storage, 'groups'>
+  readonly storage: Pick<Storage, 'shards'>
   /** Whether this node may send so much now. */
   admits(bytes: number): boolean
 }
@@ -24,7 +24,7 @@ export function serveEntries(
     respond(new QuorateError('QUORATE_INVALID_REQUEST', 'entries of what'))
     return
   }
-  const log = storage.groups.get(wanted.group)?.log
+  const log = storage.shards.get(wanted.group)?.log
   const { fromIndex, lastIndex } = wanted
   if (log === undefined || fromIndex > log.lastIndex) {
     respond({ payload: encodeEntries([]) })

@@ -6,26 +6,26 @@ import type { LogPoint, ProgressInspection, ReplicaId } from '@quorate/raft'
 import type { WorkName } from '../background-work.ts'
 import { limits } from '../limits.ts'
 import type { NodeProbe } from '../probes.ts'
-import type { GroupKey } from '../storage/log/log-entry.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState, Storage, StoredCheckpoint } from '../storage/storage.ts'
 import { Checkpointer } from './checkpointer.ts'
-import type { GroupNodes } from './group-nodes.ts'
 import { shouldTransfer } from './leader-preference.ts'
 import type { LogStart } from './log-start.ts'
 import type { RaftHost } from './raft-host.ts'
 import { decideRetention, type RetentionDecision, type RetentionInput } from './retention.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 
 /** Applied since a checkpoint, before another one may be provoked. */
 const fewEntries = 8
 
 export interface MaintenanceOptions {
-  readonly key: GroupKey
+  readonly key: ShardKey
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly host: RaftHost
   readonly machine: MaintainedMachine
   readonly rule: Pick<RetentionInput, 'retentionMs' | 'retentionBytes'>
-  readonly nodes: GroupNodes
+  readonly nodes: ShardNodes
   /** A leader that has not heard a peer for so long takes it for down. */
   readonly silenceMs: number
   /** The one that the machine was restored from. */

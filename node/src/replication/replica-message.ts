@@ -1,9 +1,9 @@
-// What every replica of a group is told, whatever its machine means: by peers, by storage and by its
+// What every replica of a shard is told, whatever its machine means: by peers, by storage and by its
 // own timers. Part of the mailboxes of the partition and the metadata actor; handled by
 // replica-shell.ts.
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { RecoveredGroup } from '../storage/storage.ts'
+import type { RecoveredShard } from '../storage/storage.ts'
 import type { HostCompletion } from './raft-owner.ts'
 
 export type ReplicaMessage =
@@ -31,7 +31,7 @@ export type ReplicaMessage =
   /** The tick, behind the messages that were waiting when its timer fired. */
   | { readonly type: 'tick-due' }
   | { readonly type: 'maintain' }
-  /** The group's configuration, or what is wanted of it, may have changed. */
+  /** The shard's configuration, or what is wanted of it, may have changed. */
   | { readonly type: 'members' }
   /** Storage found damage in the log. */
   | { readonly type: 'holes' }
@@ -39,10 +39,10 @@ export type ReplicaMessage =
   | { readonly type: 'repair'; readonly incarnation: number; run(): void }
   | { readonly type: 'connection-lost'; readonly node: string }
 
-/** Storage has the group's state ready for this incarnation (after the WAL barrier). */
+/** Storage has the shard's state ready for this incarnation (after the WAL barrier). */
 export interface RecoveredMessage {
   readonly type: 'recovered'
   readonly incarnation: number
   readonly error: Error | undefined
-  readonly recovered: RecoveredGroup | undefined
+  readonly recovered: RecoveredShard | undefined
 }

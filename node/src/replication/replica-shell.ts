@@ -1,5 +1,5 @@
 // One replica between its mailbox and its Raft host, the same for partitions and for the metadata
-// group: reads its state back from storage, carries completions and time to the host, applied
+// shard: reads its state back from storage, carries completions and time to the host, applied
 // entries to the machine, and sees to checkpoints and segments. What entries mean, who is served and
 // what a leader does is its owner's. Owners: partition-actor.ts, metadata-actor.ts; next stop:
 // raft-host.ts.
@@ -8,11 +8,10 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, ReplicaId, Role } from '@quorate/raft'
 import type { WorkName } from '../background-work.ts'
 import { limits } from '../limits.ts'
-import type { GroupKey, LogEntry } from '../storage/log/log-entry.ts'
-import type { RecoveredGroup } from '../storage/storage.ts'
+import type { LogEntry, ShardKey } from '../storage/log/log-entry.ts'
+import type { RecoveredShard } from '../storage/storage.ts'
 import { AwaitedReplicas } from './awaited-replicas.ts'
 import { MachineDisagreement } from './disagreement.ts'
-import { type GroupHealth, groupHealth } from './group-health.ts'
 import { LostParts } from './lost-parts.ts'
 import { MachineBuilder } from './machine-builder.ts'
 import { MembershipDriver } from './membership-driver.ts'
@@ -21,6 +20,7 @@ import { type HostCompletion, type RaftHostOwner, replicaSession } from './raft-
 import { replicaEvents, type TellEvent } from './replica-events.ts'
 import { type MaintainedMachine, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
+import { type ShardHealth, shardHealth } from './shard-health.ts'
 import type { ShellContext, ShellOptions, ShellOwner } from './shell-owner.ts'
 import type { StateSink } from './state-intake.ts'
 import { StuckHole } from './stuck-hole.ts'
@@ -30,7 +30,7 @@ const lateMs = 5
 
 export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHostOwner {
   readonly event: TellEvent
-  readonly #key: GroupKey
+  readonly #key: ShardKey
   readonly #options: ShellOptions
   readonly #owner: ShellOwner<Machine>
   readonly #context: ShellContext
@@ -48,7 +48,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   #members: MembershipDriver | undefined
 
   constructor(
-    key: GroupKey,
+    key: ShardKey,
     options: ShellOptions,
     owner: ShellOwner<Machine>,
     context: ShellContext,
@@ -83,13 +83,13 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     return this.#maintenance?.heldBy
   }
 
-  /** How the group stands, while this replica leads it. */
-  health(): GroupHealth | undefined {
+  /** How the shard stands, while this replica leads it. */
+  health(): ShardHealth | undefined {
     if (this.#host === undefined) return undefined
     const { nodes, timing } = this.#options
     const nowMs = this.#context.clock.monotonicMs()
     const nodeOf = (replica: ReplicaId) => nodes.nodeOf(replica)
-    return groupHealth(this.#host.inspect(), nodeOf, nowMs, timing.electionTimeoutMaxMs)
+    return shardHealth(this.#host.inspect(), nodeOf, nowMs, timing.electionTimeoutMaxMs)
   }
 
   /** Asks storage for the state this replica goes on from. */
@@ -113,7 +113,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     else this.halted(error?.message ?? 'the replica has no files')
   }
 
-  #begin(recovered: RecoveredGroup): void {
+  #begin(recovered: RecoveredShard): void {
     const { clock, random, incarnation } = this.#context
     const { checkpoint, log } = recovered
     const lost = this.#lostParts(recovered)
@@ -159,7 +159,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     return this.#options.timing.electionTimeoutMaxMs
   }
 
-  #lostParts(recovered: RecoveredGroup): LostParts {
+  #lostParts(recovered: RecoveredShard): LostParts {
     const { self, incarnation } = this.#context
     return new LostParts({
       ...this.#options,
@@ -184,7 +184,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   #maintenanceOf(
     host: RaftHost,
     machine: Machine,
-    { checkpoint }: RecoveredGroup,
+    { checkpoint }: RecoveredShard,
   ): ReplicaMaintenance {
     const { self, incarnation } = this.#context
     const { storage, nodes, timing, probe } = this.#options

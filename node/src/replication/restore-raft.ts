@@ -2,8 +2,8 @@
 // in this condition may do is the core's. Previous stop: raft-host.ts at its start.
 import { QuorateError } from '@quorate/protocol'
 import { createRaft, defaultRaftOptions, type Raft } from '@quorate/raft'
-import { groupKey, type LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog, RecoveredGroup } from '../storage/storage.ts'
+import { type LogEntry, shardKey } from '../storage/log/log-entry.ts'
+import type { RecoveredShard, ShardLog } from '../storage/storage.ts'
 import type { RaftHostOptions } from './raft-owner.ts'
 
 /**
@@ -11,16 +11,16 @@ import type { RaftHostOptions } from './raft-owner.ts'
  * much of it is on disk only: what is known to be committed is applied again from there. Throws
  * QUORATE_STORAGE_DAMAGED when the state before the retained log is gone.
  */
-export function appliedAtStart({ group, checkpoint, log }: RecoveredGroup): number {
+export function appliedAtStart({ shard, checkpoint, log }: RecoveredShard): number {
   if (checkpoint === undefined && log.start.index > 0) {
-    const detail = `${groupKey(group)}: no readable checkpoint at or above its log start`
+    const detail = `${shardKey(shard)}: no readable checkpoint at or above its log start`
     throw new QuorateError('QUORATE_STORAGE_DAMAGED', detail)
   }
   return checkpoint?.index ?? log.start.index
 }
 
 /** What the core has to know of the damage in a log. */
-export function holesOf(log: GroupLog): {
+export function holesOf(log: ShardLog): {
   readonly cleanThrough: number
   readonly undecided: readonly number[]
 } {

@@ -1,4 +1,4 @@
-// One timer for the heartbeats of all groups that a node leads: leaders beat at the same times (raft's
+// One timer for the heartbeats of all shards that a node leads: leaders beat at the same times (raft's
 // beat.ts), and a timer and a message for each of them would cost more than the heartbeats. It waits for
 // no actor: a node with much to do must still say that it lives. Decides nothing: each host says itself
 // when it is due, and beats or takes the tick to its actor.

@@ -5,7 +5,7 @@ import type { Clock, Random } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
 import type { BackgroundWork } from '../background-work.ts'
 import type { Mesh } from '../mesh/mesh.ts'
-import type { GroupId, LogEntry } from '../storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { ApplyHistory } from './apply-history.ts'
 import type { StateCodec } from './machine-builder.ts'
 import type { DesiredConfiguration, ReplicasNow } from './places.ts'
@@ -31,7 +31,7 @@ export interface ShellOptions
   giveUp?(): void
 }
 
-export type IsGone = (group: GroupId, replica: ReplicaId, node: string) => boolean
+export type IsGone = (shard: ShardId, replica: ReplicaId, node: string) => boolean
 
 /** What a shell uses of its actor's context. */
 export interface ShellContext {
@@ -55,7 +55,7 @@ export interface ShellOwner<Machine>
   applyEntry(machine: Machine, entry: LogEntry): AppliedFiles
   /** A run of entries was applied. */
   applied(entries: readonly LogEntry[]): void
-  /** Time for a leader to look after its group. */
+  /** Time for a leader to look after its shard. */
   maintained(maintenance: ReplicaMaintenance): void
   preferred(): ReplicaId | undefined
   /** It leads, and an entry of its own term was applied. */

@@ -5,17 +5,17 @@
 import type { Configuration, SnapshotPoint } from '@quorate/raft'
 import { sameChain } from '../storage/log/chain.ts'
 import type { InstalledSnapshot } from '../storage/storage.ts'
-import type { GroupNodes } from './group-nodes.ts'
-import { SnapshotDecoder, type SnapshotHead } from './group-snapshot.ts'
+import type { ShardNodes } from './shard-nodes.ts'
+import { SnapshotDecoder, type SnapshotHead } from './shard-snapshot.ts'
 import type { StateSink } from './state-intake.ts'
 
 export class SnapshotIntake {
-  readonly #nodes: GroupNodes
+  readonly #nodes: ShardNodes
   readonly #prepare: () => StateSink
   #coming: { readonly decoder: SnapshotDecoder; readonly sink: StateSink } | undefined
   #prepared: InstalledSnapshot | undefined
 
-  constructor(nodes: GroupNodes, prepare: () => StateSink) {
+  constructor(nodes: ShardNodes, prepare: () => StateSink) {
     this.#nodes = nodes
     this.#prepare = prepare
   }

@@ -1,4 +1,4 @@
-// How fast this node sends snapshots, all groups and peers together, so that a peer that comes back
+// How fast this node sends snapshots, all shards and peers together, so that a peer that comes back
 // after long does not take the network from produce. Pure: time goes in. What is not admitted is
 // asked for again by the core after an election time-out, so the burst holds what flows until then.
 import type { Clock } from '@quorate/actors'

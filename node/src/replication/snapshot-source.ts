@@ -1,15 +1,15 @@
 // The snapshot a leader sends: the checkpoint at log start, read through once for the checksums in its
 // header and then again piece by piece. Keeps that header and one slice while pieces are asked for.
 // Decides nothing about who needs one (the core does). Previous stop: raft-host.ts; next:
-// group-snapshot.ts for the bytes, storage for the state.
+// shard-snapshot.ts for the bytes, storage for the state.
 import { chunksOf, joinChunks } from '@quorate/protocol'
 import type { Configuration, SnapshotPoint } from '@quorate/raft'
 import { readThrough } from '../storage/checkpoints/read-through.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import type { NodeOf } from '../storage/log/configuration-entry.ts'
-import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { CheckpointSlice, GroupLog, LogMark, Storage } from '../storage/storage.ts'
-import { encodeSnapshotHeader, snapshotCrcs } from './group-snapshot.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
+import type { CheckpointSlice, LogMark, ShardLog, Storage } from '../storage/storage.ts'
+import { encodeSnapshotHeader, snapshotCrcs } from './shard-snapshot.ts'
 
 export interface SnapshotPiece {
   readonly snapshot: SnapshotPoint
@@ -19,8 +19,8 @@ export interface SnapshotPiece {
 }
 
 export interface SnapshotSurroundings {
-  readonly key: GroupKey
-  readonly log: GroupLog
+  readonly key: ShardKey
+  readonly log: ShardLog
   readonly storage: Pick<Storage, 'readCheckpoint'>
   readonly nodeOf: NodeOf
   /** The newest committed one: newer than log start does no harm, its entry follows in the log. */

@@ -11,14 +11,14 @@ import {
   writeUint64,
 } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import type { GroupKey } from '../storage/log/log-entry.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
 
 /** A question between nodes, answered in bytes. */
 export const stateQuestion = 'state'
 
 /** A state after some index of this range; `offset`: bytes of it that have come already. */
 export interface StateWanted {
-  readonly group: GroupKey
+  readonly group: ShardKey
   readonly fromIndex: number
   readonly lastIndex: number
   readonly offset: number
@@ -32,10 +32,10 @@ export interface StatePiece {
 
 /** Undefined when it is none. */
 export function readStateWanted(body: Readonly<Record<string, unknown>>): StateWanted | undefined {
-  const { group, fromIndex, lastIndex, offset } = body
-  if (typeof group !== 'string') return undefined
+  const { group: shard, fromIndex, lastIndex, offset } = body
+  if (typeof shard !== 'string') return undefined
   if (!isCount(fromIndex) || !isCount(lastIndex) || !isCount(offset)) return undefined
-  return { group, fromIndex, lastIndex, offset }
+  return { group: shard, fromIndex, lastIndex, offset }
 }
 
 function isCount(value: unknown): value is number {

@@ -6,8 +6,8 @@
 import type { LogPoint } from '@quorate/raft'
 import { limits } from '../limits.ts'
 import { sameChain } from '../storage/log/chain.ts'
-import type { GroupKey } from '../storage/log/log-entry.ts'
-import type { GroupLog, Storage } from '../storage/storage.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
+import type { ShardLog, Storage } from '../storage/storage.ts'
 import type { PeerFetch } from './peer-fetch.ts'
 import type { StatePiece, StateWanted } from './state-codec.ts'
 import type { StateSink } from './state-intake.ts'
@@ -18,13 +18,13 @@ export type FetchState = PeerFetch<StateWanted, StatePiece>
 const unansweredMax = 3
 
 export interface StateFetchOptions {
-  readonly key: GroupKey
-  readonly log: GroupLog
+  readonly key: ShardKey
+  readonly log: ShardLog
   readonly storage: Pick<Storage, 'saveCheckpoint'>
   readonly fetch: FetchState
   /** Indexes whose state is of use; undefined: none is missing. */
   missing(): { readonly fromIndex: number; readonly lastIndex: number } | undefined
-  /** Nodes of the group's other replicas, as far as they are known. */
+  /** Nodes of the shard's other replicas, as far as they are known. */
   peers(): readonly string[]
   stateSink(): StateSink
   /** Runs it in the replica's own turn, if the replica still lives then. */

@@ -9,7 +9,7 @@ import type { Storage } from '../storage/storage.ts'
 import { encodeStatePiece, readStateWanted } from './state-codec.ts'
 
 export interface StateServerOptions {
-  readonly storage: Pick<Storage, 'groups' | 'readCheckpoint'>
+  readonly storage: Pick<Storage, 'shards' | 'readCheckpoint'>
   /** Whether this node may send so much now. */
   admits(bytes: number): boolean
 }
@@ -25,8 +25,8 @@ export function serveState(
     respond(new QuorateError('QUORATE_INVALID_REQUEST', 'a state of what'))
     return
   }
-  const { group, fromIndex, lastIndex, offset } = wanted
-  const checkpoints = storage.groups.get(group)?.log.checkpoints() ?? []
+  const { group: shard, fromIndex, lastIndex, offset } = wanted
+  const checkpoints = storage.shards.get(shard)?.log.checkpoints() ?? []
   const index = checkpoints.find((each) => each >= fromIndex && each <= lastIndex)
   if (index === undefined) {
     respond({ payload: encodeStatePiece(undefined) })
@@ -36,7 +36,7 @@ export function serveState(
     respond(new QuorateError('QUORATE_OVERLOADED', 'this node has sent enough for now'))
     return
   }
-  storage.readCheckpoint(group, index, offset, (slice) => {
+  storage.readCheckpoint(shard, index, offset, (slice) => {
     const piece = slice && {
       point: slice.checkpoint,
       totalBytes: slice.checkpoint.stateBytes,

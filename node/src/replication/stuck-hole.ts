@@ -1,9 +1,9 @@
 // Finds the hole in a log that stays for ever: the other replicas have retired its entries, and retention
 // here cannot take it away. Once all that was ever confirmed here is retired too, nobody has counted on
 // what the replica still holds, and another one may take its place. Asked by replica-shell.ts.
-import type { GroupLog } from '../storage/log/log-view.ts'
+import type { ShardLog } from '../storage/log/log-view.ts'
 
-type Log = Pick<GroupLog, 'holes' | 'lastIndex'>
+type Log = Pick<ShardLog, 'holes' | 'lastIndex'>
 
 export class StuckHole {
   /** Last index of the log when damage was last found: what is behind it was never confirmed. */

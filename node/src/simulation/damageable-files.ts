@@ -1,12 +1,12 @@
 // What a node's data folder holds on a simulated disk, by kind, so that a plan of faults can aim at
 // "the second segment" and means the same after it was shrunk. Names that are synced, in one order.
 // Knows nothing of damage itself: simulated-damage.ts does.
-import { type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import {
   checkpointIndexOf,
-  groupsFolder,
   parseReplicaFolderName,
   segmentIndexOf,
+  shardsFolder,
 } from '../storage/replica-files.ts'
 import { walFolder, walNumberOf } from '../storage/wal/wal-file.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
@@ -30,7 +30,7 @@ export interface DamageableFile {
   readonly path: string
   readonly sizeBytes: number
   /** Segments and checkpoints: whose they are. */
-  readonly group?: GroupKey
+  readonly group?: ShardKey
   readonly replicaId?: number
   /** WAL file: its number. Segment: its first index. Checkpoint: its index. */
   readonly number?: number
@@ -48,11 +48,11 @@ export function damageableFiles(disk: SimulatedDisk, folder: string): Damageable
     const number = walNumberOf(name)
     if (number !== undefined) add({ kind: 'wal', path: `${walFolder(folder)}/${name}`, number })
   }
-  for (const name of view.listSync(groupsFolder(folder))) {
+  for (const name of view.listSync(shardsFolder(folder))) {
     const replica = parseReplicaFolderName(name)
     if (replica === undefined) continue
-    const owner = { group: groupKey(replica.group), replicaId: replica.replicaId }
-    const replicaPath = `${groupsFolder(folder)}/${name}`
+    const owner = { group: shardKey(replica.shard), replicaId: replica.replicaId }
+    const replicaPath = `${shardsFolder(folder)}/${name}`
     for (const each of view.listSync(replicaPath)) {
       const path = `${replicaPath}/${each}`
       const first = segmentIndexOf(each)

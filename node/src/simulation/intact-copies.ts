@@ -12,7 +12,7 @@ import {
 } from '../storage/folder/manifest.ts'
 import type { HardStateRecord } from '../storage/hard-state/hard-state-format.ts'
 import { chainText } from '../storage/log/chain.ts'
-import { type GroupId, type GroupKey, groupKey, type LogEntry } from '../storage/log/log-entry.ts'
+import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { checkpointPath, replicaFolder, replicaName } from '../storage/replica-files.ts'
 import {
   countIdentities,
@@ -40,8 +40,8 @@ export interface Copies {
 }
 
 export interface IntactReplica {
-  readonly group: GroupId
-  readonly key: GroupKey
+  readonly group: ShardId
+  readonly key: ShardKey
   readonly replicaId: number
   /** In force as far as this disk tells, and the log index that made it so. */
   readonly configuration: Configuration
@@ -131,11 +131,11 @@ function replicaOf(
   { record, copies }: IntactPair,
   wal: IntactWal,
 ): IntactReplica {
-  const { group, replicaId } = record
-  const key = groupKey(group)
-  const owner = { identity, group, replicaId }
+  const { shard, replicaId } = record
+  const key = shardKey(shard)
+  const owner = { identity, shard, replicaId }
   const path = replicaFolder(folder, key, replicaId)
-  const listed = manifest.groups.find((each) => replicaName(each) === replicaName(record))
+  const listed = manifest.shards.find((each) => replicaName(each) === replicaName(record))
   const start = logStartOf(listed)
   const entries = new Map<number, string>()
   /** Those that change members. */
@@ -157,7 +157,7 @@ function replicaOf(
   for (const index of written?.known ?? []) known.add(index)
   const from = start.index
   return {
-    group,
+    group: shard,
     key,
     replicaId,
     ...configurationOf(record, configurations, written),

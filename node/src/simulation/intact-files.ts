@@ -131,10 +131,10 @@ export function readSegment(
   if (bytes === undefined || bytes.byteLength < state.sizeBytes) return []
   const header = decodeSegmentHeader(bytes.subarray(0, blockBytes))
   if (typeof header !== 'object') return []
-  const { group, replicaId, previous } = header
+  const { shard, replicaId, previous } = header
   const isOwn =
-    group.topicId === owner.group.topicId &&
-    group.partition === owner.group.partition &&
+    shard.topicId === owner.shard.topicId &&
+    shard.partition === owner.shard.partition &&
     replicaId === owner.replicaId &&
     previous.index === state.firstIndex - 1
   const view = viewOf(bytes)

@@ -10,7 +10,7 @@ import {
   type EntryHeader,
   entryHeaderBytes,
 } from '../storage/log/entry-format.ts'
-import { type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+import { type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { walNumberOf } from '../storage/wal/wal-file.ts'
 import {
   announcedBlocks,
@@ -25,7 +25,7 @@ import type { SimulatedDisk } from './simulated-disk.ts'
 
 /** An entry that has reached the platter. */
 export interface SyncedEntry {
-  readonly group: GroupKey
+  readonly group: ShardKey
   readonly replicaId: number
   readonly header: EntryHeader
   readonly payload: Uint8Array
@@ -66,8 +66,8 @@ export class SyncedEntries {
   readonly #folder: string
   /** Of WAL files. */
   readonly #prefix: string
-  /** By group, then by replica: one that died may lie beside the one that replaces it. */
-  readonly #groups = new Map<GroupKey, Map<number, SyncedLog>>()
+  /** By shard, then by replica: one that died may lie beside the one that replaces it. */
+  readonly #shards = new Map<ShardKey, Map<number, SyncedLog>>()
   readonly #salts = new Map<number, number>()
 
   /** `folder`: the node's data folder on the disk. */
@@ -78,19 +78,19 @@ export class SyncedEntries {
     disk.onSynced((path, _position, bytes) => this.#written(path, bytes))
   }
 
-  /** Whether any replica of the group on this disk does. */
-  holds(group: GroupKey, index: number, chain: Chain): boolean {
-    for (const log of this.replicas(group).values()) if (log.holds(index, chain)) return true
+  /** Whether any replica of the shard on this disk does. */
+  holds(shard: ShardKey, index: number, chain: Chain): boolean {
+    for (const log of this.replicas(shard).values()) if (log.holds(index, chain)) return true
     return false
   }
 
-  of(group: GroupKey, replicaId: number): SyncedLog | undefined {
-    return this.#groups.get(group)?.get(replicaId)
+  of(shard: ShardKey, replicaId: number): SyncedLog | undefined {
+    return this.#shards.get(shard)?.get(replicaId)
   }
 
-  /** Of the group on this disk, by id. */
-  replicas(group: GroupKey): ReadonlyMap<number, SyncedLog> {
-    return this.#groups.get(group) ?? none
+  /** Of the shard on this disk, by id. */
+  replicas(shard: ShardKey): ReadonlyMap<number, SyncedLog> {
+    return this.#shards.get(shard) ?? none
   }
 
   /** After the disk was opened again, or crashed: with what is synced now, from the files. */
@@ -120,8 +120,8 @@ export class SyncedEntries {
 
   #play(record: DirectoryRecord, payload: Uint8Array): void {
     const { replicaId } = record
-    const group = groupKey(record.group)
-    const log = this.#logOf(group, replicaId)
+    const shard = shardKey(record.shard)
+    const log = this.#logOf(shard, replicaId)
     if (record.kind === RecordKind.dropReplica) log.clear()
     if (record.kind === RecordKind.truncateAfter) log.cutAfter(record.index)
     if (record.kind === RecordKind.resetToSnapshot) {
@@ -139,17 +139,17 @@ export class SyncedEntries {
       if (this.synced !== undefined) {
         const from = position + entryHeaderBytes
         const bytes = payload.subarray(from, from + header.payloadBytes)
-        this.synced({ group, replicaId, header, payload: bytes })
+        this.synced({ group: shard, replicaId, header, payload: bytes })
       }
       position += entryHeaderBytes + header.payloadBytes
     }
   }
 
-  #logOf(group: GroupKey, replicaId: number): SyncedLog {
-    let logs = this.#groups.get(group)
+  #logOf(shard: ShardKey, replicaId: number): SyncedLog {
+    let logs = this.#shards.get(shard)
     if (logs === undefined) {
       logs = new Map()
-      this.#groups.set(group, logs)
+      this.#shards.set(shard, logs)
     }
     let log = logs.get(replicaId)
     if (log === undefined) {

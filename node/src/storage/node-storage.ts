@@ -8,9 +8,9 @@ import { installSnapshot } from './checkpoints/snapshot-install.ts'
 import type { Disk, DiskError } from './disk/disk.ts'
 import type { Identity } from './folder/identity.ts'
 import { EntryCache } from './log/entry-cache.ts'
-import type { GroupLogState } from './log/group-log.ts'
-import type { GroupId, GroupKey, LogEntry } from './log/log-entry.ts'
-import { groupKey } from './log/log-entry.ts'
+import type { LogEntry, ShardId, ShardKey } from './log/log-entry.ts'
+import { shardKey } from './log/log-entry.ts'
+import type { ShardLogState } from './log/shard-log.ts'
 import type { TailRecord } from './log/tail.ts'
 import type { OpenedStore } from './open.ts'
 import type { StorageSettings } from './options.ts'
@@ -28,7 +28,7 @@ import type {
   Done,
   InstalledSnapshot,
   PersistRequest,
-  RecoveredGroup,
+  RecoveredShard,
   Spawner,
   Storage,
   StorageHandlers,
@@ -41,7 +41,7 @@ export class NodeStorage implements Storage {
   readonly identity: Identity
   readonly #handlers: StorageHandlers
   readonly #settings: StorageSettings
-  readonly #replicas = new Map<GroupKey, Replica>()
+  readonly #replicas = new Map<ShardKey, Replica>()
   readonly #parts: StorageParts
   readonly #cache: EntryCache
   readonly #checkpoints: CheckpointStore
@@ -95,20 +95,20 @@ export class NodeStorage implements Storage {
     return this.#lifecycle.executedIndex
   }
 
-  get groups(): ReadonlyMap<GroupKey, RecoveredGroup> {
+  get shards(): ReadonlyMap<ShardKey, RecoveredShard> {
     return new Map([...this.#replicas].map(([key, replica]) => [key, recoveredOf(replica)]))
   }
 
   createReplica(
-    group: GroupId,
+    shard: ShardId,
     replicaId: number,
     configuration: Configuration,
     hardState: HardState,
     executedIndex: number,
-    done: (error?: Error, log?: GroupLogState) => void,
+    done: (error?: Error, log?: ShardLogState) => void,
   ): void {
     const record = {
-      group,
+      shard,
       replicaId,
       configuration,
       hardState,
@@ -126,8 +126,8 @@ export class NodeStorage implements Storage {
     })
   }
 
-  dropReplica(group: GroupId, replicaId: number, executedIndex: number, done: Done): void {
-    this.#lifecycle.drop(groupKey(group), replicaId, executedIndex, (error, replica) => {
+  dropReplica(shard: ShardId, replicaId: number, executedIndex: number, done: Done): void {
+    this.#lifecycle.drop(shardKey(shard), replicaId, executedIndex, (error, replica) => {
       if (replica !== undefined) this.#cache.dropped(replica.log)
       done(error)
     })
@@ -137,8 +137,8 @@ export class NodeStorage implements Storage {
     this.#lifecycle.setExecuted(executedIndex, () => done())
   }
 
-  persist(group: GroupKey, request: PersistRequest, done: Done): void {
-    const replica = this.#replicaOf(group, done)
+  persist(shard: ShardKey, request: PersistRequest, done: Done): void {
+    const replica = this.#replicaOf(shard, done)
     if (replica === undefined) return
     const { hardState, snapshot, truncateAfter, entries } = request
     if (snapshot !== undefined) {
@@ -165,19 +165,19 @@ export class NodeStorage implements Storage {
     order.add(step)
   }
 
-  barrier(group: GroupKey, done: Done): void {
-    this.persist(group, { entries: [] }, done)
+  barrier(shard: ShardKey, done: Done): void {
+    this.persist(shard, { entries: [] }, done)
   }
 
   recover(
-    group: GroupKey,
+    shard: ShardKey,
     take: (slice: CheckpointSlice) => void,
-    done: (error?: Error, recovered?: RecoveredGroup) => void,
+    done: (error?: Error, recovered?: RecoveredShard) => void,
   ): void {
-    this.barrier(group, (error) => {
-      const replica = this.#replicas.get(group)
+    this.barrier(shard, (error) => {
+      const replica = this.#replicas.get(shard)
       if (error !== undefined || replica === undefined) {
-        done(error ?? unknownReplica(group))
+        done(error ?? unknownReplica(shard))
         return
       }
       this.#checkpoints.newest(replica.log, take, (checkpoint) => {
@@ -187,23 +187,23 @@ export class NodeStorage implements Storage {
     })
   }
 
-  saveCheckpoint(group: GroupKey, checkpoint: Checkpoint, done: Done): void {
-    const replica = this.#replicaOf(group, done)
+  saveCheckpoint(shard: ShardKey, checkpoint: Checkpoint, done: Done): void {
+    const replica = this.#replicaOf(shard, done)
     if (replica === undefined) return
     // Behind everything persisted before: no checkpoint covers what this disk does not hold.
-    this.barrier(group, (error) => {
+    this.barrier(shard, (error) => {
       if (error !== undefined) done(error)
       else this.#checkpoints.save(replica.log, checkpoint, done)
     })
   }
 
   readCheckpoint(
-    group: GroupKey,
+    shard: ShardKey,
     index: number,
     offset: number,
     done: (slice: CheckpointSlice | undefined) => void,
   ): void {
-    const replica = this.#replicas.get(group)
+    const replica = this.#replicas.get(shard)
     if (replica === undefined) this.#later(() => done(undefined))
     else this.#checkpoints.read(replica.log, index, offset, done)
   }
@@ -216,44 +216,44 @@ export class NodeStorage implements Storage {
     const owner = {
       checkpoints: this.#checkpoints,
       uncached: (bytes: number) => this.#cache.removed(bytes),
-      append: (log: GroupLogState, entries: readonly LogEntry[]) => this.#append(log, entries),
+      append: (log: ShardLogState, entries: readonly LogEntry[]) => this.#append(log, entries),
       putRecord: (each: Replica, written: () => void) => this.#putRecord(each, written),
       notSaved: (error: Error) => this.#handlers.workFailed?.('checkpoint', error),
     }
     installSnapshot(this.#parts, replica, request, owner, done)
   }
 
-  repair(group: GroupKey, hole: LogHole, entries: readonly LogEntry[], done: Done): void {
-    const replica = this.#replicaOf(group, done)
+  repair(shard: ShardKey, hole: LogHole, entries: readonly LogEntry[], done: Done): void {
+    const replica = this.#replicaOf(shard, done)
     if (replica === undefined) return
     const owner = { cache: this.#cache, damage: this.#damage }
     repairHole(this.#parts, replica, hole, entries, owner, done)
   }
 
-  reread(group: GroupKey, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void {
-    const replica = this.#replicas.get(group)
+  reread(shard: ShardKey, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void {
+    const replica = this.#replicas.get(shard)
     if (replica === undefined) this.#later(() => done())
     else rereadHole(this.#parts, replica, hole, this.#damage, done)
   }
 
-  setTailKnown(group: GroupKey, done: Done): void {
-    this.#setTail(group, false, (error) => {
-      if (error === undefined) this.#damage.tailKnown(group)
+  setTailKnown(shard: ShardKey, done: Done): void {
+    this.#setTail(shard, false, (error) => {
+      if (error === undefined) this.#damage.tailKnown(shard)
       done(error)
     })
   }
 
-  setTailUnknown(group: GroupKey, reason: string, done: Done): void {
-    this.#damage.tailUnknown(group, reason)
-    this.#setTail(group, true, done)
+  setTailUnknown(shard: ShardKey, reason: string, done: Done): void {
+    this.#damage.tailUnknown(shard, reason)
+    this.#setTail(shard, true, done)
   }
 
   damage(): readonly DamageReport[] {
     return this.#damage.reports()
   }
 
-  #setTail(group: GroupKey, tailUnknown: boolean, done: Done): void {
-    const replica = this.#replicaOf(group, done)
+  #setTail(shard: ShardKey, tailUnknown: boolean, done: Done): void {
+    const replica = this.#replicaOf(shard, done)
     if (replica === undefined) return
     replica.record = { ...replica.record, tailUnknown }
     this.#putRecord(replica, () => done())
@@ -301,7 +301,7 @@ export class NodeStorage implements Storage {
     })
   }
 
-  #committed(log: GroupLogState): void {
+  #committed(log: ShardLogState): void {
     this.#cache.trim()
     const { segmentActor, segments, walActor } = this.#parts
     if (segmentActor.looking) return
@@ -314,14 +314,14 @@ export class NodeStorage implements Storage {
     if (rolls || (isOld && movable > log.settled.index)) segments.reply({ type: 'work' })
   }
 
-  #truncate(log: GroupLogState, index: number): readonly TailRecord[] {
+  #truncate(log: ShardLogState, index: number): readonly TailRecord[] {
     const before = log.cachedBytes
     const cut = log.truncateAfter(index)
     this.#cache.removed(before - log.cachedBytes)
     return cut
   }
 
-  #append(log: GroupLogState, entries: readonly LogEntry[]): void {
+  #append(log: ShardLogState, entries: readonly LogEntry[]): void {
     const before = log.cachedBytes
     this.#parts.walActor.metrics.pendingBytes += log.append(entries)
     this.#cache.added(log, log.cachedBytes - before)
@@ -334,17 +334,17 @@ export class NodeStorage implements Storage {
   }
 
   /** Undefined, and `done` is told so on a later turn, when there is none. */
-  #replicaOf(group: GroupKey, done: Done): Replica | undefined {
-    const replica = this.#replicas.get(group)
-    if (replica === undefined) this.#later(() => done(unknownReplica(group)))
+  #replicaOf(shard: ShardKey, done: Done): Replica | undefined {
+    const replica = this.#replicas.get(shard)
+    if (replica === undefined) this.#later(() => done(unknownReplica(shard)))
     return replica
   }
 
-  #logs(): GroupLogState[] {
+  #logs(): ShardLogState[] {
     return [...this.#replicas.values()].map(({ log }) => log)
   }
 
-  #settleConfiguration(log: GroupLogState, moved: MovedConfiguration, done: () => void): void {
+  #settleConfiguration(log: ShardLogState, moved: MovedConfiguration, done: () => void): void {
     const replica = this.#replicas.get(log.key)
     if (replica?.log !== log || replica.record.configurationIndex >= moved.index) {
       this.#later(done)

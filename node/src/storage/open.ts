@@ -5,14 +5,14 @@
 import { type Disk, DiskError } from './disk/disk.ts'
 import { quorateErrorOf } from './disk/disk-error.ts'
 import { removeLeftoversSync } from './folder/leftovers.ts'
-import { type Manifest, type ManifestGroup, writeManifestsSync } from './folder/manifest.ts'
+import { type Manifest, type ManifestShard, writeManifestsSync } from './folder/manifest.ts'
 import { nodePair, type SlotContent } from './hard-state/hard-state-format.ts'
 import type { RecoveredHardState } from './hard-state/hard-state-recovery.ts'
 import { settleHardStateSync } from './hard-state/hard-state-settle.ts'
 import { isMissing, splitMissing } from './log/missing-entry.ts'
 import type { StorageSettings } from './options.ts'
 import { type RecoveredStore, readStoreSync } from './recovery.ts'
-import { groupsFolder, replicaName } from './replica-files.ts'
+import { replicaName, shardsFolder } from './replica-files.ts'
 import type { WalStart } from './wal/wal.ts'
 import { WalBatch, type WalWork } from './wal/wal-batch.ts'
 import { createWalFileSync, WalFile, walFolder } from './wal/wal-file.ts'
@@ -65,7 +65,7 @@ function syncWhatWasRead(disk: Disk, folder: string, store: RecoveredStore): voi
   for (const { log } of store.replicas) {
     if (!disk.existsSync(log.folder)) disk.makeFolderSync(log.folder)
   }
-  for (const path of [folder, walFolder(folder), groupsFolder(folder)]) disk.syncFolderSync(path)
+  for (const path of [folder, walFolder(folder), shardsFolder(folder)]) disk.syncFolderSync(path)
   for (const { log } of store.replicas) {
     // An empty one told nothing, and there may be a thousand of them.
     const { segmentList, checkpointList, folder: own } = log
@@ -82,8 +82,8 @@ function contentsOf(store: RecoveredStore): Map<number, SlotContent> {
   for (const { pair, record, isRecordNew } of store.replicas) {
     if (isRecordNew) contents.set(pair, { kind: 'replica', record })
   }
-  for (const { pair, group, replicaId, isNew } of store.lost) {
-    if (isNew) contents.set(pair, { kind: 'amnesiac', group, replicaId })
+  for (const { pair, shard, replicaId, isNew } of store.lost) {
+    if (isNew) contents.set(pair, { kind: 'amnesiac', shard, replicaId })
   }
   if (store.isExecutedIndexNew) {
     contents.set(nodePair, { kind: 'node', executedIndex: store.executedIndex })
@@ -95,18 +95,18 @@ function manifestOfLive(store: RecoveredStore): Manifest {
   const { manifest } = store.found
   const live = new Map(store.replicas.map(({ log }) => [replicaName(log), log]))
   const lost = new Set(store.lost.map(replicaName))
-  const groups: ManifestGroup[] = []
-  for (const group of manifest.groups) {
-    const log = live.get(replicaName(group))
-    if (log?.start.index === group.start.index || lost.has(replicaName(group))) groups.push(group)
+  const shards: ManifestShard[] = []
+  for (const shard of manifest.shards) {
+    const log = live.get(replicaName(shard))
+    if (log?.start.index === shard.start.index || lost.has(replicaName(shard))) shards.push(shard)
   }
   for (const log of live.values()) {
     // A reset that the WAL holds and the manifest does not know.
-    const { group, replicaId, start } = log
-    const known = groups.some((each) => replicaName(each) === replicaName(log))
-    if (!known && start.index > 0) groups.push({ group, replicaId, start, segments: [] })
+    const { shard, replicaId, start } = log
+    const known = shards.some((each) => replicaName(each) === replicaName(log))
+    if (!known && start.index > 0) shards.push({ shard, replicaId, start, segments: [] })
   }
-  return { ...manifest, sequence: manifest.sequence + 1, groups }
+  return { ...manifest, sequence: manifest.sequence + 1, shards }
 }
 
 /** A lost file is named until what is known of its content lies in a new one. */
@@ -137,8 +137,8 @@ function firstBatch(store: RecoveredStore): WalBatch | undefined {
   const add = (work: WalWork): void => batch.add(work, () => {})
   if (!isSealed(last)) for (const read of last!.read) for (const work of worksOf(read)) add(work)
   for (const { log } of store.replicas) {
-    const { group, replicaId, lastIndex } = log
-    const work = { group, replicaId, drop: false, copied: false, truncateAfter: undefined }
+    const { shard, replicaId, lastIndex } = log
+    const work = { shard, replicaId, drop: false, copied: false, truncateAfter: undefined }
     if (settles) add({ ...work, truncateAfter: lastIndex, entries: [] })
     for (const run of log.damaged.missingRuns()) add({ ...work, copied: true, entries: run })
   }
@@ -146,8 +146,8 @@ function firstBatch(store: RecoveredStore): WalBatch | undefined {
 }
 
 function worksOf({ record, entries }: ReadRecord): WalWork[] {
-  const { group, replicaId, copied, kind } = record
-  const work = { group, replicaId, copied, drop: false, truncateAfter: undefined }
+  const { shard, replicaId, copied, kind } = record
+  const work = { shard, replicaId, copied, drop: false, truncateAfter: undefined }
   switch (kind) {
     case RecordKind.dropReplica:
       return [{ ...work, drop: true, entries: [] }]

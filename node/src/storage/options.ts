@@ -18,7 +18,7 @@ export interface StorageOptions {
   readonly diskRetryMs?: number
   /** Free bytes of the volume below which records are refused; 0 for never. Default 256 MiB. */
   readonly diskReserveBytes?: number
-  /** Memory that committed entries take at most, all groups together. Default 128 MiB. */
+  /** Memory that committed entries take at most, all replicas together. Default 128 MiB. */
   readonly cacheBytesMax?: number
   /** Bytes waiting for the WAL from which on admission is refused. Default 64 MiB. */
   readonly pendingBytesMax?: number
@@ -31,7 +31,7 @@ export interface StorageOptions {
   readonly copyForwardFiles?: number
   /** Bytes between two rows of a segment's sparse index. Default 128 KiB. */
   readonly indexIntervalBytes?: number
-  /** Background reads and writes outstanding, all groups together. Default 2. */
+  /** Background reads and writes outstanding, all replicas together. Default 2. */
   readonly backgroundIoMax?: number
   /** Segment files kept open for reading. Default 128. */
   readonly openFilesMax?: number

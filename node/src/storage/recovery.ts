@@ -18,14 +18,14 @@ import { readSecretSync } from './folder/secret.ts'
 import { type LostReplica, lostReplicas } from './hard-state/amnesia.ts'
 import { hardStatePaths, nodePair } from './hard-state/hard-state-format.ts'
 import { type RecoveredHardState, recoverHardStateSync } from './hard-state/hard-state-recovery.ts'
-import { groupKey, metadataGroup, metadataKey } from './log/log-entry.ts'
+import { metadataKey, metadataShard, shardKey } from './log/log-entry.ts'
 import type { DamageReport } from './repair/log-hole.ts'
 import {
   checkpointIndexOf,
-  groupsFolder,
   parseReplicaFolderName,
   replicaFolder,
   replicaName,
+  shardsFolder,
 } from './replica-files.ts'
 import {
   buildReplica,
@@ -82,8 +82,8 @@ export function readStoreSync(disk: Disk, folder: string, mode: 'read' | 'write'
       replicas.push(buildReplica(disk, identity, candidate, replayed, events))
     }
   }
-  const folders = disk.listSync(groupsFolder(folder))
-  const recorded = [...manifest.groups.map(replicaName), ...wal.strangers.keys()]
+  const folders = disk.listSync(shardsFolder(folder))
+  const recorded = [...manifest.shards.map(replicaName), ...wal.strangers.keys()]
   const lost = lostReplicas(hard, { recorded, folders })
   const executed = executedIndexOf(hard)
   return {
@@ -115,7 +115,7 @@ function checkRebuilt(
     const replay = wal.replicas.get(replicaName(record))!
     const hasState = disk.listSync(files).some((name) => (checkpointIndexOf(name) ?? 0) > 0)
     if (segments.length === 0 && !replay.dropped && !replay.beginsKnown(hasState)) {
-      const what = `nothing else tells where the log of ${groupKey(record.group)} begins`
+      const what = `nothing else tells where the log of ${shardKey(record.shard)} begins`
       const detail = `${path} and ${other}: neither is readable, and ${what}`
       throw new QuorateError('QUORATE_STORAGE_DAMAGED', `${detail}; replace the node`)
     }
@@ -150,15 +150,15 @@ function guessedIndex(
 ): number {
   const key = metadataKey
   const logs = replicas.filter(({ log }) => log.key === key).map(({ log }) => log.lastIndex)
-  const ends = manifest.groups
-    .filter(({ group }) => groupKey(group) === key)
+  const ends = manifest.shards
+    .filter(({ shard }) => shardKey(shard) === key)
     .map(({ start, segments }) => segments.at(-1)?.last.index ?? start.index)
   const known = damaged.map((pair) => pair.known?.content)
   const before = known.map((content) => (content?.kind === 'node' ? content.executedIndex : 0))
   const names = [...folders, ...wal.strangers.keys()].map(parseReplicaFolderName)
-  const topics = names.map((name) => name?.group.topicId ?? 0)
+  const topics = names.map((name) => name?.shard.topicId ?? 0)
   const tails = [...wal.strangers]
-    .filter(([name]) => parseReplicaFolderName(name)?.group.topicId === metadataGroup.topicId)
+    .filter(([name]) => parseReplicaFolderName(name)?.shard.topicId === metadataShard.topicId)
     .map(([, last]) => last)
   return Math.max(0, ...logs, ...ends, ...tails, ...topics, ...before)
 }
@@ -170,14 +170,14 @@ function findReplicas(
   hard: RecoveredHardState,
   manifest: Manifest,
 ): FoundReplica[] {
-  const listed = new Map(manifest.groups.map((each) => [replicaName(each), each]))
+  const listed = new Map(manifest.shards.map((each) => [replicaName(each), each]))
   const replicas: FoundReplica[] = []
   for (const { pair, slot } of hard.pairs) {
     if (slot.content.kind !== 'replica') continue
     const { record } = slot.content
-    const path = replicaFolder(folder, groupKey(record.group), record.replicaId)
-    const group = listed.get(replicaName(record))
-    replicas.push(findReplica(disk, path, identity, pair, record, group))
+    const path = replicaFolder(folder, shardKey(record.shard), record.replicaId)
+    const shard = listed.get(replicaName(record))
+    replicas.push(findReplica(disk, path, identity, pair, record, shard))
   }
   return replicas
 }

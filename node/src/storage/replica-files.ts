@@ -1,11 +1,11 @@
-// Where the files of a replica lie and what they are called. Group and replica id are both in the
-// folder's name, because two replicas of one group may lie on one node (a dead one and the one that
+// Where the files of a replica lie and what they are called. Shard and replica id are both in the
+// folder's name, because two replicas of one shard may lie on one node (a dead one and the one that
 // replaces it). Indexes are padded, so that names sort as indexes do.
-import { type GroupId, type GroupKey, groupKey, parseGroupKey } from './log/log-entry.ts'
+import { parseShardKey, type ShardId, type ShardKey, shardKey } from './log/log-entry.ts'
 
 const indexDigits = 16
 
-export function groupsFolder(folder: string): string {
+export function shardsFolder(folder: string): string {
   return `${folder}/groups`
 }
 
@@ -13,30 +13,30 @@ export function trashFolder(folder: string): string {
   return `${folder}/trash`
 }
 
-export function replicaFolder(folder: string, key: GroupKey, replicaId: number): string {
-  return `${groupsFolder(folder)}/${replicaFolderName(key, replicaId)}`
+export function replicaFolder(folder: string, key: ShardKey, replicaId: number): string {
+  return `${shardsFolder(folder)}/${replicaFolderName(key, replicaId)}`
 }
 
-export function replicaFolderName(key: GroupKey, replicaId: number): string {
+export function replicaFolderName(key: ShardKey, replicaId: number): string {
   return `${key}.${replicaId}`
 }
 
-/** Names a replica on this node: group and replica id together. */
+/** Names a replica on this node: shard and replica id together. */
 export function replicaName(replica: {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
 }): string {
-  return replicaFolderName(groupKey(replica.group), replica.replicaId)
+  return replicaFolderName(shardKey(replica.shard), replica.replicaId)
 }
 
 /** Undefined for other names. */
 export function parseReplicaFolderName(
   name: string,
-): { group: GroupId; replicaId: number } | undefined {
+): { shard: ShardId; replicaId: number } | undefined {
   const match = /^(\d+-\d+)\.(\d+)$/.exec(name)
   return match === null
     ? undefined
-    : { group: parseGroupKey(match[1]!), replicaId: Number(match[2]) }
+    : { shard: parseShardKey(match[1]!), replicaId: Number(match[2]) }
 }
 
 export function segmentPath(replicaFolderPath: string, firstIndex: number): string {

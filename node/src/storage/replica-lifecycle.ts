@@ -9,25 +9,25 @@ import { FolderSync } from './disk/folder-sync.ts'
 import type { LostReplica } from './hard-state/amnesia.ts'
 import { type HardStateRecord, nodePair } from './hard-state/hard-state-format.ts'
 import type { RecoveredHardState } from './hard-state/hard-state-recovery.ts'
-import { GroupLogState } from './log/group-log.ts'
-import type { GroupKey } from './log/log-entry.ts'
-import { groupKey } from './log/log-entry.ts'
+import type { ShardKey } from './log/log-entry.ts'
+import { shardKey } from './log/log-entry.ts'
+import { ShardLogState } from './log/shard-log.ts'
 import { logBeginMark } from './log/tail.ts'
 import { Pending } from './pending.ts'
 import { PersistOrder, PersistStep } from './persist-order.ts'
 import type { Replica } from './replica.ts'
 import {
-  groupsFolder,
   replicaFolder,
   replicaFolderName,
   replicaName,
+  shardsFolder,
   trashFolder,
 } from './replica-files.ts'
 import type { StorageParts } from './storage-parts.ts'
 
 export class ReplicaLifecycle {
   readonly #parts: StorageParts
-  readonly #replicas: Map<GroupKey, Replica>
+  readonly #replicas: Map<ShardKey, Replica>
   /** Of the folder that holds those of all replicas. */
   readonly #names: FolderSync
   /** Pairs that hold no replica, for the next ones. */
@@ -37,23 +37,23 @@ export class ReplicaLifecycle {
   #executedIndex: number
   /** In both files. */
   #storedExecutedIndex: number
-  readonly #creating = new Set<GroupKey>()
+  readonly #creating = new Set<ShardKey>()
   /** Replicas whose term and vote are lost: they lie here until they are dropped. */
   readonly #lost: Map<string, LostReplica>
   readonly #underWay = new Pending()
-  /** Creations that wait until the dropped replica of their group is gone. */
-  readonly #dropping = new Map<GroupKey, (() => void)[]>()
+  /** Creations that wait until the dropped replica of their shard is gone. */
+  readonly #dropping = new Map<ShardKey, (() => void)[]>()
 
   constructor(
     parts: StorageParts,
-    replicas: Map<GroupKey, Replica>,
+    replicas: Map<ShardKey, Replica>,
     hard: RecoveredHardState,
     lost: readonly LostReplica[],
     executedIndex: number,
   ) {
     this.#parts = parts
     this.#replicas = replicas
-    this.#names = new FolderSync(parts.disk, groupsFolder(parts.folder))
+    this.#names = new FolderSync(parts.disk, shardsFolder(parts.folder))
     this.#capacity = hard.capacity
     this.#executedIndex = executedIndex
     this.#storedExecutedIndex = executedIndex
@@ -78,7 +78,7 @@ export class ReplicaLifecycle {
     executedIndex: number,
     done: (error?: Error, replica?: Replica) => void,
   ): void {
-    const key = groupKey(record.group)
+    const key = shardKey(record.shard)
     const dropping = this.#dropping.get(key)
     if (dropping !== undefined) {
       dropping.push(() => this.create(record, executedIndex, done))
@@ -91,7 +91,7 @@ export class ReplicaLifecycle {
     }
     const isLost = this.#lost.has(replicaName(record))
     if (existing !== undefined || isLost || this.#creating.has(key)) {
-      const why = isLost ? 'this replica is lost' : 'another replica of the group is on this node'
+      const why = isLost ? 'this replica is lost' : 'another replica of the shard is on this node'
       const error = new Error(`${key}: ${why}`)
       this.#parts.wal.reply({ type: 'continue', run: () => done(error) })
       return
@@ -110,7 +110,7 @@ export class ReplicaLifecycle {
   }
 
   drop(
-    key: GroupKey,
+    key: ShardKey,
     replicaId: number,
     executedIndex: number,
     done: (error?: Error, replica?: Replica) => void,
@@ -149,7 +149,7 @@ export class ReplicaLifecycle {
         this.#parts.wal.reply({
           type: 'append',
           request: {
-            group: log.group,
+            shard: log.shard,
             replicaId,
             log,
             drop: true,
@@ -180,7 +180,7 @@ export class ReplicaLifecycle {
   }
 
   #makeFolder(
-    key: GroupKey,
+    key: ShardKey,
     replicaId: number,
     done: (error: DiskError | undefined) => void,
   ): void {
@@ -237,11 +237,11 @@ export class ReplicaLifecycle {
   }
 
   #newReplica(pair: number, record: HardStateRecord): Replica {
-    const { group, replicaId } = record
-    const log = new GroupLogState({
-      group,
+    const { shard, replicaId } = record
+    const log = new ShardLogState({
+      shard,
       replicaId,
-      folder: replicaFolder(this.#parts.folder, groupKey(group), replicaId),
+      folder: replicaFolder(this.#parts.folder, shardKey(shard), replicaId),
       start: logBeginMark,
       segments: [],
       checkpoints: [],
@@ -251,7 +251,7 @@ export class ReplicaLifecycle {
   }
 
   /** Its slot says what it is: once that is free, a start takes the folder for a leftover. */
-  #dropLost(key: GroupKey, lost: LostReplica, executedIndex: number, done: () => void): void {
+  #dropLost(key: ShardKey, lost: LostReplica, executedIndex: number, done: () => void): void {
     this.#lost.delete(replicaName(lost))
     const ended = this.#underWay.begin()
     const folder = replicaFolder(this.#parts.folder, key, lost.replicaId)
@@ -274,7 +274,7 @@ export class ReplicaLifecycle {
             type: 'change',
             change: (found) => ({
               ...found,
-              groups: found.groups.filter((each) => replicaName(each) !== name),
+              shards: found.shards.filter((each) => replicaName(each) !== name),
             }),
             done: () => {
               this.#freePairs.push(pair)
@@ -286,7 +286,7 @@ export class ReplicaLifecycle {
     })
   }
 
-  #createWaiting(key: GroupKey): void {
+  #createWaiting(key: ShardKey): void {
     const waiting = this.#dropping.get(key) ?? []
     this.#dropping.delete(key)
     for (const create of waiting) create()

@@ -5,12 +5,12 @@ import { QuorateError } from '@quorate/protocol'
 import type { StoredCheckpoint } from './checkpoints/checkpoint.ts'
 import { checkCheckpointSync } from './checkpoints/checkpoint-file.ts'
 import type { Disk } from './disk/disk.ts'
-import { logStartOf, type ManifestGroup, type ManifestSegment } from './folder/manifest.ts'
+import { logStartOf, type ManifestSegment, type ManifestShard } from './folder/manifest.ts'
 import type { HardStateRecord } from './hard-state/hard-state-format.ts'
 import { sameChain } from './log/chain.ts'
-import { GroupLogState } from './log/group-log.ts'
-import { groupKey } from './log/log-entry.ts'
+import { shardKey } from './log/log-entry.ts'
 import { isChainKnown } from './log/missing-entry.ts'
+import { ShardLogState } from './log/shard-log.ts'
 import type { LogMark } from './log/tail.ts'
 import type { DamageReport, LogHole } from './repair/log-hole.ts'
 import { checkpointIndexOf, checkpointPath, segmentPath } from './replica-files.ts'
@@ -35,7 +35,7 @@ export interface RecoveredReplica {
   /** As it has to be from now on. */
   readonly record: HardStateRecord
   readonly isRecordNew: boolean
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   readonly checkpoint: StoredCheckpoint | undefined
   /** Entries that live in the WAL, in order; they are in the log already. */
   readonly walEntries: readonly ReplayedEntry[]
@@ -50,16 +50,16 @@ export function findReplica(
   identity: WalIdentity,
   pair: number,
   record: HardStateRecord,
-  group: ManifestGroup | undefined,
+  shard: ManifestShard | undefined,
 ): FoundReplica {
-  const key = groupKey(record.group)
-  const start = logStartOf(group)
+  const key = shardKey(record.shard)
+  const start = logStartOf(shard)
   const segments: Segment[] = []
   const holes: LogHole[] = []
   const reports: DamageReport[] = []
-  const owner = { identity, group: record.group, replicaId: record.replicaId }
+  const owner = { identity, shard: record.shard, replicaId: record.replicaId }
   let previous = start
-  for (const state of group?.segments ?? []) {
+  for (const state of shard?.segments ?? []) {
     const file = segmentPath(path, state.firstIndex)
     const opened = openSegmentSync(disk, file, owner, previous, state)
     if (opened instanceof Segment) segments.push(opened)
@@ -98,12 +98,12 @@ function scanFileSync(
 
 /** All entries can be read, though not the file as it is meant to be. */
 function wornReport(
-  group: string,
+  shard: string,
   state: ManifestSegment,
   file: string,
   detail: string,
 ): DamageReport {
-  return { group, state: 'faulty', file, from: 0, to: state.sizeBytes, detail }
+  return { group: shard, state: 'faulty', file, from: 0, to: state.sizeBytes, detail }
 }
 
 export function buildReplica(
@@ -114,14 +114,14 @@ export function buildReplica(
   events: StorageEvent[],
 ): RecoveredReplica {
   const { pair, folder, record: before } = found
-  const { group, replicaId } = before
+  const { shard, replicaId } = before
   const { reset, entries: walEntries } = replayed
   const indexes = disk
     .listSync(folder)
     .map(checkpointIndexOf)
     .filter((index) => index !== undefined)
-  const log = new GroupLogState({
-    group,
+  const log = new ShardLogState({
+    shard,
     replicaId,
     folder,
     start: reset ?? found.start,
@@ -132,7 +132,7 @@ export function buildReplica(
   log.append(walEntries.map(({ entry }) => entry))
   log.durableIndex = log.lastIndex
   const reports = reset === undefined ? [...found.reports] : []
-  const owner = { identity, group, replicaId }
+  const owner = { identity, shard, replicaId }
   const unusable: DamageReport[] = []
   const checkpoint = newestCheckpoint(disk, owner, log, indexes, unusable)
   for (const { file, detail } of unusable) {
@@ -154,7 +154,7 @@ export function buildReplica(
 
 function recordOf(
   before: HardStateRecord,
-  log: GroupLogState,
+  log: ShardLogState,
   { unknown }: Replayed,
 ): HardStateRecord {
   let record = before
@@ -171,7 +171,7 @@ function recordOf(
 function newestCheckpoint(
   disk: Disk,
   owner: SegmentOwner,
-  log: GroupLogState,
+  log: ShardLogState,
   indexes: readonly number[],
   reports: DamageReport[],
 ): StoredCheckpoint | undefined {
@@ -199,7 +199,7 @@ function newestCheckpoint(
 }
 
 function reasonAgainst(
-  log: GroupLogState,
+  log: ShardLogState,
   index: number,
   checkpoint: StoredCheckpoint | undefined,
 ): string | undefined {

@@ -2,30 +2,30 @@
 // Knows nothing of files.
 import { QuorateError } from '@quorate/protocol'
 import type { HardStateRecord } from './hard-state/hard-state-format.ts'
-import type { GroupLogState } from './log/group-log.ts'
-import type { GroupKey } from './log/log-entry.ts'
+import type { ShardKey } from './log/log-entry.ts'
+import type { ShardLogState } from './log/shard-log.ts'
 import type { PersistOrder } from './persist-order.ts'
-import type { RecoveredGroup } from './storage.ts'
+import type { RecoveredShard } from './storage.ts'
 
 export interface Replica {
   /** Of slots in the hard-state files. */
   readonly pair: number
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   readonly order: PersistOrder
   /** As of the newest request. */
   record: HardStateRecord
 }
 
-export function recoveredOf({ log, record }: Replica): RecoveredGroup {
-  const { group, replicaId, hardState, tailUnknown } = record
+export function recoveredOf({ log, record }: Replica): RecoveredShard {
+  const { shard, replicaId, hardState, tailUnknown } = record
   const { configuration } =
     log.configuration !== undefined && log.configuration.index > record.configurationIndex
       ? log.configuration
       : record
   const condition = tailUnknown ? 'unknown-tail' : 'clean'
-  return { group, replicaId, hardState, configuration, condition, log }
+  return { shard, replicaId, hardState, configuration, condition, log }
 }
 
-export function unknownReplica(group: GroupKey): QuorateError {
-  return new QuorateError('QUORATE_CLOSED', `there is no replica of ${group} on this node`)
+export function unknownReplica(shard: ShardKey): QuorateError {
+  return new QuorateError('QUORATE_CLOSED', `there is no replica of ${shard} on this node`)
 }

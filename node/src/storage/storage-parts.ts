@@ -10,8 +10,8 @@ import { Remover } from './disk/remover.ts'
 import type { Identity } from './folder/identity.ts'
 import { ManifestActor, type ManifestMessage } from './folder/manifest-store.ts'
 import { HardStateActor, type HardStateMessage } from './hard-state/hard-state.ts'
-import type { GroupLogState } from './log/group-log.ts'
 import { LogReader } from './log/log-reader.ts'
+import type { ShardLogState } from './log/shard-log.ts'
 import type { OpenedStore } from './open.ts'
 import type { StorageSettings } from './options.ts'
 import { Pending } from './pending.ts'
@@ -53,11 +53,11 @@ export interface StorageParts {
 
 /** What the parts ask of the storage above them. */
 export interface PartsOwner {
-  readonly logs: () => readonly GroupLogState[]
-  readonly copyForward: (log: GroupLogState, from: number, to: number) => void
+  readonly logs: () => readonly ShardLogState[]
+  readonly copyForward: (log: ShardLogState, from: number, to: number) => void
   /** Durable before `done`. */
   readonly settleConfiguration: (
-    log: GroupLogState,
+    log: ShardLogState,
     moved: MovedConfiguration,
     done: () => void,
   ) => void

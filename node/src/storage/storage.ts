@@ -1,6 +1,6 @@
 // Storage of one node while it runs: the face that the replication host and the node's supervisor
 // use. Takes persist requests into the hard-state and WAL actors in the right order, keeps each
-// group's log, creates and drops replicas. Decides nothing about terms or commits. Previous stop of
+// shard's log, creates and drops replicas. Decides nothing about terms or commits. Previous stop of
 // a write: replication/raft-host.ts; next stops: hard-state.ts, wal.ts, segment-writer.ts.
 import type { Actor, ActorRef, SpawnOptions } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
@@ -10,9 +10,9 @@ import type { Checkpoint, FrozenState, StoredCheckpoint } from './checkpoints/ch
 import type { CheckpointSlice } from './checkpoints/checkpoint-file.ts'
 import type { Disk } from './disk/disk.ts'
 import type { Identity } from './folder/identity.ts'
-import type { GroupId, GroupKey, LogEntry } from './log/log-entry.ts'
-import { groupKey } from './log/log-entry.ts'
-import type { GroupLog } from './log/log-view.ts'
+import type { LogEntry, ShardId, ShardKey } from './log/log-entry.ts'
+import { shardKey } from './log/log-entry.ts'
+import type { ShardLog } from './log/log-view.ts'
 import type { LogMark } from './log/tail.ts'
 import { NodeStorage } from './node-storage.ts'
 import { openStoreSync } from './open.ts'
@@ -25,14 +25,14 @@ import type { StorageEvent } from './wal/wal-recovery.ts'
 export type { Checkpoint, FrozenState, StoredCheckpoint } from './checkpoints/checkpoint.ts'
 export type { CheckpointSlice } from './checkpoints/checkpoint-file.ts'
 export type { Identity } from './folder/identity.ts'
-export type { GroupLog, ReadFrom, ReadLimit, SegmentSummary, TimedOffset } from './log/log-view.ts'
+export type { ReadFrom, ReadLimit, SegmentSummary, ShardLog, TimedOffset } from './log/log-view.ts'
 export type { LogMark } from './log/tail.ts'
 export type { StorageOptions } from './options.ts'
 export type { DamageReport, DamageState, HoleEvidence, LogHole } from './repair/log-hole.ts'
 export type { StorageEvent } from './wal/wal-recovery.ts'
 
-export interface RecoveredGroup {
-  readonly group: GroupId
+export interface RecoveredShard {
+  readonly shard: ShardId
   readonly replicaId: number
   readonly hardState: HardState
   /** In force at `log.base`; configuration entries after it change it. */
@@ -41,17 +41,17 @@ export interface RecoveredGroup {
   readonly condition: 'clean' | 'unknown-tail'
   /** The newest good one. Without it the machine begins empty at index 0. */
   readonly checkpoint?: StoredCheckpoint
-  readonly log: GroupLog
+  readonly log: ShardLog
 }
 
 /** A replica that may not run: its term and vote, or all of it, are lost. */
 export interface AmnesiacReplica {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly reason: string
 }
 
-/** The state of a group's machine that a leader sent, and what holds there. */
+/** The state of a shard's machine that a leader sent, and what holds there. */
 export interface InstalledSnapshot {
   readonly mark: LogMark
   readonly configuration: Configuration
@@ -92,57 +92,57 @@ export interface Storage {
   readonly identity: Identity
   /** Metadata index up to which creations are executed. */
   readonly executedIndex: number
-  readonly groups: ReadonlyMap<GroupKey, RecoveredGroup>
+  readonly shards: ReadonlyMap<ShardKey, RecoveredShard>
   /** Durable before `done`; also raises `executedIndex`. Repeating it for the same id is harmless. */
   createReplica(
-    group: GroupId,
+    shard: ShardId,
     replicaId: number,
     configuration: Configuration,
     hardState: HardState,
     executedIndex: number,
-    done: (error?: Error, log?: GroupLog) => void,
+    done: (error?: Error, log?: ShardLog) => void,
   ): void
   /** Everything of the replica goes; `done` once that is durable. An unknown replica is done with. */
-  dropReplica(group: GroupId, replicaId: number, executedIndex: number, done: Done): void
+  dropReplica(shard: ShardId, replicaId: number, executedIndex: number, done: Done): void
   /** A metadata entry was executed that creates nothing here. */
   setExecuted(executedIndex: number, done: Done): void
   /**
-   * Entries appear in the group's log at once. `done` comes in the order of the requests of a
-   * group: after hard.A, hard.B and the WAL are synced, in this order.
+   * Entries appear in the shard's log at once. `done` comes in the order of the requests of a
+   * shard: after hard.A, hard.B and the WAL are synced, in this order.
    */
-  persist(group: GroupKey, request: PersistRequest, done: Done): void
-  /** After everything persisted before for this group is on disk. */
-  barrier(group: GroupKey, done: Done): void
+  persist(shard: ShardKey, request: PersistRequest, done: Done): void
+  /** After everything persisted before for this shard is on disk. */
+  barrier(shard: ShardKey, done: Done): void
   /**
-   * What a rebuilt actor starts from: a barrier, then the group as it is now. `take` gets the slices
+   * What a rebuilt actor starts from: a barrier, then the shard as it is now. `take` gets the slices
    * of its checkpoint before; at offset 0 it begins anew, with an older one.
    */
   recover(
-    group: GroupKey,
+    shard: ShardKey,
     take: (slice: CheckpointSlice) => void,
-    done: (error?: Error, recovered?: RecoveredGroup) => void,
+    done: (error?: Error, recovered?: RecoveredShard) => void,
   ): void
   /**
-   * Fills a hole of the group's log with exactly its entries, which are verified against it again; one
+   * Fills a hole of the shard's log with exactly its entries, which are verified against it again; one
    * that takes part (log-hole.ts) also with its first entries, and what remains is a hole.
    * Durable, and the hole gone, before `done`. A hole that is gone already is done with.
    */
-  repair(group: GroupKey, hole: LogHole, entries: readonly LogEntry[], done: Done): void
+  repair(shard: ShardKey, hole: LogHole, entries: readonly LogEntry[], done: Done): void
   /**
    * Reads the bytes of a hole once more. Gives its entries when they are there after all: the hole is
    * gone then, and nothing had to be written. Nothing when they are not, or the hole is gone already.
    */
-  reread(group: GroupKey, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void
+  reread(shard: ShardKey, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void
   /** The log is known to hold everything again that was promised. Durable before `done`. */
-  setTailKnown(group: GroupKey, done: Done): void
-  setTailUnknown(group: GroupKey, reason: string, done: Done): void
+  setTailKnown(shard: ShardKey, done: Done): void
+  setTailUnknown(shard: ShardKey, reason: string, done: Done): void
   /** What was found since the start, as it stands now. */
   damage(): readonly DamageReport[]
-  /** Written once this disk holds the index; see GroupLog.checkpoints. */
-  saveCheckpoint(group: GroupKey, checkpoint: Checkpoint, done: Done): void
+  /** Written once this disk holds the index; see ShardLog.checkpoints. */
+  saveCheckpoint(shard: ShardKey, checkpoint: Checkpoint, done: Done): void
   /** One slice of its state. Undefined when there is none at that index, or none that can be read. */
   readCheckpoint(
-    group: GroupKey,
+    shard: ShardKey,
     index: number,
     offset: number,
     done: (slice: CheckpointSlice | undefined) => void,
@@ -172,8 +172,8 @@ export interface StorageHandlers {
   /** Work in the background failed and begins again: nothing is lost. */
   workFailed?(work: WorkName, error: unknown): void
   event?(event: StorageEvent): void
-  /** A read found damage; the hole is in the group's log by now. */
-  holeFound?(group: GroupKey, hole: LogHole): void
+  /** A read found damage; the hole is in the shard's log by now. */
+  holeFound?(shard: ShardKey, hole: LogHole): void
 }
 
 export interface OpenedStorage {
@@ -181,7 +181,7 @@ export interface OpenedStorage {
   /** 64 hex digits. */
   readonly secret: string
   readonly executedIndex: number
-  readonly groups: ReadonlyMap<GroupKey, RecoveredGroup>
+  readonly shards: ReadonlyMap<ShardKey, RecoveredShard>
   readonly amnesiac: readonly AmnesiacReplica[]
   readonly damage: readonly DamageReport[]
   /** What recovery found worth telling. */
@@ -198,10 +198,10 @@ export function openStorage(disk: Disk, folder: string, options: StorageOptions)
   const settings = storageSettings(options)
   const opened = openStoreSync(disk, folder, settings)
   const { store } = opened
-  const groups = new Map<GroupKey, RecoveredGroup>()
+  const shards = new Map<ShardKey, RecoveredShard>()
   for (const { record, log, checkpoint } of store.replicas) {
-    groups.set(groupKey(record.group), {
-      group: record.group,
+    shards.set(shardKey(record.shard), {
+      shard: record.shard,
       replicaId: record.replicaId,
       hardState: record.hardState,
       configuration: record.configuration,
@@ -214,8 +214,8 @@ export function openStorage(disk: Disk, folder: string, options: StorageOptions)
     identity: store.identity,
     secret: store.secret,
     executedIndex: store.executedIndex,
-    groups,
-    amnesiac: store.lost.map(({ group, replicaId, reason }) => ({ group, replicaId, reason })),
+    shards,
+    amnesiac: store.lost.map(({ shard, replicaId, reason }) => ({ shard, replicaId, reason })),
     damage: damageOf(store),
     events: store.events,
     start: (spawner, handlers) =>

@@ -3,7 +3,7 @@
 // whose every send was refused for certain. Records are known by the places that acks name, and counted
 // by content, so values may repeat. Only what is committed counts: an offset up to one that a client was
 // told of, with a content that a quorum of disks holds.
-import { groupKey } from '../storage/log/log-entry.ts'
+import { shardKey } from '../storage/log/log-entry.ts'
 import type { StoredPartition } from './stored-records.ts'
 
 /** What clients know of one topic. */
@@ -41,7 +41,7 @@ function gone({ topic, topicId, replicas, sends }: PromisedTopic, stored: Stored
   const found: string[] = []
   for (const { outcome, partition, offset, content } of sends) {
     if (outcome !== 'acked') continue
-    const { startOffset = 0, copies } = stored.get(groupKey({ topicId, partition })) ?? {}
+    const { startOffset = 0, copies } = stored.get(shardKey({ topicId, partition })) ?? {}
     if (offset < startOffset) continue
     const here = copies?.get(offset) ?? new Map<string, number>()
     const count = content === undefined ? Math.max(0, ...here.values()) : (here.get(content) ?? 0)
@@ -57,7 +57,7 @@ function tooMany({ topic, topicId, replicas, sends, known }: PromisedTopic, stor
   const quorum = quorumOf(replicas)
   const places = new Map<string, string[]>()
   for (const [partition, highest] of known) {
-    const { copies } = stored.get(groupKey({ topicId, partition })) ?? {}
+    const { copies } = stored.get(shardKey({ topicId, partition })) ?? {}
     for (const [offset, contents] of copies ?? []) {
       for (const [content, count] of contents) {
         if (offset > highest || count < quorum) continue

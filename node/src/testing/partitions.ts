@@ -1,9 +1,9 @@
-// Which machines of a test cluster cannot reach each other: groups that were parted stay so, also for
+// Which machines of a test cluster cannot reach each other: sides that were parted stay so, also for
 // machines that come later, until `heal`. The network itself knows single paths only.
 import type { SimulatedNetwork } from '../simulation/simulated-network.ts'
 
 interface Partition {
-  readonly group: readonly string[]
+  readonly side: readonly string[]
   /** Absent: everybody else. */
   readonly others: readonly string[] | undefined
 }
@@ -23,9 +23,9 @@ export class Partitions {
     this.#apply()
   }
 
-  /** Nothing passes between the groups until `end` or `heal`. */
-  begin(group: readonly string[], others: readonly string[] | undefined): Partition {
-    const partition = { group, others }
+  /** Nothing passes between the sides until `end` or `heal`. */
+  begin(side: readonly string[], others: readonly string[] | undefined): Partition {
+    const partition = { side, others }
     this.#partitions.push(partition)
     this.#apply()
     return partition
@@ -43,9 +43,9 @@ export class Partitions {
   }
 
   #apply(): void {
-    for (const { group, others } of this.#partitions) {
-      const rest = others ?? this.#machines.filter((name) => !group.includes(name))
-      for (const one of group) for (const other of rest) this.#network.cut(one, other)
+    for (const { side, others } of this.#partitions) {
+      const rest = others ?? this.#machines.filter((name) => !side.includes(name))
+      for (const one of side) for (const other of rest) this.#network.cut(one, other)
     }
   }
 }

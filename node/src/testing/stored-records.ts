@@ -3,8 +3,8 @@
 // that is worth is judged in kept-promises.ts.
 import { crc32c, decodeBatch, QuorateError } from '@quorate/protocol'
 import type { SimulatedDisk } from '../simulation/simulated-disk.ts'
-import { EntryType, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
-import { type DumpedGroup, dumpStorage } from '../storage/repair/dump.ts'
+import { EntryType, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
+import { type DumpedShard, dumpStorage } from '../storage/repair/dump.ts'
 
 /** Records of one partition, on all disks together. */
 export interface StoredPartition {
@@ -23,12 +23,12 @@ export function contentOf(value: Uint8Array | null): string {
 export function storedRecords(
   disks: readonly SimulatedDisk[],
   folder: string,
-): ReadonlyMap<GroupKey, StoredPartition> {
-  const partitions = new Map<GroupKey, StoredPartition>()
+): ReadonlyMap<ShardKey, StoredPartition> {
+  const partitions = new Map<ShardKey, StoredPartition>()
   for (const disk of disks) {
     unlessDamaged(() => {
       for (const dumped of dumpStorage(disk.syncedView(), folder).groups) {
-        const key = groupKey(dumped.group)
+        const key = shardKey(dumped.group)
         const known = partitions.get(key) ?? { startOffset: 0, copies: new Map() }
         partitions.set(key, known)
         unlessDamaged(() => add(known, dumped))
@@ -38,7 +38,7 @@ export function storedRecords(
   return partitions
 }
 
-function add(partition: StoredPartition, { logStartIndex, entries }: DumpedGroup): void {
+function add(partition: StoredPartition, { logStartIndex, entries }: DumpedShard): void {
   const { copies } = partition
   let startOffset = logStartIndex > 0 ? Number.POSITIVE_INFINITY : 0
   try {

@@ -132,17 +132,17 @@ export class TestCluster implements AsyncDisposable {
   // ── faults ─────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Nothing passes between the two groups, in both directions, until `heal`. Without `others` the
-   * group is cut off from everybody else. Groups are names of nodes, processes and clients.
+   * Nothing passes between the two sides, in both directions, until `heal`. Without `others` the
+   * side is cut off from everybody else. Sides are names of nodes, processes and clients.
    */
-  partition(group: string | readonly string[], others?: string | readonly string[]): Promise<void> {
+  partition(side: string | readonly string[], others?: string | readonly string[]): Promise<void> {
     return this.#waits.act('partition', () => {
       const known = (names: string | readonly string[]) =>
         [names].flat().map((name) => this.#world.known(name))
       const rest = others === undefined ? undefined : known(others)
-      this.#world.partitions.begin(known(group), rest)
+      this.#world.partitions.begin(known(side), rest)
       const from = rest === undefined ? 'everybody' : rest.join(', ')
-      this.#world.note(`${[group].flat().join(', ')} cut off from ${from}`)
+      this.#world.note(`${[side].flat().join(', ')} cut off from ${from}`)
     })
   }
 

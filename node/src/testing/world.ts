@@ -11,7 +11,7 @@ import { dataFolder, type SimulatedNode } from '../laboratory/cluster/simulated-
 import type { FileKind } from '../laboratory/plan/fault-table.ts'
 import type { Plan } from '../laboratory/plan/plan.ts'
 import { deliveries, usualTiming } from '../laboratory/plan/plan-menu.ts'
-import { groupKey, metadataKey, parseGroupKey } from '../storage/log/log-entry.ts'
+import { metadataKey, parseShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { invalid } from './invalid.ts'
 import { brokenPromises } from './kept-promises.ts'
 import { ObservedHistory } from './observed-history.ts'
@@ -49,8 +49,8 @@ export class World {
   /** Hosts of the test's own clients. */
   readonly #clients = new Map<string, SimulatedHost>()
   readonly #topicIds = new Map<string, number>()
-  /** Groups of topics that ever had a leader, in order of their first election. */
-  readonly #groups = new Set<string>()
+  /** Shards of topics that ever had a leader, in order of their first election. */
+  readonly #shards = new Set<string>()
 
   constructor(nodes: 1 | 3 | 5, seed: number, listener: WorldListener) {
     this.#listener = listener
@@ -144,14 +144,14 @@ export class World {
     if (topicId === undefined) {
       throw invalid(`topic ${topic} was not created by a client of this cluster`)
     }
-    return this.cluster.roles.leaderOf(groupKey({ topicId, partition }))
+    return this.cluster.roles.leaderOf(shardKey({ topicId, partition }))
   }
 
   /** Leader of the n-th partition of all topics together, counted round. */
   leaderOfNumber(number: number): string | undefined {
-    const groups = [...this.#groups]
-    if (groups.length === 0) return undefined
-    return this.cluster.roles.leaderOf(groups[number % groups.length]!)
+    const shards = [...this.#shards]
+    if (shards.length === 0) return undefined
+    return this.cluster.roles.leaderOf(shards[number % shards.length]!)
   }
 
   node(name: string): SimulatedNode {
@@ -271,14 +271,14 @@ export class World {
       this.note(`${node} ended by itself: ${reason.split('\n')[0]}`)
     }
     if (event !== 'raft.leader-elected') return
-    const { group, node } = fields as { group: string; node: string }
-    if (group !== metadataKey) this.#groups.add(group)
-    this.note(() => `${node} leads ${this.#nameOf(group)}`)
+    const { group: shard, node } = fields as { group: string; node: string }
+    if (shard !== metadataKey) this.#shards.add(shard)
+    this.note(() => `${node} leads ${this.#nameOf(shard)}`)
   }
 
-  #nameOf(group: string): string {
-    if (group === metadataKey) return 'the metadata'
-    const { topicId, partition } = parseGroupKey(group)
+  #nameOf(shard: string): string {
+    if (shard === metadataKey) return 'the metadata'
+    const { topicId, partition } = parseShardKey(shard)
     const topic = [...this.#topicIds].find(([, id]) => id === topicId)
     return `${topic?.[0] ?? `topic ${topicId}`}/${partition}`
   }

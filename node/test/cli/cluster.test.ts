@@ -12,7 +12,7 @@ import {
   runAddNode,
   runReplaceNode,
 } from '../../src/cli/cluster-change.ts'
-import { groupText, moveText, nodeList, stopText, turnedMove } from '../../src/cli/cluster-moves.ts'
+import { moveText, nodeList, shardText, stopText, turnedMove } from '../../src/cli/cluster-moves.ts'
 import { waitUntilDone } from '../../src/cli/cluster-wait.ts'
 import {
   pendingNode,
@@ -238,16 +238,16 @@ test('whoever waits for a move hears that another one has taken its place', () =
   expect(turned(state(['n1', 'n2']))).toBe('n1, n2')
 })
 
-test('lists of nodes, names of groups and the answer about a node are as people write them', () => {
+test('lists of nodes, names of shards and the answer about a node are as people write them', () => {
   expect(nodeList('n1, n2,n3')).toEqual(['n1', 'n2', 'n3'])
   expect(() => nodeList(undefined)).toThrow(UsageError)
   expect(() => nodeList('n1,,n2')).toThrow(UsageError)
-  expect(groupText({ topic: null, partition: 0 })).toBe('metadata')
-  expect(groupText({ topic: 'orders', partition: 4 })).toBe('orders/4')
+  expect(shardText({ topic: null, partition: 0 })).toBe('metadata')
+  expect(shardText({ topic: 'orders', partition: 4 })).toBe('orders/4')
   const reply = { node: 'n2', canStop: true, checked: 7, groups: [], count: 0 }
   expect(stopText(reply)).toContain('can be stopped')
-  expect(stopText({ ...reply, canStop: false, count: 1 })).toContain('1 group of 7')
-  expect(stopText({ ...reply, canStop: false, count: 3 })).toContain('3 groups of 7')
+  expect(stopText({ ...reply, canStop: false, count: 1 })).toContain('1 shard of 7')
+  expect(stopText({ ...reply, canStop: false, count: 3 })).toContain('3 shards of 7')
 })
 
 test('the status names what is on the move and what is missing, the first ones and how many more', () => {

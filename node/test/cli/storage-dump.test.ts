@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { dumpFields, selectGroups, type TopicNames } from '../../src/cli/storage-dump.ts'
+import { dumpFields, selectShards, type TopicNames } from '../../src/cli/storage-dump.ts'
 import { UsageError } from '../../src/cli/usage-error.ts'
-import type { DumpedGroup, DumpRow } from '../../src/storage/repair/dump.ts'
+import type { DumpedShard, DumpRow } from '../../src/storage/repair/dump.ts'
 
 const row: DumpRow = {
   group: { topicId: 9, partition: 4 },
@@ -44,9 +44,9 @@ describe('a dumped entry', () => {
 })
 
 describe('the logs that are dumped', () => {
-  const group = (topicId: number, partition: number) =>
-    ({ group: { topicId, partition } }) as unknown as DumpedGroup
-  const groups = [group(0, 0), group(5, 0), group(9, 0), group(9, 1), group(12, 0)]
+  const shard = (topicId: number, partition: number) =>
+    ({ group: { topicId, partition } }) as unknown as DumpedShard
+  const shards = [shard(0, 0), shard(5, 0), shard(9, 0), shard(9, 1), shard(12, 0)]
   const names: TopicNames = new Map([
     [0, '$metadata'],
     [5, 'orders'],
@@ -54,7 +54,7 @@ describe('the logs that are dumped', () => {
     [12, '5'],
   ])
   const select = (topic?: string, partition?: number) =>
-    selectGroups(groups, names, { topic, partition }).map(
+    selectShards(shards, names, { topic, partition }).map(
       ({ group: { topicId, partition: number } }) => `${topicId}-${number}`,
     )
 

@@ -13,14 +13,14 @@ const found: Verification = {
       from: 4096,
       to: 5000,
       state: 'damaged',
-      group: '5-0',
+      shard: '5-0',
       replicaId: 7,
       firstIndex: 1,
       lastIndex: 3,
       detail: 'entry header',
     },
   ],
-  groups: [
+  shards: [
     {
       group: '5-0',
       replicaId: 7,
@@ -47,7 +47,7 @@ describe('what storage verify prints', () => {
       'DAMAGE FOUND',
       '',
     ])
-    const clean = { ...found, clean: true, ranges: [], groups: [] }
+    const clean = { ...found, clean: true, ranges: [], shards: [] }
     expect(verificationText(clean, '/data/n1', 'table')).toBe('no damage found\n')
   })
 

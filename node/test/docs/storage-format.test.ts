@@ -24,12 +24,12 @@ interface Layout {
   readonly fields: Readonly<Record<string, number | bigint>>
 }
 
-const group = { topicId: 901, partition: 902 }
+const shard = { topicId: 901, partition: 902 }
 const chain = { high: 903, low: 904 }
 const chainNumber = (903n << 32n) | 904n
 const identity = { clusterId: '0000000000000911', incarnation: '0000000000000912' }
 const identityFields = { 'cluster id': 0x911, 'node incarnation': 0x912 }
-const groupFields = { 'topic id': 901, partition: 902, 'replica id': 905 }
+const shardFields = { 'topic id': 901, partition: 902, 'replica id': 905 }
 const previous = { index: 921, term: 922, chain, endOffset: 923, appendTimeMs: 924 }
 
 function walFile(): Layout {
@@ -42,7 +42,7 @@ const record: DirectoryRecord = {
   kind: RecordKind.missing,
   copied: false,
   begun: true,
-  group,
+  shard,
   replicaId: 905,
   index: 11,
   term: 12,
@@ -86,7 +86,7 @@ function directoryRecord(): Layout {
   const fields = {
     kind: RecordKind.missing,
     flags: 2,
-    ...groupFields,
+    ...shardFields,
     'append, missing: first index': 11,
     'append, missing: term': 12,
     'append, missing: number': 13,
@@ -103,7 +103,7 @@ function slot(): Layout {
   const { bytes, crc } = encodeSlot(31, 32, {
     kind: 'replica',
     record: {
-      group,
+      shard,
       replicaId: 905,
       hardState: { term: 33, votedFor: 34 },
       configuration,
@@ -115,7 +115,7 @@ function slot(): Layout {
   return {
     bytes,
     fields: {
-      ...groupFields,
+      ...shardFields,
       'CRC of bytes 8 to 511': crc,
       kind: 1,
       'number of outgoing voters': 2,
@@ -135,7 +135,7 @@ function slot(): Layout {
 }
 
 function segment(): Layout {
-  const bytes = encodeSegmentHeader({ identity, group, replicaId: 905, previous })
+  const bytes = encodeSegmentHeader({ identity, shard, replicaId: 905, previous })
   const fields = {
     'chain just before': chainNumber,
     'index just before': 921,
@@ -145,12 +145,12 @@ function segment(): Layout {
     'length of the header': 128,
     'format version': 1,
   }
-  return { bytes, fields: { ...fields, ...identityFields, ...groupFields } }
+  return { bytes, fields: { ...fields, ...identityFields, ...shardFields } }
 }
 
 function checkpoint(): Layout {
   const state = new Uint8Array(262_145).fill(7)
-  const owner = { identity, group, replicaId: 905 }
+  const owner = { identity, shard, replicaId: 905 }
   const writes = [
     ...encodeCheckpoint(owner, { index: 51, term: 52, chain, state: chunksOf(state) }),
   ]
@@ -167,7 +167,7 @@ function checkpoint(): Layout {
     'number of chunks': 2,
     'CRC of each chunk': crc32c(state.subarray(0, 262_144)),
   }
-  return { bytes, fields: { ...fields, ...identityFields, ...groupFields } }
+  return { bytes, fields: { ...fields, ...identityFields, ...shardFields } }
 }
 
 function entry(): Layout {

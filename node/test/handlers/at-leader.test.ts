@@ -8,13 +8,13 @@ import { FakeBroker, TestRequest } from './fake-broker.ts'
 
 describe('at the leader', () => {
   let broker: FakeBroker
-  let group: { topicId: number; partition: number }
+  let shard: { topicId: number; partition: number }
   let seen: string[]
   let local: ((outcome: LocalOutcome<string>) => void)[]
 
   beforeEach(() => {
     broker = new FakeBroker()
-    group = { topicId: broker.create('t'), partition: 0 }
+    shard = { topicId: broker.create('t'), partition: 0 }
     seen = []
     local = []
   })
@@ -23,7 +23,7 @@ describe('at the leader', () => {
     const request = new TestRequest('produce', 't', {}, { door })
     if (deadlineMs !== undefined) Object.assign(request, { deadlineMs })
     atLeader<string>(broker, {
-      group,
+      shard,
       request,
       repeatable: false,
       local: (_partition, done) => local.push(done),
@@ -35,27 +35,27 @@ describe('at the leader', () => {
   }
 
   test('a request is served here when this node leads', () => {
-    broker.host(group)
-    broker.leads(group, 'n1')
+    broker.host(shard)
+    broker.leads(shard, 'n1')
     go()
     local[0]!({ answer: 'yes' })
     expect(seen).toEqual(['answered yes'])
   })
 
   test('a refusal here is tried again until the leader is found', () => {
-    broker.host(group)
-    broker.leads(group, 'n1')
+    broker.host(shard)
+    broker.leads(shard, 'n1')
     go()
     local[0]!({ retry: 'QUORATE_NOT_LEADER' })
-    broker.leads(group, 'n2', 2)
+    broker.leads(shard, 'n2', 2)
     broker.pass(50)
     broker.forwards[0]!.done(undefined, jsonReply({}))
     expect(seen).toEqual(['forwarded'])
   })
 
   test('what failed here for another reason is not tried again', () => {
-    broker.host(group)
-    broker.leads(group, 'n1')
+    broker.host(shard)
+    broker.leads(shard, 'n1')
     go()
     local[0]!({ failed: new QuorateError('QUORATE_STORAGE_FAILED') })
     broker.pass(10_000)
@@ -70,11 +70,11 @@ describe('at the leader', () => {
   })
 
   test('what one node said of itself is not the answer to a client', () => {
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     go('nats', 40)
     broker.forwards[0]!.done(new QuorateError('QUORATE_CONNECTION_FAILED'), undefined)
-    broker.host(group)
-    broker.leads(group, 'n1', 2)
+    broker.host(shard)
+    broker.leads(shard, 'n1', 2)
     go('nats', 40)
     local[0]!({ retry: 'QUORATE_NOT_LEADER' })
     const noLeader = 'failed QUORATE_NO_LEADER not-applied'
@@ -85,13 +85,13 @@ describe('at the leader', () => {
     go('nats', 200)
     broker.pass(200)
     expect(seen).toEqual(['failed QUORATE_NO_LEADER not-applied'])
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     go('nats', broker.nowMs + 321)
     expect(broker.forwards[0]!.timeoutMs).toBe(321)
   })
 
   test('only refusals that are certain not to have applied are tried again elsewhere', () => {
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     const again: [QuorateError | undefined, ReturnType<typeof jsonReply> | undefined][] = [
       [new QuorateError('QUORATE_CONNECTION_FAILED'), undefined],
       [new QuorateError('QUORATE_OVERLOADED'), undefined],
@@ -113,26 +113,26 @@ describe('at the leader', () => {
   })
 
   test('what can never succeed is not tried again', () => {
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     go()
     broker.forwards[0]!.done(new QuorateError('QUORATE_PAYLOAD_TOO_LARGE'), undefined)
     expect(seen).toEqual(['failed QUORATE_PAYLOAD_TOO_LARGE not-applied'])
   })
 
   test('any other answer of the leader is passed on as it is', () => {
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     go()
     broker.forwards[0]!.done(undefined, errorReply(new QuorateError('QUORATE_UNKNOWN_OUTCOME')))
     expect(seen).toEqual(['forwarded'])
   })
 
   test('a request of a peer is never forwarded again, nor kept', () => {
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     go('mesh')
     expect(seen).toEqual(['failed QUORATE_NOT_LEADER not-applied'])
     expect(broker.forwards).toEqual([])
-    broker.leads(group, 'n1', 2)
-    broker.host(group)
+    broker.leads(shard, 'n1', 2)
+    broker.host(shard)
     go('mesh')
     local[0]!({ retry: 'QUORATE_NOT_LEADER' })
     expect(seen).toHaveLength(2)

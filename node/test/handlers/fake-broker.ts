@@ -5,8 +5,8 @@ import { type Chunks, chunksOf, joinChunks, type QuorateError, type Verb } from 
 import type { ApiReply, ApiRequest, ReadonlyHeaders } from '../../src/api.ts'
 import { ConnectedCaller, type DoorKind } from '../../src/caller.ts'
 import type { Broker } from '../../src/handlers/broker.ts'
-import type { LedGroup } from '../../src/handlers/groups.ts'
 import { type AnswerReader, readAnswer } from '../../src/handlers/node-answers.ts'
+import type { LedShard } from '../../src/handlers/shards.ts'
 import type { NodeStatus } from '../../src/handlers/status.ts'
 import { TopicIds } from '../../src/handlers/topic-ids.ts'
 import type { ClusterLevel } from '../../src/level.ts'
@@ -17,7 +17,7 @@ import type { PartitionMessage } from '../../src/partition/partition-message.ts'
 import { LeaderTable } from '../../src/replication/leader-table.ts'
 import type { GivenUpNode } from '../../src/storage/folder/given-up-file.ts'
 import type { Members } from '../../src/storage/folder/plan.ts'
-import { type GroupId, groupKey } from '../../src/storage/log/log-entry.ts'
+import { type ShardId, shardKey } from '../../src/storage/log/log-entry.ts'
 import { atLevel } from '../at-level.ts'
 import { MetadataBuilder } from '../metadata/metadata-builder.ts'
 
@@ -56,10 +56,10 @@ export class FakeBroker implements Broker {
     answer(body: unknown): void
   }[] = []
   readonly later: { readonly atMs: number; readonly run: () => void }[] = []
-  /** Groups this node leads. */
-  readonly led: LedGroup[] = []
+  /** Shards this node leads. */
+  readonly led: LedShard[] = []
   readonly down = new Set<string>()
-  /** Of the metadata group. */
+  /** Of the metadata shard. */
   leader: string | undefined = 'n2'
   readonly givenUp: GivenUpNode[] = []
   givingUpRefusal: QuorateError | undefined
@@ -132,7 +132,7 @@ export class FakeBroker implements Broker {
     this.givenUp.push(node)
     done(undefined)
   }
-  ledGroups(done: (groups: readonly LedGroup[]) => void): void {
+  ledShards(done: (shards: readonly LedShard[]) => void): void {
     done(this.led)
   }
   status(): NodeStatus {
@@ -161,25 +161,25 @@ export class FakeBroker implements Broker {
     return { node: this.leader, term: 3 }
   }
 
-  partition(group: GroupId): ActorRef<PartitionMessage> | undefined {
-    const inbox = this.inboxes.get(groupKey(group))
+  partition(shard: ShardId): ActorRef<PartitionMessage> | undefined {
+    const inbox = this.inboxes.get(shardKey(shard))
     if (inbox === undefined) return undefined
     const take = (message: PartitionMessage): boolean => {
       if (!this.full) inbox.push(message)
       return !this.full
     }
-    return { path: groupKey(group), send: take, reply: take }
+    return { path: shardKey(shard), send: take, reply: take }
   }
 
-  /** This node hosts the group; what it is sent is in the list. */
-  host(group: GroupId): PartitionMessage[] {
+  /** This node hosts the shard; what it is sent is in the list. */
+  host(shard: ShardId): PartitionMessage[] {
     const inbox: PartitionMessage[] = []
-    this.inboxes.set(groupKey(group), inbox)
+    this.inboxes.set(shardKey(shard), inbox)
     return inbox
   }
 
-  leads(group: GroupId, node: string, term = 1): void {
-    this.leaders.observe({ topicId: group.topicId, partition: group.partition, node, term })
+  leads(shard: ShardId, node: string, term = 1): void {
+    this.leaders.observe({ topicId: shard.topicId, partition: shard.partition, node, term })
   }
 
   create(name: string, partitions = 1): number {

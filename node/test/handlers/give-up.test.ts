@@ -7,7 +7,7 @@ import { FakeBroker, TestRequest } from './fake-broker.ts'
 
 let broker: FakeBroker
 
-/** n3 is gone, and with it a leader of the metadata group. */
+/** n3 is gone, and with it a leader of the metadata shard. */
 beforeEach(() => {
   broker = new FakeBroker()
   broker.leader = undefined
@@ -50,7 +50,7 @@ describe('giving up a node', () => {
     expect(() => ask()).toThrow('n2 is connected to n3')
   })
 
-  test('is refused when a leader of the metadata group could replace it, unless it is leaving', () => {
+  test('is refused when a leader of the metadata shard could replace it, unless it is leaving', () => {
     broker.leader = 'n2'
     expect(() => ask()).toThrow('replace n3 instead')
     broker.builder.node('remove-node', 'n3')

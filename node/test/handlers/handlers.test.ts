@@ -158,7 +158,7 @@ describe('an unknown topic', () => {
     broker.autoCreateTopics = true
     const request = ask('produce', 'a')
     broker.reads.shift()!({ value: 1 })
-    broker.proposals[0]!.done({ error: new QuorateError('QUORATE_NO_LEADER', 'metadata group') })
+    broker.proposals[0]!.done({ error: new QuorateError('QUORATE_NO_LEADER', 'metadata') })
     broker.reads.shift()!({ value: 1 })
     expect(request.code).toBe('QUORATE_NO_LEADER')
   })
@@ -209,17 +209,17 @@ describe('write and fetch', () => {
 
   test('a fetch goes to the replica here, else it is told who leads', () => {
     const topicId = broker.create('t')
-    const group = { topicId, partition: 0 }
+    const shard = { topicId, partition: 0 }
     const fetch = (id: number) => {
       const query = { topicId: id, partition: 0, offset: 3, maxBytes: 9, waitMs: 5 }
       return ask('fetch', undefined, {}, { payload: encodeFetchRequest(query) })
     }
-    broker.leads(group, 'n2')
+    broker.leads(shard, 'n2')
     const elsewhere = decodeFetchReply(fetch(topicId).replies[0]!.payload)
     expect(elsewhere).toMatchObject({ error: 'QUORATE_NOT_LEADER', leader: { node: 'n2' } })
     const newer = decodeFetchReply(fetch(topicId + 1).replies[0]!.payload)
     expect(newer.error).toBe('QUORATE_NOT_LEADER')
-    const inbox = broker.host(group)
+    const inbox = broker.host(shard)
     const here = fetch(topicId)
     const { request, respond } = inbox[0] as FetchCommand
     expect(request).toMatchObject({ offset: 3, maxBytes: 9, waitMs: 5 })
@@ -246,7 +246,7 @@ describe('topics', () => {
     expect(request.json).toMatchObject({ topic: 'a', topicId, partitions: 2, replicas: 1 })
   })
 
-  test('refusals of the group and of the way there are answered', () => {
+  test('refusals of the shard and of the way there are answered', () => {
     const exists = ask('create', 'a')
     const error = { code: 'QUORATE_TOPIC_EXISTS', detail: 'a' } as const
     broker.proposals[0]!.done({ value: { index: 1, reply: { error } } })
@@ -314,14 +314,14 @@ describe('describe and status', () => {
 
   test('status shows each node as it sees itself, and who is down', () => {
     const request = ask('status', undefined)
-    const [two, three, ...groups] = broker.questions
+    const [two, three, ...shards] = broker.questions
     two!.answer({ answer: { ...broker.status(), node: 'n2', replicas: 7 } })
     three!.answer({ answer: { ...broker.status(), node: 'n1' } })
-    expect(groups.map(({ node, question }) => `${node} ${question}`)).toEqual([
+    expect(shards.map(({ node, question }) => `${node} ${question}`)).toEqual([
       'n2 groups',
       'n3 groups',
     ])
-    for (const { answer } of groups) answer({ answer: 'nonsense' })
+    for (const { answer } of shards) answer({ answer: 'nonsense' })
     expect(request.json).toMatchObject({
       answeredBy: 'n1',
       metadataLeader: 'n2',
@@ -358,9 +358,9 @@ describe('offsets', () => {
 
   test('asks the leader again when it was none, and tells a failed disk at once', () => {
     const topicId = broker.create('t')
-    const group = { topicId, partition: 0 }
-    const inbox = broker.host(group)
-    broker.leads(group, 'n1')
+    const shard = { topicId, partition: 0 }
+    const inbox = broker.host(shard)
+    broker.leads(shard, 'n1')
     const request = ask('offsets', 't', { partition: 0, at: { timeMs: 5 } })
     ;(inbox[0] as OffsetsCommand).respond({ error: 'QUORATE_NOT_LEADER' })
     broker.pass(50)

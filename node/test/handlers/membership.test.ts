@@ -2,9 +2,9 @@ import { QuorateError } from '@quorate/protocol'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { ApiHandler } from '../../src/api.ts'
 import { apiHandlers } from '../../src/handlers/api-handlers.ts'
-import type { GroupsAnswer, LedGroup } from '../../src/handlers/groups.ts'
-import { groupsHere } from '../../src/handlers/groups.ts'
-import { type GroupId, metadataGroup } from '../../src/storage/log/log-entry.ts'
+import type { LedShard, ShardsAnswer } from '../../src/handlers/shards.ts'
+import { shardsHere } from '../../src/handlers/shards.ts'
+import { metadataShard, type ShardId } from '../../src/storage/log/log-entry.ts'
 import { FakeBroker, TestRequest } from './fake-broker.ts'
 
 let broker: FakeBroker
@@ -25,7 +25,7 @@ function ask(...args: ConstructorParameters<typeof TestRequest>): TestRequest {
   return request
 }
 
-/** The metadata group takes what was proposed last, and this node sees it. */
+/** The metadata shard takes what was proposed last, and this node sees it. */
 function commit(): void {
   const { request, done } = broker.proposals.pop()!
   let outcome: Parameters<typeof done>[0]
@@ -136,10 +136,10 @@ describe('moving a partition', () => {
   })
 
   test('answers from where to where, and describe names who is still needed', () => {
-    const group = { topicId: 2, partition: 0 }
+    const shard = { topicId: 2, partition: 0 }
     const from = broker
       .metadata()
-      .membersOf(group)!
+      .membersOf(shard)!
       .map(({ nodeId }) => nodeId)
     const to = ['n4', 'n2', 'n1', 'n3'].slice(0, 3)
     const request = ask('move', 't', { partition: 0, replicas: to })
@@ -199,25 +199,25 @@ describe('can-stop', () => {
       nodeId,
       current: current.includes(nodeId),
     }))
-  const led = (group: GroupId, current: readonly string[]): LedGroup => ({
-    group,
+  const led = (shard: ShardId, current: readonly string[]): LedShard => ({
+    shard,
     health: { voters: voters(current), outgoing: [] },
   })
   const all = ['n1', 'n2', 'n3']
 
-  function canStop(node: string, elsewhere: Partial<GroupsAnswer> = {}) {
+  function canStop(node: string, elsewhere: Partial<ShardsAnswer> = {}) {
     const request = ask('can-stop', undefined, { node })
     caughtUp()
-    const nothing: GroupsAnswer = { led: [], missing: [], missingCount: 0, critical: [] }
+    const nothing: ShardsAnswer = { led: [], missing: [], missingCount: 0, critical: [] }
     const [two, three] = broker.questions.splice(0)
     two?.answer({ answer: { ...nothing, ...elsewhere } })
     three?.answer({ error: { code: 'QUORATE_TIMEOUT' } })
     return request
   }
 
-  test('is answered with yes when every group keeps a quorum', () => {
+  test('is answered with yes when every shard keeps a quorum', () => {
     const topicId = broker.create('t', 2)
-    broker.led.push(led(metadataGroup, all), led({ topicId, partition: 0 }, all))
+    broker.led.push(led(metadataShard, all), led({ topicId, partition: 0 }, all))
     expect(canStop('n3', { led: [`${topicId}-1`] }).json).toEqual({
       node: 'n3',
       canStop: true,
@@ -227,9 +227,9 @@ describe('can-stop', () => {
     })
   })
 
-  test('names the groups that would lose theirs, and those nobody answers for', () => {
+  test('names the shards that would lose theirs, and those nobody answers for', () => {
     const topicId = broker.create('t', 3)
-    broker.led.push(led(metadataGroup, all), led({ topicId, partition: 0 }, ['n1', 'n3']))
+    broker.led.push(led(metadataShard, all), led({ topicId, partition: 0 }, ['n1', 'n3']))
     const elsewhere = { led: [`${topicId}-1`], critical: [`${topicId}-1`] }
     expect(canStop('n3', elsewhere).json).toEqual({
       node: 'n3',
@@ -251,24 +251,24 @@ describe('can-stop', () => {
 
   test('does not count on a node that is down, however lately its replicas were heard of', () => {
     const topicId = broker.create('t', 1)
-    broker.led.push(led(metadataGroup, all), led({ topicId, partition: 0 }, all))
+    broker.led.push(led(metadataShard, all), led({ topicId, partition: 0 }, all))
     broker.down.add('n2')
     expect(canStop('n3').json).toMatchObject({ canStop: false, count: 2 })
     expect(canStop('n2').json).toMatchObject({ canStop: true })
   })
 
-  test('names the metadata group, and refuses a node nobody knows', () => {
-    broker.led.push(led(metadataGroup, ['n1', 'n2']))
+  test('names the metadata shard, and refuses a node nobody knows', () => {
+    broker.led.push(led(metadataShard, ['n1', 'n2']))
     expect(canStop('n1').json.groups).toEqual([{ topic: null, partition: 0, reason: 'quorum' }])
     expect(canStop('n9').code).toBe('QUORATE_UNKNOWN_NODE')
   })
 
-  test('of many groups lists some and counts all', () => {
-    const answers: GroupsAnswer[] = []
+  test('of many shards lists some and counts all', () => {
+    const answers: ShardsAnswer[] = []
     for (let partition = 0; partition < 600; partition++) {
       broker.led.push(led({ topicId: 9, partition }, ['n1', 'n2']))
     }
-    groupsHere(broker, 'n1', (answer) => answers.push(answer))
+    shardsHere(broker, 'n1', (answer) => answers.push(answer))
     expect(answers[0]!.missing).toHaveLength(500)
     expect(answers[0]!.missing[0]).toEqual({ key: '9-0', voters: 3, nodes: ['n3'] })
     expect(answers[0]!.missingCount).toBe(600)

@@ -25,12 +25,12 @@ import {
   type Message,
 } from './entries.ts'
 
-const group = { topicId: 2 ** 40 + 7, partition: 11 }
+const shard = { topicId: 2 ** 40 + 7, partition: 11 }
 const cuts = fc.array(fc.nat({ max: 20_000 }), { maxLength: 8, size: 'small' })
 
 function frameOf(messages: readonly Message[]): Chunks {
   const writer = new FrameWriter()
-  for (const message of messages) writeRaft(writer, group, 2 ** 41, 3, message)
+  for (const message of messages) writeRaft(writer, shard, 2 ** 41, 3, message)
   return writer.finish()
 }
 
@@ -53,7 +53,7 @@ describe('raft messages', () => {
             messages.map(comparable),
           )
           for (const item of items) {
-            expect(item).toMatchObject({ type: 'raft', group, from: 2 ** 41, to: 3 })
+            expect(item).toMatchObject({ type: 'raft', group: shard, from: 2 ** 41, to: 3 })
           }
         },
       ),
@@ -68,7 +68,7 @@ describe('raft messages', () => {
         let expected = 0
         for (const message of messages) {
           expected = writer.sizeWith(raftBodyBytes(message))
-          writeRaft(writer, group, 1, 2, message)
+          writeRaft(writer, shard, 1, 2, message)
           expect(writer.byteLength).toBe(expected)
         }
         const frame = writer.finish()
@@ -100,7 +100,7 @@ describe('raft messages', () => {
     const writer = new FrameWriter()
     const frames: Chunks[] = []
     for (let term = 1; term <= 2_000; term++) {
-      writeRaft(writer, group, 1, 2, { ...heartbeat, term } as Message)
+      writeRaft(writer, shard, 1, 2, { ...heartbeat, term } as Message)
       frames.push(writer.finish())
     }
     frames.forEach((frame, index) => {

@@ -1,10 +1,10 @@
 import { chunksOf, emptyChunks } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import type { GroupId } from '../../src/storage/log/log-entry.ts'
+import type { ShardId } from '../../src/storage/log/log-entry.ts'
 import { entriesAfter, heartbeat, joined, logStart, type Message } from './entries.ts'
 import { MeshWorld, pair, TestNode } from './mesh-harness.ts'
 
-const partition: GroupId = { topicId: 9, partition: 2 }
+const partition: ShardId = { topicId: 9, partition: 2 }
 const append = (term: number, sizes: readonly number[]): Message => ({
   type: 'append',
   term,

@@ -97,7 +97,7 @@ export class TestNode {
 
   #events(): MeshEvents {
     return {
-      raft: (_group, fromReplica, toReplica, message, from, peerSession) =>
+      raft: (_shard, fromReplica, toReplica, message, from, peerSession) =>
         this.raft.push({ from, fromReplica, toReplica, session: peerSession, message }),
       request: (request) => this.serve(request),
       message: (from, kind, bytes) => {

@@ -67,7 +67,7 @@ async function start(id: string, peerId: string, peerAddress: string): Promise<R
     peers: new Map([[peerId, { address: peerAddress, incarnation: peerId }]]),
     nonce,
     events: {
-      raft: (_group, _from, _to, message) => void raft.push(message),
+      raft: (_shard, _from, _to, message) => void raft.push(message),
       request: ({ payload, respond }) => respond({ payload }),
       message: () => {},
       peerUp: () => up.resolve(),
@@ -105,8 +105,8 @@ test('two meshes over TCP exchange large appends and requests, and notice a deat
 
   const entries = entriesAfter(logStart, 4, [900_000])
   const append: Message = { type: 'append', term: 4, previous: logStart, entries, commit: 0 }
-  const group = { topicId: 5, partition: 0 }
-  for (let count = 0; count < 10; count++) n1.mesh.sendRaft('n2', group, 1, 2, append)
+  const shard = { topicId: 5, partition: 0 }
+  for (let count = 0; count < 10; count++) n1.mesh.sendRaft('n2', shard, 1, 2, append)
   const payload = new Uint8Array(300_000).map((_, index) => index % 251)
   const replies = await Promise.all([1, 2, 3].map(() => request(n1.mesh, chunksOf(payload))))
   for (const reply of replies) expect(Buffer.from(reply).equals(payload)).toBe(true)

@@ -2,12 +2,12 @@ import { chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { Caller } from '../../src/caller.ts'
 import type { MeshReply } from '../../src/mesh/call-codec.ts'
-import type { GroupId } from '../../src/storage/log/log-entry.ts'
+import type { ShardId } from '../../src/storage/log/log-entry.ts'
 import { comparable, entriesAfter, heartbeat, joined, logStart, type Message } from './entries.ts'
 import { MeshWorld, maxPayload, pair, TestNode } from './mesh-harness.ts'
 
-const partition: GroupId = { topicId: 9, partition: 2 }
-const metadata: GroupId = { topicId: 0, partition: 0 }
+const partition: ShardId = { topicId: 9, partition: 2 }
+const metadata: ShardId = { topicId: 0, partition: 0 }
 const append = (term: number, sizes: readonly number[]): Message => ({
   type: 'append',
   term,
@@ -70,9 +70,9 @@ describe('two nodes', () => {
 
   test('appends of partitions take the bulk link, everything urgent and all metadata the control link', () => {
     const { world, n1, n2 } = pair('channels')
-    const send = (group: GroupId, message: Message): string[] => {
+    const send = (shard: ShardId, message: Message): string[] => {
       n2.frames.length = 0
-      n1.mesh.sendRaft('n2', group, 1, 2, message)
+      n1.mesh.sendRaft('n2', shard, 1, 2, message)
       world.run(5)
       return n2.frames.map(({ label }) => label)
     }

@@ -2,11 +2,11 @@ import { chunksOf, emptyChunks } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { MessageFault, MessageKind } from '../../src/simulation/message-faults.ts'
 import { episode } from '../../src/simulation/network-faults.ts'
-import type { GroupId } from '../../src/storage/log/log-entry.ts'
+import type { ShardId } from '../../src/storage/log/log-entry.ts'
 import { heartbeat, type Message } from './entries.ts'
 import { type MeshWorld, pair, TestNode } from './mesh-harness.ts'
 
-const partition: GroupId = { topicId: 9, partition: 2 }
+const partition: ShardId = { topicId: 9, partition: 2 }
 const rounds = 60
 const vote: Message = { type: 'vote-reply', pre: false, term: 1, granted: true, session: 4 }
 

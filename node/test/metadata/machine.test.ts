@@ -6,7 +6,7 @@ import { initialMetadata } from '../../src/metadata/initial.ts'
 import { MetadataMachine } from '../../src/metadata/machine.ts'
 import { commandFor, type MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { MachineDisagreement } from '../../src/replication/disagreement.ts'
-import { metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { metadataShard } from '../../src/storage/log/log-entry.ts'
 import { bytesOf, MetadataBuilder, planOf, restored } from './metadata-builder.ts'
 
 describe('the initial state', () => {
@@ -24,7 +24,7 @@ describe('the initial state', () => {
       nodes: plan.nodes.map((node, at) => ({ ...node, voter: at !== 1 && at !== 3 })),
     }
     const machine = initialMetadata(mixed)
-    expect(machine.desiredOf(metadataGroup)).toEqual({
+    expect(machine.desiredOf(metadataShard)).toEqual({
       voters: [
         { nodeId: 'n1', replicaId: 1 },
         { nodeId: 'n3', replicaId: 2 },
@@ -102,7 +102,7 @@ describe('topics', () => {
     cluster.remove('orders')
     expect(cluster.machine.assignmentsOf('n2')).toEqual([])
     expect(cluster.machine.dropOrdersOf('n2')).toEqual(
-      places.map(({ group, replicaId }) => ({ group, replicaId, deletedIndex: 2, scope: 'topic' })),
+      places.map(({ shard, replicaId }) => ({ shard, replicaId, deletedIndex: 2, scope: 'topic' })),
     )
     for (const nodeId of ['n1', 'n2', 'n2', 'n3']) {
       cluster.request({ kind: 'confirm-drop', requestId: cluster.requestId(), nodeId, topicId: 1 })
@@ -136,10 +136,10 @@ describe('assignments', () => {
     cluster.create('orders', 3)
     for (const nodeId of ['n1', 'n2', 'n3']) {
       const assigned = cluster.machine.assignmentsOf(nodeId)
-      expect(assigned.map(({ group }) => group.partition)).toEqual([0, 1, 2])
-      for (const { group, members, configuration, replicaId, createdIndex } of assigned) {
+      expect(assigned.map(({ shard }) => shard.partition)).toEqual([0, 1, 2])
+      for (const { shard, members, configuration, replicaId, createdIndex } of assigned) {
         expect(createdIndex).toBe(1)
-        expect(members).toEqual(cluster.machine.membersOf(group))
+        expect(members).toEqual(cluster.machine.membersOf(shard))
         expect(configuration.voters).toEqual(members.map((member) => member.replicaId))
         expect(members.find((member) => member.nodeId === nodeId)?.replicaId).toBe(replicaId)
       }

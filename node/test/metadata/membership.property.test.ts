@@ -1,4 +1,4 @@
-// Any sequence of what can be asked of the metadata group about members and places: every replica
+// Any sequence of what can be asked of the metadata shard about members and places: every replica
 // ends in the same state, and what must hold of nodes, places and replica ids holds after each.
 import { QuorateError } from '@quorate/protocol'
 import fc from 'fast-check'
@@ -8,7 +8,7 @@ import { initialMetadata } from '../../src/metadata/initial.ts'
 import type { MetadataMachine } from '../../src/metadata/machine.ts'
 import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { isAlive } from '../../src/metadata/state.ts'
-import { type GroupId, metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { metadataShard, type ShardId } from '../../src/storage/log/log-entry.ts'
 import { bytesOf, MetadataBuilder, restored } from './metadata-builder.ts'
 
 const nodeId = fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6')
@@ -18,16 +18,16 @@ const nodes: fc.Arbitrary<string[]> = fc.uniqueArray(nodeId, { minLength: 1, max
 /** What is asked, of whatever is there then. */
 type Ask = (cluster: MetadataBuilder, requestId: string) => MetadataRequest | undefined
 
-function groupsOf(machine: MetadataMachine): GroupId[] {
+function shardsOf(machine: MetadataMachine): ShardId[] {
   const partitions = machine
     .topics()
     .flatMap((topic) => topic.partitions.map(({ partition }) => ({ topicId: topic.id, partition })))
-  return [metadataGroup, ...partitions]
+  return [metadataShard, ...partitions]
 }
 
-function groupAt(cluster: MetadataBuilder, pick: number): GroupId {
-  const groups = groupsOf(cluster.machine)
-  return groups[pick % groups.length]!
+function shardAt(cluster: MetadataBuilder, pick: number): ShardId {
+  const shards = shardsOf(cluster.machine)
+  return shards[pick % shards.length]!
 }
 
 const topicAsks: fc.Arbitrary<Ask> = fc.oneof(
@@ -45,7 +45,7 @@ const topicAsks: fc.Arbitrary<Ask> = fc.oneof(
   fc.nat(99).map(
     (pick): Ask =>
       (cluster, requestId) => {
-        const { topicId } = groupAt(cluster, pick)
+        const { topicId } = shardAt(cluster, pick)
         const name = cluster.machine.topicById(topicId)?.name
         return name === undefined ? undefined : { kind: 'delete-topic', requestId, name }
       },
@@ -83,23 +83,23 @@ const placeAsks: fc.Arbitrary<Ask> = fc.oneof(
   fc.tuple(fc.nat(99), nodes).map(
     ([pick, wanted]): Ask =>
       (cluster, requestId) => {
-        const group = groupAt(cluster, pick)
-        const count = cluster.machine.membersOf(group)?.length ?? 1
-        return { kind: 'change-replicas', requestId, ...group, nodes: wanted.slice(0, count) }
+        const shard = shardAt(cluster, pick)
+        const count = cluster.machine.membersOf(shard)?.length ?? 1
+        return { kind: 'change-replicas', requestId, ...shard, nodes: wanted.slice(0, count) }
       },
   ),
   fc.tuple(fc.nat(99), fc.boolean()).map(
     ([pick, isCurrent]): Ask =>
       (cluster, requestId) => {
-        const group = groupAt(cluster, pick)
-        const { voters, learners, removing, changedIndex = 0 } = cluster.machine.desiredOf(group)!
+        const shard = shardAt(cluster, pick)
+        const { voters, learners, removing, changedIndex = 0 } = cluster.machine.desiredOf(shard)!
         const ids = (isCurrent ? voters : [...voters, ...removing]).map(
           ({ replicaId }) => replicaId,
         )
         return {
           kind: 'replicas-changed',
           requestId,
-          ...group,
+          ...shard,
           voters: ids,
           learners: learners.map(({ replicaId }) => replicaId),
           changedIndex,
@@ -109,11 +109,11 @@ const placeAsks: fc.Arbitrary<Ask> = fc.oneof(
   fc.tuple(fc.nat(99), fc.nat(9)).map(
     ([pick, at]): Ask =>
       (cluster, requestId) => {
-        const group = groupAt(cluster, pick)
-        const { voters, learners, removing } = cluster.machine.desiredOf(group)!
+        const shard = shardAt(cluster, pick)
+        const { voters, learners, removing } = cluster.machine.desiredOf(shard)!
         const places = [...voters, ...learners, ...removing]
         const { nodeId: node, replicaId } = places[at % places.length]!
-        return { kind: 'replace-replica', requestId, ...group, nodeId: node, replicaId }
+        return { kind: 'replace-replica', requestId, ...shard, nodeId: node, replicaId }
       },
   ),
   fc.tuple(nodes, fc.boolean()).map(
@@ -132,8 +132,8 @@ const placeAsks: fc.Arbitrary<Ask> = fc.oneof(
       (cluster, requestId) => {
         const [order] = cluster.machine.dropOrdersOf(node)
         if (order === undefined) return undefined
-        const { group, replicaId } = order
-        const { topicId } = group
+        const { shard, replicaId } = order
+        const { topicId } = shard
         return { kind: 'confirm-drop', requestId, nodeId: node, topicId, replicaId }
       },
   ),
@@ -189,8 +189,8 @@ test('keeps nodes, places and replica ids in order, the same on every replica', 
 function checkState(machine: MetadataMachine, homes: Map<number, Home>): void {
   const { state } = machine
   const live = new Set<number>()
-  for (const group of groupsOf(machine)) {
-    const { voters, learners, removing } = machine.desiredOf(group)!
+  for (const shard of shardsOf(machine)) {
+    const { voters, learners, removing } = machine.desiredOf(shard)!
     const wanted = [...voters, ...learners]
     expect(new Set(wanted.map((place) => place.nodeId)).size).toBe(wanted.length)
     expect(removing.length + wanted.length).toBeLessThanOrEqual(
@@ -198,12 +198,12 @@ function checkState(machine: MetadataMachine, homes: Map<number, Home>): void {
     )
     for (const place of wanted) {
       // What is wanted is on a node of the cluster, in its present incarnation.
-      expect(isAlive(state, place, group.topicId)).toBe(true)
+      expect(isAlive(state, place, shard.topicId)).toBe(true)
     }
     for (const { replicaId, nodeId: node, sinceIndex } of [...wanted, ...removing]) {
       expect(live.has(replicaId)).toBe(false)
       live.add(replicaId)
-      const home = { nodeId: node, placedIndex: sinceIndex ?? group.topicId }
+      const home = { nodeId: node, placedIndex: sinceIndex ?? shard.topicId }
       expect(homes.get(replicaId) ?? home).toEqual(home)
       homes.set(replicaId, home)
       expect(replicaId).toBeLessThan(state.nextReplicaId)
@@ -220,14 +220,14 @@ function checkState(machine: MetadataMachine, homes: Map<number, Home>): void {
 }
 
 function checkNodes(machine: MetadataMachine): void {
-  const { voters, learners } = machine.desiredOf(metadataGroup)!
+  const { voters, learners } = machine.desiredOf(metadataShard)!
   expect([1, 3, 5]).toContain(voters.length)
   const following = new Set([...voters, ...learners].map((place) => place.nodeId))
   for (const { nodeId: node, leaving } of machine.nodes()) {
     if (!leaving) expect(following.has(node)).toBe(true)
     const keys = machine
       .assignmentsOf(node)
-      .map(({ group }) => `${group.topicId}-${group.partition}`)
+      .map(({ shard }) => `${shard.topicId}-${shard.partition}`)
     expect(new Set(keys).size).toBe(keys.length)
     for (const { initial, configuration, replicaId, members } of machine.assignmentsOf(node)) {
       // Only a replica of the first configuration may begin as a voter, and only in that one.

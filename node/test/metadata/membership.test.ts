@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { MachineDisagreement } from '../../src/replication/disagreement.ts'
-import { metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { metadataShard } from '../../src/storage/log/log-entry.ts'
 import { bytesOf, MetadataBuilder, restored } from './metadata-builder.ts'
 
 const fresh = 'bbbbbbbbbbbbbbbb'
@@ -11,12 +11,12 @@ function clusterWithTopic(nodes = 4, partitions = 2): MetadataBuilder {
   return cluster
 }
 
-function groupOf(cluster: MetadataBuilder, partition: number) {
+function shardOf(cluster: MetadataBuilder, partition: number) {
   return { topicId: cluster.machine.topicByName('orders')!.id, partition }
 }
 
 function nodesOf(cluster: MetadataBuilder, partition: number): string[] {
-  return cluster.machine.membersOf(groupOf(cluster, partition))!.map(({ nodeId }) => nodeId)
+  return cluster.machine.membersOf(shardOf(cluster, partition))!.map(({ nodeId }) => nodeId)
 }
 
 function outsider(cluster: MetadataBuilder, partition: number): string {
@@ -30,7 +30,7 @@ describe('adding a node', () => {
     cluster.create('orders', 1)
     const added = cluster.addNode('n9')
     expect(added).toMatchObject({ reply: { replicaId: 1004 }, change: { kind: 'node-added' } })
-    expect(cluster.machine.desiredOf(metadataGroup)!.learners).toEqual([
+    expect(cluster.machine.desiredOf(metadataShard)!.learners).toEqual([
       { nodeId: 'n9', replicaId: 1004, sinceIndex: added.index },
     ])
     expect(cluster.machine.nodeById('n9')).toMatchObject({ leaving: false, address: 'n9:4222' })
@@ -55,7 +55,7 @@ describe('adding a node', () => {
     const voters = ['n1', 'n2', 'n3']
     const requestId = cluster.requestId()
     cluster.request({ kind: 'set-metadata-voters', requestId, voters, learners: [] })
-    expect(cluster.machine.desiredOf(metadataGroup)!.learners).toEqual([])
+    expect(cluster.machine.desiredOf(metadataShard)!.learners).toEqual([])
     expect(cluster.addNode('n9').reply?.error?.code).toBe('QUORATE_NODE_LEAVING')
   })
 
@@ -71,29 +71,29 @@ describe('adding a node', () => {
 })
 
 describe('what is gone for good', () => {
-  test('are the replicas of an earlier incarnation, of a partition and of the metadata group', () => {
+  test('are the replicas of an earlier incarnation, of a partition and of the metadata shard', () => {
     const cluster = clusterWithTopic(3, 1)
-    const group = groupOf(cluster, 0)
+    const shard = shardOf(cluster, 0)
     const placeOn = (places: readonly { nodeId: string; replicaId: number }[] | undefined) =>
       places!.find(({ nodeId }) => nodeId === 'n2')!.replicaId
-    const old = placeOn(cluster.machine.membersOf(group))
+    const old = placeOn(cluster.machine.membersOf(shard))
     const oldMetadata = placeOn(cluster.machine.metadataReplicas())
-    expect(cluster.machine.isGoneForGood(group, old)).toBe(false)
-    expect(cluster.machine.isGoneForGood(metadataGroup, oldMetadata)).toBe(false)
+    expect(cluster.machine.isGoneForGood(shard, old)).toBe(false)
+    expect(cluster.machine.isGoneForGood(metadataShard, oldMetadata)).toBe(false)
     cluster.replaceNode('n2', fresh)
-    expect(cluster.machine.isGoneForGood(group, old)).toBe(true)
-    expect(cluster.machine.isGoneForGood(metadataGroup, oldMetadata)).toBe(true)
-    for (const { replicaId } of cluster.machine.membersOf(group)!) {
-      expect(cluster.machine.isGoneForGood(group, replicaId)).toBe(false)
+    expect(cluster.machine.isGoneForGood(shard, old)).toBe(true)
+    expect(cluster.machine.isGoneForGood(metadataShard, oldMetadata)).toBe(true)
+    for (const { replicaId } of cluster.machine.membersOf(shard)!) {
+      expect(cluster.machine.isGoneForGood(shard, replicaId)).toBe(false)
     }
-    expect(restored(cluster.machine).isGoneForGood(group, old)).toBe(true)
+    expect(restored(cluster.machine).isGoneForGood(shard, old)).toBe(true)
   })
 
   // Guarantee 31.
   test('are replicas that lost their term and vote, once another one has their place', () => {
     const cluster = clusterWithTopic(3, 1)
-    const group = groupOf(cluster, 0)
-    const replace = (of: typeof group, nodeId: string, replicaId: number) =>
+    const shard = shardOf(cluster, 0)
+    const replace = (of: typeof shard, nodeId: string, replicaId: number) =>
       cluster.request({
         kind: 'replace-replica',
         requestId: cluster.requestId(),
@@ -101,41 +101,41 @@ describe('what is gone for good', () => {
         nodeId,
         replicaId,
       })
-    const { nodeId, replicaId } = cluster.machine.membersOf(group)![1]!
-    replace(group, nodeId, replicaId)
+    const { nodeId, replicaId } = cluster.machine.membersOf(shard)![1]!
+    replace(shard, nodeId, replicaId)
     const [metadataPlace] = cluster.machine.metadataReplicas()
-    replace(metadataGroup, metadataPlace!.nodeId, metadataPlace!.replicaId)
+    replace(metadataShard, metadataPlace!.nodeId, metadataPlace!.replicaId)
     for (const machine of [cluster.machine, restored(cluster.machine)]) {
-      expect(machine.isGoneForGood(group, replicaId)).toBe(true)
-      expect(machine.isGoneForGood(metadataGroup, metadataPlace!.replicaId)).toBe(true)
-      for (const place of machine.membersOf(group)!) {
-        expect(machine.isGoneForGood(group, place.replicaId)).toBe(false)
+      expect(machine.isGoneForGood(shard, replicaId)).toBe(true)
+      expect(machine.isGoneForGood(metadataShard, metadataPlace!.replicaId)).toBe(true)
+      for (const place of machine.membersOf(shard)!) {
+        expect(machine.isGoneForGood(shard, place.replicaId)).toBe(false)
       }
     }
   })
 
   test('is no replica whose node is only leaving, none that moves, and none that is unknown', () => {
     const cluster = clusterWithTopic(4, 1)
-    const group = groupOf(cluster, 0)
-    const [leader, kept, moved] = cluster.machine.membersOf(group)!
+    const shard = shardOf(cluster, 0)
+    const [leader, kept, moved] = cluster.machine.membersOf(shard)!
     cluster.move('orders', 0, [leader!.nodeId, kept!.nodeId, outsider(cluster, 0)])
     cluster.node('remove-node', kept!.nodeId)
     for (const place of [kept, moved]) {
-      expect(cluster.machine.isGoneForGood(group, place!.replicaId)).toBe(false)
+      expect(cluster.machine.isGoneForGood(shard, place!.replicaId)).toBe(false)
     }
-    expect(cluster.machine.isGoneForGood(group, 999_999)).toBe(false)
+    expect(cluster.machine.isGoneForGood(shard, 999_999)).toBe(false)
   })
 })
 
 describe('changing replicas', () => {
-  test('places a new replica as a learner and lets the old one serve until the group has changed', () => {
+  test('places a new replica as a learner and lets the old one serve until the shard has changed', () => {
     const cluster = clusterWithTopic()
     const [leader, kept, old] = nodesOf(cluster, 0)
     const target = outsider(cluster, 0)
-    const before = cluster.machine.membersOf(groupOf(cluster, 0))!
+    const before = cluster.machine.membersOf(shardOf(cluster, 0))!
     const { index, change } = cluster.move('orders', 0, [leader!, kept!, target])
     expect(change).toEqual({ kind: 'places-changed', topicId: 1, partition: 0 })
-    expect(cluster.machine.desiredOf(groupOf(cluster, 0))).toEqual({
+    expect(cluster.machine.desiredOf(shardOf(cluster, 0))).toEqual({
       voters: [before[0], before[1], { nodeId: target, replicaId: 1007, sinceIndex: index }],
       learners: [],
       removing: [before[2]],
@@ -149,7 +149,7 @@ describe('changing replicas', () => {
       initial: false,
       configuration: { voters: [] },
     })
-    const serving = cluster.machine.assignmentsOf(old!).find(({ group }) => group.partition === 0)
+    const serving = cluster.machine.assignmentsOf(old!).find(({ shard }) => shard.partition === 0)
     expect(serving).toMatchObject({ replicaId: before[2]!.replicaId, initial: true })
     // Whoever creates its replica only now begins with the first configuration.
     expect(serving!.configuration.voters).toEqual(before.map(({ replicaId }) => replicaId))
@@ -159,15 +159,15 @@ describe('changing replicas', () => {
   test('ends with a tombstone that its node confirms', () => {
     const cluster = clusterWithTopic()
     const [leader, kept, old] = nodesOf(cluster, 0)
-    const oldId = cluster.machine.membersOf(groupOf(cluster, 0))![2]!.replicaId
+    const oldId = cluster.machine.membersOf(shardOf(cluster, 0))![2]!.replicaId
     cluster.move('orders', 0, [leader!, kept!, outsider(cluster, 0)])
-    const { index } = cluster.settled(groupOf(cluster, 0))
+    const { index } = cluster.settled(shardOf(cluster, 0))
     const orders = cluster.machine.dropOrdersOf(old!)
     expect(orders).toEqual([
-      { group: groupOf(cluster, 0), replicaId: oldId, deletedIndex: index, scope: 'replica' },
+      { shard: shardOf(cluster, 0), replicaId: oldId, deletedIndex: index, scope: 'replica' },
     ])
-    expect(cluster.machine.assignmentsOf(old!).map(({ group }) => group.partition)).not.toContain(0)
-    expect(cluster.settled(groupOf(cluster, 0)).change).toBeUndefined()
+    expect(cluster.machine.assignmentsOf(old!).map(({ shard }) => shard.partition)).not.toContain(0)
+    expect(cluster.settled(shardOf(cluster, 0)).change).toBeUndefined()
     const confirm = (nodeId: string) =>
       cluster.request({
         kind: 'confirm-drop',
@@ -187,7 +187,7 @@ describe('changing replicas', () => {
     const cluster = clusterWithTopic()
     const [leader, kept, old] = nodesOf(cluster, 0)
     const target = outsider(cluster, 0)
-    const first = cluster.machine.membersOf(groupOf(cluster, 0))!
+    const first = cluster.machine.membersOf(shardOf(cluster, 0))!
     cluster.move('orders', 0, [leader!, kept!, target])
     const stale = cluster.request({
       kind: 'replicas-changed',
@@ -196,39 +196,39 @@ describe('changing replicas', () => {
       partition: 0,
       voters: first.map(({ replicaId }) => replicaId),
       learners: [],
-      changedIndex: cluster.machine.desiredOf(groupOf(cluster, 0))!.changedIndex!,
+      changedIndex: cluster.machine.desiredOf(shardOf(cluster, 0))!.changedIndex!,
     })
     expect(stale.reply?.error?.code).toBe('QUORATE_INVALID_ARGUMENT')
-    expect(cluster.machine.desiredOf(groupOf(cluster, 0))!.removing).toHaveLength(1)
+    expect(cluster.machine.desiredOf(shardOf(cluster, 0))!.removing).toHaveLength(1)
     // Back again: the replica that still serves is wanted once more, the new one leaves.
     cluster.move('orders', 0, [leader!, kept!, old!])
-    expect(cluster.machine.membersOf(groupOf(cluster, 0))).toEqual(first)
-    cluster.settled(groupOf(cluster, 0))
+    expect(cluster.machine.membersOf(shardOf(cluster, 0))).toEqual(first)
+    cluster.settled(shardOf(cluster, 0))
     expect(cluster.machine.dropOrdersOf(target)).toHaveLength(1)
     expect(cluster.machine.dropOrdersOf(old!)).toEqual([])
   })
 
   test('is not settled by a late report of an earlier change to the same replicas', () => {
     const cluster = clusterWithTopic()
-    const group = groupOf(cluster, 0)
+    const shard = shardOf(cluster, 0)
     const [leader, kept, old] = nodesOf(cluster, 0)
     const target = outsider(cluster, 0)
     const moveTo = (last: string) => cluster.move('orders', 0, [leader!, kept!, last])
     moveTo(target)
-    const late = cluster.report(group)
-    // There and back, and the group is still on its way.
+    const late = cluster.report(shard)
+    // There and back, and the shard is still on its way.
     moveTo(old!)
     moveTo(target)
-    const { removing } = cluster.machine.desiredOf(group)!
+    const { removing } = cluster.machine.desiredOf(shard)!
     expect(removing.map(({ nodeId }) => nodeId)).toEqual([old])
     expect(cluster.request(late).reply?.error?.code).toBe('QUORATE_INVALID_ARGUMENT')
-    expect(cluster.machine.desiredOf(group)!.removing).toEqual(removing)
+    expect(cluster.machine.desiredOf(shard)!.removing).toEqual(removing)
     expect(cluster.machine.dropOrdersOf(old!)).toEqual([])
-    cluster.settled(group)
+    cluster.settled(shard)
     expect(cluster.machine.dropOrdersOf(old!)).toHaveLength(1)
   })
 
-  test('is not settled for the metadata group by a late report either', () => {
+  test('is not settled for the metadata shard by a late report either', () => {
     const cluster = new MetadataBuilder(3)
     cluster.addNode('n9')
     cluster.node('remove-node', 'n9')
@@ -240,25 +240,25 @@ describe('changing replicas', () => {
         learners,
       })
     follow([])
-    const late = cluster.report(metadataGroup)
+    const late = cluster.report(metadataShard)
     follow(['n9'])
     follow([])
     expect(cluster.request(late).reply?.error?.code).toBe('QUORATE_INVALID_ARGUMENT')
-    expect(cluster.machine.desiredOf(metadataGroup)!.removing).toHaveLength(1)
-    cluster.settled(metadataGroup)
-    expect(cluster.machine.desiredOf(metadataGroup)!.removing).toEqual([])
+    expect(cluster.machine.desiredOf(metadataShard)!.removing).toHaveLength(1)
+    cluster.settled(metadataShard)
+    expect(cluster.machine.desiredOf(metadataShard)!.removing).toEqual([])
   })
 
   test('only reorders when the nodes are the same, and nobody has to move', () => {
     const cluster = clusterWithTopic()
-    const before = cluster.machine.membersOf(groupOf(cluster, 0))!
+    const before = cluster.machine.membersOf(shardOf(cluster, 0))!
     const turned = [before[1]!, before[0]!, before[2]!]
     cluster.move(
       'orders',
       0,
       turned.map(({ nodeId }) => nodeId),
     )
-    expect(cluster.machine.desiredOf(groupOf(cluster, 0))).toEqual({
+    expect(cluster.machine.desiredOf(shardOf(cluster, 0))).toEqual({
       voters: turned,
       learners: [],
       removing: [],
@@ -299,12 +299,12 @@ describe('changing replicas', () => {
     const cluster = clusterWithTopic(5)
     const codes: (string | undefined)[] = []
     for (let at = 0; at < 20; at++) {
-      const places = cluster.machine.membersOf(groupOf(cluster, 0))!
+      const places = cluster.machine.membersOf(shardOf(cluster, 0))!
       const requestId = cluster.requestId()
       const replicaId = places[0]!.replicaId
       const { nodeId } = places[0]!
-      const group = groupOf(cluster, 0)
-      cluster.request({ kind: 'replace-replica', requestId, ...group, nodeId, replicaId })
+      const shard = shardOf(cluster, 0)
+      cluster.request({ kind: 'replace-replica', requestId, ...shard, nodeId, replicaId })
       try {
         cluster.move('orders', 0, places.map((place) => place.nodeId).reverse())
       } catch (error) {
@@ -332,9 +332,9 @@ describe('changing replicas', () => {
     cluster.remove('orders')
     for (const nodeId of [leader!, kept!, old!, target]) {
       const orders = cluster.machine.dropOrdersOf(nodeId)
-      expect(orders.some(({ group }) => group.partition === 0)).toBe(true)
-      for (const { group, replicaId } of orders) {
-        const { topicId } = group
+      expect(orders.some(({ shard }) => shard.partition === 0)).toBe(true)
+      for (const { shard, replicaId } of orders) {
+        const { topicId } = shard
         const requestId = cluster.requestId()
         cluster.request({ kind: 'confirm-drop', requestId, nodeId, topicId, replicaId })
       }
@@ -354,7 +354,7 @@ describe('replacing a node', () => {
     const { index, reply } = cluster.replaceNode('n2', fresh)
     expect(reply).toEqual({ replicaId: 1007 })
     expect(cluster.machine.nodeById('n2')).toMatchObject({ incarnation: fresh, sinceIndex: index })
-    expect(cluster.machine.desiredOf(metadataGroup)).toEqual({
+    expect(cluster.machine.desiredOf(metadataShard)).toEqual({
       voters: [
         { nodeId: 'n1', replicaId: 1 },
         { nodeId: 'n2', replicaId: 1007, sinceIndex: index },
@@ -369,8 +369,8 @@ describe('replacing a node', () => {
     expect(assigned.every(({ initial, createdIndex }) => !initial && createdIndex === index)).toBe(
       true,
     )
-    for (const { group, replicaId } of old) {
-      expect(cluster.machine.desiredOf(group)!.removing.map((place) => place.replicaId)).toEqual([
+    for (const { shard, replicaId } of old) {
+      expect(cluster.machine.desiredOf(shard)!.removing.map((place) => place.replicaId)).toEqual([
         replicaId,
       ])
     }
@@ -389,14 +389,14 @@ describe('replacing a node', () => {
     const cluster = clusterWithTopic(4, 3)
     const [leader, kept, old] = nodesOf(cluster, 0)
     cluster.move('orders', 0, [leader!, kept!, outsider(cluster, 0)])
-    cluster.settled(groupOf(cluster, 0))
+    cluster.settled(shardOf(cluster, 0))
     cluster.create('bills', 4)
     cluster.remove('bills')
     expect(cluster.machine.dropOrdersOf(old!).length).toBeGreaterThan(1)
     cluster.replaceNode(old!, fresh)
     expect(cluster.machine.dropOrdersOf(old!)).toEqual([])
-    for (const { group } of cluster.machine.assignmentsOf(old!)) cluster.settled(group)
-    cluster.settled(metadataGroup)
+    for (const { shard } of cluster.machine.assignmentsOf(old!)) cluster.settled(shard)
+    cluster.settled(metadataShard)
     expect(cluster.machine.dropOrdersOf(old!)).toEqual([])
     expect(cluster.machine.state.replicaTombstones.size).toBe(0)
   })
@@ -431,7 +431,7 @@ describe('removing a node', () => {
     expect(onIt).not.toContain('bills')
     expect(cluster.node('forget-node', 'n1').reply?.error?.code).toBe('QUORATE_NODE_IN_USE')
     cluster.move('orders', 0, ['n2', 'n3', 'n4'])
-    cluster.settled(groupOf(cluster, 0))
+    cluster.settled(shardOf(cluster, 0))
     cluster.request({
       kind: 'set-metadata-voters',
       requestId: cluster.requestId(),
@@ -439,7 +439,7 @@ describe('removing a node', () => {
       learners: [],
     })
     expect(cluster.node('forget-node', 'n1').reply?.error?.code).toBe('QUORATE_NODE_IN_USE')
-    cluster.settled(metadataGroup)
+    cluster.settled(metadataShard)
     expect(cluster.machine.dropOrdersOf('n1')).toHaveLength(1)
     expect(cluster.node('forget-node', 'n1').change).toMatchObject({ kind: 'node-forgotten' })
     expect(cluster.machine.nodes().map(({ nodeId }) => nodeId)).toEqual(['n2', 'n3', 'n4'])
@@ -475,12 +475,12 @@ describe('replacing one replica', () => {
   test('gives the node another one, learner first, and a tombstone for the old', () => {
     const cluster = clusterWithTopic(3)
     const [own] = cluster.machine.assignmentsOf('n2')
-    const { group, replicaId } = own!
+    const { shard, replicaId } = own!
     const replace = () =>
       cluster.request({
         kind: 'replace-replica',
         requestId: cluster.requestId(),
-        ...group,
+        ...shard,
         nodeId: 'n2',
         replicaId,
       })
@@ -492,11 +492,11 @@ describe('replacing one replica', () => {
       initial: false,
       createdIndex: index,
     })
-    cluster.settled(group)
-    expect(cluster.machine.dropOrdersOf('n2')).toMatchObject([{ group, replicaId }])
+    cluster.settled(shard)
+    expect(cluster.machine.dropOrdersOf('n2')).toMatchObject([{ shard, replicaId }])
   })
 
-  test('works for the metadata group too, and asks nothing of a node that has none', () => {
+  test('works for the metadata shard too, and asks nothing of a node that has none', () => {
     const cluster = clusterWithTopic(3)
     const replace = (topicId: number, nodeId: string, replicaId: number) =>
       cluster.request({
@@ -508,10 +508,10 @@ describe('replacing one replica', () => {
         replicaId,
       })
     expect(replace(0, 'n3', 3).reply).toEqual({ replicaId: 1007 })
-    expect(cluster.machine.desiredOf(metadataGroup)!.voters[2]).toMatchObject({ replicaId: 1007 })
-    cluster.settled(metadataGroup)
+    expect(cluster.machine.desiredOf(metadataShard)!.voters[2]).toMatchObject({ replicaId: 1007 })
+    cluster.settled(metadataShard)
     expect(cluster.machine.dropOrdersOf('n3')).toMatchObject([
-      { group: metadataGroup, replicaId: 3 },
+      { shard: metadataShard, replicaId: 3 },
     ])
     expect(replace(1, 'n9', 3).reply).toEqual({})
     const command = {
@@ -526,7 +526,7 @@ describe('replacing one replica', () => {
   })
 })
 
-describe('voters of the metadata group', () => {
+describe('voters of the metadata shard', () => {
   const set = (cluster: MetadataBuilder, voters: string[], learners: string[]) =>
     cluster.request({
       kind: 'set-metadata-voters',
@@ -543,7 +543,7 @@ describe('voters of the metadata group', () => {
       topicId: 0,
       partition: 0,
     })
-    const { voters, learners, removing } = cluster.machine.desiredOf(metadataGroup)!
+    const { voters, learners, removing } = cluster.machine.desiredOf(metadataShard)!
     expect(voters.map(({ replicaId }) => replicaId)).toEqual([1, 1001, 3])
     expect(learners.map(({ replicaId }) => replicaId)).toEqual([2, 4, 5])
     expect(removing).toEqual([])
@@ -580,7 +580,7 @@ test('everything about membership survives a checkpoint', () => {
   cluster.addNode('n9')
   const [leader, kept, old] = nodesOf(cluster, 0)
   cluster.move('orders', 0, [leader!, kept!, 'n9'])
-  cluster.settled(groupOf(cluster, 0))
+  cluster.settled(shardOf(cluster, 0))
   cluster.replaceNode(old!, fresh)
   cluster.node('remove-node', 'n9')
   cluster.request({ kind: 'set-rebalancing', requestId: cluster.requestId(), on: true })

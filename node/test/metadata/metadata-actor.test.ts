@@ -13,7 +13,7 @@ import type {
 } from '../../src/metadata/metadata-message.ts'
 import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { ApplyHistory } from '../../src/replication/apply-history.ts'
-import { EntryType, type LogEntry, metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { EntryType, type LogEntry, metadataShard } from '../../src/storage/log/log-entry.ts'
 import { LogBuilder } from '../partition/log-builder.ts'
 import { FakeStorage } from '../replication/fake-storage.ts'
 import { nodesOf } from '../replication/places.ts'
@@ -43,7 +43,7 @@ class Rig {
   #requests = 0
 
   constructor(voters: readonly number[] = [1]) {
-    this.fake = new FakeStorage(metadataGroup, { replicaId: 1, configuration: { voters } })
+    this.fake = new FakeStorage(metadataShard, { replicaId: 1, configuration: { voters } })
     const plan = planOf(voters.length)
     const history = new ApplyHistory()
     this.ref = this.system.spawn(
@@ -64,7 +64,7 @@ class Rig {
           calendar: { monotonicMs: () => 0, wallMs: () => this.simulation.nowMs },
           timing: { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 },
           initial: () => initialMetadata(plan),
-          send: (_to, _group, _from, _replica, message) => {
+          send: (_to, _shard, _from, _replica, message) => {
             if (message.type === 'heartbeat') this.reads.push(message.read)
           },
           isUp: () => true,

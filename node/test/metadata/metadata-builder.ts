@@ -4,7 +4,7 @@ import { encodeCommand, type MetadataCommand } from '../../src/metadata/commands
 import { initialMetadata, type PlanNodes } from '../../src/metadata/initial.ts'
 import { MetadataMachine, type MetadataResult } from '../../src/metadata/machine.ts'
 import { commandFor, type MetadataRequest } from '../../src/metadata/metadata-request.ts'
-import type { GroupId } from '../../src/storage/log/log-entry.ts'
+import type { ShardId } from '../../src/storage/log/log-entry.ts'
 import { LogBuilder } from '../partition/log-builder.ts'
 
 export function planOf(nodes: number): PlanNodes {
@@ -77,18 +77,18 @@ export class MetadataBuilder {
     return this.request({ kind: 'change-replicas', requestId, topicId, partition, nodes })
   }
 
-  /** The group's own configuration is what was desired. */
-  settled(group: GroupId): MetadataResult {
-    return this.request(this.report(group))
+  /** The shard's own configuration is what was desired. */
+  settled(shard: ShardId): MetadataResult {
+    return this.request(this.report(shard))
   }
 
-  /** That the group's own configuration is what is desired now. */
-  report(group: GroupId): MetadataRequest {
-    const { voters, learners, changedIndex = 0 } = this.machine.desiredOf(group)!
+  /** That the shard's own configuration is what is desired now. */
+  report(shard: ShardId): MetadataRequest {
+    const { voters, learners, changedIndex = 0 } = this.machine.desiredOf(shard)!
     return {
       kind: 'replicas-changed',
       requestId: this.requestId(),
-      ...group,
+      ...shard,
       voters: voters.map(({ replicaId }) => replicaId),
       learners: learners.map(({ replicaId }) => replicaId),
       changedIndex,

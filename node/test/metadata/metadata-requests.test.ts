@@ -8,7 +8,7 @@ import { MetadataRequests } from '../../src/metadata/metadata-requests.ts'
 const request: MetadataRequest = { kind: 'delete-topic', requestId: 'n1/1', name: 't' }
 const done: Outcome<ProposalResult> = { value: { index: 7, reply: { topicId: 3 } } }
 
-describe('requests to the metadata group', () => {
+describe('requests to the metadata shard', () => {
   let requests: MetadataRequests
   let leader: string | undefined
   let nowMs: number
@@ -157,7 +157,7 @@ describe('requests to the metadata group', () => {
     expect(answers).toEqual([{ value: 5 }])
   })
 
-  test('no more attempts are out than the group remembers answers for', () => {
+  test('no more attempts are out than the shard remembers answers for', () => {
     leader = 'n2'
     for (let at = 0; at < 200; at++) propose()
     expect(proposals).toHaveLength(limits.rememberedRequestsMax / 2)

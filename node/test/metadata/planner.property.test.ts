@@ -1,4 +1,4 @@
-// The planner against a cluster whose groups change as they are told, in any order: it comes to an
+// The planner against a cluster whose shards change as they are told, in any order: it comes to an
 // end, and on the way there nothing that must hold is broken.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -6,17 +6,17 @@ import { limits } from '../../src/limits.ts'
 import type { MetadataMachine } from '../../src/metadata/machine.ts'
 import { movesInFlight, nextSteps } from '../../src/metadata/planner.ts'
 import { rebalance } from '../../src/metadata/rebalance.ts'
-import { type GroupId, metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { metadataShard, type ShardId } from '../../src/storage/log/log-entry.ts'
 import { bytesOf, MetadataBuilder } from './metadata-builder.ts'
 
-function groupsOf(machine: MetadataMachine): GroupId[] {
+function shardsOf(machine: MetadataMachine): ShardId[] {
   const partitions = machine
     .topics()
     .flatMap((topic) => topic.partitions.map(({ partition }) => ({ topicId: topic.id, partition })))
-  return [metadataGroup, ...partitions]
+  return [metadataShard, ...partitions]
 }
 
-/** Everything the planner does until it wants nothing more; `pick` chooses which group is next. */
+/** Everything the planner does until it wants nothing more; `pick` chooses which shard is next. */
 function runToTheEnd(
   cluster: MetadataBuilder,
   isUp: (nodeId: string) => boolean,
@@ -36,8 +36,8 @@ function runToTheEnd(
     if (planned.length > 0) expect(bytesOf(cluster.machine)).not.toBe(before)
     steps += planned.length
     expect(steps).toBeLessThan(2000)
-    const changing = groupsOf(cluster.machine).filter(
-      (group) => cluster.machine.desiredOf(group)!.removing.length > 0,
+    const changing = shardsOf(cluster.machine).filter(
+      (shard) => cluster.machine.desiredOf(shard)!.removing.length > 0,
     )
     if (changing.length > 0) cluster.settled(changing[pick(changing.length)]!)
     else if (planned.length === 0) return steps
@@ -47,8 +47,8 @@ function runToTheEnd(
 
 function confirmAll(cluster: MetadataBuilder, isUp: (nodeId: string) => boolean): void {
   for (const { nodeId } of cluster.machine.nodes().filter((node) => isUp(node.nodeId))) {
-    for (const { group, replicaId } of cluster.machine.dropOrdersOf(nodeId)) {
-      const { topicId } = group
+    for (const { shard, replicaId } of cluster.machine.dropOrdersOf(nodeId)) {
+      const { topicId } = shard
       const requestId = cluster.requestId()
       cluster.request({ kind: 'confirm-drop', requestId, nodeId, topicId, replicaId })
     }
@@ -128,7 +128,7 @@ describe('leaving nodes', () => {
         })
         const ids = cluster.machine.nodes().map(({ nodeId }) => nodeId)
         expect(ids).toEqual(cluster.plan.nodes.map(({ id }) => id).slice(leaving))
-        const { voters, learners } = cluster.machine.desiredOf(metadataGroup)!
+        const { voters, learners } = cluster.machine.desiredOf(metadataShard)!
         // The fifth of five nodes is down.
         expect(voters).toHaveLength(3)
         expect([...voters, ...learners].map(({ nodeId }) => nodeId).sort()).toEqual(ids)
@@ -234,9 +234,9 @@ function surplusOf(counts: readonly number[]): number {
   return counts.reduce((sum, count) => sum + Math.max(0, count - low), 0)
 }
 
-describe('the metadata group', () => {
+describe('the metadata shard', () => {
   const votersOf = (cluster: MetadataBuilder) =>
-    cluster.machine.desiredOf(metadataGroup)!.voters.map(({ nodeId }) => nodeId)
+    cluster.machine.desiredOf(metadataShard)!.voters.map(({ nodeId }) => nodeId)
 
   test('has five voters as soon as five nodes are up, and three before', () => {
     const cluster = new MetadataBuilder(3)
@@ -287,7 +287,7 @@ describe('the metadata group', () => {
   test('lets a leaving node follow until its replicas are elsewhere', () => {
     const { cluster, leaver } = withLeaver()
     const [first] = nextSteps(cluster.machine.state, () => true)
-    const { voters } = cluster.machine.desiredOf(metadataGroup)!
+    const { voters } = cluster.machine.desiredOf(metadataShard)!
     if (voters.some(({ nodeId }) => nodeId === leaver)) {
       expect(first).toMatchObject({ kind: 'set-metadata-voters', learners: [leaver] })
     }
@@ -309,10 +309,10 @@ describe('the metadata group', () => {
     }
     const others = (nodeId: string) => nodeId !== leaver
     plan(() => true)
-    for (const group of groupsOf(cluster.machine)) cluster.settled(group)
+    for (const shard of shardsOf(cluster.machine)) cluster.settled(shard)
     expect(cluster.machine.dropOrdersOf(leaver)).toHaveLength(1)
     plan(others)
-    cluster.settled(metadataGroup)
+    cluster.settled(metadataShard)
     plan(() => true)
     expect(cluster.machine.nodeById(leaver)).toBeUndefined()
   })

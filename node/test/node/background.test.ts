@@ -93,7 +93,7 @@ describe('work in the background', () => {
     expect(startOffsets()).toEqual([0, 0, 0])
     for (const name of names) {
       expect(cluster.isReady(name)).toBe(true)
-      // Looks come twice a second, and every 5 s for each group.
+      // Looks come twice a second, and every 5 s for each shard.
       expect(cluster.events(name, 'background.failed').length).toBeLessThan(400)
     }
     broken = false

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { NodeMembers } from '../../src/assembly/node-members.ts'
 import type { MeshPeer } from '../../src/mesh/peer-book.ts'
 import { type Members, newPlan } from '../../src/storage/folder/plan.ts'
-import { metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { metadataShard } from '../../src/storage/log/log-entry.ts'
 import { FakeBroker } from '../handlers/fake-broker.ts'
 
 const plan = newPlan(
@@ -85,7 +85,7 @@ describe('the members a node knows', () => {
     const { known } = members()
     const { builder } = new FakeBroker()
     const { machine } = builder
-    const gone = () => [1, 2, 3, 4].filter((id) => known.isOutlived(machine, metadataGroup, id))
+    const gone = () => [1, 2, 3, 4].filter((id) => known.isOutlived(machine, metadataShard, id))
     const nodes = machine.nodes()
     known.learn({ index: 5, nodes: nodes.map((n) => (n.nodeId === 'n2' ? lost(n) : n)) })
     expect(gone()).toEqual([2])

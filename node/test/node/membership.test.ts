@@ -266,7 +266,7 @@ describe('a node whose folder is lost', () => {
     cluster.untilReady()
     producer.send(10)
     untilReplaced(client, before)
-    // It holds everything: the group goes on with it alone beside one other.
+    // It holds everything: the shard goes on with it alone beside one other.
     cluster.crash('n1', 'power')
     cluster.pass(2000)
     producer.send(10)
@@ -314,7 +314,9 @@ describe('a node whose metadata replica lost its term and vote', () => {
     client.create('later')
     cluster.until('another metadata replica votes', () => {
       const changes = cluster.events('n3', 'raft.configuration').map(({ fields }) => fields)
-      const last = changes.filter(({ group, committed }) => group === '0-0' && committed).at(-1)
+      const last = changes
+        .filter(({ group: shard, committed }) => shard === '0-0' && committed)
+        .at(-1)
       const voters = (last?.['voters'] ?? []) as number[]
       return voters.length === 3 && !voters.includes(3)
     })

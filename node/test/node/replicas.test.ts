@@ -8,7 +8,7 @@ afterEach(() => {
   expect(cluster.defects).toEqual([])
 })
 
-function groupsOn(name: string): string[] {
+function shardsOn(name: string): string[] {
   const { disk } = cluster.node(name)
   return disk.process().listSync('/data/groups')
 }
@@ -29,10 +29,10 @@ describe('replicas of a node', () => {
     const poll = cluster
       .client(client.call('leader', undefined, { topicId, partition: 0 }).leader.node)
       .askFetch(topicId, 0, 1, { waitMs: 20_000 })
-    for (const name of cluster.names) expect(groupsOn(name)).toHaveLength(5)
+    for (const name of cluster.names) expect(shardsOn(name)).toHaveLength(5)
     expect(client.call('delete', 'orders').topicId).toBe(topicId)
     cluster.until('all files are gone', () =>
-      cluster.names.every((name) => groupsOn(name).length === 1),
+      cluster.names.every((name) => shardsOn(name).length === 1),
     )
     cluster.pass(100)
     expect(poll.answer).toBeDefined()
@@ -56,13 +56,13 @@ describe('replicas of a node', () => {
     client.call('delete', 'orders')
     client.create('others', { partitions: 2 })
     produceAll(client, 'others', 2)
-    expect(groupsOn('n3')).toHaveLength(3)
+    expect(shardsOn('n3')).toHaveLength(3)
     cluster.start('n3')
     cluster.untilReady()
     cluster.until('the old files are gone', () =>
-      groupsOn('n3').every((name) => !name.startsWith('5-')),
+      shardsOn('n3').every((name) => !name.startsWith('5-')),
     )
-    cluster.until('n3 has the new topic', () => groupsOn('n3').length === 3)
+    cluster.until('n3 has the new topic', () => shardsOn('n3').length === 3)
     expect(client.call('status', undefined).nodes[2]).toMatchObject({ amnesiac: [], replicas: 2 })
   })
 
@@ -75,7 +75,7 @@ describe('replicas of a node', () => {
       cluster.until('it is known', () => client.call('delete', name).error === undefined)
     }
     cluster.until('all files are gone', () =>
-      cluster.names.every((name) => groupsOn(name).length === 1),
+      cluster.names.every((name) => shardsOn(name).length === 1),
     )
     expect(client.call('list', undefined).topics).toEqual([])
   })

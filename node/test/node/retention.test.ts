@@ -96,7 +96,7 @@ describe('retention', () => {
     cluster.start(down)
     const asked = cluster.client('n1')
     for (let at = 0; at < 20; at += 1) {
-      // The group is not disturbed: every record is taken at once.
+      // The shard is not disturbed: every record is taken at once.
       expect(asked.produce('logs', value, { 'q-partition': '0' }).error).toBeUndefined()
     }
     cluster.untilReady()
@@ -106,7 +106,7 @@ describe('retention', () => {
     expect(cluster.events(down, 'snapshot.installed').length).toBeGreaterThan(0)
     expect(electionsOf(cluster.names)).toBe(before)
 
-    // What it was sent is as good as what it wrote: it carries the group on.
+    // What it was sent is as good as what it wrote: it carries the shard on.
     cluster.crash(cluster.names.find((name) => name !== down && name !== 'n1')!, 'power')
     cluster.crash(down, 'power')
     cluster.start(down)

@@ -131,7 +131,7 @@ describe('a restart of all nodes', () => {
     cluster.client('n1').create('many', { partitions })
     for (const name of cluster.names) cluster.crash(name)
     for (const name of cluster.names) cluster.start(name)
-    // Replicas begin when the topics are known: when the metadata group is the first to have a leader.
+    // Replicas begin when the topics are known: when the metadata shard is the first to have a leader.
     cluster.until('a leader', () =>
       cluster.names.some((name) => cluster.events(name, 'raft.leader-elected').length > 0),
     )

@@ -1,10 +1,10 @@
 import { type Configuration, type ConfigurationTarget, nextConfiguration } from '@quorate/raft'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type GroupState, type MembershipStep, nextStep } from '../../src/replication/membership.ts'
+import { type MembershipStep, nextStep, type ShardState } from '../../src/replication/membership.ts'
 
 /** Replicas 1 to 9. What a replica holds grows by a stride at each tick while it is alive. */
-class Group {
+class Shard {
   configuration: Configuration
   leader: number
   configurationIndex = 0
@@ -25,7 +25,7 @@ class Group {
     return [...new Set([...voters, ...outgoing, ...learners])]
   }
 
-  state(): GroupState {
+  state(): ShardState {
     const peers = this.members.filter((id) => id !== this.leader)
     return {
       self: this.leader,
@@ -109,8 +109,8 @@ const target = fc
 
 const sorted = (list: readonly number[] = []) => [...list].sort((one, other) => one - other)
 
-function isAt(group: Group, { voters, learners }: ConfigurationTarget): boolean {
-  const { configuration } = group
+function isAt(shard: Shard, { voters, learners }: ConfigurationTarget): boolean {
+  const { configuration } = shard
   return (
     configuration.outgoing === undefined &&
     sorted(configuration.voters).join() === sorted(voters).join() &&
@@ -118,30 +118,30 @@ function isAt(group: Group, { voters, learners }: ConfigurationTarget): boolean 
   )
 }
 
-function untilDone(group: Group, wanted: ConfigurationTarget): void {
+function untilDone(shard: Shard, wanted: ConfigurationTarget): void {
   for (let round = 0; round < 40; round += 1) {
-    const step = nextStep(group.state(), wanted)
+    const step = nextStep(shard.state(), wanted)
     if (step.kind === 'done') {
-      expect(isAt(group, wanted)).toBe(true)
+      expect(isAt(shard, wanted)).toBe(true)
       return
     }
-    group.take(step)
-    group.tick()
+    shard.take(step)
+    shard.tick()
   }
-  throw new Error(`not done: ${JSON.stringify([group.configuration, wanted])}`)
+  throw new Error(`not done: ${JSON.stringify([shard.configuration, wanted])}`)
 }
 
 describe('the way to a wanted configuration', () => {
   test('always ends there when peers answer, whatever was wanted before', () => {
     fc.assert(
       fc.property(ids, fc.array(target, { minLength: 1, maxLength: 4 }), (voters, targets) => {
-        const group = new Group(voters)
+        const shard = new Shard(voters)
         for (const wanted of targets.slice(0, -1)) {
-          group.take(nextStep(group.state(), wanted))
-          group.tick()
+          shard.take(nextStep(shard.state(), wanted))
+          shard.tick()
         }
-        untilDone(group, targets.at(-1)!)
-        expect(nextStep(group.state(), targets.at(-1)!)).toEqual({ kind: 'done' })
+        untilDone(shard, targets.at(-1)!)
+        expect(nextStep(shard.state(), targets.at(-1)!)).toEqual({ kind: 'done' })
       }),
       { numRuns: 400 },
     )
@@ -154,19 +154,19 @@ describe('the way to a wanted configuration', () => {
     })
     fc.assert(
       fc.property(ids, target, flips, (voters, wanted, dead) => {
-        const group = new Group(voters)
+        const shard = new Shard(voters)
         for (const silent of dead) {
-          group.alive.clear()
-          for (let id = 1; id <= 9; id += 1) if (!silent.includes(id)) group.alive.add(id)
-          group.alive.add(group.leader)
+          shard.alive.clear()
+          for (let id = 1; id <= 9; id += 1) if (!silent.includes(id)) shard.alive.add(id)
+          shard.alive.add(shard.leader)
           // A leader without its quorum leads no more, and nobody asks it.
-          if (group.canCommit(group.configuration.voters)) {
-            group.take(nextStep(group.state(), wanted))
+          if (shard.canCommit(shard.configuration.voters)) {
+            shard.take(nextStep(shard.state(), wanted))
           }
-          group.tick()
+          shard.tick()
         }
-        for (let id = 1; id <= 9; id += 1) group.alive.add(id)
-        untilDone(group, wanted)
+        for (let id = 1; id <= 9; id += 1) shard.alive.add(id)
+        untilDone(shard, wanted)
       }),
       { numRuns: 400 },
     )
@@ -175,7 +175,7 @@ describe('the way to a wanted configuration', () => {
 
 describe('one step', () => {
   const three = { voters: [1, 2, 3] }
-  const state = (change: Partial<GroupState> = {}): GroupState => ({
+  const state = (change: Partial<ShardState> = {}): ShardState => ({
     self: 1,
     configuration: three,
     configurationIndex: 800,
@@ -219,7 +219,7 @@ describe('one step', () => {
     expect(nextStep(state({ configuration: joint }), wanted)).toEqual(waits)
   })
 
-  test('does not shrink a group to those who are silent', () => {
+  test('does not shrink a shard to those who are silent', () => {
     const silent = state().peers.map((peer) => ({ ...peer, alive: peer.id !== 2 }))
     const step = nextStep(state({ peers: silent }), { voters: [1, 2], learners: [] })
     expect(step).toEqual({ kind: 'wait', reason: 'too-few-alive', replicas: [2] })

@@ -6,7 +6,7 @@ import { limits } from '../../src/limits.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import { missingEntry } from '../../src/storage/log/missing-entry.ts'
 import { batchOf, headerOf, LogBuilder } from './log-builder.ts'
-import { group, Rig } from './partition-rig.ts'
+import { Rig, shard } from './partition-rig.ts'
 
 let rig: Rig
 afterEach(() => {
@@ -20,7 +20,7 @@ describe('a leader', () => {
     rig.pass(50)
     expect(answers).toEqual([])
     rig.settle()
-    expect(answers).toEqual([{ ...group, offset: 0, duplicate: false }])
+    expect(answers).toEqual([{ ...shard, offset: 0, duplicate: false }])
     const [records] = rig.fake.log.entries.filter(({ type }) => type === EntryType.records)
     expect(records).toMatchObject({ baseOffset: 0, nextOffset: 3, term: 1 })
   })
@@ -85,7 +85,7 @@ describe('a leader', () => {
     expect([first, again]).toEqual([[], []])
     expect(rig.fake.log.lastIndex).toBe(2)
     rig.ack()
-    expect(first).toEqual([{ ...group, offset: 0, duplicate: false }])
+    expect(first).toEqual([{ ...shard, offset: 0, duplicate: false }])
     expect(again).toEqual(first)
     expect(rig.write(shape)).toEqual(first)
   })
@@ -101,7 +101,7 @@ describe('a leader', () => {
     expect(rig.write()).toMatchObject([
       { error: 'QUORATE_NOT_LEADER', leader: { node: 'n2', address: 'n2:4222', term: 2 } },
     ])
-    expect(rig.hints.at(-1)).toEqual({ ...group, term: 2, node: 'n2' })
+    expect(rig.hints.at(-1)).toEqual({ ...shard, term: 2, node: 'n2' })
   })
 
   test('a refused batch changes nothing and its neighbours are taken', () => {

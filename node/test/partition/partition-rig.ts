@@ -20,7 +20,7 @@ import { FakeStorage } from '../replication/fake-storage.ts'
 import { nodesOf } from '../replication/places.ts'
 import { type BatchShape, batchOf, headerOf } from './log-builder.ts'
 
-export const group = { topicId: 9, partition: 0 }
+export const shard = { topicId: 9, partition: 0 }
 const timing = { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 }
 
 export class Rig {
@@ -48,14 +48,14 @@ export class Rig {
   readonly ref: ActorRef<PartitionMessage>
 
   constructor(voters: readonly number[] = [1], config: Parameters<typeof topicConfig>[0] = {}) {
-    this.fake = new FakeStorage(group, { replicaId: 1, configuration: { voters } })
+    this.fake = new FakeStorage(shard, { replicaId: 1, configuration: { voters } })
     const options: PartitionActorOptions = {
-      group,
+      shard,
       node: 'n1',
       config: topicConfig(config),
       preferred: () => 1,
       desired: () => this.desired,
-      replicasChanged: (_group, now, done) => {
+      replicasChanged: (_shard, now, done) => {
         this.changes.push(now)
         done()
       },
@@ -66,7 +66,7 @@ export class Rig {
       background: new BackgroundWork(this.host, noProbe, ({ error }) => this.failures.push(error)),
       mesh: { request: () => {} },
       journal: { event: (name) => this.events.push(name) },
-      isGone: (_group, replica) => this.gone.has(replica),
+      isGone: (_shard, replica) => this.gone.has(replica),
       level: atLevel(),
       hosted: () => {},
       storage: this.fake.storage,
@@ -75,13 +75,13 @@ export class Rig {
       addressOf: (node) => `${node}:4222`,
       calendar: this.host,
       trustedWallMs: () => this.host.wallMs(),
-      send: (to, _group, _from, _to, message) => this.sent.push({ to, message }),
+      send: (to, _shard, _from, _to, message) => this.sent.push({ to, message }),
       events: {
         settled: () => {
           this.settled += 1
         },
         leaderChanged: (hint) => this.hints.push(hint),
-        retentionHeld: (_group, reason) => this.held.push(reason),
+        retentionHeld: (_shard, reason) => this.held.push(reason),
         halted: () => {},
       },
     }
@@ -113,7 +113,7 @@ export class Rig {
     }
   }
 
-  /** Alone in its group it leads at once. */
+  /** Alone in its shard it leads at once. */
   lead(): this {
     this.begin()
     this.pass(1)
@@ -131,7 +131,7 @@ export class Rig {
 
   fetch(offset: number, waitMs = 0, caller: Caller = new ConnectedCaller('nats', 1)): FetchReply[] {
     const answers: FetchReply[] = []
-    const request = { ...group, offset, maxBytes: 100_000, waitMs }
+    const request = { ...shard, offset, maxBytes: 100_000, waitMs }
     this.ref.send({ type: 'fetch', request, caller, respond: (reply) => answers.push(reply) })
     this.turn()
     return answers
@@ -156,7 +156,7 @@ export class Rig {
     this.turn()
   }
 
-  /** Makes it the leader of a group of three, with replica 2 following. */
+  /** Makes it the leader of a shard of three, with replica 2 following. */
   leadThree(): this {
     this.begin()
     this.ref.send({ type: 'campaign', attemptsLeft: 1 })

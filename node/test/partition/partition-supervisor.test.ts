@@ -91,9 +91,9 @@ class Rig {
       setExecuted: (executed: number) => this.executed.push(executed),
       recover: (key: string, _take: unknown, done: (...result: unknown[]) => void) => {
         const [topicId, partition] = key.split('-').map(Number)
-        const group = { topicId: topicId!, partition: partition! }
+        const shard = { topicId: topicId!, partition: partition! }
         const replicaId = this.files.get(key)!
-        const fake = new FakeStorage(group, { replicaId, configuration: { voters: [replicaId] } })
+        const fake = new FakeStorage(shard, { replicaId, configuration: { voters: [replicaId] } })
         done(undefined, fake.recovered)
       },
       persist: () => {},
@@ -119,7 +119,7 @@ class Rig {
             journal: { event: (name) => this.events.push(name) },
             metadata: () => this.machine,
             files: this.files,
-            isLost: (_group, replicaId) => this.lostHere.has(replicaId),
+            isLost: (_shard, replicaId) => this.lostHere.has(replicaId),
             executedIndex,
             dropping: () => {},
             removed: (topicId, replicaId) =>
@@ -301,7 +301,7 @@ describe('start', () => {
     const files = new Map(
       probe.machine
         .assignmentsOf('n1')
-        .map(({ group, replicaId }) => [`${group.topicId}-${group.partition}`, replicaId]),
+        .map(({ shard, replicaId }) => [`${shard.topicId}-${shard.partition}`, replicaId]),
     )
     const rig = new Rig(files, 1)
     rig.metadata.create('a', 2)
@@ -356,8 +356,8 @@ describe('deletion', () => {
     const topicId = rig.create('a', 1)
     rig.created()
     const answers: WriteResult[] = []
-    const group = { topicId, partition: 0 }
-    rig.directory.ref(group)!.send({
+    const shard = { topicId, partition: 0 }
+    rig.directory.ref(shard)!.send({
       type: 'write',
       header: headerOf(),
       batch: batchOf(),
@@ -367,7 +367,7 @@ describe('deletion', () => {
     rig.ref.send({ type: 'reconcile' })
     rig.turn()
     expect(answers).toHaveLength(1)
-    expect(rig.directory.ref(group)).toBeUndefined()
+    expect(rig.directory.ref(shard)).toBeUndefined()
     expect(rig.drops).toHaveLength(1)
     expect(rig.state(topicId)).toBe('dropping')
     rig.drops.shift()!.done()
@@ -431,19 +431,19 @@ test('a restart of the supervisor starts every replica again', () => {
 })
 
 describe('replicas that move', () => {
-  const group = (topicId: number) => ({ topicId, partition: 0 })
+  const shard = (topicId: number) => ({ topicId, partition: 0 })
   const replicaOn = (rig: Rig, topicId: number, node: string) =>
-    rig.machine.membersOf(group(topicId))!.find(({ nodeId }) => nodeId === node)!.replicaId
+    rig.machine.membersOf(shard(topicId))!.find(({ nodeId }) => nodeId === node)!.replicaId
 
   test('one that comes later begins as a learner of nobody, and does not campaign', () => {
     const rig = new Rig()
     rig.metadata.addNode('n4')
     const topicId = rig.metadata.create('a', 1).reply!.topicId!
-    const before = rig.machine.membersOf(group(topicId))!.map(({ nodeId }) => nodeId)
+    const before = rig.machine.membersOf(shard(topicId))!.map(({ nodeId }) => nodeId)
     const away = before.find((node) => node !== 'n1')!
     // Off this node, and back to it under another id.
     rig.metadata.move('a', 0, [away, ...['n2', 'n3', 'n4'].filter((node) => node !== away)])
-    rig.metadata.settled(group(topicId))
+    rig.metadata.settled(shard(topicId))
     rig.metadata.move('a', 0, ['n1', 'n2', 'n3'])
     rig.reconcile()
     const creation = rig.creations[0]!
@@ -460,7 +460,7 @@ describe('replicas that move', () => {
     rig.metadata.move('a', 0, ['n2', 'n3', 'n4'])
     rig.reconcile()
     expect(rig.state(topicId)).toBe('running')
-    rig.metadata.settled(group(topicId))
+    rig.metadata.settled(shard(topicId))
     rig.reconcile()
     expect(rig.drops).toMatchObject([{ key: `${topicId}-0`, replicaId }])
     rig.reconcile()
@@ -471,13 +471,13 @@ describe('replicas that move', () => {
     expect(rig.state(topicId)).toBe('gone')
   })
 
-  test('the next one of a group waits until the one before is gone', () => {
+  test('the next one of a shard waits until the one before is gone', () => {
     const rig = new Rig()
     rig.metadata.addNode('n4')
     const topicId = rig.create('a', 1)
     rig.created()
     rig.metadata.move('a', 0, ['n2', 'n3', 'n4'])
-    rig.metadata.settled(group(topicId))
+    rig.metadata.settled(shard(topicId))
     rig.metadata.move('a', 0, ['n1', 'n2', 'n3'])
     rig.reconcile()
     expect(rig.creations).toEqual([])
@@ -485,7 +485,7 @@ describe('replicas that move', () => {
     rig.turn()
     expect(rig.creations).toHaveLength(1)
     rig.created()
-    expect(rig.directory.get(group(topicId))).toMatchObject({
+    expect(rig.directory.get(shard(topicId))).toMatchObject({
       state: 'running',
       replicaId: replicaOn(rig, topicId, 'n1'),
     })
@@ -500,12 +500,12 @@ describe('replicas that move', () => {
     expect(rig.lost).toHaveLength(1)
     const requestId = rig.metadata.requestId()
     const kind = 'replace-replica'
-    rig.metadata.request({ kind, requestId, ...group(topicId), nodeId: 'n1', replicaId: lost })
+    rig.metadata.request({ kind, requestId, ...shard(topicId), nodeId: 'n1', replicaId: lost })
     rig.reconcile()
     expect(rig.creations.map(({ replicaId }) => replicaId)).toEqual([replicaOn(rig, topicId, 'n1')])
     rig.created()
     expect(rig.state(topicId)).toBe('running')
-    rig.metadata.settled(group(topicId))
+    rig.metadata.settled(shard(topicId))
     rig.reconcile()
     expect(rig.drops).toMatchObject([{ replicaId: lost }])
     rig.drops.shift()!.done()

@@ -7,7 +7,7 @@ import type { FetchCommand, WriteCommand } from '../../src/partition/partition-m
 import { WriteQueue } from '../../src/partition/write-queue.ts'
 import { batchOf, headerOf } from './log-builder.ts'
 
-const group = { topicId: 4, partition: 1 }
+const shard = { topicId: 4, partition: 1 }
 const leader = { node: 'n2', address: 'h:1', term: 9 }
 
 function writeCommand(answers: WriteResult[]): WriteCommand {
@@ -17,7 +17,7 @@ function writeCommand(answers: WriteResult[]): WriteCommand {
 
 describe('write queue', () => {
   test('counts the bytes that wait for the next run, and nothing else', () => {
-    const queue = new WriteQueue(group)
+    const queue = new WriteQueue(shard)
     const { byteLength } = batchOf()
     queue.gather(writeCommand([]))
     queue.gather(writeCommand([]))
@@ -28,7 +28,7 @@ describe('write queue', () => {
   })
 
   test('a write is answered when its entry commits, together with its resends', () => {
-    const queue = new WriteQueue(group)
+    const queue = new WriteQueue(shard)
     const answers: WriteResult[] = []
     queue.await(7, writeCommand(answers))
     queue.await(7, writeCommand(answers), 30)
@@ -37,8 +37,8 @@ describe('write queue', () => {
     expect(answers).toEqual([])
     queue.committed(7, 30)
     expect(answers).toEqual([
-      { ...group, offset: 30, duplicate: false },
-      { ...group, offset: 30, duplicate: false },
+      { ...shard, offset: 30, duplicate: false },
+      { ...shard, offset: 30, duplicate: false },
     ])
     queue.committed(7, 30)
     expect(answers).toHaveLength(2)
@@ -46,14 +46,14 @@ describe('write queue', () => {
   })
 
   test('at the end of leadership what is in the log is unknown, what is not is certain', () => {
-    const queue = new WriteQueue(group)
+    const queue = new WriteQueue(shard)
     const gathered: WriteResult[] = []
     const waiting: WriteResult[] = []
     queue.gather(writeCommand(gathered))
     queue.await(7, writeCommand(waiting), 30)
     queue.abandon(leader)
     expect(gathered).toEqual([
-      { ...group, error: 'QUORATE_NOT_LEADER', offset: -1, duplicate: false, leader },
+      { ...shard, error: 'QUORATE_NOT_LEADER', offset: -1, duplicate: false, leader },
     ])
     expect(waiting).toMatchObject([{ error: 'QUORATE_UNKNOWN_OUTCOME', leader }])
     queue.committed(7, 30)
@@ -70,7 +70,7 @@ describe('write queue', () => {
     )
     fc.assert(
       fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
-        const queue = new WriteQueue(group)
+        const queue = new WriteQueue(shard)
         const answers: WriteResult[][] = []
         let index = 0
         for (const each of actions) {
@@ -96,7 +96,7 @@ describe('fetch queue', () => {
     const respond = (_reply: FetchReply) => {}
     return {
       type: 'fetch',
-      request: { ...group, offset, maxBytes: 1, waitMs: 1 },
+      request: { ...shard, offset, maxBytes: 1, waitMs: 1 },
       caller: new ConnectedCaller('nats', 1),
       respond,
     }

@@ -1,20 +1,20 @@
-// Storage of one group in memory, for tests of what stands above it. Entries appear in the log at
+// Storage of one shard in memory, for tests of what stands above it. Entries appear in the log at
 // once; nothing is durable and no completion is called before the test says so.
 
 import { QuorateError } from '@quorate/protocol'
 import type { Configuration, HardState } from '@quorate/raft'
 import { chainText, logBegin } from '../../src/storage/log/chain.ts'
-import type { GroupId, LogEntry } from '../../src/storage/log/log-entry.ts'
+import type { LogEntry, ShardId } from '../../src/storage/log/log-entry.ts'
 import type {
   Checkpoint,
   Done,
-  GroupLog,
   LogHole,
   LogMark,
   PersistRequest,
   ReadFrom,
   ReadLimit,
-  RecoveredGroup,
+  RecoveredShard,
+  ShardLog,
   Storage,
 } from '../../src/storage/storage.ts'
 import { sliceOf, type WholeCheckpoint } from './whole-snapshot.ts'
@@ -32,10 +32,10 @@ function markOf(entry: LogEntry, before: LogMark): LogMark {
   }
 }
 
-type ReadDone = Parameters<GroupLog['read']>[2]
+type ReadDone = Parameters<ShardLog['read']>[2]
 
-export class FakeLog implements GroupLog {
-  readonly group: GroupId
+export class FakeLog implements ShardLog {
+  readonly shard: ShardId
   readonly replicaId: number
   entries: LogEntry[] = []
   start: LogMark = begin
@@ -51,8 +51,8 @@ export class FakeLog implements GroupLog {
   cleanThrough = Number.POSITIVE_INFINITY
   holeList: readonly LogHole[] = []
 
-  constructor(group: GroupId, replicaId: number) {
-    this.group = group
+  constructor(shard: ShardId, replicaId: number) {
+    this.shard = shard
     this.replicaId = replicaId
   }
 
@@ -154,7 +154,7 @@ export class FakeLog implements GroupLog {
   offsetAtTime(
     timeMs: number,
     limitIndex: number,
-    done: Parameters<GroupLog['offsetAtTime']>[2],
+    done: Parameters<ShardLog['offsetAtTime']>[2],
   ): void {
     const found = this.entries.find(
       (entry) => entry.appendTimeMs >= timeMs && entry.baseOffset >= 0 && entry.index <= limitIndex,
@@ -187,15 +187,15 @@ interface Waiting {
   readonly done: Done
 }
 
-export interface FakeGroup {
+export interface FakeShard {
   readonly replicaId: number
   readonly configuration: Configuration
   readonly hardState?: HardState
-  readonly condition?: RecoveredGroup['condition']
+  readonly condition?: RecoveredShard['condition']
 }
 
 export class FakeStorage {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly log: FakeLog
   readonly persisted: PersistRequest[] = []
   /** Persist requests that are not on disk yet, oldest first. */
@@ -208,12 +208,12 @@ export class FakeStorage {
   checkpoint: WholeCheckpoint | undefined
   refusing: 'QUORATE_DISK_FULL' | 'QUORATE_OVERLOADED' | undefined
   recoverError: Error | undefined
-  readonly #of: FakeGroup
+  readonly #of: FakeShard
 
-  constructor(group: GroupId, of: FakeGroup) {
-    this.group = group
+  constructor(shard: ShardId, of: FakeShard) {
+    this.shard = shard
     this.#of = of
-    this.log = new FakeLog(group, of.replicaId)
+    this.log = new FakeLog(shard, of.replicaId)
     this.hardState = of.hardState ?? { term: 0, votedFor: 0 }
   }
 
@@ -222,10 +222,10 @@ export class FakeStorage {
     return this as unknown as Storage
   }
 
-  get recovered(): RecoveredGroup {
+  get recovered(): RecoveredShard {
     const { replicaId, configuration } = this.#of
     return {
-      group: this.group,
+      shard: this.shard,
       replicaId,
       configuration,
       condition: this.#of.condition ?? 'clean',
@@ -238,7 +238,7 @@ export class FakeStorage {
   recover(
     _key: string,
     take: Parameters<Storage['recover']>[1],
-    done: (error?: Error, recovered?: RecoveredGroup) => void,
+    done: (error?: Error, recovered?: RecoveredShard) => void,
   ): void {
     this.recoveries.push(() => {
       if (this.checkpoint !== undefined) take(sliceOf(this.checkpoint))

@@ -1,6 +1,6 @@
 // Where replicas live in tests: replica n on node `n<n>`.
-import { GroupNodes } from '../../src/replication/group-nodes.ts'
+import { ShardNodes } from '../../src/replication/shard-nodes.ts'
 
-export function nodesOf(...replicas: readonly number[]): GroupNodes {
-  return new GroupNodes(() => replicas.map((replicaId) => ({ replicaId, nodeId: `n${replicaId}` })))
+export function nodesOf(...replicas: readonly number[]): ShardNodes {
+  return new ShardNodes(() => replicas.map((replicaId) => ({ replicaId, nodeId: `n${replicaId}` })))
 }

@@ -14,13 +14,13 @@ import { logBegin } from '../../src/storage/log/chain.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import { missingEntry } from '../../src/storage/log/missing-entry.ts'
 import { LogBuilder } from '../partition/log-builder.ts'
-import { type FakeGroup, FakeStorage } from './fake-storage.ts'
+import { type FakeShard, FakeStorage } from './fake-storage.ts'
 import { nodesOf } from './places.ts'
 import { decodeSnapshot, encodeSnapshot, sinkThat } from './whole-snapshot.ts'
 
-const group = { topicId: 9, partition: 2 }
-const alone: FakeGroup = { replicaId: 1, configuration: { voters: [1] } }
-const three: FakeGroup = { replicaId: 1, configuration: { voters: [1, 2, 3] } }
+const shard = { topicId: 9, partition: 2 }
+const alone: FakeShard = { replicaId: 1, configuration: { voters: [1] } }
+const three: FakeShard = { replicaId: 1, configuration: { voters: [1, 2, 3] } }
 const hardState = { term: 1, votedFor: 0 }
 const timing = { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 }
 
@@ -37,7 +37,7 @@ class Rig implements RaftHostOwner {
   readonly damaged: string[] = []
   readonly configurations: string[] = []
   readonly wakes: number[] = []
-  /** Times at which it wants to beat together with other groups. */
+  /** Times at which it wants to beat together with other shards. */
   readonly beats: number[] = []
   beating: Beating | undefined
   /** What happened, in order. */
@@ -47,8 +47,8 @@ class Rig implements RaftHostOwner {
   nowMs = 1000
   wallMs = 1_700_000_000_000
 
-  constructor(of: FakeGroup, prepare: (fake: FakeStorage) => void = () => {}) {
-    this.fake = new FakeStorage(group, of)
+  constructor(of: FakeShard, prepare: (fake: FakeStorage) => void = () => {}) {
+    this.fake = new FakeStorage(shard, of)
     prepare(this.fake)
     const random = keyedRandom('raft-host')
     this.host = new RaftHost(
@@ -69,7 +69,7 @@ class Rig implements RaftHostOwner {
             this.beating = beating
           },
         },
-        send: (to, _group, _from, _to, message) => {
+        send: (to, _shard, _from, _to, message) => {
           this.steps.push(`send ${message.type}`)
           this.sent.push({ to, message })
         },
@@ -231,7 +231,7 @@ describe('a host that leads', () => {
     expect(rig.reads).toHaveLength(1)
   })
 
-  test('beats together with other groups, and is ticked when there is more to do', () => {
+  test('beats together with other shards, and is ticked when there is more to do', () => {
     const rig = new Rig(three)
     rig.leadThree()
     const beat = (): string[] => {
@@ -256,7 +256,7 @@ describe('a host that leads', () => {
     expect(rig.host.role).toBe('follower')
   })
 
-  test('speaks for its group no longer once it has ended', () => {
+  test('speaks for its shard no longer once it has ended', () => {
     const rig = new Rig(three)
     rig.leadThree()
     rig.host.end()
@@ -472,7 +472,7 @@ describe('memory', () => {
   })
 })
 
-describe('a configuration of the group', () => {
+describe('a configuration of the shard', () => {
   test('is proposed by the leader, and whoever it names is sent to', () => {
     const rig = new Rig(alone)
     rig.lead()

@@ -14,7 +14,7 @@ import { peerNodes, RepairDriver } from '../../src/replication/repair-driver.ts'
 import { serveEntries } from '../../src/replication/repair-server.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
-import type { GroupLog, LogHole } from '../../src/storage/storage.ts'
+import type { LogHole, ShardLog } from '../../src/storage/storage.ts'
 
 const origin: LogPoint = { index: 0, term: 0, chain: { high: 0, low: 0 } }
 
@@ -74,7 +74,7 @@ beforeEach(() => {
 function newDriver(): RepairDriver {
   return new RepairDriver({
     key: '5-0',
-    log: { holes: () => holes } as unknown as GroupLog,
+    log: { holes: () => holes } as unknown as ShardLog,
     storage: {
       reread: (_, wanted, done) => {
         rereads.push(wanted)
@@ -292,7 +292,7 @@ describe('the driver', () => {
     expect(waits).toBe(0)
   })
 
-  test('asks all others of the group, each node once, whatever they are there', () => {
+  test('asks all others of the shard, each node once, whatever they are there', () => {
     const nodes = new Map([
       [1, 'n1'],
       [2, 'n2'],
@@ -327,9 +327,9 @@ describe('a node that is asked', () => {
         done: (error: undefined, previous: LogPoint, entries: readonly LogEntry[]) => void,
       ) => done(undefined, good[from.index - 2]!, good.slice(from.index - 1, limit.index)),
     }
-    const groups = new Map([['5-0', { log }]]) as never
+    const shards = new Map([['5-0', { log }]]) as never
     let reply: unknown
-    serveEntries({ storage: { groups }, admits: () => admits }, body as never, (given) => {
+    serveEntries({ storage: { shards }, admits: () => admits }, body as never, (given) => {
       reply = given
     })
     return reply as { payload: ReturnType<typeof encodeEntries>; code?: string }

@@ -15,7 +15,7 @@ test('all that are due at one time beat then, with one timer, and what they say 
     },
   }
   const beats = new SharedBeat(host, () => happened.push('sent'))
-  const group = (name: string) => {
+  const shard = (name: string) => {
     const beating = {
       beat: (dueMs: number) => {
         expect(simulation.nowMs).toBe(dueMs)
@@ -25,9 +25,9 @@ test('all that are due at one time beat then, with one timer, and what they say 
     }
     return beating
   }
-  beats.join(100, group('a'))
-  beats.join(100, group('b'))
-  beats.join(200, group('c'))
+  beats.join(100, shard('a'))
+  beats.join(100, shard('b'))
+  beats.join(200, shard('c'))
   simulation.runUntil(1000)
   expect(happened).toEqual(['a 100', 'b 100', 'sent', 'c 200', 'a 200', 'b 200', 'sent'])
   expect(timers).toBe(2)

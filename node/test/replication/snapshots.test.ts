@@ -3,7 +3,7 @@ import type { SnapshotPoint } from '@quorate/raft'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits.ts'
-import { GroupNodes } from '../../src/replication/group-nodes.ts'
+import { ShardNodes } from '../../src/replication/shard-nodes.ts'
 import { SnapshotIntake } from '../../src/replication/snapshot-intake.ts'
 import { SnapshotPacer } from '../../src/replication/snapshot-pacer.ts'
 import { type SnapshotPiece, SnapshotSource } from '../../src/replication/snapshot-source.ts'
@@ -229,7 +229,7 @@ describe('a replica that is sent a snapshot', () => {
   const announced = { index: 500, term: 3, chain, configuration }
   const bytes = snapshotOf(new Uint8Array([9]))
   const intake = (prepared = true) => {
-    const nodes = new GroupNodes(() => [])
+    const nodes = new ShardNodes(() => [])
     return { nodes, intake: new SnapshotIntake(nodes, () => sinkThat(() => prepared)) }
   }
   const take = (into: SnapshotIntake, point: SnapshotPoint, data: readonly Uint8Array[]) => {

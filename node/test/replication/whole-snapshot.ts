@@ -6,7 +6,7 @@ import {
   SnapshotDecoder,
   type SnapshotHead,
   snapshotCrcs,
-} from '../../src/replication/group-snapshot.ts'
+} from '../../src/replication/shard-snapshot.ts'
 import type { StateSink } from '../../src/replication/state-intake.ts'
 import type { NodeOf } from '../../src/storage/log/configuration-entry.ts'
 import type { CheckpointSlice } from '../../src/storage/storage.ts'

@@ -6,7 +6,7 @@ import { expect } from 'vitest'
 import { type CrashPoint, DiskCrash } from '../../src/simulation/crash-points.ts'
 import { readFileSync, replaceFileSync } from '../../src/storage/folder/checked-text.ts'
 import { manifestPaths } from '../../src/storage/folder/manifest.ts'
-import { type GroupKey, groupKey } from '../../src/storage/log/log-entry.ts'
+import { type ShardKey, shardKey } from '../../src/storage/log/log-entry.ts'
 import { kindOfOperation, type Operation, pointOfOperation, Replica } from './crash-replica.ts'
 import { applyDamage, newestBatchFile } from './damage-plan.ts'
 import { damageWhileRunning, faultOf, rememberFiles } from './damage-while-running.ts'
@@ -18,7 +18,7 @@ const keys = [metadata, '5-0', '6-0']
 
 export class CrashModel {
   readonly node: TestNode
-  readonly #replicas = new Map<GroupKey, Replica>()
+  readonly #replicas = new Map<ShardKey, Replica>()
   readonly #dropped: Replica[] = []
   #nextReplicaId = 100
   #life = 0
@@ -122,10 +122,10 @@ export class CrashModel {
       case 'crash-after-append':
         this.play({ ...operation, kind: 'append' })
         this.play({ ...operation, kind: 'run', count: 2 })
-        this.crash(kindOfOperation({ ...operation, group: operation.count % 2 }))
+        this.crash(kindOfOperation({ ...operation, shard: operation.count % 2 }))
         return
       case 'create':
-        this.#create(keys[1 + (operation.group % 2)]!)
+        this.#create(keys[1 + (operation.shard % 2)]!)
         return
       default:
         this.#playOn(operation)
@@ -142,7 +142,7 @@ export class CrashModel {
   }
 
   #playOn(operation: Operation): void {
-    const replica = this.#replicas.get(keys[operation.group % keys.length]!)
+    const replica = this.#replicas.get(keys[operation.shard % keys.length]!)
     if (replica === undefined || replica.creation === 'asked' || replica.drop !== 'no') return
     if (operation.kind === 'drop') this.#drop(replica)
     else this.#player.play(replica, operation)
@@ -239,9 +239,9 @@ export class CrashModel {
 
   /** Right after opening: the node holds what was promised, and nothing that was never asked for. */
   check(): void {
-    const { groups } = this.node.storage
+    const { shards } = this.node.storage
     for (const replica of this.#dropped) {
-      const found = groups.get(replica.key)
+      const found = shards.get(replica.key)
       if (found?.replicaId !== replica.replicaId) continue
       if (replica.drop === 'done') throw new Error(`dropped replica ${replica.replicaId} is back`)
       // The drop was lost: it goes on as before.
@@ -250,7 +250,7 @@ export class CrashModel {
     }
     this.#dropped.length = 0
     for (const replica of [...this.#replicas.values()]) {
-      if (groups.get(replica.key)?.replicaId !== replica.replicaId) {
+      if (shards.get(replica.key)?.replicaId !== replica.replicaId) {
         if (replica.creation === 'done') this.#expectAmnesiac(replica)
         this.#replicas.delete(replica.key)
         continue
@@ -258,8 +258,8 @@ export class CrashModel {
       replica.creation = 'done'
       checkReplica(this.node, replica, this.#damaged, this.seen, this.#rebuilt)
     }
-    for (const { group, replicaId } of groups.values()) {
-      const key = `${group.topicId}-${group.partition}`
+    for (const { shard, replicaId } of shards.values()) {
+      const key = `${shard.topicId}-${shard.partition}`
       if (this.#replicas.get(key)?.replicaId !== replicaId) throw new Error(`${key} from nowhere`)
     }
     for (const { key, replicaId } of this.#amnesiac) this.#isAmnesiac(key, replicaId)
@@ -273,9 +273,9 @@ export class CrashModel {
     this.#amnesiac.push(replica)
   }
 
-  #isAmnesiac(key: GroupKey, replicaId: number): void {
+  #isAmnesiac(key: ShardKey, replicaId: number): void {
     const named = this.node.opened.amnesiac.some(
-      (each) => groupKey(each.group) === key && each.replicaId === replicaId,
+      (each) => shardKey(each.shard) === key && each.replicaId === replicaId,
     )
     if (!named) throw new Error(`replica ${replicaId} of ${key} is lost and nothing says so`)
   }
@@ -309,22 +309,22 @@ export class CrashModel {
     this.node.disk.clearFaults()
     this.node.disk.damage.apply({ kind: 'misdirect', path })
     for (let count = 0; count < 2; count += 1) {
-      this.play({ ...operation, group: 0, kind: 'append' })
+      this.play({ ...operation, shard: 0, kind: 'append' })
       this.play({ ...operation, kind: 'run', count: 5 })
       this.node.disk.damage.forget()
     }
   }
 
-  #create(key: GroupKey): void {
+  #create(key: ShardKey): void {
     if (this.#replicas.has(key)) return
     const replica = new Replica(key, this.#nextReplicaId, 'asked')
     this.#nextReplicaId += 1
     this.#replicas.set(key, replica)
-    const group = { topicId: Number(key[0]), partition: 0 }
+    const shard = { topicId: Number(key[0]), partition: 0 }
     const hardState = { term: 0, votedFor: 0 }
     const voters = { voters: [replica.replicaId] }
     const life = this.#life
-    this.node.storage.createReplica(group, replica.replicaId, voters, hardState, 1, (error) => {
+    this.node.storage.createReplica(shard, replica.replicaId, voters, hardState, 1, (error) => {
       if (life !== this.#life) throw new Error('a completion from an earlier life')
       // A full disk is the one reason to fail; the replica may or may not be there after a crash.
       if (error === undefined) replica.creation = 'done'
@@ -337,8 +337,8 @@ export class CrashModel {
     replica.drop = 'asked'
     this.#replicas.delete(replica.key)
     this.#dropped.push(replica)
-    const group = { topicId: Number(replica.key[0]), partition: 0 }
-    this.node.storage.dropReplica(group, replica.replicaId, 2, (error) => {
+    const shard = { topicId: Number(replica.key[0]), partition: 0 }
+    this.node.storage.dropReplica(shard, replica.replicaId, 2, (error) => {
       if (error !== undefined) throw error
       replica.drop = 'done'
     })

@@ -2,7 +2,7 @@
 
 import type { CrashPoint } from '../../src/simulation/crash-points.ts'
 import { chainText } from '../../src/storage/log/chain.ts'
-import type { GroupKey, LogEntry } from '../../src/storage/log/log-entry.ts'
+import type { LogEntry, ShardKey } from '../../src/storage/log/log-entry.ts'
 
 export interface Operation {
   readonly kind:
@@ -38,7 +38,7 @@ export interface Operation {
     /** Keeps the files as they are, for one to come back later. */
     | 'remember'
     | 'close'
-  readonly group: number
+  readonly shard: number
   readonly size: number
   readonly count: number
   /** Of damage: which of the menu, and where in the file, in millionths. */
@@ -56,7 +56,7 @@ export interface Version {
 }
 
 export class Replica {
-  readonly key: GroupKey
+  readonly key: ShardKey
   readonly replicaId: number
   /** Index of the version that is promised to survive. */
   promised = 0
@@ -74,7 +74,7 @@ export class Replica {
   creation: 'asked' | 'done'
   drop: 'no' | 'asked' | 'done' = 'no'
 
-  constructor(key: GroupKey, replicaId: number, creation: 'asked' | 'done') {
+  constructor(key: ShardKey, replicaId: number, creation: 'asked' | 'done') {
     this.key = key
     this.replicaId = replicaId
     this.creation = creation
@@ -94,8 +94,8 @@ export function pointOfOperation({ size, count }: Operation): CrashPoint {
   return { operation: 1 + (size % 50), when: count % 2 === 0 ? 'before' : 'after' }
 }
 
-export function kindOfOperation({ group }: Operation): 'kill' | 'power' {
-  return group === 0 ? 'kill' : 'power'
+export function kindOfOperation({ shard }: Operation): 'kill' | 'power' {
+  return shard === 0 ? 'kill' : 'power'
 }
 
 export function endOf(entries: readonly LogEntry[]): Point {

@@ -39,7 +39,7 @@ const operation = fc.record<Operation>({
       arbitrary: fc.constant(kind as Operation['kind']),
     })),
   ),
-  group: fc.nat(2),
+  shard: fc.nat(2),
   size: fc.nat(20_000),
   count: fc.nat(12),
 })

@@ -38,7 +38,7 @@ export const operation: fc.Arbitrary<Operation> = fc.record<Operation>({
       arbitrary: fc.constant(kind as Operation['kind']),
     })),
   ),
-  group: fc.nat(2),
+  shard: fc.nat(2),
   size: fc.nat(20_000),
   count: fc.nat(12),
   damage: fc.record({ choice: fc.nat(1000), number: fc.nat(20), at: fc.nat(1_000_000) }),

@@ -9,7 +9,7 @@ function walPath(node: TestNode, number: number): string {
 }
 
 function condition(node: TestNode): string {
-  return node.storage.groups.get(metadata)!.condition
+  return node.storage.shards.get(metadata)!.condition
 }
 
 function settleTail(node: TestNode): void {

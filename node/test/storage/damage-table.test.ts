@@ -14,7 +14,7 @@ const seg = (first: number, replica = own) => segmentPath(replica, first)
 const check = (index: number, replica = own) => checkpointPath(replica, index)
 const other = '5-0'
 
-/** Of a group: its last index and its holes, or that it may not run; and the checkpoint it begins at. */
+/** Of a shard: its last index and its holes, or that it may not run; and the checkpoint it begins at. */
 interface State {
   readonly last: number
   readonly holes: readonly (readonly [first: number, last: number, where: string])[]
@@ -26,7 +26,7 @@ type Outcome = State | 'amnesiac'
 interface Row {
   readonly name: string
   readonly damage: readonly DiskDamage[]
-  /** The group that is damaged. */
+  /** The shard that is damaged. */
   readonly here?: Partial<State> | 'amnesiac'
   /** The one beside it. */
   readonly there?: Partial<State> | 'amnesiac'
@@ -41,7 +41,7 @@ interface Row {
 const whole: State = { last: 24, holes: [], checkpoint: 20 }
 
 /**
- * Two groups of 24 entries each: 1 to 10 and 11 to 20 in segments, the rest in the WAL;
+ * Two shards of 24 entries each: 1 to 10 and 11 to 20 in segments, the rest in the WAL;
  * checkpoints at 10 and 20. The log of the first begins at 10 when `retained`.
  */
 function made(name: string, retained = false): TestNode {
@@ -312,18 +312,18 @@ const copies: readonly Row[] = [
 })
 
 function stateOf(node: TestNode, key: string): Outcome {
-  const group = node.storage.groups.get(key)
-  if (group === undefined) {
-    expect(node.opened.amnesiac.map(({ group: { topicId } }) => `${topicId}-0`)).toContain(key)
+  const shard = node.storage.shards.get(key)
+  if (shard === undefined) {
+    expect(node.opened.amnesiac.map(({ shard: { topicId } }) => `${topicId}-0`)).toContain(key)
     return 'amnesiac'
   }
   readThrough(node, key)
-  expect(group.condition).toBe('clean')
-  const { log } = group
+  expect(shard.condition).toBe('clean')
+  const { log } = shard
   const holes = log
     .holes()
     .map(({ firstIndex, lastIndex, where }) => [firstIndex, lastIndex, where] as const)
-  return { last: log.lastIndex, holes, checkpoint: node.opened.groups.get(key)!.checkpoint?.index }
+  return { last: log.lastIndex, holes, checkpoint: node.opened.shards.get(key)!.checkpoint?.index }
 }
 
 /** What is not a hole can be read, and is what was written. */

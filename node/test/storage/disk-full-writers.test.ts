@@ -55,10 +55,10 @@ describe('without room', () => {
     node.setTerm(5)
     node.crash('power').open()
     expect(node.opened.amnesiac).toEqual([])
-    expect(node.storage.groups.get(metadata)!.hardState.term).toBe(5)
-    expect(node.storage.groups.has('90-0')).toBe(false)
+    expect(node.storage.shards.get(metadata)!.hardState.term).toBe(5)
+    expect(node.storage.shards.has('90-0')).toBe(false)
     node.create(90, 2001)
-    expect(node.crash('power').open().storage.groups.get('90-0')!.replicaId).toBe(2001)
+    expect(node.crash('power').open().storage.shards.get('90-0')!.replicaId).toBe(2001)
   })
 
   test.each([
@@ -74,9 +74,9 @@ describe('without room', () => {
     // What has failed is opened again, and there may be no descriptor for it.
     node.disk.fail({ ...fault, operation: 'open', code: 'EMFILE' })
     const written: string[] = []
-    for (const group of ['10-0', '159-0']) {
+    for (const shard of ['10-0', '159-0']) {
       const request = { hardState: { term: 7, votedFor: 1 }, entries: [] }
-      node.storage.persist(group, request, () => written.push(group))
+      node.storage.persist(shard, request, () => written.push(shard))
     }
     node.run(500)
     expect(written).toEqual([])
@@ -87,8 +87,8 @@ describe('without room', () => {
     expect(node.failure).toBeUndefined()
     node.crash('power').open()
     expect(node.opened.damage).toEqual([])
-    for (const group of written) {
-      expect(node.storage.groups.get(group)!.hardState).toEqual({ term: 7, votedFor: 1 })
+    for (const shard of written) {
+      expect(node.storage.shards.get(shard)!.hardState).toEqual({ term: 7, votedFor: 1 })
     }
   })
 
@@ -143,7 +143,7 @@ describe('without room', () => {
         expect(done).toBe(true)
         node.crash('power').open()
         expect(node.log().start).toMatchObject({ index: 112 })
-        expect(node.opened.groups.get(metadata)!.checkpoint?.stateBytes).toBe(9000)
+        expect(node.opened.shards.get(metadata)!.checkpoint?.stateBytes).toBe(9000)
       }
     }
   })

@@ -116,7 +116,7 @@ describe('a full disk', () => {
     expect(() => node.create(90, 2000)).toThrow(/the disk of the node is full/)
     expect(node.failure).toBeUndefined()
     node.create(90, 2001)
-    expect(node.crash('power').open().storage.groups.get('90-0')!.replicaId).toBe(2001)
+    expect(node.crash('power').open().storage.shards.get('90-0')!.replicaId).toBe(2001)
   })
 })
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { SyncedEntries } from '../../src/simulation/synced-entries.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
-import { groupKey, type LogEntry, metadataGroup } from '../../src/storage/log/log-entry.ts'
+import { type LogEntry, metadataShard, shardKey } from '../../src/storage/log/log-entry.ts'
 import { dumpStorage } from '../../src/storage/repair/dump.ts'
 import { folder, makeRecords, metadata, TestNode } from './harness.ts'
 
@@ -23,14 +23,14 @@ function written(name: string): { node: TestNode; entries: LogEntry[] } {
 }
 
 describe('a dump', () => {
-  test('gives every entry of every group, segments first, and changes nothing', () => {
+  test('gives every entry of every shard, segments first, and changes nothing', () => {
     const { node, entries } = written('dump')
     node.crash('kill')
     const before = node.disk.usedBytes()
     for (let time = 0; time < 2; time += 1) {
       const dump = dumpStorage(node.disk.process(), folder)
       expect(dump.nodeId).toBe('n1')
-      expect(dump.groups.map(({ group }) => group.topicId)).toEqual([0, 5, 12])
+      expect(dump.groups.map(({ group: shard }) => shard.topicId)).toEqual([0, 5, 12])
       const rows = [...dump.groups[0]!.rows]
       expect(rows.map((row) => `${row.index} ${row.chain} ${row.payloadCrc}`)).toEqual(
         entries.map(({ index, chain, payloadCrc }) => {
@@ -81,7 +81,7 @@ describe('the oracle of synced entries', () => {
     const synced = new SyncedEntries(node.disk, folder)
     node.setTerm(1)
     const [one, two] = makeRecords(node.log().base, 0, [10, 20], 1) as [LogEntry, LogEntry]
-    const key = groupKey(metadataGroup)
+    const key = shardKey(metadataShard)
     let held = false
     node.wait<[Error?]>((done) => {
       node.storage.persist(metadata, { entries: [one] }, (error) => {

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import { noProbe } from '@quorate/actors'
 import { expect, test } from 'vitest'
 import { EntryCache } from '../../src/storage/log/entry-cache.ts'
-import type { GroupLogState } from '../../src/storage/log/group-log.ts'
+import type { ShardLogState } from '../../src/storage/log/shard-log.ts'
 
 const bytesMax = 1024 * 1024
 const logBytes = 64 * 1024
@@ -20,9 +20,9 @@ test('logs of topics that come and go leave memory, however little the cache hol
   const cache = new EntryCache(bytesMax, noProbe)
   const logs = Array.from({ length: 100 }, () => {
     const log = new Log()
-    cache.added(log as unknown as GroupLogState, logBytes)
+    cache.added(log as unknown as ShardLogState, logBytes)
     log.dropped = true
-    cache.dropped(log as unknown as GroupLogState)
+    cache.dropped(log as unknown as ShardLogState)
     return new WeakRef(log)
   })
   expect(cache.bytes).toBe(0)

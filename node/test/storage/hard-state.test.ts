@@ -10,7 +10,7 @@ import {
 import { folder, makeRecords, metadata, TestNode } from './harness.ts'
 
 const record: HardStateRecord = {
-  group: { topicId: 2 ** 40, partition: 7 },
+  shard: { topicId: 2 ** 40, partition: 7 },
   replicaId: 1001,
   hardState: { term: 2 ** 50, votedFor: 3 },
   configuration: { voters: [1, 2, 2 ** 45], outgoing: [1, 2, 9], learners: [12] },
@@ -33,7 +33,7 @@ describe('a slot', () => {
   })
 
   test('names a replica whose state is lost', () => {
-    const content = { kind: 'amnesiac', group: record.group, replicaId: 1001 } as const
+    const content = { kind: 'amnesiac', shard: record.shard, replicaId: 1001 } as const
     expect(decodeSlot(encodeSlot(2, 0, content).bytes)).toMatchObject({ content })
   })
 
@@ -57,7 +57,7 @@ describe('term and vote', () => {
     for (const term of [1, 2, 3]) node.setTerm(term)
     return node.crash('kill')
   }
-  const term = (node: TestNode) => node.open().storage.groups.get(metadata)!.hardState.term
+  const term = (node: TestNode) => node.open().storage.shards.get(metadata)!.hardState.term
 
   test('survive damage to the newest slot of either file, and both files agree again', () => {
     // The format wrote sequence 1, so term 3 is sequence 4.
@@ -77,8 +77,8 @@ describe('term and vote', () => {
     breakSlot(node, 'B', 4)
     for (let life = 0; life < 2; life += 1) {
       node.open()
-      expect(node.storage.groups.has(metadata)).toBe(false)
-      expect(node.opened.amnesiac).toMatchObject([{ group: { topicId: 0 }, replicaId: 1 }])
+      expect(node.storage.shards.has(metadata)).toBe(false)
+      expect(node.opened.amnesiac).toMatchObject([{ shard: { topicId: 0 }, replicaId: 1 }])
       expect(node.opened.damage).toContainEqual(expect.objectContaining({ state: 'amnesiac' }))
       node.create(5 + life, 1001 + life)
       node.crash('power')
@@ -102,14 +102,14 @@ describe('term and vote', () => {
     for (let seed = 0; seed < 12; seed += 1) {
       const node = new TestNode(`astray-${seed}`).open()
       for (let topicId = 1; topicId <= 12; topicId += 1) node.create(topicId, 1000 + topicId)
-      const keys = [...node.storage.groups.keys()]
+      const keys = [...node.storage.shards.keys()]
       // Some have only their first state.
       for (const [at, key] of keys.entries()) node.setTerm(at % 3 === 0 ? 0 : at + 1, key)
       node.disk.damage.apply({ kind: 'misdirect', path: hardStatePaths(folder)[seed % 2]! })
       node.setTerm(50, keys[seed]!)
       misdirected += node.disk.damage.done.length > 0 ? 1 : 0
       node.crash('kill').open()
-      const terms = keys.map((key) => node.storage.groups.get(key)?.hardState.term)
+      const terms = keys.map((key) => node.storage.shards.get(key)?.hardState.term)
       expect(terms).toEqual(keys.map((_, at) => (at === seed ? 50 : at % 3 === 0 ? 0 : at + 1)))
     }
     expect(misdirected).toBe(12)
@@ -152,7 +152,7 @@ describe('term and vote', () => {
     }
     for (let life = 0; life < 2; life += 1) {
       node.open()
-      expect(node.storage.groups.size).toBe(0)
+      expect(node.storage.shards.size).toBe(0)
       const ids = node.opened.amnesiac.map(({ replicaId }) => replicaId)
       expect(ids.sort((one, other) => one - other)).toEqual([1, 1001])
       node.crash('power')
@@ -169,8 +169,8 @@ describe('term and vote', () => {
     }
     for (let life = 0; life < 2; life += 1) {
       node.open()
-      expect(node.opened.amnesiac).toMatchObject([{ group: { topicId: 0 }, replicaId: 1 }])
-      expect([...node.storage.groups.keys()]).toEqual(['5-0'])
+      expect(node.opened.amnesiac).toMatchObject([{ shard: { topicId: 0 }, replicaId: 1 }])
+      expect([...node.storage.shards.keys()]).toEqual(['5-0'])
       node.crash('power')
     }
   })
@@ -186,7 +186,7 @@ describe('term and vote', () => {
       }
       file.syncSync()
     }
-    expect(node.open().opened.amnesiac).toMatchObject([{ group: { topicId: 0 }, replicaId: 1 }])
+    expect(node.open().opened.amnesiac).toMatchObject([{ shard: { topicId: 0 }, replicaId: 1 }])
   })
 
   test('of an unreadable older slot do not matter', () => {
@@ -212,7 +212,7 @@ describe('a request with hard state and entries', () => {
     expect(order).toEqual(['hard.A', 'hard.B', 'wal/wal-0000000001', 'done'])
   })
 
-  test('keeps later requests of its group behind it', () => {
+  test('keeps later requests of its shard behind it', () => {
     const node = new TestNode('behind').open()
     const first = makeRecords(node.log().base, 0, [10], 1)
     const second = makeRecords(first[0]!, first[0]!.nextOffset, [10], 1)
@@ -231,32 +231,32 @@ describe('a request with hard state and entries', () => {
     expect(node.log().lastIndex).toBe(2)
   })
 
-  test('of many groups share one write of each file', () => {
+  test('of many shards share one write of each file', () => {
     const node = new TestNode('many').open()
-    for (let group = 0; group < 90; group += 1) node.create(10 + group, 1001 + group)
+    for (let shard = 0; shard < 90; shard += 1) node.create(10 + shard, 1001 + shard)
     const writes: string[] = []
     node.disk.onSynced((path) => writes.push(path.slice(folder.length + 1)))
     let done = 0
     // Every third one changes: what lies between is written as it is.
-    for (let group = 0; group < 90; group += 3) {
+    for (let shard = 0; shard < 90; shard += 3) {
       const request = { hardState: { term: 1, votedFor: 0 }, entries: [] }
-      node.storage.persist(`${10 + group}-0`, request, () => {
+      node.storage.persist(`${10 + shard}-0`, request, () => {
         done += 1
       })
     }
     node.simulation.runUntilTrue(() => done === 30, node.simulation.nowMs + 1000)
     expect(writes).toEqual(['hard.A', 'hard.B'])
     node.crash('power').open()
-    expect(node.storage.groups.size).toBe(91)
-    expect(node.storage.groups.get('97-0')!.hardState.term).toBe(1)
-    expect(node.storage.groups.get('98-0')!.hardState.term).toBe(0)
+    expect(node.storage.shards.size).toBe(91)
+    expect(node.storage.shards.get('97-0')!.hardState.term).toBe(1)
+    expect(node.storage.shards.get('98-0')!.hardState.term).toBe(0)
   })
 })
 
 describe('an unknown tail', () => {
   test('is durable until it is known again', () => {
     const node = new TestNode('tail').open().crash('kill')
-    const condition = () => node.open().opened.groups.get(metadata)!.condition
+    const condition = () => node.open().opened.shards.get(metadata)!.condition
     expect(condition()).toBe('clean')
     node.wait<[Error?]>((done) => node.storage.setTailUnknown(metadata, 'a test', done))
     node.crash('power')
@@ -269,7 +269,7 @@ describe('an unknown tail', () => {
     node.wait<[Error?]>((done) => node.storage.setTailKnown(metadata, done))
     node.crash('power')
     expect(condition()).toBe('clean')
-    expect(node.storage.groups.get(metadata)!.hardState.term).toBe(9)
+    expect(node.storage.shards.get(metadata)!.hardState.term).toBe(9)
   })
 })
 
@@ -278,9 +278,9 @@ describe('the executed index', () => {
     // A crash at every moment of a creation: never executed without the replica.
     for (let step = 0; step < 60; step += 1) {
       const node = new TestNode(`executed-${step}`).open()
-      const group = { topicId: 5, partition: 0 }
+      const shard = { topicId: 5, partition: 0 }
       node.storage.createReplica(
-        group,
+        shard,
         1001,
         { voters: [1001] },
         { term: 0, votedFor: 0 },
@@ -289,9 +289,9 @@ describe('the executed index', () => {
       )
       for (let event = 0; event < step; event += 1) node.simulation.step()
       node.crash(step % 2 === 0 ? 'power' : 'kill').open()
-      const exists = node.storage.groups.has('5-0')
+      const exists = node.storage.shards.has('5-0')
       if (node.storage.executedIndex === 42) expect(exists).toBe(true)
-      if (exists) expect(node.storage.groups.get('5-0')!.replicaId).toBe(1001)
+      if (exists) expect(node.storage.shards.get('5-0')!.replicaId).toBe(1001)
     }
   })
 

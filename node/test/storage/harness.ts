@@ -12,10 +12,10 @@ import { newPlan, type Plan } from '../../src/storage/folder/plan.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import {
-  type GroupLog,
   type LogHole,
   type OpenedStorage,
   openStorage,
+  type ShardLog,
   type Storage,
   type StorageEvent,
   type StorageOptions,
@@ -92,7 +92,7 @@ export class TestNode {
       },
       workFailed: (_work, error) => this.workFailures.push(error),
       event: (event) => this.events.push(event),
-      holeFound: (_group, hole) => this.holes.push(hole),
+      holeFound: (_shard, hole) => this.holes.push(hole),
     })
     return this
   }
@@ -103,10 +103,10 @@ export class TestNode {
     return this
   }
 
-  log(key: string = metadata): GroupLog {
-    const group = this.storage.groups.get(key)
-    if (group === undefined) throw new Error(`no group ${key}`)
-    return group.log
+  log(key: string = metadata): ShardLog {
+    const shard = this.storage.shards.get(key)
+    if (shard === undefined) throw new Error(`no shard ${key}`)
+    return shard.log
   }
 
   run(forMs: number): this {
@@ -154,7 +154,7 @@ export class TestNode {
   }
 
   setTerm(term: number, key: string = metadata): void {
-    const { hardState } = this.storage.groups.get(key)!
+    const { hardState } = this.storage.shards.get(key)!
     if (hardState.term >= term) return
     this.wait<[Error?]>((done) => {
       this.storage.persist(key, { hardState: { term, votedFor: 1 }, entries: [] }, done)
@@ -162,10 +162,10 @@ export class TestNode {
   }
 
   create(topicId: number, replicaId: number): void {
-    const [error] = this.wait<[Error?, GroupLog?]>((done) => {
-      const group = { topicId, partition: 0 }
+    const [error] = this.wait<[Error?, ShardLog?]>((done) => {
+      const shard = { topicId, partition: 0 }
       const hardState = { term: 0, votedFor: 0 }
-      this.storage.createReplica(group, replicaId, { voters: [replicaId] }, hardState, 1, done)
+      this.storage.createReplica(shard, replicaId, { voters: [replicaId] }, hardState, 1, done)
     })
     if (error !== undefined) throw error
   }
@@ -182,11 +182,11 @@ export class TestNode {
   }
 
   /**
-   * What a group decides when nobody has a copy: entries that nothing proves to have been written
+   * What a shard decides when nobody has a copy: entries that nothing proves to have been written
    * never were.
    */
   dropUndecided(): this {
-    for (const [key, { log }] of this.storage.groups) {
+    for (const [key, { log }] of this.storage.shards) {
       const hole = log.holes().find(({ evidence }) => evidence === 'begun')
       if (hole === undefined) continue
       const request = { truncateAfter: hole.firstIndex - 1, entries: [] }

@@ -95,8 +95,8 @@ describe('formatting', () => {
       plan: open,
     })
     expect(opened.executedIndex).toBe(0)
-    expect([...opened.groups.keys()]).toEqual(['0-0'])
-    expect(opened.groups.get('0-0')).toMatchObject({
+    expect([...opened.shards.keys()]).toEqual(['0-0'])
+    expect(opened.shards.get('0-0')).toMatchObject({
       replicaId: 1,
       hardState: { term: 0, votedFor: 0 },
       configuration: { voters: [1] },

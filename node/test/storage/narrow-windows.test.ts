@@ -6,7 +6,7 @@ import { makeMark, metadata, smallOptions, TestNode } from './harness.ts'
 /** Everything stays in memory, and no seal is written in between. */
 const roomy = { ...smallOptions, cacheBytesMax: 1024 * 1024, sealIdleMs: 60_000 }
 
-/** Two entries of group 5-0 in the first WAL file, uncommitted; then so many files of others. */
+/** Two entries of shard 5-0 in the first WAL file, uncommitted; then so many files of others. */
 function withStubbornTail(name: string, copyForwardFiles: number): TestNode {
   const node = new TestNode(name, { ...roomy, copyForwardFiles }).open()
   node.create(5, 1001)
@@ -97,7 +97,7 @@ describe('a checkpoint', () => {
     }
     node.simulation.runUntilTrue(() => saved > 0, 1000)
     node.crash('power').open()
-    const { index } = node.opened.groups.get(metadata)!.checkpoint!
+    const { index } = node.opened.shards.get(metadata)!.checkpoint!
     expect(node.stateAt(metadata, index)).toEqual(checkpoint.state.pieces[0])
   })
 
@@ -161,14 +161,14 @@ describe('a creation', () => {
     const node = new TestNode('reported').open()
     const hardState = { term: 0, votedFor: 0 }
     node.wait<[Error?]>((done) => {
-      const group = { topicId: 5, partition: 0 }
-      node.storage.createReplica(group, 1001, { voters: [1001] }, hardState, 42, (error) =>
+      const shard = { topicId: 5, partition: 0 }
+      node.storage.createReplica(shard, 1001, { voters: [1001] }, hardState, 42, (error) =>
         done(error),
       )
     })
     node.crash('power').open()
     expect(node.opened.executedIndex).toBe(42)
-    expect(node.storage.groups.get('5-0')!.configuration).toEqual({ voters: [1001] })
+    expect(node.storage.shards.get('5-0')!.configuration).toEqual({ voters: [1001] })
     // The same creation again, as a metadata replica does after a restart.
     node.create(5, 1001)
     expect(node.storage.executedIndex).toBe(42)

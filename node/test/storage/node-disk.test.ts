@@ -109,7 +109,7 @@ test.each(modes)(
       new ActorSystem({ name: 'n1', host, random: settings.random }),
       { failed: (error) => expect(error).toBeUndefined() },
     )
-    const { log } = storage.groups.get(metadata)!
+    const { log } = storage.shards.get(metadata)!
     const entries = makeRecords(log.base, 0, [10, 2000, 100_000, 5], 1)
     const request = { hardState: { term: 1, votedFor: 1 }, entries }
     expect(
@@ -127,7 +127,7 @@ test.each(modes)(
       new ActorSystem({ name: 'n1', host, random: settings.random }),
       { failed: (error) => expect(error).toBeUndefined() },
     )
-    expect(storage.groups.get(metadata)!.log.pointAt(4)?.chain).toEqual(entries[3]!.chain)
+    expect(storage.shards.get(metadata)!.log.pointAt(4)?.chain).toEqual(entries[3]!.chain)
     await call((done) => storage.close(done))
   },
 )

@@ -45,7 +45,7 @@ function openAs(plan: Plan, nodeId: string) {
 describe('a plan with nodes that joined later', () => {
   const plan = { ...threeNodes(), joined: [added, replaced] }
 
-  test('stands for the same state of the metadata group', () => {
+  test('stands for the same state of the metadata shard', () => {
     expect(initialMetadata(plan).snapshot()).toEqual(initialMetadata(threeNodes()).snapshot())
     expect(parsePlan(JSON.stringify(plan))).toEqual(plan)
   })
@@ -54,7 +54,7 @@ describe('a plan with nodes that joined later', () => {
     const opened = openAs(plan, 'n4')
     expect(opened.identity).toMatchObject({ nodeId: 'n4', incarnation: added.incarnation })
     expect(opened.identity.plan.joined).toEqual(plan.joined)
-    expect(opened.groups.get('0-0')).toMatchObject({
+    expect(opened.shards.get('0-0')).toMatchObject({
       replicaId: 1007,
       configuration: { voters: [] },
     })
@@ -63,11 +63,11 @@ describe('a plan with nodes that joined later', () => {
   test('formats a replaced node as what it is now, never as what it was', () => {
     const opened = openAs(plan, 'n2')
     expect(opened.identity.incarnation).toBe(replaced.incarnation)
-    expect(opened.groups.get('0-0')).toMatchObject({
+    expect(opened.shards.get('0-0')).toMatchObject({
       replicaId: 1009,
       configuration: { voters: [] },
     })
-    expect(openAs(plan, 'n3').groups.get('0-0')).toMatchObject({
+    expect(openAs(plan, 'n3').shards.get('0-0')).toMatchObject({
       replicaId: 3,
       configuration: { voters: [1, 2, 3] },
     })

@@ -182,7 +182,7 @@ describe('retention', () => {
     expect(names.filter((name) => name.startsWith('seg-')).length).toBe(2)
     node.crash('power').open()
     expect(node.log().firstIndex).toBe(11)
-    expect(node.opened.groups.get(metadata)!.checkpoint!.index).toBe(10)
+    expect(node.opened.shards.get(metadata)!.checkpoint!.index).toBe(10)
     expect(node.readAll().map((entry) => entry.index)).toEqual(
       entries.slice(10).map((entry) => entry.index),
     )
@@ -244,7 +244,7 @@ describe('checkpoints', () => {
     save(60)
     expect(node.log().checkpoints()).toEqual([20, 30, 60])
     node.crash('power').open()
-    const { checkpoint } = node.opened.groups.get(metadata)!
+    const { checkpoint } = node.opened.shards.get(metadata)!
     expect(checkpoint!.index).toBe(60)
     expect(node.stateAt(metadata, 60)).toEqual(new Uint8Array(300_000).fill(60))
   })
@@ -268,7 +268,7 @@ describe('checkpoints', () => {
       .openSync(path, 'write')
       .writeSync(new Uint8Array([1]), 290_000)
     node.open()
-    expect(node.opened.groups.get(metadata)!.checkpoint!.index).toBe(10)
+    expect(node.opened.shards.get(metadata)!.checkpoint!.index).toBe(10)
     expect(node.events).toContainEqual(
       expect.objectContaining({ event: 'checkpoint.unusable', reason: 'it is damaged' }),
     )
@@ -320,7 +320,7 @@ describe('checkpoints', () => {
     const path = `${folder}/groups/0-0.1/checkpoint-0000000000000010`
     node.disk.process().removeSync(path)
     node.open()
-    expect(node.opened.groups.get(metadata)!.checkpoint!.index).toBe(20)
+    expect(node.opened.shards.get(metadata)!.checkpoint!.index).toBe(20)
     expect(node.log().holes()).toMatchObject([{ firstIndex: 10, where: 'checkpoint' }])
     expect(node.log().cleanThrough).toBe(Number.POSITIVE_INFINITY)
     expect(drop(20)).toBe(20)

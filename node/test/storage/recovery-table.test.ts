@@ -3,7 +3,7 @@ import { walPath } from '../../src/storage/wal/wal-file.ts'
 import { blockBytes } from '../../src/storage/wal/wal-format.ts'
 import { folder, metadata, TestNode } from './harness.ts'
 
-/** Where entry n of the metadata group begins: batches of one directory and one payload block. */
+/** Where entry n of the metadata shard begins: batches of one directory and one payload block. */
 const directoryOf = (batch: number) => blockBytes * (1 + 2 * (batch - 1))
 const payloadOf = (batch: number) => directoryOf(batch) + blockBytes
 
@@ -16,7 +16,7 @@ interface Row {
   /** The file ends here. */
   readonly cutAt?: number
   readonly file?: 'missing' | 'header' | 'header and first batch'
-  /** What becomes of the group whose entries 1, 2 and 4 are batches 1, 2 and 4. */
+  /** What becomes of the shard whose entries 1, 2 and 4 are batches 1, 2 and 4. */
   readonly here: Outcome
   /** And of the one whose only entry is batch 3. */
   readonly there: Outcome
@@ -59,7 +59,7 @@ const rows: readonly Row[] = [
     there: other,
   },
   {
-    name: 'the payload of the other group',
+    name: 'the payload of the other shard',
     payloads: [3],
     here: whole,
     there: [1, [[1, 1, 'synced']]],
@@ -93,7 +93,7 @@ const rows: readonly Row[] = [
     there: other,
   },
   {
-    name: 'a directory and its copy, sealed: nothing shows what became of one group',
+    name: 'a directory and its copy, sealed: nothing shows what became of one shard',
     directories: [3, 4],
     sealed: true,
     here: whole,
@@ -175,7 +175,7 @@ function damaged(row: Row): TestNode {
 }
 
 function outcomeOf(node: TestNode, key: string): Outcome {
-  const { log, condition } = node.storage.groups.get(key)!
+  const { log, condition } = node.storage.shards.get(key)!
   const holes = log.holes().map((hole) => [hole.firstIndex, hole.lastIndex, hole.evidence] as const)
   return condition === 'clean' ? [log.lastIndex, holes] : [log.lastIndex, holes, 'unknown']
 }

@@ -272,20 +272,20 @@ describe('files that must be there', () => {
     const node = stopped('lost-wal', [10])
     node.disk.process().removeSync(walPath(folder, 1))
     node.open()
-    expect(node.opened.groups.get(metadata)!.condition).toBe('unknown-tail')
+    expect(node.opened.shards.get(metadata)!.condition).toBe('unknown-tail')
     expect(node.log().lastIndex).toBe(0)
     node.append([10, 20], 3)
-    expect(node.crash('power').open().opened.groups.get(metadata)!.condition).toBe('unknown-tail')
+    expect(node.crash('power').open().opened.shards.get(metadata)!.condition).toBe('unknown-tail')
     node.wait<[Error?]>((done) => node.storage.setTailKnown(metadata, done))
     node.crash('power').open()
-    expect(node.opened.groups.get(metadata)!.condition).toBe('clean')
+    expect(node.opened.shards.get(metadata)!.condition).toBe('clean')
     expect(indexes(node.readAll())).toEqual([1, 2])
   })
 
   test('a WAL file lost before the first batch makes tails unknown once, too', () => {
     const node = new TestNode('lost-empty').open().run(50).crash('kill')
     node.disk.process().removeSync(walPath(folder, 1))
-    const condition = () => node.open().opened.groups.get(metadata)!.condition
+    const condition = () => node.open().opened.shards.get(metadata)!.condition
     expect(condition()).toBe('unknown-tail')
     node.wait<[Error?]>((done) => node.storage.setTailKnown(metadata, done))
     node.crash('power')
@@ -309,7 +309,7 @@ describe('files that must be there', () => {
     for (const { position } of [third!, fourth!]) {
       overwrite(node.disk.process(), walPath(folder, 1), position, new Uint8Array(blockBytes))
     }
-    const condition = () => node.open().opened.groups.get(metadata)!.condition
+    const condition = () => node.open().opened.shards.get(metadata)!.condition
     expect(condition()).toBe('unknown-tail')
     node.crash('kill')
     expect(condition()).toBe('unknown-tail')

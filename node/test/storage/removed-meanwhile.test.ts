@@ -8,7 +8,7 @@ import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { metadata, smallOptions, TestNode } from './harness.ts'
 
 const key = '5-0'
-const group = { topicId: 5, partition: 0 }
+const shard = { topicId: 5, partition: 0 }
 
 interface Prepared {
   readonly node: TestNode
@@ -113,7 +113,7 @@ function install(node: TestNode, index: number): void {
 
 /** How it is removed. */
 const removals: Readonly<Record<string, (node: TestNode, done: () => void) => void>> = {
-  'its topic is deleted': (node, done) => node.storage.dropReplica(group, 1001, 2, done),
+  'its topic is deleted': (node, done) => node.storage.dropReplica(shard, 1001, 2, done),
   'its log begins anew': (node, done) => {
     install(node, 60)
     node.storage.barrier(key, done)
@@ -142,7 +142,7 @@ describe.each(Object.keys(works))('%s', (work) => {
       node.wait((done) => node.storage.close(done))
       node.crash('power').open()
       expect(node.log(metadata).lastIndex).toBeGreaterThan(0)
-      expect(node.storage.groups.has(key)).toBe(removal !== 'its topic is deleted')
+      expect(node.storage.shards.has(key)).toBe(removal !== 'its topic is deleted')
     }
   })
 })

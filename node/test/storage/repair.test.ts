@@ -476,7 +476,7 @@ describe('a hole in the WAL', () => {
       expect(node.log().holes()).toMatchObject([{ firstIndex: 4, evidence: 'begun' }])
       expect(node.log().cleanThrough).toBe(3)
       expect(node.storage.damage().at(-1)).toMatchObject({ state: 'faulty', firstIndex: 4 })
-      // Now the group decides: nobody has the last one, or somebody does.
+      // Now the shard decides: nobody has the last one, or somebody does.
       if (step % 3 === 0) {
         node.wait<[Error?]>((done) => {
           node.storage.persist(metadata, { truncateAfter: 3, entries: [] }, done)
@@ -535,7 +535,7 @@ describe('a snapshot', () => {
     const check = () => {
       expect(node.log().start).toEqual(mark)
       expect(indexes(node.readAll())).toEqual([51, 52])
-      expect(node.storage.groups.get(metadata)).toMatchObject({
+      expect(node.storage.shards.get(metadata)).toMatchObject({
         configuration: snapshot.configuration,
         hardState: { term: 3 },
       })
@@ -543,7 +543,7 @@ describe('a snapshot', () => {
     check()
     node.crash('power').open()
     check()
-    expect(node.opened.groups.get(metadata)!.checkpoint).toMatchObject({ index: 50 })
+    expect(node.opened.shards.get(metadata)!.checkpoint).toMatchObject({ index: 50 })
     expect(node.opened.damage).toEqual([])
     node.log().commit(52)
     node.log().roll(52)
@@ -593,10 +593,10 @@ describe('a snapshot', () => {
         news += 1
         expect([0, 2]).toContain(found.length)
         expect(node.log().start).toEqual(mark)
-        expect(node.opened.groups.get(metadata)!.checkpoint).toMatchObject({ index: 50 })
-        expect(node.opened.groups.get(metadata)!.configuration).toEqual(snapshot.configuration)
+        expect(node.opened.shards.get(metadata)!.checkpoint).toMatchObject({ index: 50 })
+        expect(node.opened.shards.get(metadata)!.configuration).toEqual(snapshot.configuration)
       }
-      expect(node.opened.groups.get(metadata)!.condition).toBe('clean')
+      expect(node.opened.shards.get(metadata)!.condition).toBe('clean')
     }
     expect(olds).toBeGreaterThan(3)
     expect(news).toBeGreaterThan(3)
@@ -616,12 +616,12 @@ test('a configuration that a segment holds is in the hard state before', () => {
   })
   node.persist([entry])
   node.append([10], 1)
-  expect(node.storage.groups.get(metadata)!.configuration).toEqual({ voters: [1] })
+  expect(node.storage.shards.get(metadata)!.configuration).toEqual({ voters: [1] })
   node.log().roll(3)
   node.log().commit(3)
   node.run(500)
   expect(node.log().segments().length).toBe(1)
-  expect(node.crash('power').open().opened.groups.get(metadata)!.configuration).toEqual(
+  expect(node.crash('power').open().opened.shards.get(metadata)!.configuration).toEqual(
     configuration,
   )
 })
@@ -637,18 +637,18 @@ test('a lost replica lies beside the one that replaces it, until it is dropped',
     node.disk.damage.apply({ kind: 'flip', path: `${folder}/${file}`, at: 4096 + 2560 + 40 })
   }
   node.open()
-  const group = { topicId: 5, partition: 0 }
-  expect(node.opened.amnesiac).toMatchObject([{ group, replicaId: 1001 }])
+  const shard = { topicId: 5, partition: 0 }
+  expect(node.opened.amnesiac).toMatchObject([{ shard, replicaId: 1001 }])
   expect(() => node.create(5, 1001)).toThrow('lost')
   node.create(5, 2002)
   node.append([30], 2, '5-0')
   node.crash('power').open()
   expect(node.opened.amnesiac.length).toBe(1)
-  expect(node.storage.groups.get('5-0')!.replicaId).toBe(2002)
-  node.wait<[Error?]>((done) => node.storage.dropReplica(group, 1001, 9, done))
+  expect(node.storage.shards.get('5-0')!.replicaId).toBe(2002)
+  node.wait<[Error?]>((done) => node.storage.dropReplica(shard, 1001, 9, done))
   node.run(50)
   node.crash('power').open()
   expect(node.opened.amnesiac).toEqual([])
-  expect(node.storage.groups.get('5-0')!.replicaId).toBe(2002)
+  expect(node.storage.shards.get('5-0')!.replicaId).toBe(2002)
   expect(node.disk.process().listSync(`${folder}/groups`)).toEqual(['0-0.1', '5-0.2002'])
 })

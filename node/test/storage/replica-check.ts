@@ -8,14 +8,14 @@ import type { Configuration } from '@quorate/raft'
 import { syncedImage } from '../../src/simulation/intact-copies.ts'
 import { sameChain } from '../../src/storage/log/chain.ts'
 import { verifyPayload } from '../../src/storage/log/entry-format.ts'
-import type { GroupLogState } from '../../src/storage/log/group-log.ts'
-import type { GroupKey, LogEntry } from '../../src/storage/log/log-entry.ts'
+import type { LogEntry, ShardKey } from '../../src/storage/log/log-entry.ts'
+import type { ShardLogState } from '../../src/storage/log/shard-log.ts'
 import { takesPart } from '../../src/storage/repair/log-hole.ts'
 import { checkpointPath } from '../../src/storage/replica-files.ts'
 import type {
-  GroupLog,
   InstalledSnapshot,
   LogHole,
+  ShardLog,
   StoredCheckpoint,
 } from '../../src/storage/storage.ts'
 import { endOf, pointOf, type Replica, samePoint, text } from './crash-replica.ts'
@@ -46,7 +46,7 @@ export function checkReplica(
   seen: Seen,
   rebuilt = false,
 ): void {
-  const found = node.storage.groups.get(replica.key)!
+  const found = node.storage.shards.get(replica.key)!
   const log = node.log(replica.key)
   const { term } = found.hardState
   if (term < replica.promisedTerm || (!damaged && !replica.terms.includes(term))) {
@@ -99,7 +99,7 @@ export function repairWhileRunning(node: TestNode, replica: Replica, seen: Seen)
   readWhole(node, replica, log, entries)
 }
 
-function promisedVersion(replica: Replica, log: GroupLog): readonly LogEntry[] {
+function promisedVersion(replica: Replica, log: ShardLog): readonly LogEntry[] {
   const last = pointOf(log.pointAt(log.lastIndex)!)
   const version = replica.versions.find((each, number) => {
     return number >= replica.promised && samePoint(endOf(each.entries), last)
@@ -112,7 +112,7 @@ function promisedVersion(replica: Replica, log: GroupLog): readonly LogEntry[] {
 }
 
 /** With an unknown tail: what is there was there once, as a whole. */
-function anyVersion(replica: Replica, log: GroupLog): readonly LogEntry[] {
+function anyVersion(replica: Replica, log: ShardLog): readonly LogEntry[] {
   const { lastIndex } = log
   const last = pointOf(log.pointAt(lastIndex)!)
   for (const { entries } of [...replica.past, ...replica.versions].reverse()) {
@@ -126,7 +126,7 @@ function anyVersion(replica: Replica, log: GroupLog): readonly LogEntry[] {
 function readWithHoles(
   node: TestNode,
   replica: Replica,
-  log: GroupLog,
+  log: ShardLog,
   entries: readonly LogEntry[],
 ): void {
   let index = log.firstIndex
@@ -148,7 +148,7 @@ function readWithHoles(
   }
 }
 
-function holeAt(log: GroupLog, index: number): LogHole | undefined {
+function holeAt(log: ShardLog, index: number): LogHole | undefined {
   return log.holes().find(({ where, firstIndex, lastIndex }) => {
     return where !== 'checkpoint' && firstIndex <= index && index <= lastIndex
   })
@@ -171,7 +171,7 @@ function checkHole(
   const { firstIndex, lastIndex, last, before, where } = hole
   const name = `${replica.key}: hole ${firstIndex}..${lastIndex} (${where}, ${hole.evidence})`
   const reports = node.storage.damage()
-  if (!reports.some(({ group }) => group === undefined || group === replica.key)) {
+  if (!reports.some(({ group: shard }) => shard === undefined || shard === replica.key)) {
     throw new Error(`${name} is not reported`)
   }
   const entry = entries[lastIndex - 1]
@@ -200,7 +200,7 @@ function checkHole(
 function settle(
   node: TestNode,
   replica: Replica,
-  log: GroupLog,
+  log: ShardLog,
   entries: readonly LogEntry[],
   hole: LogHole,
   seen: Seen,
@@ -228,7 +228,7 @@ function settle(
 function repairHole(
   node: TestNode,
   { key }: Replica,
-  log: GroupLog,
+  log: ShardLog,
   entries: readonly LogEntry[],
   hole: LogHole,
 ): void {
@@ -248,7 +248,7 @@ function repairHole(
 function replaceState(
   node: TestNode,
   { key, commit }: Replica,
-  log: GroupLog,
+  log: ShardLog,
   entries: readonly LogEntry[],
 ): readonly LogEntry[] {
   const at = entries[Math.min(commit, log.lastIndex) - 1]
@@ -260,8 +260,8 @@ function replaceState(
   return entries
 }
 
-function install(node: TestNode, key: GroupKey, at: LogEntry, entries: readonly LogEntry[]): void {
-  const { configuration } = node.storage.groups.get(key)!
+function install(node: TestNode, key: ShardKey, at: LogEntry, entries: readonly LogEntry[]): void {
+  const { configuration } = node.storage.shards.get(key)!
   const request = { snapshot: snapshotAt(at, configuration), entries }
   succeed(node, (done) => node.storage.persist(key, request, done))
 }
@@ -286,7 +286,7 @@ function succeed(node: TestNode, start: (done: (error?: Error) => void) => void)
 function readWhole(
   node: TestNode,
   replica: Replica,
-  log: GroupLog,
+  log: ShardLog,
   entries: readonly LogEntry[],
 ): void {
   if (log.holes().length > 0 || log.cleanThrough !== Number.POSITIVE_INFINITY) {
@@ -302,14 +302,14 @@ function readWhole(
 }
 
 /** Past the node: a read through it would take time, and meet faults that are meant for its own. */
-function firstByteOf(node: TestNode, log: GroupLog, { index, stateBytes }: StoredCheckpoint) {
-  const path = checkpointPath((log as GroupLogState).folder, index)
+function firstByteOf(node: TestNode, log: ShardLog, { index, stateBytes }: StoredCheckpoint) {
+  const path = checkpointPath((log as ShardLogState).folder, index)
   return syncedImage(node.disk).bytes(path)?.at(-stateBytes)
 }
 
-function checkCheckpoints(node: TestNode, replica: Replica, log: GroupLog, damaged: boolean): void {
+function checkCheckpoints(node: TestNode, replica: Replica, log: ShardLog, damaged: boolean): void {
   const newest = replica.checkpoints.at(-1)
-  const found = node.opened.groups.get(replica.key)?.checkpoint
+  const found = node.opened.shards.get(replica.key)?.checkpoint
   if (found !== undefined && firstByteOf(node, log, found) !== found.index % 251)
     throw new Error('other state')
   if (damaged) return

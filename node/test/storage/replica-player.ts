@@ -1,7 +1,7 @@
 // Plays the operations that concern one replica's log, on the node and on what the model knows of the
 // replica alike: what is asked for now, and what is promised once storage says that it is done.
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
-import type { GroupLog, PersistRequest } from '../../src/storage/storage.ts'
+import type { PersistRequest, ShardLog } from '../../src/storage/storage.ts'
 import type { Operation, Replica } from './crash-replica.ts'
 import { makeRecords, type TestNode } from './harness.ts'
 import { type Seen, snapshotAt, stateAt } from './replica-check.ts'
@@ -117,7 +117,7 @@ export class ReplicaPlayer {
     }
     replica.commit = mark.index
     replica.lastRoll = 0
-    const { configuration } = this.#node.storage.groups.get(replica.key)!
+    const { configuration } = this.#node.storage.shards.get(replica.key)!
     const snapshot = snapshotAt(mark, configuration)
     replica.installing += 1
     this.#ask(replica, { snapshot, entries }, term === replica.term ? undefined : term, () => {
@@ -128,7 +128,7 @@ export class ReplicaPlayer {
     })
   }
 
-  #commit(replica: Replica, log: GroupLog, { kind, count }: Operation): void {
+  #commit(replica: Replica, log: ShardLog, { kind, count }: Operation): void {
     const index = Math.min(log.lastIndex, replica.commit + count)
     if (index <= log.base.index) return
     replica.commit = index
@@ -139,7 +139,7 @@ export class ReplicaPlayer {
     log.commit(index)
   }
 
-  #checkpoint(replica: Replica, log: GroupLog): void {
+  #checkpoint(replica: Replica, log: ShardLog): void {
     const index = replica.lastRoll
     const point = log.pointAt(index)
     if (index === 0 || point === undefined || replica.checkpoints.includes(index)) return
@@ -153,7 +153,7 @@ export class ReplicaPlayer {
     })
   }
 
-  #retain(replica: Replica, log: GroupLog): void {
+  #retain(replica: Replica, log: ShardLog): void {
     const life = this.#life()
     log.dropBelow(replica.lastRoll, (error, startIndex) => {
       if (error !== undefined && this.#node.failure === undefined) throw error
@@ -163,7 +163,7 @@ export class ReplicaPlayer {
     })
   }
 
-  #read(log: GroupLog, { count, size }: Operation): void {
+  #read(log: ShardLog, { count, size }: Operation): void {
     const offset = log.start.endOffset + (size % Math.max(log.endOffset - log.start.endOffset, 1))
     const limit = { index: log.lastIndex, bytes: 100 + count * 100 }
     log.read({ offset }, limit, (error, previous, entries) => {

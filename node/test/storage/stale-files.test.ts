@@ -31,7 +31,7 @@ function threeStarts(node: TestNode, check: (start: number) => void): void {
   for (const [start, kind] of (['power', 'kill', 'power'] as const).entries()) {
     node.open()
     expect(node.log().lastIndex).toBe(16)
-    expect(node.storage.groups.get(metadata)!.condition).toBe('clean')
+    expect(node.storage.shards.get(metadata)!.condition).toBe('clean')
     check(start)
     node.run(300)
     node.crash(kind)
@@ -55,7 +55,7 @@ test('a segment: what it had gained since is a hole', () => {
 test.each(['A', 'B'])('hard.%s: the other copy has the term', (letter) => {
   const node = stale(`hard.${letter}`, [`${folder}/hard.${letter}`])
   threeStarts(node, () => {
-    expect(node.storage.groups.get(metadata)!.hardState.term).toBe(3)
+    expect(node.storage.shards.get(metadata)!.hardState.term).toBe(3)
     expect(node.opened.amnesiac).toEqual([])
   })
 })
@@ -73,6 +73,6 @@ test.each(['A', 'B'])('manifest.%s: the other copy names what there is', (letter
 test('both hard states are older than the log: its term is taken, and the vote in it is used', () => {
   const node = stale('both', [`${folder}/hard.A`, `${folder}/hard.B`])
   threeStarts(node, () => {
-    expect(node.storage.groups.get(metadata)!.hardState).toEqual({ term: 2, votedFor: 1 })
+    expect(node.storage.shards.get(metadata)!.hardState).toEqual({ term: 2, votedFor: 1 })
   })
 })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { chainText } from '../../src/storage/log/entry-format.ts'
-import type { GroupLogState } from '../../src/storage/log/group-log.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
+import type { ShardLogState } from '../../src/storage/log/shard-log.ts'
 import type { PersistRequest } from '../../src/storage/storage.ts'
 import { folder, makeMark, makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 
@@ -16,7 +16,7 @@ describe('a node that is opened again', () => {
     node.crash('power').open()
     expect(hashes(node.readAll())).toEqual(hashes(entries))
     expect(node.log().durableIndex).toBe(3)
-    expect(node.storage.groups.get(metadata)!.hardState).toEqual({ term: 1, votedFor: 1 })
+    expect(node.storage.shards.get(metadata)!.hardState).toEqual({ term: 1, votedFor: 1 })
   })
 
   test('finds everything after an orderly close, with the last batch sealed', () => {
@@ -169,18 +169,18 @@ describe('an uncommitted tail that stays', () => {
 describe('a dropped replica', () => {
   const names = (node: TestNode) => node.disk.process().listSync(`${folder}/groups`)
 
-  test('is gone with its files, also after a crash, and its group can come back under another id', () => {
+  test('is gone with its files, also after a crash, and its shard can come back under another id', () => {
     const node = new TestNode('drop').open()
     node.create(5, 1001)
     node.append([2000, 3000], 1, '5-0')
-    const group = { topicId: 5, partition: 0 }
-    node.wait<[Error?]>((done) => node.storage.dropReplica(group, 1001, 9, done))
-    expect(node.storage.groups.has('5-0')).toBe(false)
+    const shard = { topicId: 5, partition: 0 }
+    node.wait<[Error?]>((done) => node.storage.dropReplica(shard, 1001, 9, done))
+    expect(node.storage.shards.has('5-0')).toBe(false)
     node.run(100)
     expect(names(node)).toEqual(['0-0.1'])
     expect(node.disk.process().listSync(`${folder}/trash`)).toEqual([])
     node.crash('power').open()
-    expect(node.storage.groups.has('5-0')).toBe(false)
+    expect(node.storage.shards.has('5-0')).toBe(false)
     expect(node.storage.executedIndex).toBe(9)
     node.create(5, 1002)
     expect(node.log('5-0').lastIndex).toBe(0)
@@ -193,10 +193,10 @@ describe('a dropped replica', () => {
     const node = new TestNode('drop-memory').open()
     node.create(5, 1001)
     node.append([2000, 3000], 1, '5-0')
-    const log = node.log('5-0') as GroupLogState
+    const log = node.log('5-0') as ShardLogState
     expect(log.tail.firstIndex).toBe(1)
-    const group = { topicId: 5, partition: 0 }
-    node.wait<[Error?]>((done) => node.storage.dropReplica(group, 1001, 9, done))
+    const shard = { topicId: 5, partition: 0 }
+    node.wait<[Error?]>((done) => node.storage.dropReplica(shard, 1001, 9, done))
     expect([log.lastIndex, log.tail.firstIndex]).toEqual([2, 3])
     expect(node.storage.metrics().cachedBytes).toBe(0)
   })
@@ -212,7 +212,7 @@ describe('a dropped replica', () => {
       node.storage.dropReplica({ topicId: 5, partition: 0 }, 1001, 9, () => {})
       for (let event = 0; event < step; event += 1) node.simulation.step()
       node.crash(step % 4 === 0 ? 'kill' : 'power').open()
-      if (node.storage.groups.has('5-0')) {
+      if (node.storage.shards.has('5-0')) {
         expect(hashes(node.readAll('5-0'))).toEqual(hashes(entries))
       } else expect(names(node)).toEqual(['0-0.1'])
     }

@@ -1,4 +1,4 @@
-// Three stores of one group that hold the same log, and damage on one of them, or on two in ranges
+// Three stores of one shard that hold the same log, and damage on one of them, or on two in ranges
 // that do not overlap: every hole is filled from whichever other store can read its range, and in
 // the end all three hold what the model does.
 import fc from 'fast-check'
@@ -101,7 +101,7 @@ function damagePlace({ disk }: TestNode, place: number, kind: Hit['kind']): bool
 
 /** What an unknown tail may have lost comes from the leader. */
 function settleTail(node: TestNode, entries: readonly LogEntry[]): number {
-  if (node.storage.groups.get(metadata)!.condition === 'clean') return 0
+  if (node.storage.shards.get(metadata)!.condition === 'clean') return 0
   const rest = entries.slice(node.log().lastIndex)
   if (rest.length > 0) node.persist(rest)
   node.wait<[Error?]>((done) => node.storage.setTailKnown(metadata, done))

@@ -37,12 +37,12 @@ describe('the files of a node', () => {
   test('that was closed are good, every one of them, and nothing is changed', () => {
     const node = stopped()
     const before = node.disk.crashPoints.count
-    const { clean, ranges, groups, nodeId } = verified(node)
+    const { clean, ranges, shards, nodeId } = verified(node)
     expect({ clean, nodeId }).toEqual({ clean: true, nodeId: 'n1' })
     expect(ranges.filter(({ state }) => state !== 'good')).toEqual([])
     const paths = damageableFiles(node.disk, folder).map(({ path }) => path)
     expect(ranges.map(({ file }) => file).sort()).toEqual(paths.sort())
-    expect(groups).toEqual([
+    expect(shards).toEqual([
       {
         group: metadata,
         replicaId: 1,
@@ -104,7 +104,7 @@ describe('a damaged file', () => {
     const good = verified(node).ranges.find(({ file }) => file === path)!
     node.disk.damage.apply({ kind: 'flip', path, at: 4096 + 64 + 200 })
     expect(bad(node)).toMatchObject([
-      { kind: 'segment', file: path, group: metadata, firstIndex: good.firstIndex },
+      { kind: 'segment', file: path, shard: metadata, firstIndex: good.firstIndex },
     ])
     expect(bad(node)[0]!.lastIndex).toBe(good.firstIndex)
     // The header of an entry: what lies behind it is found again at the next row of the index.
@@ -112,7 +112,7 @@ describe('a damaged file', () => {
     const [range] = bad(node)
     expect(range!.lastIndex).toBeGreaterThan(good.firstIndex!)
     expect(range!.lastIndex).toBeLessThan(good.lastIndex!)
-    expect(verified(node).groups[0]).toMatchObject({ state: 'holes' })
+    expect(verified(node).shards[0]).toMatchObject({ state: 'holes' })
   })
 
   test('of hard state is told from a torn write', () => {
@@ -147,8 +147,8 @@ describe('a replica', () => {
     for (const name of ['hard.A', 'hard.B']) {
       node.disk.damage.apply({ kind: 'zero', path: `${folder}/${name}`, byteLength: 8192 })
     }
-    const { clean, groups } = verified(node)
-    expect([clean, groups.map(({ group, state }) => [group, state])]).toEqual([
+    const { clean, shards } = verified(node)
+    expect([clean, shards.map(({ group: shard, state }) => [shard, state])]).toEqual([
       false,
       [[metadata, 'amnesiac']],
     ])
@@ -157,8 +157,8 @@ describe('a replica', () => {
   test('that may miss the end of its log is named, also when a start has settled the loss', () => {
     const node = stopped()
     node.disk.damage.apply({ kind: 'delete', path: pickFile(node.disk, folder, 'wal', 0)!.path })
-    expect(verified(node).groups[0]).toMatchObject({ state: 'unknown-tail' })
+    expect(verified(node).shards[0]).toMatchObject({ state: 'unknown-tail' })
     node.open().crash('power')
-    expect(verified(node)).toMatchObject({ clean: false, groups: [{ state: 'unknown-tail' }] })
+    expect(verified(node)).toMatchObject({ clean: false, shards: [{ state: 'unknown-tail' }] })
   })
 })

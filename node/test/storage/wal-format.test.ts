@@ -15,7 +15,7 @@ import {
 const named = {
   copied: fc.boolean(),
   begun: fc.boolean(),
-  group: fc.record({ topicId: fc.maxSafeNat(), partition: fc.nat(1e6) }),
+  shard: fc.record({ topicId: fc.maxSafeNat(), partition: fc.nat(1e6) }),
   replicaId: fc.maxSafeNat(),
   index: fc.maxSafeNat(),
   term: fc.maxSafeNat(),

@@ -4,7 +4,7 @@ import { type TestCluster, testCluster } from 'quorate/testing'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { SimulatedCluster } from '../../src/laboratory/cluster/cluster.ts'
 import { dataFolder } from '../../src/laboratory/cluster/simulated-node.ts'
-import { groupKey } from '../../src/storage/log/log-entry.ts'
+import { shardKey } from '../../src/storage/log/log-entry.ts'
 import { brokenPromises, type PromisedSend } from '../../src/testing/kept-promises.ts'
 import { ObservedHistory } from '../../src/testing/observed-history.ts'
 
@@ -91,7 +91,7 @@ describe('a test cluster', () => {
   })
 })
 
-const group = { topicId: 1, partition: 0 }
+const shard = { topicId: 1, partition: 0 }
 
 function send(outcome: PromisedSend['outcome'], offset: number, content = 'a'): PromisedSend {
   return { outcome, partition: offset < 0 ? -1 : 0, offset, content }
@@ -108,7 +108,7 @@ function judged(
     byOffset.set(offset, (byOffset.get(offset) ?? new Map()).set(content, disks))
   }
   const topics = [{ topic: 't', topicId: 1, replicas: 3, sends, known: new Map([[0, known]]) }]
-  const stored = new Map([[groupKey(group), { startOffset, copies: byOffset }]])
+  const stored = new Map([[shardKey(shard), { startOffset, copies: byOffset }]])
   return brokenPromises(topics, stored, damaged)
 }
 

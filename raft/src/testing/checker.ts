@@ -1,4 +1,4 @@
-// What must hold between the replicas of a group, checked after every step against the disks: the
+// What must hold between the replicas of a shard, checked after every step against the disks: the
 // five properties of the paper (figure 3), that commit counts synced copies, that nothing is
 // promised before it is durable, that a pre-vote changes nothing, and that reads are linearizable.
 // Throws at the first violation. What must hold within one replica is in ../invariants.ts.
@@ -48,7 +48,7 @@ export class ClusterChecker {
   private readonly chains = new Map<string, Chain>()
   private readonly readFloors = new Map<number, number>()
   private readonly replicas: () => Iterable<CheckedReplica>
-  /** What the group began with. */
+  /** What the shard began with. */
   private readonly first: Configuration
   private opinion = ''
   /** Before the step: a leader that commits its own removal is none after it. */

@@ -1,4 +1,4 @@
-// A whole group in memory, in virtual time: replicas, their disks and the links between them, with
+// A whole shard in memory, in virtual time: replicas, their disks and the links between them, with
 // verbs for everything that can go wrong. Time passes only in `run` and `runUntil`; without them the
 // test itself delivers packets and finishes writes one by one. What a host owes the core is in
 // host.ts; the checker watches every step.
@@ -111,11 +111,11 @@ export class RaftCluster extends TestHost {
     for (const other of this.ids) if (other !== id) this.cut(id, other)
   }
 
-  /** Leaves the links of these groups among themselves, cuts all others. */
-  partition(...groups: readonly (readonly ReplicaId[])[]): void {
+  /** Leaves the links of these sides among themselves, cuts all others. */
+  partition(...sides: readonly (readonly ReplicaId[])[]): void {
     for (const one of this.ids) {
       for (const other of this.ids) {
-        const together = groups.some((group) => group.includes(one) && group.includes(other))
+        const together = sides.some((side) => side.includes(one) && side.includes(other))
         if (one !== other && !together) this.network.cutOneWay(one, other)
       }
     }

@@ -30,7 +30,7 @@ export class TestDisk {
   /** Highest index of a snapshot that was synced at some time. */
   private everInstalled = 0
 
-  /** Before the first start: the configuration a group begins with. */
+  /** Before the first start: the configuration a shard begins with. */
   format(configuration: Configuration): void {
     this.startConfiguration = configuration
   }

@@ -1,4 +1,4 @@
-// The raft core's own laboratory, for tests of hosts and of the core: a group in memory and in
+// The raft core's own laboratory, for tests of hosts and of the core: a shard in memory and in
 // virtual time, its checker, and the language of the golden scripts.
 export type { CheckedReplica } from './checker.ts'
 export { ClusterChecker } from './checker.ts'

@@ -1,7 +1,7 @@
 // The language of the golden scripts: one command a line, `#` starts a comment. Nothing happens by
 // itself: packets and writes wait until a command moves them, so a script shows every step.
 //
-//   replicas 3 [seed=1] [heartbeatMs=100 …]   a new group; options as in RaftTuning
+//   replicas 3 [seed=1] [heartbeatMs=100 …]   a new shard; options as in RaftTuning
 //   disk 1 term=3 [vote=2] log=1,1,3          before anything else: state found at start
 //   campaign 1                                 the election timer of 1 runs out
 //   campaign-now 1                             the host asks 1 to campaign
@@ -236,7 +236,7 @@ class ScriptSession {
       else if (writer !== undefined) cluster.store(writer.id)
       else if (!cluster.runErrand()) return
     }
-    throw new Error('the group does not come to rest')
+    throw new Error('the shard does not come to rest')
   }
 
   private status(): void {

@@ -1,4 +1,4 @@
-// Does a group that has lost a replica for good go on? In each such world of an exploration all that
+// Does a shard that has lost a replica for good go on? In each such world of an exploration all that
 // are left hear of the loss, fill the holes that some disk can fill, and let their timers run out in
 // turn: one of them must come to lead and commit an entry of its own term. Looks only; what else may
 // happen is explore.ts's.

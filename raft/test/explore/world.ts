@@ -1,4 +1,4 @@
-// A group as an exploration sees it: replicas of the real core, what their disks hold, and one
+// A shard as an exploration sees it: replicas of the real core, what their disks hold, and one
 // message that may be late. Writes are durable at once and time does not pass by itself: an action
 // lets a timer run out, or feeds followers, with those that can hear it, until nobody has anything
 // to say. Worlds are never changed: an action makes a new one that shares what did not move.

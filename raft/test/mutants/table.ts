@@ -243,7 +243,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'half-is-a-majority',
     bug: 27,
-    harm: 'two halves of a group decide without each other',
+    harm: 'two halves of a shard decide without each other',
     file: 'quorum.ts',
     patches: [['return Math.floor(voters / 2) + 1', 'return Math.ceil(voters / 2)']],
     by: 'schedules',

@@ -10,7 +10,7 @@ import {
   type DecodedConfiguration,
   decodeConfiguration,
 } from '../../storage/log/configuration-entry.ts'
-import { EntryType, type GroupKey, parseGroupKey } from '../../storage/log/log-entry.ts'
+import { EntryType, parseShardKey, type ShardKey } from '../../storage/log/log-entry.ts'
 import { type AckedRecord, valueMark, valueMarks } from '../history/values.ts'
 
 interface Change extends DecodedConfiguration {
@@ -22,7 +22,7 @@ interface Change extends DecodedConfiguration {
 type Header = SyncedEntry['header']
 
 interface Place {
-  readonly group: GroupKey
+  readonly shard: ShardKey
   readonly partition: number
   readonly header: Header
 }
@@ -36,21 +36,21 @@ interface Content {
 
 export class LogLedger {
   readonly violations: string[] = []
-  /** Node and incarnation of each replica of each group: an id is never used again. */
+  /** Node and incarnation of each replica of each shard: an id is never used again. */
   readonly #owners = new Map<string, string>()
   readonly #folder: string
   readonly #quorum: number
   readonly #disks = new Map<string, SyncedEntries>()
-  /** By group, then by index; an index has as many as terms wrote it. */
-  readonly #contents = new Map<GroupKey, Map<number, Content[]>>()
+  /** By shard, then by index; an index has as many as terms wrote it. */
+  readonly #contents = new Map<ShardKey, Map<number, Content[]>>()
   /** Where a record was written, as often as leaders tried. */
   readonly #records = new Map<string, Place[]>()
   /** Entries that changed members, as they were first synced. */
-  readonly #changes = new Map<GroupKey, readonly Change[]>()
-  /** The highest acked entry of each group. */
-  readonly #acked = new Map<GroupKey, Header>()
-  /** The highest term of each group that had a leader. */
-  readonly #newestTerms = new Map<GroupKey, number>()
+  readonly #changes = new Map<ShardKey, readonly Change[]>()
+  /** The highest acked entry of each shard. */
+  readonly #acked = new Map<ShardKey, Header>()
+  /** The highest term of each shard that had a leader. */
+  readonly #newestTerms = new Map<ShardKey, number>()
 
   constructor(folder: string, replicas: number) {
     this.#folder = folder
@@ -88,16 +88,16 @@ export class LogLedger {
     )
     const place = places.find((each) => this.#isHeldByQuorum(each))
     if (place === undefined) {
-      const copies = places.map(({ group, header }) => this.#holders(group, header).length)
+      const copies = places.map(({ shard, header }) => this.#holders(shard, header).length)
       this.violations.push(
         `${mark} was acked at ${partition}@${offset}; the entries synced there, on ` +
           `[${copies.join()}] disks, are on no quorum of voters`,
       )
       return
     }
-    const highest = this.#acked.get(place.group)
+    const highest = this.#acked.get(place.shard)
     if (highest === undefined || place.header.index > highest.index) {
-      this.#acked.set(place.group, place.header)
+      this.#acked.set(place.shard, place.header)
     }
   }
 
@@ -105,44 +105,44 @@ export class LogLedger {
    * Who was paused with its votes leads its old term when it goes on, beside the leader of a newer one:
    * it commits nothing, and need not have what the newer one acked.
    */
-  elected(node: string, group: GroupKey, term: number): void {
-    if (term < (this.#newestTerms.get(group) ?? 0)) return
-    this.#newestTerms.set(group, term)
-    const acked = this.#acked.get(group)
+  elected(node: string, shard: ShardKey, term: number): void {
+    if (term < (this.#newestTerms.get(shard) ?? 0)) return
+    this.#newestTerms.set(shard, term)
+    const acked = this.#acked.get(shard)
     const entries = this.#disks.get(node)
     if (acked === undefined || entries === undefined) return
-    if (entries.holds(group, acked.index, acked.chain)) return
+    if (entries.holds(shard, acked.index, acked.chain)) return
     const { index, term: ackedTerm } = acked
     this.violations.push(
-      `${node} leads ${group} in term ${term} without entry ${index} of term ${ackedTerm}, which was acked`,
+      `${node} leads ${shard} in term ${term} without entry ${index} of term ${ackedTerm}, which was acked`,
     )
   }
 
   #synced(disk: string, entry: SyncedEntry): void {
-    const { group, header, payload } = entry
-    const known = this.#contentsOf(group, header.index)
+    const { group: shard, header, payload } = entry
+    const known = this.#contentsOf(shard, header.index)
     const same = known.find(({ term }) => term === header.term)
-    if (header.type === EntryType.configuration) this.#holdChanges(group)
+    if (header.type === EntryType.configuration) this.#holdChanges(shard)
     if (same === undefined) known.push({ term: header.term, chain: header.chain, disk })
     else if (sameChain(same.chain, header.chain)) return
     else {
-      const place = `${group}/${header.index}/${header.term}`
+      const place = `${shard}/${header.index}/${header.term}`
       this.violations.push(`${same.disk} and ${disk} have different entries at ${place}`)
     }
     if (header.type === EntryType.configuration) this.#membersChange(disk, entry)
-    const { partition } = parseGroupKey(group)
+    const { partition } = parseShardKey(shard)
     for (const mark of valueMarks(payload)) {
       const places = this.#records.get(mark)
-      if (places === undefined) this.#records.set(mark, [{ group, partition, header }])
-      else places.push({ group, partition, header })
+      if (places === undefined) this.#records.set(mark, [{ shard, partition, header }])
+      else places.push({ shard, partition, header })
     }
   }
 
-  #contentsOf(group: GroupKey, index: number): Content[] {
-    let indexes = this.#contents.get(group)
+  #contentsOf(shard: ShardKey, index: number): Content[] {
+    let indexes = this.#contents.get(shard)
     if (indexes === undefined) {
       indexes = new Map()
-      this.#contents.set(group, indexes)
+      this.#contents.set(shard, indexes)
     }
     let contents = indexes.get(index)
     if (contents === undefined) {
@@ -153,15 +153,15 @@ export class LogLedger {
   }
 
   /** The change before it must be committed: held by a quorum of both of its halves. */
-  #membersChange(disk: string, { group, replicaId, header, payload }: SyncedEntry): void {
+  #membersChange(disk: string, { group: shard, replicaId, header, payload }: SyncedEntry): void {
     const decoded = decodeConfiguration(chunksOf(payload))
     if (decoded === undefined) {
-      this.violations.push(`${disk} has an unreadable configuration at ${group}/${header.index}`)
+      this.violations.push(`${disk} has an unreadable configuration at ${shard}/${header.index}`)
       return
     }
-    const changes = this.#changes.get(group) ?? []
-    this.#changes.set(group, [...changes, { header, ...decoded, wasHeld: false }])
-    const own = this.#disks.get(disk)!.of(group, replicaId)
+    const changes = this.#changes.get(shard) ?? []
+    this.#changes.set(shard, [...changes, { header, ...decoded, wasHeld: false }])
+    const own = this.#disks.get(disk)!.of(shard, replicaId)
     const before = changes
       .filter((each) => own?.holds(each.header.index, each.header.chain) === true)
       .filter((each) => each.header.index < header.index)
@@ -170,70 +170,70 @@ export class LogLedger {
         undefined,
       )
     if (before === undefined) return
-    if (before.wasHeld || this.#isHeldBy(before, group, before.header)) return
+    if (before.wasHeld || this.#isHeldBy(before, shard, before.header)) return
     this.violations.push(
-      `${disk} changes members of ${group} at ${header.index} while no quorum holds the change at ` +
+      `${disk} changes members of ${shard} at ${header.index} while no quorum holds the change at ` +
         `${before.header.index}`,
     )
   }
 
   /** A copy of some change has just been synced. */
-  #holdChanges(group: GroupKey): void {
-    for (const change of this.#changes.get(group) ?? []) {
-      change.wasHeld ||= this.#isHeldBy(change, group, change.header)
+  #holdChanges(shard: ShardKey): void {
+    for (const change of this.#changes.get(shard) ?? []) {
+      change.wasHeld ||= this.#isHeldBy(change, shard, change.header)
     }
   }
 
   /** Of the voters in force when it was written, or of any that came later. */
-  #isHeldByQuorum({ group, header }: Place): boolean {
-    const changes = this.#changes.get(group)
-    if (changes === undefined) return this.#holders(group, header).length >= this.#quorum
+  #isHeldByQuorum({ shard, header }: Place): boolean {
+    const changes = this.#changes.get(shard)
+    if (changes === undefined) return this.#holders(shard, header).length >= this.#quorum
     // A change that was cut off belongs to no log that has the entry.
-    const logs = this.#logsWith(group, header)
+    const logs = this.#logsWith(shard, header)
     const before = changes.filter(
       (each) =>
         each.header.index <= header.index &&
         logs.some((log) => log.holds(each.header.index, each.header.chain)),
     )
     const isFirst = before.length === 0
-    if (isFirst && this.#holders(group, header).length >= this.#quorum) return true
+    if (isFirst && this.#holders(shard, header).length >= this.#quorum) return true
     const from = Math.max(0, ...before.map((each) => each.header.index))
     return changes.some(
       (each) =>
         each.header.index >= from &&
-        (this.#isHeldBy(each, group, header) || this.#isHeldByNewHalf(each, group, header)),
+        (this.#isHeldBy(each, shard, header) || this.#isHeldByNewHalf(each, shard, header)),
     )
   }
 
   /** Once a joint configuration is committed, its leader decides by the new half as it leaves it. */
-  #isHeldByNewHalf(change: Change, group: GroupKey, header: Header): boolean {
+  #isHeldByNewHalf(change: Change, shard: ShardKey, header: Header): boolean {
     const { voters } = change.configuration
-    const isCommitted = this.#isHeldBy(change, group, change.header)
-    return isCommitted && this.#isHeldBy({ ...change, configuration: { voters } }, group, header)
+    const isCommitted = this.#isHeldBy(change, shard, change.header)
+    return isCommitted && this.#isHeldBy({ ...change, configuration: { voters } }, shard, header)
   }
 
   /** Both halves of the change's configuration have a majority with the entry. */
-  #isHeldBy({ nodes, configuration }: Change, group: GroupKey, { index, chain }: Header): boolean {
+  #isHeldBy({ nodes, configuration }: Change, shard: ShardKey, { index, chain }: Header): boolean {
     const { voters, outgoing = [] } = configuration
     return [voters, outgoing].every((half) => {
       const holders = half.filter((voter) => {
-        const entries = this.#disks.get(nodes.get(voter) ?? '')?.of(group, voter)
+        const entries = this.#disks.get(nodes.get(voter) ?? '')?.of(shard, voter)
         return entries?.holds(index, chain) === true
       })
       return half.length === 0 || holders.length > half.length / 2
     })
   }
 
-  #logsWith(group: GroupKey, { index, chain }: Header): SyncedLog[] {
+  #logsWith(shard: ShardKey, { index, chain }: Header): SyncedLog[] {
     return [...this.#disks.values()]
-      .flatMap((entries) => [...entries.replicas(group).values()])
+      .flatMap((entries) => [...entries.replicas(shard).values()])
       .filter((log) => log.holds(index, chain))
   }
 
-  #holders(group: GroupKey, { index, chain }: Header): string[] {
+  #holders(shard: ShardKey, { index, chain }: Header): string[] {
     const holders: string[] = []
     for (const [disk, entries] of this.#disks) {
-      if (entries.holds(group, index, chain)) holders.push(disk)
+      if (entries.holds(shard, index, chain)) holders.push(disk)
     }
     return holders
   }

@@ -1,4 +1,4 @@
-// At most one leader per group and term. Fed with every election the nodes report, across all lives
+// At most one leader per shard and term. Fed with every election the nodes report, across all lives
 // of their processes. Guarantee 5.
 
 export interface Election {
@@ -17,7 +17,7 @@ export class OneLeader {
     const before = this.#leaders.get(key)
     if (before === undefined) this.#leaders.set(key, election)
     if (before === undefined || before.node === election.node) return undefined
-    const { group, term, node, atMs } = election
-    return `${before.node} (at ${before.atMs} ms) and ${node} (at ${atMs} ms) lead ${group} in term ${term}`
+    const { group: shard, term, node, atMs } = election
+    return `${before.node} (at ${before.atMs} ms) and ${node} (at ${atMs} ms) lead ${shard} in term ${term}`
   }
 }

@@ -89,10 +89,10 @@ function readAll(
     }
   }
   unlessDamaged(() => {
-    for (const { group, entries } of dumpStorage(disk.syncedView(), folder).groups) {
-      if (group.topicId !== topicId) continue
+    for (const { group: shard, entries } of dumpStorage(disk.syncedView(), folder).groups) {
+      if (shard.topicId !== topicId) continue
       unlessDamaged(() => {
-        for (const entry of entries()) survivors.add(disk.name, group.partition, entry)
+        for (const entry of entries()) survivors.add(disk.name, shard.partition, entry)
       })
     }
   })

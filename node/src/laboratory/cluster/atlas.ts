@@ -1,6 +1,6 @@
-// The fault atlas: an account of what every disk of a run still holds undamaged, group by group, from
+// The fault atlas: an account of what every disk of a run still holds undamaged, shard by shard, from
 // which it says whether one more damage stays within the bound of docs/reference: every committed
-// entry keeps an undamaged synced copy, and in each group the voters that lost term or extent, with
+// entry keeps an undamaged synced copy, and in each shard the voters that lost term or extent, with
 // those whose copy of one entry is damaged, stay a minority. Pure; it trusts bytes and no node.
 // damage.ts asks it before each damage.
 import type { Configuration } from '@quorate/raft'
@@ -9,7 +9,7 @@ import type { Copies, IntactCopies, IntactReplica } from '../../simulation/intac
 /** What is known of one damage before it is done. */
 export type Verdict =
   | { readonly kind: 'within' }
-  /** More than a cluster must survive; `why` names group and entry. */
+  /** More than a cluster must survive; `why` names shard and entry. */
   | { readonly kind: 'beyond'; readonly why: string }
   /** Nothing on the disk would show that something is gone: no cluster can survive it. */
   | { readonly kind: 'unnoticeable'; readonly why: string }
@@ -21,7 +21,7 @@ type Images = ReadonlyMap<string, IntactCopies>
 /** By replica folder name. */
 type Losses = ReadonlyMap<string, Loss>
 
-interface Group {
+interface Shard {
   configuration: Configuration
   configurationIndex: number
   /** Node of each replica id; ids are never used again. */
@@ -34,7 +34,7 @@ interface Group {
 
 export class FaultAtlas {
   readonly #images = new Map<string, IntactCopies>()
-  readonly #groups = new Map<string, Group>()
+  readonly #shards = new Map<string, Shard>()
   /** Losses that last. */
   readonly #lost = new Map<string, Loss>()
   /** By node and name: the newest state that was seen in both copies. A node relies on it from then on. */
@@ -51,7 +51,7 @@ export class FaultAtlas {
       for (const replica of image.replicas.values()) this.#note(node, replica)
       this.#promise(node, image)
     }
-    for (const group of this.#groups.values()) settle(group)
+    for (const shard of this.#shards.values()) settle(shard)
   }
 
   /** Nodes that stay down until they are replaced. */
@@ -76,9 +76,9 @@ export class FaultAtlas {
       ? new Set([...this.#emptied.keys(), node])
       : new Set(this.#emptied.keys())
     let beyond: Verdict | undefined
-    for (const [key, group] of this.#groups) {
-      if (!mayConcern(group, node, isOut(after))) continue
-      const verdict = judgeGroup(key, group, { images, lost, emptied })
+    for (const [key, shard] of this.#shards) {
+      if (!mayConcern(shard, node, isOut(after))) continue
+      const verdict = judgeShard(key, shard, { images, lost, emptied })
       if (verdict.kind === 'unnoticeable') return verdict
       if (verdict.kind === 'beyond') beyond ??= verdict
     }
@@ -108,21 +108,21 @@ export class FaultAtlas {
     this.#promised.delete(node)
   }
 
-  /** The node's replica of the group has learnt again how far its log goes, and has synced that. */
+  /** The node's replica of the shard has learnt again how far its log goes, and has synced that. */
   recovered(node: string, key: string): void {
-    for (const [replicaId, place] of this.#groups.get(key)?.nodes ?? []) {
+    for (const [replicaId, place] of this.#shards.get(key)?.nodes ?? []) {
       const name = `${key}.${replicaId}`
       if (place === node && this.#lost.get(name) === 'extent') this.#lost.delete(name)
     }
   }
 
-  /** Committed entries of the group of which a quorum of disks holds whole copies, in order. */
+  /** Committed entries of the shard of which a quorum of disks holds whole copies, in order. */
   wholeOf(key: string): readonly (readonly [index: number, chain: string])[] {
-    const { committed = new Map<number, string>() } = this.#groups.get(key) ?? {}
+    const { committed = new Map<number, string>() } = this.#shards.get(key) ?? {}
     const replicas = [...this.#images.values()].flatMap((image) =>
       [...image.replicas.values()].filter((replica) => replica.key === key),
     )
-    const voters = this.#groups.get(key)?.configuration.voters.length ?? 0
+    const voters = this.#shards.get(key)?.configuration.voters.length ?? 0
     return [...committed]
       .filter(([index, chain]) => {
         const copies = replicas.filter(({ entries }) => entries.get(index) === chain).length
@@ -131,13 +131,13 @@ export class FaultAtlas {
       .sort(([one], [other]) => one - other)
   }
 
-  /** Committed entries of the group, above its start, of which no disk holds a whole copy: indexes. */
+  /** Committed entries of the shard, above its start, of which no disk holds a whole copy: indexes. */
   bareOf(key: string): readonly number[] {
     const replicas = [...this.#images.values()].flatMap((image) =>
       [...image.replicas.values()].filter((replica) => replica.key === key),
     )
     const start = Math.max(0, ...replicas.map((replica) => replica.start))
-    return [...(this.#groups.get(key)?.committed ?? [])]
+    return [...(this.#shards.get(key)?.committed ?? [])]
       .filter(([index, chain]) => {
         return index > start && replicas.every(({ entries }) => entries.get(index) !== chain)
       })
@@ -147,29 +147,29 @@ export class FaultAtlas {
   /** Whether these nodes may stay away for good: with the damage so far, all is kept and served. */
   canMiss(nodes: readonly string[]): boolean {
     const lost = new Map(this.#lost)
-    for (const [key, { nodes: places }] of this.#groups) {
+    for (const [key, { nodes: places }] of this.#shards) {
       for (const [replicaId, node] of places) {
         if (nodes.includes(node)) lost.set(`${key}.${replicaId}`, 'term')
       }
     }
     const disks = { images: this.#images, lost, emptied: new Set(this.#emptied.keys()) }
-    return [...this.#groups].every(
-      ([key, group]) => judgeGroup(key, group, disks).kind === 'within',
+    return [...this.#shards].every(
+      ([key, shard]) => judgeShard(key, shard, disks).kind === 'within',
     )
   }
 
   #note(node: string, replica: IntactReplica): void {
     const { key, replicaId, configuration, configurationIndex } = replica
-    const group = this.#group(key)
-    group.nodes.set(replicaId, node)
-    if (configurationIndex >= group.configurationIndex && configuration.voters.length > 0) {
-      group.configuration = configuration
-      group.configurationIndex = configurationIndex
+    const shard = this.#shard(key)
+    shard.nodes.set(replicaId, node)
+    if (configurationIndex >= shard.configurationIndex && configuration.voters.length > 0) {
+      shard.configuration = configuration
+      shard.configurationIndex = configurationIndex
     }
-    let had = group.had.get(replicaId)
+    let had = shard.had.get(replicaId)
     if (had === undefined) {
       had = new Map()
-      group.had.set(replicaId, had)
+      shard.had.set(replicaId, had)
     }
     for (const [index, chain] of replica.entries) had.set(index, chain)
   }
@@ -194,20 +194,20 @@ export class FaultAtlas {
     return undefined
   }
 
-  #group(key: string): Group {
-    let group = this.#groups.get(key)
-    if (group === undefined) {
+  #shard(key: string): Shard {
+    let shard = this.#shards.get(key)
+    if (shard === undefined) {
       const configuration = { voters: [] }
       const maps = { nodes: new Map(), had: new Map(), committed: new Map() }
-      group = { configuration, configurationIndex: -1, ...maps }
-      this.#groups.set(key, group)
+      shard = { configuration, configurationIndex: -1, ...maps }
+      this.#shards.set(key, shard)
     }
-    return group
+    return shard
   }
 
   #losses(node: string, before: IntactCopies, after: IntactCopies): Losses {
     if (!isOut(after)) return lossesBetween(before, after)
-    const names = [...this.#groups].flatMap(([key, { nodes }]) =>
+    const names = [...this.#shards].flatMap(([key, { nodes }]) =>
       [...nodes].filter(([, place]) => place === node).map(([id]) => `${key}.${id}`),
     )
     return new Map(names.map((name) => [name, 'term']))
@@ -220,7 +220,7 @@ function isOut({ identities, hasSecret, manifest }: IntactCopies): boolean {
 }
 
 /** Entries held by a quorum count as committed from now on. */
-function settle({ configuration, had, committed }: Group): void {
+function settle({ configuration, had, committed }: Shard): void {
   for (const voters of halves(configuration)) {
     const holders = voters.map((voter) => had.get(voter))
     const quorum = quorumOf(voters.length)
@@ -239,8 +239,8 @@ function halves({ voters, outgoing = [] }: Configuration): (readonly number[])[]
   return outgoing.length === 0 ? [voters] : [voters, outgoing]
 }
 
-/** The node has a replica of the group, or loses the folder in which one was yet to begin. */
-function mayConcern({ nodes, configuration }: Group, node: string, isLost: boolean): boolean {
+/** The node has a replica of the shard, or loses the folder in which one was yet to begin. */
+function mayConcern({ nodes, configuration }: Shard, node: string, isLost: boolean): boolean {
   if ([...nodes.values()].includes(node)) return true
   return (
     isLost &&
@@ -256,18 +256,18 @@ interface Disks {
   readonly emptied: ReadonlySet<string>
 }
 
-function judgeGroup(key: string, group: Group, { images, lost, emptied }: Disks): Verdict {
+function judgeShard(key: string, shard: Shard, { images, lost, emptied }: Disks): Verdict {
   let worst: Verdict = { kind: 'within' }
-  for (const voters of halves(group.configuration)) {
-    const taken = new Set(voters.map((voter) => group.nodes.get(voter)))
+  for (const voters of halves(shard.configuration)) {
+    const taken = new Set(voters.map((voter) => shard.nodes.get(voter)))
     // No disk says where a voter is to begin: where a folder was lost is assumed.
     let neverBorn = [...emptied].filter((node) => !taken.has(node)).length
     const places = voters.map((voter) => {
-      if (group.nodes.has(voter)) return placeOf(key, voter, group, images, lost)
+      if (shard.nodes.has(voter)) return placeOf(key, voter, shard, images, lost)
       neverBorn -= 1
       return { ...unborn, abstains: neverBorn >= 0 }
     })
-    const verdict = shortcomingOf(key, group.committed, places)
+    const verdict = shortcomingOf(key, shard.committed, places)
     if (verdict.kind === 'unnoticeable') return verdict
     if (verdict.kind === 'beyond') worst = verdict
   }
@@ -277,11 +277,11 @@ function judgeGroup(key: string, group: Group, { images, lost, emptied }: Disks)
 function placeOf(
   key: string,
   replicaId: number,
-  group: Group,
+  shard: Shard,
   images: Images,
   lost: Losses,
 ): Place {
-  const node = group.nodes.get(replicaId)!
+  const node = shard.nodes.get(replicaId)!
   const name = `${key}.${replicaId}`
   const replica = images.get(node)?.replicas.get(name)
   const { start, startState } = replica ?? { start: 0, startState: true }
@@ -290,7 +290,7 @@ function placeOf(
     startState,
     entries: replica?.entries,
     known: replica?.known,
-    had: group.had.get(replicaId),
+    had: shard.had.get(replicaId),
     abstains: replica === undefined || lost.has(name),
   }
 }

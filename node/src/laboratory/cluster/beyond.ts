@@ -44,8 +44,8 @@ export function isRetained(
 export function checkLostEntries({ attempts, stopped, hurt, only, events }: Outcome): string[] {
   const violations: string[] = []
   for (const { entry, readings } of attempts) {
-    const { group, index, baseOffset } = entry
-    const what = `entry ${index} of ${group} (offset ${baseOffset}) is lost, and`
+    const { group: shard, index, baseOffset } = entry
+    const what = `entry ${index} of ${shard} (offset ${baseOffset}) is lost, and`
     if (!isNamed(entry, events)) {
       violations.push(`${what} no node names a file and a range with it`)
     }
@@ -67,8 +67,10 @@ export function isNamed(
   entry: Pick<LostEntry, 'group' | 'index'>,
   events: readonly DamageEvent[],
 ): boolean {
-  return events.some(({ group, file, firstIndex = Number.POSITIVE_INFINITY, lastIndex = -1 }) => {
-    if (group !== entry.group || file === undefined) return false
-    return firstIndex <= entry.index && entry.index <= lastIndex
-  })
+  return events.some(
+    ({ group: shard, file, firstIndex = Number.POSITIVE_INFINITY, lastIndex = -1 }) => {
+      if (shard !== entry.group || file === undefined) return false
+      return firstIndex <= entry.index && entry.index <= lastIndex
+    },
+  )
 }

@@ -11,16 +11,16 @@ import { SimulatedNetwork } from '../../simulation/simulated-network.ts'
 import { DiskError } from '../../storage/disk/disk.ts'
 import { formatNode } from '../../storage/folder/format.ts'
 import { type Plan as FormatPlan, newPlan } from '../../storage/folder/plan.ts'
-import { groupKey, metadataKey } from '../../storage/log/log-entry.ts'
+import { metadataKey, shardKey } from '../../storage/log/log-entry.ts'
 import type { StorageOptions } from '../../storage/storage.ts'
 import { LogLedger } from '../checkers/log-ledger.ts'
 import { SyncedQuorum } from '../checkers/synced-quorum.ts'
 import type { Plan, PlanSettings } from '../plan/plan.ts'
 import { type LimitName, limitsOf, type PlanLimits } from '../plan/plan-limits.ts'
-import type { GroupName } from '../plan/target-grammar.ts'
+import type { ShardName } from '../plan/target-grammar.ts'
 import { tracedEnvironment } from '../trace/traced-environment.ts'
 import type { DamageEvent } from './beyond.ts'
-import type { GroupWait } from './healing.ts'
+import type { ShardWait } from './healing.ts'
 import { Roles } from './roles.ts'
 import { dataFolder, type NodeSurroundings, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
@@ -81,14 +81,14 @@ export class SimulatedCluster implements Aim {
   readonly reports: { readonly node: string; readonly text: string }[] = []
   /** What nodes named as damaged. */
   readonly damageEvents: DamageEvent[] = []
-  /** Groups without leader, and who could tell whether their damaged entry was ever committed. */
-  readonly waits: GroupWait[] = []
+  /** Shards without leader, and who could tell whether their damaged entry was ever committed. */
+  readonly waits: ShardWait[] = []
   /** Nodes that stay away for good: they need not serve, and nobody waits for them. */
   away: ReadonlySet<string> = new Set()
   /** Whether a node may end, or stop a replica, over damage; set by what does the damage. */
   mayStop: (node: string) => boolean = () => false
   /**
-   * Nodes that are waited for: in the last word of a replica of each group that has no leader since,
+   * Nodes that are waited for: in the last word of a replica of each shard that has no leader since,
    * and in that of each leader about a change of its members.
    */
   readonly openWaits = {
@@ -97,7 +97,7 @@ export class SimulatedCluster implements Aim {
     changed: (): void => {},
   }
   /** Called when a replica that had lost its end has all of it again, on disk. */
-  tailKnown: ((node: string, group: string) => void) | undefined
+  tailKnown: ((node: string, shard: string) => void) | undefined
   /** Id of the topic under test, and nodes of each of its partitions; set once it exists. */
   topic: { readonly id: number; readonly members: readonly (readonly string[])[] } | undefined
   readonly #trace: Trace | undefined
@@ -204,22 +204,22 @@ export class SimulatedCluster implements Aim {
 
   // ── Aim ────────────────────────────────────────────────────────────────────────────────────
 
-  keyOf(group: GroupName): string | undefined {
-    if (group === 'metadata') return metadataKey
+  keyOf(shard: ShardName): string | undefined {
+    if (shard === 'metadata') return metadataKey
     if (this.topic === undefined) return undefined
-    const partition = group % this.topic.members.length
-    return groupKey({ topicId: this.topic.id, partition })
+    const partition = shard % this.topic.members.length
+    return shardKey({ topicId: this.topic.id, partition })
   }
 
-  leaderOf(group: GroupName): string | undefined {
-    const key = this.keyOf(group)
+  leaderOf(shard: ShardName): string | undefined {
+    const key = this.keyOf(shard)
     return key === undefined ? undefined : this.roles.leaderOf(key)
   }
 
-  membersOf(group: GroupName): readonly string[] {
-    if (group === 'metadata') return this.nodeNames
+  membersOf(shard: ShardName): readonly string[] {
+    if (shard === 'metadata') return this.nodeNames
     const members = this.topic?.members ?? []
-    return members[group % members.length] ?? []
+    return members[shard % members.length] ?? []
   }
 
   // ── nodes ──────────────────────────────────────────────────────────────────────────────────
@@ -264,11 +264,11 @@ export class SimulatedCluster implements Aim {
     this.trace(event, { node, ...fields })
     this.simulation.note(`${node} ${event} ${hashedTextOf(fields)}`)
     if (event === 'raft.leader-elected') {
-      const { group, term } = fields as { group: string; term: number }
-      this.openWaits.byGroup.delete(group)
-      this.openWaits.ofChanges.delete(group)
-      this.ledger.elected(node, group, term)
-      this.roles.observe({ group, term, node, atMs: this.simulation.nowMs })
+      const { group: shard, term } = fields as { group: string; term: number }
+      this.openWaits.byGroup.delete(shard)
+      this.openWaits.ofChanges.delete(shard)
+      this.ledger.elected(node, shard, term)
+      this.roles.observe({ group: shard, term, node, atMs: this.simulation.nowMs })
     }
     if (Object.hasOwn(this.recoveries, event)) {
       this.recoveries[event as keyof typeof this.recoveries] += 1
@@ -276,13 +276,13 @@ export class SimulatedCluster implements Aim {
     if (event === 'replica.tail-known') this.tailKnown?.(node, (fields as { group: string }).group)
     if (event === 'storage.damaged') this.damageEvents.push(fields)
     if (event === 'replica.waits-for') {
-      const wait = fields as Omit<GroupWait, 'atMs'>
+      const wait = fields as Omit<ShardWait, 'atMs'>
       this.waits.push({ atMs: this.simulation.nowMs, ...wait })
       this.openWaits.byGroup.set(wait.group, wait.nodes)
       this.openWaits.changed()
     }
     if (event === 'membership.waiting') {
-      const wait = fields as Omit<GroupWait, 'atMs'>
+      const wait = fields as Omit<ShardWait, 'atMs'>
       this.openWaits.ofChanges.set(wait.group, wait.nodes)
       this.openWaits.changed()
     }

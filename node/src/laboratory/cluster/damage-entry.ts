@@ -1,5 +1,5 @@
 // Damages one committed entry wherever it is stored: on every disk, or on as many as a quorum. That is
-// more than a cluster must survive; with no whole copy left, its group must stop and name what it
+// more than a cluster must survive; with no whole copy left, its shard must stop and name what it
 // lacks (beyond.ts). Picks the entry and its places; damage.ts keeps the account.
 
 import { entryPlaces } from '../../simulation/entry-places.ts'
@@ -12,7 +12,7 @@ export type EntryDamageName = 'spoil-all' | 'spoil-majority'
 
 /** A committed entry of which no disk holds a whole copy any more. */
 export interface LostEntry {
-  /** Key of its group. */
+  /** Key of its shard. */
   readonly group: string
   readonly partition: number
   readonly index: number
@@ -30,16 +30,16 @@ export interface SpoiledEntry {
 
 /**
  * One of the older half of the entries with records: much was written behind it, so every disk proves
- * that it was synced. Undefined when nothing of the group is stored twice yet.
+ * that it was synced. Undefined when nothing of the shard is stored twice yet.
  */
 export function pickEntry(
   atlas: FaultAtlas,
   nodes: readonly SimulatedNode[],
-  target: { readonly group: string; readonly partition: number; readonly name: EntryDamageName },
+  target: { readonly shard: string; readonly partition: number; readonly name: EntryDamageName },
   integer: (purpose: string, bound: number) => number,
 ): SpoiledEntry | undefined {
-  const { group, partition, name } = target
-  const held = atlas.wholeOf(group)
+  const { shard, partition, name } = target
+  const held = atlas.wholeOf(shard)
   const older = held.slice(0, Math.floor(held.length / 2))
   const turn = integer('entry', Math.max(older.length, 1))
   for (const [index, chain] of [...older.slice(turn), ...older.slice(0, turn)]) {
@@ -61,7 +61,7 @@ export function pickEntry(
       return [node, flips] as const
     })
     const everywhere = hit.length === holders.length
-    const entry = { group, partition, index, baseOffset }
+    const entry = { group: shard, partition, index, baseOffset }
     return { entry, everywhere, damages: new Map(damages) }
   }
   return undefined

@@ -65,7 +65,7 @@ export class Damages {
     this.#cluster = cluster
     this.#profile = profile
     cluster.mayStop = (node) => this.mayStop(node)
-    cluster.tailKnown = (node, group) => this.atlas.recovered(node, group)
+    cluster.tailKnown = (node, shard) => this.atlas.recovered(node, shard)
   }
 
   /** Whether the damage done so far may end the node, or stop one of its replicas. */
@@ -178,11 +178,11 @@ export class Damages {
   spoilEntry(name: EntryDamageName, number: number, purpose: string): boolean {
     this.look()
     const { nodes, topic } = this.#cluster
-    const group = this.#cluster.keyOf(number)
-    if (topic === undefined || group === undefined || this.#profile !== 'beyond') return false
+    const shard = this.#cluster.keyOf(number)
+    if (topic === undefined || shard === undefined || this.#profile !== 'beyond') return false
     const partition = number % topic.members.length
     const draw = (what: string, bound: number) => this.#integer(`${purpose}/${what}`, bound)
-    const spoiled = pickEntry(this.atlas, nodes, { group, partition, name }, draw)
+    const spoiled = pickEntry(this.atlas, nodes, { shard, partition, name }, draw)
     if (spoiled === undefined) return false
     for (const [node, damages] of spoiled.damages) {
       for (const damage of damages) {
@@ -205,9 +205,9 @@ export class Damages {
     this.look()
     const { partitions } = this.#cluster.plan.workload
     return Array.from({ length: partitions }, (_, partition) => partition).flatMap((partition) => {
-      const group = this.#cluster.keyOf(partition)
-      if (group === undefined) return []
-      return this.atlas.bareOf(group).map((index) => ({ group, partition, index }))
+      const shard = this.#cluster.keyOf(partition)
+      if (shard === undefined) return []
+      return this.atlas.bareOf(shard).map((index) => ({ group: shard, partition, index }))
     })
   }
 

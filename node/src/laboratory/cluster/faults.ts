@@ -5,7 +5,7 @@
 import { eventClass } from '@quorate/actors/testing'
 import { type FaultName, faultNames } from '../plan/fault-table.ts'
 import type { Step } from '../plan/plan.ts'
-import { awaited, type GroupName, parseTarget, type Target } from '../plan/target-grammar.ts'
+import { awaited, parseTarget, type ShardName, type Target } from '../plan/target-grammar.ts'
 import { ClientStrikes, isClientStrike } from './client-strikes.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Damages } from './damage.ts'
@@ -21,7 +21,7 @@ import type { Workload } from './workload.ts'
 interface Waiting {
   readonly step: Step
   readonly target: Target
-  readonly group: GroupName
+  readonly group: ShardName
   readonly lateMs: number
 }
 
@@ -88,12 +88,14 @@ export class Faults {
   }
 
   /**
-   * A group has a new leader: the step that has waited longest for that strikes, and those of the
+   * A shard has a new leader: the step that has waited longest for that strikes, and those of the
    * same time with it. The others wait for the next election.
    */
-  elected(groupKey: string): void {
+  elected(shardKey: string): void {
     const { simulation } = this.#cluster
-    const waiting = this.#waiting.filter(({ group }) => this.#cluster.keyOf(group) === groupKey)
+    const waiting = this.#waiting.filter(
+      ({ group: shard }) => this.#cluster.keyOf(shard) === shardKey,
+    )
     const due = waiting.filter(({ step }) => step.atMs === waiting[0]!.step.atMs)
     this.#waiting = this.#waiting.filter((each) => !due.includes(each))
     for (const { step, target, lateMs } of due) {

@@ -62,7 +62,7 @@ export function bridgeOf(
 }
 
 /** Event `replica.waits-for`. */
-export interface GroupWait {
+export interface ShardWait {
   readonly atMs: number
   readonly group: string
   readonly nodes: readonly string[]
@@ -70,17 +70,17 @@ export interface GroupWait {
 
 /**
  * A majority may not serve when a crash tore the last batch of one of it: whether that was committed
- * only those who are away could tell. Groups that named such nodes since then.
+ * only those who are away could tell. Shards that named such nodes since then.
  */
-export function groupsWaiting(
-  waits: readonly GroupWait[],
+export function shardsWaiting(
+  waits: readonly ShardWait[],
   sinceMs: number,
   returnable: ReadonlySet<string>,
 ): ReadonlySet<string> {
   const named = waits.filter(
     ({ atMs, nodes }) => atMs >= sinceMs && nodes.some((node) => returnable.has(node)),
   )
-  return new Set(named.map(({ group }) => group))
+  return new Set(named.map(({ group: shard }) => shard))
 }
 
 export interface Expected {
@@ -99,7 +99,7 @@ export function healthProblems(status: ClusterStatus, expected: Expected): strin
     if (gone(name)) return []
     if (node?.up !== true) return [`${name} is down`]
     if (!node.ready) return [`${name} is not ready`]
-    return [...node.halted, ...node.amnesiac].map((group) => `${name} has lost ${group}`)
+    return [...node.halted, ...node.amnesiac].map((shard) => `${name} has lost ${shard}`)
   })
   const missing = status.underReplicated.flatMap(({ topic, partition, missing: without }) =>
     without

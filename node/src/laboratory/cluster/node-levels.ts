@@ -1,8 +1,8 @@
 // How much a node holds on to: files, open files, what its metrics count. Two looks at a quiet node, some
 // days apart, tell whether each periodic activity goes on and whether anything is left of what was
 // deleted. Reads the simulated disk and the text that a person's monitoring gets.
-import { metadataGroup } from '../../storage/log/log-entry.ts'
-import { groupsFolder, parseReplicaFolderName, trashFolder } from '../../storage/replica-files.ts'
+import { metadataShard } from '../../storage/log/log-entry.ts'
+import { parseReplicaFolderName, shardsFolder, trashFolder } from '../../storage/replica-files.ts'
 import { dataFolder, type SimulatedNode } from './simulated-node.ts'
 
 export interface NodeLevels {
@@ -31,7 +31,7 @@ const queues = ['quorate_mesh_queued_bytes', 'quorate_wal_pending_bytes', 'quora
 
 export function levelsOf({ disk, broker }: SimulatedNode): NodeLevels {
   return {
-    replicas: disk.tree.list(groupsFolder(dataFolder)) ?? [],
+    replicas: disk.tree.list(shardsFolder(dataFolder)) ?? [],
     trash: disk.tree.list(trashFolder(dataFolder)) ?? [],
     openWithoutName: disk.openWithoutName,
     usedBytes: disk.usedBytes(),
@@ -50,8 +50,8 @@ export function checkLevels(
     return is > was ? [] : [what]
   })
   const left = now.replicas.filter((name) => {
-    const { topicId } = parseReplicaFolderName(name)?.group ?? { topicId: -1 }
-    return topicId !== metadataGroup.topicId && !topics.has(topicId)
+    const { topicId } = parseReplicaFolderName(name)?.shard ?? { topicId: -1 }
+    return topicId !== metadataShard.topicId && !topics.has(topicId)
   })
   return [
     ...idle,

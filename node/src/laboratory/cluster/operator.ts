@@ -1,7 +1,7 @@
-// The person who looks after a simulated cluster when the faults are over. When a group without a
+// The person who looks after a simulated cluster when the faults are over. When a shard without a
 // leader names a node whose disk is gone, it replaces that node, and gives it up first where nothing
-// can be committed because the metadata group is the one that waits, or where the node was told to
-// leave. A node whose disk is gone before a group has its replica there as a member is replaced too,
+// can be committed because the metadata shard is the one that waits, or where the node was told to
+// leave. A node whose disk is gone before a shard has its replica there as a member is replaced too,
 // since the change of members could never end. A node that was told to leave is stopped when the
 // others have forgotten it, as `remove-node` asks for: it would answer with what it last knew; and when
 // too few others are there to take its replicas, those whose disk is gone are replaced. Nothing else is
@@ -84,8 +84,8 @@ export class Operator {
   }
 
   #lookSoon(): void {
-    const { byGroup, ofChanges } = this.#cluster.openWaits
-    if (this.#looksAgain || byGroup.size + ofChanges.size === 0) return
+    const { byGroup: byShard, ofChanges } = this.#cluster.openWaits
+    if (this.#looksAgain || byShard.size + ofChanges.size === 0) return
     this.#looksAgain = true
     this.#membership.later(lookMs, () => {
       this.#looksAgain = false
@@ -95,18 +95,18 @@ export class Operator {
 
   #look(): void {
     const { out } = this.#atlas
-    const { byGroup, ofChanges } = this.#cluster.openWaits
+    const { byGroup: byShard, ofChanges } = this.#cluster.openWaits
     for (const name of [...ofChanges.values()].flat()) {
       // Whoever is to leave is not waited for: its replicas go elsewhere.
       if (!out.has(name) || this.#membership.leaving.has(name)) continue
       this.#membership.bringBack(this.#cluster.node(name))
       this.#lookSoon()
     }
-    for (const [group, nodes] of byGroup) {
+    for (const [shard, nodes] of byShard) {
       for (const name of nodes) {
         if (!out.has(name)) continue
         const leaves = this.#membership.leaving.has(name)
-        if (group === metadataKey || leaves) this.#membership.giveUp(name)
+        if (shard === metadataKey || leaves) this.#membership.giveUp(name)
         if (!leaves) this.#membership.bringBack(this.#cluster.node(name))
         this.#lookSoon()
       }

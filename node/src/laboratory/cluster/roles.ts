@@ -11,7 +11,7 @@ export class Roles {
   readonly #latest = new Map<string, Election>()
   #elections = 0
 
-  /** Elections of all groups so far. */
+  /** Elections of all shards so far. */
   get elections(): number {
     return this.#elections
   }
@@ -26,8 +26,8 @@ export class Roles {
     this.elected?.(election)
   }
 
-  /** Node that leads the group, by its key; undefined before its first election. */
-  leaderOf(group: string): string | undefined {
-    return this.#latest.get(group)?.node
+  /** Node that leads the shard, by its key; undefined before its first election. */
+  leaderOf(shard: string): string | undefined {
+    return this.#latest.get(shard)?.node
   }
 }

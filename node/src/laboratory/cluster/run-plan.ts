@@ -9,7 +9,7 @@ import { CoreTraffic } from './core-traffic.ts'
 import { Damages } from './damage.ts'
 import { Faults } from './faults.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
-import { type Bridge, bridgeOf, groupsWaiting, staysAway } from './healing.ts'
+import { type Bridge, bridgeOf, shardsWaiting, staysAway } from './healing.ts'
 import { isChange, Membership } from './membership.ts'
 import { Operator } from './operator.ts'
 import { QuietDay } from './quiet-day.ts'
@@ -70,7 +70,7 @@ class Run {
       this.#topic,
       this.#violations,
     )
-    this.#cluster.roles.elected = ({ group }) => this.#faults.elected(group)
+    this.#cluster.roles.elected = ({ group: shard }) => this.#faults.elected(shard)
     this.#workload.acked = (send) => {
       this.#cluster.copies.acked(send)
       this.#cluster.ledger.acked(send)
@@ -212,12 +212,12 @@ class Run {
     return this.#waiting().has(metadataKey) && this.#callBack(settled, withinMs)
   }
 
-  /** Groups that wait, and say so, for nodes that stay away and could come back. */
+  /** Shards that wait, and say so, for nodes that stay away and could come back. */
   #waiting(): ReadonlySet<string> {
     const { away, waits } = this.#cluster
     const { out } = this.#damages.atlas
     const returnable = new Set([...away].filter((node) => !out.has(node)))
-    return groupsWaiting(waits, this.#healedAtMs, returnable)
+    return shardsWaiting(waits, this.#healedAtMs, returnable)
   }
 
   /** Everybody who can comes back: then nothing has to wait any more. */
@@ -255,7 +255,7 @@ class Run {
     return away
   }
 
-  /** Only where every group is on all five nodes: elsewhere the two may be a majority. */
+  /** Only where every shard is on all five nodes: elsewhere the two may be a majority. */
   #chooseBridge(away: ReadonlySet<string>): Bridge | undefined {
     const { heal, workload } = this.#plan
     if (heal !== 'bridge' || workload.replicas !== 5) return undefined

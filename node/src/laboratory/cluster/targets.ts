@@ -1,15 +1,15 @@
-// Finds the nodes a fault is aimed at, at the moment it happens. A role nobody has, or a group that
+// Finds the nodes a fault is aimed at, at the moment it happens. A role nobody has, or a shard that
 // does not exist, gives nobody: the fault then does nothing.
-import type { GroupName, OneTarget, Target } from '../plan/target-grammar.ts'
+import type { OneTarget, ShardName, Target } from '../plan/target-grammar.ts'
 
 /** What aiming needs to know of the cluster. */
 export interface Aim {
   /** In order of their numbers. */
   readonly nodeNames: readonly string[]
   readonly clientNames: readonly string[]
-  leaderOf(group: GroupName): string | undefined
-  /** Nodes with a replica of the group, in order of their numbers. */
-  membersOf(group: GroupName): readonly string[]
+  leaderOf(shard: ShardName): string | undefined
+  /** Nodes with a replica of the shard, in order of their numbers. */
+  membersOf(shard: ShardName): readonly string[]
 }
 
 /** Nodes that are hit, for a pair the two ends, or a client. */

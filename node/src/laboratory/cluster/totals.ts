@@ -22,15 +22,15 @@ export function effects({ applied }: RunSummary): number {
  * knows and did not have.
  */
 export function faultsOf(result: RunSummary): Record<string, number> {
-  const groups = {
+  const sections = {
     fault: result.applied,
     'met network': result.network,
     'met disk': result.disks,
     damage: result.damages,
     change: result.changes,
   }
-  const named = Object.entries(groups).flatMap(([group, counts]) =>
-    Object.entries(counts).map(([name, count]) => [`${group} ${name}`, count] as const),
+  const named = Object.entries(sections).flatMap(([section, counts]) =>
+    Object.entries(counts).map(([name, count]) => [`${section} ${name}`, count] as const),
   )
   return Object.fromEntries(named)
 }

@@ -66,16 +66,16 @@ export const traffic: fc.Arbitrary<Omit<Workload, 'replicas'>> = fc.record({
   churnEveryMs: fc.constantFrom(0, 0, 0, 500, 100),
 })
 
-const groups = ['0', '1', 'metadata'] as const
+const shards = ['0', '1', 'metadata'] as const
 const fresh = (role: string) =>
   fc
-    .tuple(fc.constantFrom(...groups), fc.constantFrom(...lateMenuMs), fc.nat(1))
-    .map(([group, lateMs, number]) => {
+    .tuple(fc.constantFrom(...shards), fc.constantFrom(...lateMenuMs), fc.nat(1))
+    .map(([shard, lateMs, number]) => {
       const late = lateMs === 0 ? '' : `+${lateMs}`
-      return `new-${role}:${group}${role === 'leader' ? '' : `:${number}`}${late}`
+      return `new-${role}:${shard}${role === 'leader' ? '' : `:${number}`}${late}`
     })
 const singles: fc.Arbitrary<string> = fc.oneof(
-  { weight: 4, arbitrary: fc.constantFrom(...groups.map((group) => `leader:${group}`)) },
+  { weight: 4, arbitrary: fc.constantFrom(...shards.map((shard) => `leader:${shard}`)) },
   { weight: 2, arbitrary: fc.constantFrom('follower:0:0', 'follower:0:1', 'follower:1:0') },
   { weight: 3, arbitrary: fresh('leader') },
   { weight: 3, arbitrary: fresh('follower') },

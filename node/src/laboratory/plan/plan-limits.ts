@@ -36,7 +36,7 @@ const gibibyte = 1024 * 1024 * 1024
 export const limitRanges: {
   readonly [Name in LimitName]-?: readonly [min: number, max: number]
 } = {
-  // A round of heartbeats of all groups fits.
+  // A round of heartbeats of all shards fits.
   linkMessagesMax: [32, 1_000_000],
   linkBytesMax: [4096, gibibyte],
   inflightBytesMax: [1, gibibyte],

@@ -1,5 +1,5 @@
 // Draws plans in which everything may happen together: faults of network, messages, processes, disks,
-// clocks and clients, changes of members and damage within the bound. Of each group a run has either
+// clocks and clients, changes of members and damage within the bound. Of each theme a run has either
 // nothing or one bundle, as a mix of all hides what needs a quiet cluster. Shrinks like every plan.
 // Number n always draws the same plan.
 import fc from 'fast-check'
@@ -60,10 +60,10 @@ type Bundle = readonly FaultName[]
 const alone = (...faults: readonly FaultName[]): readonly Bundle[] => faults.map((each) => [each])
 
 /**
- * For runs in which everything may happen together: of each group either nothing or one bundle. What
+ * For runs in which everything may happen together: of each theme either nothing or one bundle. What
  * makes a bundle possible is in it.
  */
-const mixedGroups: readonly (readonly Bundle[])[] = [
+const mixedThemes: readonly (readonly Bundle[])[] = [
   alone(
     ...(['isolate', 'isolate-peers', 'mute', 'deafen', 'cut', 'cut-forward', 'split'] as const),
     'cut-forward',
@@ -80,7 +80,7 @@ const mixedGroups: readonly (readonly Bundle[])[] = [
   ),
   alone(
     ...(['stall-disk', 'stall-file', 'slow-disk', 'full-disk'] as const),
-    // What seldom meets anything stands here more than once, as in other groups.
+    // What seldom meets anything stands here more than once, as in other themes.
     ...(['full-disk', 'fail-read', 'fail-read', 'fail-read', 'fail-read'] as const),
     ...(['fail-read', 'fail-write'] as const),
     ...(['fail-sync', 'fail-sync', 'fail-sync'] as const),
@@ -112,10 +112,10 @@ const mixedGroups: readonly (readonly Bundle[])[] = [
   ),
 ]
 
-/** Nothing of half of the groups. */
+/** Nothing of half of the themes. */
 const mixedSwarm: fc.Arbitrary<readonly FaultName[]> = fc
   .tuple(
-    ...mixedGroups.map((bundles) =>
+    ...mixedThemes.map((bundles) =>
       fc.oneof(fc.constant([]), fc.constantFrom<readonly FaultName[]>(...bundles)),
     ),
   )
@@ -125,7 +125,7 @@ const mixedSwarm: fc.Arbitrary<readonly FaultName[]> = fc
 /** As many as its faults need to happen at all. */
 function nodesFor(nodes: Plan['nodes'], swarm: readonly FaultName[]): Plan['nodes'] {
   if (swarm.includes('ring')) return 5
-  const changes = new Set(mixedGroups.at(-2)!.flat())
+  const changes = new Set(mixedThemes.at(-2)!.flat())
   return nodes === 1 && swarm.some((fault) => changes.has(fault)) ? 3 : nodes
 }
 

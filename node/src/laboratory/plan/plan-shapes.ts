@@ -53,7 +53,7 @@ const departure = fc.record({
   strikesMs: fc.array(fc.constantFrom(300, 500, 700, 900, 1_200), { maxLength: 3 }),
 })
 
-/** Nodes leave that lead, while their groups change: leaders go in the middle of changes of members. */
+/** Nodes leave that lead, while their shards change: leaders go in the middle of changes of members. */
 export const leaving: fc.Arbitrary<Shape> = fc
   .array(departure, { minLength: 1, maxLength: 2 })
   .map((departures) => (plan) => {

@@ -4,25 +4,25 @@
 //
 //   target   = one | "all" | "minority:" NUMBER | one "/" one | client "/" one | client
 //   one      = "node:" NUMBER                    the n-th node, counted from 0, modulo their number
-//            | "leader:" group                   who leads the group now
-//            | "follower:" group ":" NUMBER      the n-th of its other replicas
-//            | "new-leader:" group late          waits up to 2 s for the group's next election, then its
+//            | "leader:" shard                   who leads the shard now
+//            | "follower:" shard ":" NUMBER      the n-th of its other replicas
+//            | "new-leader:" shard late          waits up to 2 s for the shard's next election, then its
 //                                              winner
-//            | "new-follower:" group ":" NUMBER late   waits likewise, then the n-th of the others
+//            | "new-follower:" shard ":" NUMBER late   waits likewise, then the n-th of the others
 //   late     = "" | "+" NUMBER                   so many milliseconds after the election
 //   client   = "client:" NUMBER
-//   group    = "metadata" | NUMBER               a partition of the topic
+//   shard    = "metadata" | NUMBER               a partition of the topic
 
-export type GroupName = 'metadata' | number
+export type ShardName = 'metadata' | number
 
 export type OneTarget =
   | { readonly kind: 'one'; readonly role: 'node'; readonly number: number }
   | {
       readonly kind: 'one'
       readonly role: 'leader' | 'follower'
-      readonly group: GroupName
+      readonly group: ShardName
       readonly number: number
-      /** Waits for the next election of the group … */
+      /** Waits for the next election of the shard … */
       readonly fresh: boolean
       /** … and so much longer. */
       readonly lateMs: number
@@ -65,13 +65,13 @@ function parseOne(text: string): OneTarget | undefined {
     text,
   )
   if (role === null) return undefined
-  const [, fresh, name, group, number, late] = role
+  const [, fresh, name, shard, number, late] = role
   if (fresh === undefined && late !== undefined) return undefined
   if ((name === 'leader') !== (number === undefined)) return undefined
   return {
     kind: 'one',
     role: name as 'leader' | 'follower',
-    group: group === 'metadata' ? group : Number(group),
+    group: shard === 'metadata' ? shard : Number(shard),
     number: Number(number ?? 0),
     fresh: fresh !== undefined,
     lateMs: Number(late ?? 0),
@@ -81,7 +81,7 @@ function parseOne(text: string): OneTarget | undefined {
 /** The election a step waits for, if it waits. */
 export function awaited(
   target: Target,
-): { readonly group: GroupName; readonly lateMs: number } | undefined {
+): { readonly group: ShardName; readonly lateMs: number } | undefined {
   const ones = target.kind === 'pair' ? [target.first, target.second] : [target]
   for (const one of ones) {
     if (one.kind === 'one' && one.role !== 'node' && one.fresh) return one

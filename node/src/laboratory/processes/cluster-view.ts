@@ -2,7 +2,7 @@
 // Always a little late, and as it was while no node answers. Next stop: ../cluster/targets.ts.
 import type { Client } from '@quorate/client'
 import type { Aim } from '../cluster/targets.ts'
-import type { GroupName } from '../plan/target-grammar.ts'
+import type { ShardName } from '../plan/target-grammar.ts'
 import type { PlannedCluster } from './planned-cluster.ts'
 
 const lookEveryMs = 300
@@ -14,8 +14,8 @@ export class ClusterView implements Aim {
   readonly #cluster: PlannedCluster
   readonly #client: Client
   readonly #topic: string
-  readonly #leaders = new Map<GroupName, string>()
-  readonly #members = new Map<GroupName, readonly string[]>()
+  readonly #leaders = new Map<ShardName, string>()
+  readonly #members = new Map<ShardName, readonly string[]>()
   #stopped = false
   #looking: Promise<void> = Promise.resolve()
 
@@ -29,12 +29,12 @@ export class ClusterView implements Aim {
     return this.#cluster.nodes.map(({ id }) => id)
   }
 
-  leaderOf(group: GroupName): string | undefined {
-    return this.#leaders.get(group)
+  leaderOf(shard: ShardName): string | undefined {
+    return this.#leaders.get(shard)
   }
 
-  membersOf(group: GroupName): readonly string[] {
-    return this.#members.get(group) ?? []
+  membersOf(shard: ShardName): readonly string[] {
+    return this.#members.get(shard) ?? []
   }
 
   /** Resolves after the first look. */

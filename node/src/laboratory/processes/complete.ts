@@ -1,4 +1,4 @@
-// Whether a cluster is whole: every node is there and ready, every group has all its voters up and
+// Whether a cluster is whole: every node is there and ready, every shard has all its voters up and
 // caught up, nothing is on the move, no damage waits for repair.
 import type { Client } from '@quorate/client'
 import type { LocalCluster } from './local-cluster.ts'

@@ -67,12 +67,12 @@ function drawSteps({ seed, durationMs, partitions, faults }: DrawOptions): Step[
 
 function drawTarget(random: Random, fault: ProcessFault, partitions: number): string {
   const allowed: readonly TargetKind[] = faultTable[fault].targets
-  const group = ['metadata', ...Array(partitions).keys()][random.integer('group', partitions + 1)]!
+  const shard = ['metadata', ...Array(partitions).keys()][random.integer('group', partitions + 1)]!
   if (!allowed.includes('one'))
-    return `leader:${group}/follower:${group}:${random.integer('to', 2)}`
+    return `leader:${shard}/follower:${shard}:${random.integer('to', 2)}`
   if (allowed.includes('all') && random.integer('all', 8) === 0) return 'all'
-  const leader = `leader:${group}`
-  return pick(random, 'role', [leader, leader, `follower:${group}:${random.integer('which', 2)}`])
+  const leader = `leader:${shard}`
+  return pick(random, 'role', [leader, leader, `follower:${shard}:${random.integer('which', 2)}`])
 }
 
 function pick<Value>(random: Random, purpose: string, menu: readonly Value[]): Value {

@@ -32,10 +32,10 @@ export function filesOfKind(data: string, kind: FileKind): string[] {
   return fs
     .readdirSync(join(data, 'groups'))
     .sort()
-    .flatMap((group) => {
-      const names = fs.readdirSync(join(data, 'groups', group)).sort()
+    .flatMap((shard) => {
+      const names = fs.readdirSync(join(data, 'groups', shard)).sort()
       const own = names.filter((name) => name.startsWith(prefix) && !name.endsWith('.tmp'))
-      return own.map((name) => `groups/${group}/${name}`)
+      return own.map((name) => `groups/${shard}/${name}`)
     })
 }
 

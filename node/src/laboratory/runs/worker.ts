@@ -1,5 +1,5 @@
 // Entry of a worker process: carries out one task after the other and tells the process that started
-// it. Ctrl-C in a terminal reaches the whole group: the parent decides what that means, and a worker
+// it. Ctrl-C in a terminal reaches every process: the parent decides what that means, and a worker
 // ends when its channel does.
 import { runPlan } from '../cluster/run-plan.ts'
 import type { RunSummary } from '../cluster/run-result.ts'

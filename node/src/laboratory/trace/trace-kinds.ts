@@ -4,8 +4,8 @@
 export const traceKindTable = {
   phase: 'the run goes on to its next part',
   fault: 'a fault begins or ends, or something is damaged',
-  elect: 'a node says that it leads a group',
-  commit: 'a node learns how far a group has committed',
+  elect: 'a node says that it leads a shard',
+  commit: 'a node learns how far a shard has committed',
   msg: 'a message of another node is taken',
   disk: 'an operation that changes a disk is complete, or has failed',
   log: 'any other event of the log of a node',

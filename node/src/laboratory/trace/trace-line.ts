@@ -33,7 +33,7 @@ const tellings: Readonly<Record<string, Telling>> = {
   'fault.over': { kind: 'fault', words: ({ fault }) => `${fault} is over` },
   'raft.leader-elected': {
     kind: 'elect',
-    words: ({ group, term }) => `leads ${group} in t${term}`,
+    words: ({ group: shard, term }) => `leads ${shard} in t${term}`,
   },
   commit: { kind: 'commit', words: ({ text }) => text },
   msg: { kind: 'msg', words: ({ text }) => text },

@@ -6,7 +6,7 @@ import type { NodeEnvironment } from '../../assembly/node-environment.ts'
 import type { MeshItem } from '../../mesh/frame-codec.ts'
 import type { RaftItem } from '../../mesh/raft-codec.ts'
 import type { MeshTap } from '../../mesh/tap.ts'
-import { groupKey } from '../../storage/log/log-entry.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
 import { recordsText } from './records-text.ts'
 import { TracedDisk } from './traced-disk.ts'
 
@@ -24,7 +24,7 @@ export function tracedEnvironment(
 }
 
 function tracedTap(node: string, tap: MeshTap | undefined, tell: Tell): MeshTap {
-  /** By group. */
+  /** By shard. */
   const commits = new Map<string, number>()
   return {
     received: (from, item, deliver) => {
@@ -42,7 +42,7 @@ function tracedTap(node: string, tap: MeshTap | undefined, tell: Tell): MeshTap 
 
 function commitIn(item: MeshItem, commits: Map<string, number>): string | undefined {
   if (item.type !== 'raft' || !('commit' in item.message)) return undefined
-  const key = groupKey(item.group)
+  const key = shardKey(item.group)
   const { commit, term } = item.message
   if (commit <= (commits.get(key) ?? 0)) return undefined
   commits.set(key, commit)
@@ -57,7 +57,7 @@ function recordsOf(message: RaftItem['message']): string {
 function itemText(item: MeshItem): string {
   switch (item.type) {
     case 'raft':
-      return `${groupKey(item.group)} ${messageText(item.message)}${recordsOf(item.message)}`
+      return `${shardKey(item.group)} ${messageText(item.message)}${recordsOf(item.message)}`
     case 'request':
       return `request ${item.id} ${item.subject} ${item.payload.byteLength} bytes`
     case 'reply': {

@@ -4,7 +4,7 @@
 // The caller has made sure that the WAL holds the index. Next stop: checkpoint-file.ts.
 import { type Disk, DiskError, mayPass } from '../disk/disk.ts'
 import { sameChain } from '../log/chain.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import { mayBeDamage } from '../repair/read-damage.ts'
 import type { ScrubFinding } from '../repair/scrub-items.ts'
 import { checkpointPath } from '../replica-files.ts'
@@ -41,7 +41,7 @@ export class CheckpointStore {
     this.#found = found
   }
 
-  save(log: GroupLogState, checkpoint: Checkpoint, done: (error?: Error) => void): void {
+  save(log: ShardLogState, checkpoint: Checkpoint, done: (error?: Error) => void): void {
     const { index } = checkpoint
     const point = log.pointAt(index)
     if (index > log.durableIndex || index < log.start.index) {
@@ -60,7 +60,7 @@ export class CheckpointStore {
   }
 
   /** Of a log that begins anew there; by now it may begin anew once more, later. */
-  write(log: GroupLogState, checkpoint: Checkpoint, done: (error?: Error) => void): void {
+  write(log: ShardLogState, checkpoint: Checkpoint, done: (error?: Error) => void): void {
     const { index } = checkpoint
     const path = checkpointPath(log.folder, index)
     const writing = this.#writing.get(path)
@@ -80,7 +80,7 @@ export class CheckpointStore {
     })
   }
 
-  #written(log: GroupLogState, index: number): void {
+  #written(log: ShardLogState, index: number): void {
     if (index === log.start.index) log.damaged.checkpointFound()
     if (!log.checkpointList.includes(index)) {
       log.checkpointList.push(index)
@@ -91,7 +91,7 @@ export class CheckpointStore {
 
   /** The newest readable one. When one fails on the way, `take` gets an older one from offset 0. */
   newest(
-    log: GroupLogState,
+    log: ShardLogState,
     take: (slice: CheckpointSlice) => void,
     done: (checkpoint: StoredCheckpoint | undefined) => void,
   ): void {
@@ -115,7 +115,7 @@ export class CheckpointStore {
   }
 
   /** Its own replica asks only once, and would take a want of descriptors for a lost state. */
-  #readWaiting(log: GroupLogState, index: number, offset: number, done: SliceCame): void {
+  #readWaiting(log: ShardLogState, index: number, offset: number, done: SliceCame): void {
     const run = (): void => this.#readWaiting(log, index, offset, done)
     this.read(log, index, offset, done, () =>
       this.#parts.segments.reply({ type: 'retry-later', run }),
@@ -127,7 +127,7 @@ export class CheckpointStore {
    * is called instead when no descriptor is free.
    */
   read(
-    log: GroupLogState,
+    log: ShardLogState,
     index: number,
     offset: number,
     done: SliceCame,
@@ -144,7 +144,7 @@ export class CheckpointStore {
   }
 
   #believed(
-    log: GroupLogState,
+    log: ShardLogState,
     index: number,
     found: CheckpointSlice | string | undefined,
   ): CheckpointSlice | undefined {
@@ -158,7 +158,7 @@ export class CheckpointStore {
 
   /** A string: why what should be there is damaged. */
   #readOnce(
-    log: GroupLogState,
+    log: ShardLogState,
     index: number,
     offset: number,
     notNow: () => void,
@@ -174,7 +174,7 @@ export class CheckpointStore {
     })
   }
 
-  #isKept(log: GroupLogState, index: number): boolean {
+  #isKept(log: ShardLogState, index: number): boolean {
     if (log.dropped || !log.checkpointList.includes(index)) return false
     return !this.#writing.has(checkpointPath(log.folder, index))
   }
@@ -183,7 +183,7 @@ export class CheckpointStore {
    * It is damaged. Above the log start it is only a spare: another one is taken in its place. The one
    * at the log start is lost, and stays where it is until another replica's copy replaces it.
    */
-  damaged(log: GroupLogState, index: number): void {
+  damaged(log: ShardLogState, index: number): void {
     const { start } = log
     if (!this.#isKept(log, index) || index < start.index) return
     log.checkpointList = log.checkpointList.filter((each) => each !== index)
@@ -192,7 +192,7 @@ export class CheckpointStore {
   }
 
   /** Segments go, and then their checkpoints: the next one may need their room. */
-  dropBelow(log: GroupLogState, index: number, dropped: DropBelow['done']): void {
+  dropBelow(log: ShardLogState, index: number, dropped: DropBelow['done']): void {
     const done: DropBelow['done'] = (error, startIndex) => {
       this.removeObsolete(log)
       dropped(error, startIndex)
@@ -200,7 +200,7 @@ export class CheckpointStore {
     this.#parts.segments.reply({ type: 'drop-below', log, index, done })
   }
 
-  removeObsolete(log: GroupLogState): void {
+  removeObsolete(log: ShardLogState): void {
     const newest = log.checkpointList.slice(-keptAlways)
     const startIndex = log.oldStartIndex ?? log.start.index
     const obsolete = log.checkpointList.filter(
@@ -212,7 +212,7 @@ export class CheckpointStore {
     }
   }
 
-  #owner(log: GroupLogState): SegmentOwner {
-    return { identity: this.#identity, group: log.group, replicaId: log.replicaId }
+  #owner(log: ShardLogState): SegmentOwner {
+    return { identity: this.#identity, shard: log.shard, replicaId: log.replicaId }
   }
 }

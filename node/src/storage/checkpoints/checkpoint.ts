@@ -1,4 +1,4 @@
-// Checkpoints: the state of a group's machine at an index, as a file of its own, so that a restart
+// Checkpoints: the state of a shard's machine at an index, as a file of its own, so that a restart
 // applies only what came later. This is their layout (docs/reference/storage-format.md): made and
 // checked in slices, so that no file has to fit into memory. Knows nothing of what the state means,
 // and does no IO. Next stop: checkpoint-file.ts.
@@ -100,8 +100,8 @@ function encodeHeader(
   view.setUint32(12, headerBytes)
   writeHex(view, 16, owner.identity.clusterId)
   writeHex(view, 24, owner.identity.incarnation)
-  writeUint64(view, 32, owner.group.topicId)
-  view.setUint32(40, owner.group.partition)
+  writeUint64(view, 32, owner.shard.topicId)
+  view.setUint32(40, owner.shard.partition)
   view.setUint32(44, chunkBytes)
   writeUint64(view, 48, owner.replicaId)
   writeUint64(view, 56, checkpoint.index)
@@ -145,8 +145,8 @@ function isOf(owner: SegmentOwner, view: DataView): boolean {
   return (
     readHex(view, 16) === owner.identity.clusterId &&
     readHex(view, 24) === owner.identity.incarnation &&
-    readUint64(view, 32) === owner.group.topicId &&
-    view.getUint32(40) === owner.group.partition &&
+    readUint64(view, 32) === owner.shard.topicId &&
+    view.getUint32(40) === owner.shard.partition &&
     readUint64(view, 48) === owner.replicaId
   )
 }

@@ -3,8 +3,8 @@
 // configuration, reset record in the WAL, and after that the manifest without the old segments. The
 // WAL file of the record and the old checkpoints stay until the manifest says the same. Used by node-storage.ts.
 
-import type { ManifestGroup } from '../folder/manifest.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ManifestShard } from '../folder/manifest.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { LogMark, TailRecord } from '../log/tail.ts'
 import { PersistStep } from '../persist-order.ts'
 import type { Replica } from '../replica.ts'
@@ -19,7 +19,7 @@ export interface InstallOwner {
   readonly checkpoints: CheckpointStore
   /** Entries left the memory of a log; entries came into it. */
   readonly uncached: (bytes: number) => void
-  readonly append: (log: GroupLogState, entries: PersistRequest['entries']) => void
+  readonly append: (log: ShardLogState, entries: PersistRequest['entries']) => void
   readonly putRecord: (replica: Replica, done: () => void) => void
   /** Not for want of room; it is tried again. */
   readonly notSaved: (error: Error) => void
@@ -86,7 +86,7 @@ function isDiskFull(error: Error): boolean {
 
 function feedReset(
   parts: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   mark: LogMark,
   cut: readonly TailRecord[],
   written: () => void,
@@ -94,7 +94,7 @@ function feedReset(
   parts.wal.reply({
     type: 'append',
     request: {
-      group: log.group,
+      shard: log.shard,
       replicaId: log.replicaId,
       log,
       drop: false,
@@ -111,7 +111,7 @@ function feedReset(
 /** In the WAL actor, right after the record was written into its current file. */
 function forgetOld(
   parts: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   mark: LogMark,
   gone: readonly Segment[],
   forgotten: () => void,
@@ -121,14 +121,14 @@ function forgetOld(
   const { current } = files
   current.readers += 1
   const name = replicaName(log)
-  const { group, replicaId } = log
-  const empty: ManifestGroup = { group, replicaId, start: mark, segments: [] }
+  const { shard, replicaId } = log
+  const empty: ManifestShard = { shard, replicaId, start: mark, segments: [] }
   manifest.reply({
     type: 'change',
     change: (found) => {
       if (log.dropped) return found
-      const others = found.groups.filter((each) => replicaName(each) !== name)
-      return { ...found, groups: [...others, empty] }
+      const others = found.shards.filter((each) => replicaName(each) !== name)
+      return { ...found, shards: [...others, empty] }
     },
     done: () => {
       for (const { path } of gone) remover.remove(path)

@@ -1,11 +1,11 @@
 // Formatting: the one act that makes a data folder. Everything is written into `<folder>.tmp`,
 // synced and renamed, so a folder is either whole or not there. A start never formats. The first
-// replica of the metadata group is created here, because nothing can commit its creation.
+// replica of the metadata shard is created here, because nothing can commit its creation.
 import { QuorateError } from '@quorate/protocol'
 import type { Disk } from '../disk/disk.ts'
 import { quorateErrorOf } from '../disk/disk-error.ts'
 import { formatHardStateSync, type HardStateRecord } from '../hard-state/hard-state-format.ts'
-import { metadataGroup, metadataKey } from '../log/log-entry.ts'
+import { metadataKey, metadataShard } from '../log/log-entry.ts'
 import { replicaFolder } from '../replica-files.ts'
 import { folderOf } from './checked-text.ts'
 import { type Identity, writeIdentitySync } from './identity.ts'
@@ -78,7 +78,7 @@ function moveIntoPlace(disk: Disk, temporary: string, folder: string): void {
 function firstRecord(plan: Plan, node: PlanNode | JoinedNode): HardStateRecord {
   const joined = 'metadataReplicaId' in node
   return {
-    group: metadataGroup,
+    shard: metadataShard,
     replicaId: joined ? node.metadataReplicaId : metadataReplicaId(plan.nodes, node.id)!,
     hardState: { term: 0, votedFor: 0 },
     configuration: joined ? { voters: [] } : metadataConfiguration(plan.nodes),

@@ -5,9 +5,9 @@ import type { Disk } from '../disk/disk.ts'
 import type { RecoveredStore } from '../recovery.ts'
 import {
   checkpointIndexOf,
-  groupsFolder,
   replicaName,
   segmentIndexOf,
+  shardsFolder,
   trashFolder,
 } from '../replica-files.ts'
 import { walFolder, walNumberOf, walPath } from '../wal/wal-file.ts'
@@ -27,21 +27,21 @@ export function removeLeftoversSync(
   }
   const live = new Map(store.replicas.map(({ log }) => [replicaName(log), log]))
   const lost = new Set(store.lost.map(replicaName))
-  const groups = groupsFolder(folder)
+  const shards = shardsFolder(folder)
   const trash = trashFolder(folder)
-  for (const name of disk.listSync(groups)) {
+  for (const name of disk.listSync(shards)) {
     const log = live.get(name)
     // It lies there until it is dropped.
     if (lost.has(name)) continue
     if (log !== undefined) {
       const segments = new Set(log.segmentList.map((segment) => segment.firstIndex))
       const checkpoints = new Set(log.checkpointList)
-      removeUnlisted(disk, `${groups}/${name}`, segments, checkpoints)
+      removeUnlisted(disk, `${shards}/${name}`, segments, checkpoints)
     } else if (!disk.existsSync(`${trash}/${name}`)) {
-      disk.renameSync(`${groups}/${name}`, `${trash}/${name}`)
-    } else emptyFolder(disk, `${groups}/${name}`, true)
+      disk.renameSync(`${shards}/${name}`, `${trash}/${name}`)
+    } else emptyFolder(disk, `${shards}/${name}`, true)
   }
-  disk.syncFolderSync(groups)
+  disk.syncFolderSync(shards)
   disk.syncFolderSync(trash)
   for (const name of disk.listSync(trash)) emptyFolder(disk, `${trash}/${name}`, true)
 }

@@ -11,7 +11,7 @@ import type { RecoveredHardState } from '../hard-state/hard-state-recovery.ts'
 import { sameChain } from '../log/chain.ts'
 import { entryOf, verifyEntry } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
-import { groupKey } from '../log/log-entry.ts'
+import { shardKey } from '../log/log-entry.ts'
 import type { LogMark } from '../log/tail.ts'
 import {
   checkpointIndexOf,
@@ -29,7 +29,7 @@ import { type WalIdentity, walFolder, walNumberOf } from '../wal/wal-file.ts'
 import { blockBytes } from '../wal/wal-format.ts'
 import { type ScannedFile, scanWalFileSync } from '../wal/wal-scan.ts'
 import { isScanned } from '../wal/wal-sequence.ts'
-import type { Manifest, ManifestGroup, ManifestSegment } from './manifest.ts'
+import type { Manifest, ManifestSegment, ManifestShard } from './manifest.ts'
 
 export interface RebuiltManifest {
   readonly manifest: Manifest
@@ -48,17 +48,17 @@ export function rebuildManifestSync(
   hard: RecoveredHardState,
   mode: 'read' | 'write',
 ): RebuiltManifest {
-  const groups: ManifestGroup[] = []
+  const shards: ManifestShard[] = []
   const cutOff = new Set<string>()
   for (const { slot } of hard.pairs) {
     if (slot.content.kind !== 'replica') continue
     const { record } = slot.content
-    const { group, isWhole } = groupOf(disk, folder, identity, record, mode)
-    if (group !== undefined) groups.push(group)
+    const { shard, isWhole } = shardOf(disk, folder, identity, record, mode)
+    if (shard !== undefined) shards.push(shard)
     if (!isWhole) cutOff.add(replicaName(record))
   }
   const { walFiles, highest, isEndInDoubt } = walFilesOf(disk, folder, identity)
-  const manifest = { sequence: 1, walFiles, nextWalFile: highest + 1, groups }
+  const manifest = { sequence: 1, walFiles, nextWalFile: highest + 1, shards }
   return { manifest, isEndInDoubt, cutOff }
 }
 
@@ -123,27 +123,27 @@ interface FoundSegment {
   readonly ends: readonly Omit<ManifestSegment, 'firstIndex' | 'ended'>[]
 }
 
-interface FoundGroup {
+interface FoundShard {
   /** Undefined without segments. */
-  readonly group: ManifestGroup | undefined
+  readonly shard: ManifestShard | undefined
   readonly isWhole: boolean
 }
 
-function groupOf(
+function shardOf(
   disk: Disk,
   folder: string,
   identity: WalIdentity,
-  { group, replicaId }: HardStateRecord,
+  { shard, replicaId }: HardStateRecord,
   mode: 'read' | 'write',
-): FoundGroup {
-  const path = replicaFolder(folder, groupKey(group), replicaId)
+): FoundShard {
+  const path = replicaFolder(folder, shardKey(shard), replicaId)
   const names = disk.listSync(path)
   const found: FoundSegment[] = []
   let isWhole = true
   for (const firstIndex of names.map(segmentIndexOf).filter((index) => index !== undefined)) {
     const file = disk.openSync(segmentPath(path, firstIndex), mode)
     try {
-      const segment = segmentOf(file, firstIndex, identity, { group, replicaId })
+      const segment = segmentOf(file, firstIndex, identity, { shard, replicaId })
       isWhole = segment?.ends.at(-1)?.sizeBytes === file.sizeSync()
       if (segment === undefined) continue
       found.push(segment)
@@ -161,26 +161,26 @@ function groupOf(
   )
   const kept = segments.slice(Math.max(begins, 0))
   const [first] = kept
-  if (first === undefined) return { group: undefined, isWhole }
+  if (first === undefined) return { shard: undefined, isWhole }
   const states = kept.map(({ state }) => state)
-  return { group: { group, replicaId, start: first.previous, segments: states }, isWhole }
+  return { shard: { shard, replicaId, start: first.previous, segments: states }, isWhole }
 }
 
 function segmentOf(
   file: DiskFile,
   firstIndex: number,
   identity: WalIdentity,
-  owner: Pick<HardStateRecord, 'group' | 'replicaId'>,
+  owner: Pick<HardStateRecord, 'shard' | 'replicaId'>,
 ): FoundSegment | undefined {
   const block = new Uint8Array(blockBytes)
   readBytesSync(file, block, 0)
   const header = decodeSegmentHeader(block)
   if (typeof header !== 'object') return undefined
-  const { previous, replicaId, group } = header
+  const { previous, replicaId, shard } = header
   const isOurs =
     header.identity.clusterId === identity.clusterId &&
     header.identity.incarnation === identity.incarnation &&
-    groupKey(group) === groupKey(owner.group) &&
+    shardKey(shard) === shardKey(owner.shard) &&
     replicaId === owner.replicaId &&
     previous.index + 1 === firstIndex
   if (!isOurs) return undefined

@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import type { Disk } from '../disk/disk.ts'
 import { chainText, parseChainText } from '../log/chain.ts'
-import { type GroupId, groupKey, parseGroupKey } from '../log/log-entry.ts'
+import { parseShardKey, type ShardId, shardKey } from '../log/log-entry.ts'
 import { type LogMark, logBeginMark } from '../log/tail.ts'
 import {
   decodeCheckedText,
@@ -26,8 +26,8 @@ export interface ManifestSegment {
   readonly ended: boolean
 }
 
-export interface ManifestGroup {
-  readonly group: GroupId
+export interface ManifestShard {
+  readonly shard: ShardId
   readonly replicaId: number
   /** The point just before the first retained entry. */
   readonly start: LogMark
@@ -42,11 +42,11 @@ export interface Manifest {
   readonly walFiles: readonly number[]
   /** Above every WAL file number ever used. */
   readonly nextWalFile: number
-  /** Only groups that have a segment or a log start. */
-  readonly groups: readonly ManifestGroup[]
+  /** Only shards that have a segment or a log start. */
+  readonly shards: readonly ManifestShard[]
 }
 
-export const emptyManifest: Manifest = { sequence: 1, walFiles: [], nextWalFile: 1, groups: [] }
+export const emptyManifest: Manifest = { sequence: 1, walFiles: [], nextWalFile: 1, shards: [] }
 
 const magic = 'quorate-manifest'
 
@@ -55,15 +55,15 @@ export function manifestPaths(folder: string): readonly [string, string] {
 }
 
 export function encodeManifest(manifest: Manifest): Uint8Array {
-  const { sequence, walFiles, nextWalFile, groups } = manifest
+  const { sequence, walFiles, nextWalFile, shards } = manifest
   return encodeCheckedText({
     magic,
     formatVersion,
     sequence,
     walFiles,
     nextWalFile,
-    groups: groups.map((each) => ({
-      group: groupKey(each.group),
+    groups: shards.map((each) => ({
+      group: shardKey(each.shard),
       replicaId: each.replicaId,
       start: markRow(each.start),
       segments: each.segments.map((segment) => [
@@ -88,7 +88,7 @@ export function decodeManifest(bytes: Uint8Array, path: string): Manifest | unde
     )
   }
   // The CRC vouches that these are the fields `encodeManifest` wrote.
-  const groups = found['groups'] as {
+  const shards = found['groups'] as {
     group: string
     replicaId: number
     start: MarkRow
@@ -98,8 +98,8 @@ export function decodeManifest(bytes: Uint8Array, path: string): Manifest | unde
     sequence: found['sequence'] as number,
     walFiles: found['walFiles'] as number[],
     nextWalFile: found['nextWalFile'] as number,
-    groups: groups.map((each) => ({
-      group: parseGroupKey(each.group),
+    shards: shards.map((each) => ({
+      shard: parseShardKey(each.group),
       replicaId: each.replicaId,
       start: markOf(each.start),
       segments: each.segments.map(([firstIndex, sizeBytes, indexPosition, ended, ...last]) => ({
@@ -141,8 +141,8 @@ export function readManifestSync(disk: Disk, folder: string): FoundManifest | un
   return { manifest: newest, damaged }
 }
 
-export function logStartOf(group: ManifestGroup | undefined): LogMark {
-  return group?.start ?? logBeginMark
+export function logStartOf(shard: ManifestShard | undefined): LogMark {
+  return shard?.start ?? logBeginMark
 }
 
 /** index, term, chain, end offset, append time */

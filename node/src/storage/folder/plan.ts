@@ -12,7 +12,7 @@ export interface PlanNode {
   readonly incarnation: string
   /** `host:port`, where the node is expected at first. */
   readonly address: string
-  /** Votes in the metadata group from the beginning. */
+  /** Votes in the metadata shard from the beginning. */
   readonly voter: boolean
 }
 
@@ -21,7 +21,7 @@ export interface JoinedNode {
   readonly id: string
   readonly incarnation: string
   readonly address: string
-  /** Of its replica of the metadata group, which begins as a learner; 0: not agreed yet. */
+  /** Of its replica of the metadata shard, which begins as a learner; 0: not agreed yet. */
   readonly metadataReplicaId: number
   /** Metadata index of the entry that brought this incarnation; 0: not agreed yet. */
   readonly sinceIndex: number
@@ -194,7 +194,7 @@ function isCount(value: unknown): value is number {
 }
 
 /**
- * The n-th voter of a plan, counted from 1, holds replica n of the metadata group. The others are
+ * The n-th voter of a plan, counted from 1, holds replica n of the metadata shard. The others are
  * counted on after the voters.
  */
 export function metadataReplicaId(

@@ -3,14 +3,14 @@
 // that the folder, the manifest or the WAL knows and no readable pair names. Pure. Caller:
 // recovery.ts.
 
-import { type GroupId, groupKey, metadataKey } from '../log/log-entry.ts'
+import { metadataKey, type ShardId, shardKey } from '../log/log-entry.ts'
 import { parseReplicaFolderName, replicaName } from '../replica-files.ts'
 import { nodePair } from './hard-state-format.ts'
 import type { RecoveredHardState } from './hard-state-recovery.ts'
 
 export interface LostReplica {
   readonly pair: number
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly reason: string
   /** The pair is to be written: it does not say so yet. */
@@ -32,9 +32,9 @@ export function lostReplicas(hard: RecoveredHardState, names: KnownNames): LostR
     if (content.kind === 'replica') taken.add(replicaName(content.record))
     if (content.kind !== 'amnesiac') continue
     taken.add(replicaName(content))
-    const { group, replicaId } = content
+    const { shard, replicaId } = content
     const reason = 'its term and vote were lost earlier'
-    lost.push({ pair, group, replicaId, reason, isNew: false })
+    lost.push({ pair, shard, replicaId, reason, isNew: false })
   }
   const nameless: { pair: number; reason: string }[] = []
   for (const { pair, known, from, to } of hard.damaged) {
@@ -46,7 +46,7 @@ export function lostReplicas(hard: RecoveredHardState, names: KnownNames): LostR
       continue
     }
     taken.add(replicaName(name))
-    lost.push({ pair, group: name.group, replicaId: name.replicaId, reason, isNew: true })
+    lost.push({ pair, shard: name.shard, replicaId: name.replicaId, reason, isNew: true })
   }
   const unclaimed = [...new Set([...names.recorded, ...names.folders])]
     .filter((name) => !taken.has(name))
@@ -70,12 +70,12 @@ export function lostReplicas(hard: RecoveredHardState, names: KnownNames): LostR
 /**
  * Which of the replicas that no pair names have lost theirs: zeros look like a pair never used. When the
  * record of the node is gone, which every start before has seen, all of them. Else that of the metadata
- * group, which a node has at all times; those of partitions are missed by the index of executed
+ * shard, which a node has at all times; those of partitions are missed by the index of executed
  * creations.
  */
-function withoutPair({ pairs }: RecoveredHardState): (name: { group: GroupId }) => boolean {
+function withoutPair({ pairs }: RecoveredHardState): (name: { shard: ShardId }) => boolean {
   if (pairs.every(({ pair }) => pair !== nodePair)) return () => true
-  const isMetadata = ({ group }: { readonly group: GroupId }) => groupKey(group) === metadataKey
+  const isMetadata = ({ shard }: { readonly shard: ShardId }) => shardKey(shard) === metadataKey
   const hasMetadata = pairs.some(
     ({ slot: { content } }) => content.kind === 'replica' && isMetadata(content.record),
   )

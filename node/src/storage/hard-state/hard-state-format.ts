@@ -8,7 +8,7 @@ import type { Configuration, HardState } from '@quorate/raft'
 import type { Disk } from '../disk/disk.ts'
 import { writeNewFileSync } from '../folder/checked-text.ts'
 import { formatVersion } from '../folder/format-version.ts'
-import type { GroupId } from '../log/log-entry.ts'
+import type { ShardId } from '../log/log-entry.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
 import { blockBytes, readHex, writeHex } from '../wal/wal-format.ts'
 
@@ -26,7 +26,7 @@ const membersMax = (slotBytes - membersFrom) / 8
 const tailUnknownFlag = 1
 
 export interface HardStateRecord {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly hardState: HardState
   readonly configuration: Configuration
@@ -42,7 +42,7 @@ export type SlotContent =
   /** The replica was dropped; the pair may be given to another one. */
   | { readonly kind: 'free' }
   /** Term and vote of this replica are lost: it never runs again, and its pair is kept for it. */
-  | { readonly kind: 'amnesiac'; readonly group: GroupId; readonly replicaId: number }
+  | { readonly kind: 'amnesiac'; readonly shard: ShardId; readonly replicaId: number }
   | { readonly kind: 'node'; readonly executedIndex: number }
 
 export interface Slot {
@@ -84,19 +84,19 @@ export function encodeSlot(
 }
 
 interface ReplicaName {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
 }
 
-function writeName(view: DataView, { group, replicaId }: ReplicaName): void {
-  writeUint64(view, 24, group.topicId)
-  view.setUint32(32, group.partition)
+function writeName(view: DataView, { shard, replicaId }: ReplicaName): void {
+  writeUint64(view, 24, shard.topicId)
+  view.setUint32(32, shard.partition)
   writeUint64(view, 40, replicaId)
 }
 
 function readName(view: DataView): ReplicaName {
-  const group = { topicId: readUint64(view, 24), partition: view.getUint32(32) }
-  return { group, replicaId: readUint64(view, 40) }
+  const shard = { topicId: readUint64(view, 24), partition: view.getUint32(32) }
+  return { shard, replicaId: readUint64(view, 40) }
 }
 
 function writeReplica(view: DataView, record: HardStateRecord): void {

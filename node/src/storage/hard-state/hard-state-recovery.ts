@@ -196,8 +196,8 @@ function follows(slot: Slot, before: Slot): boolean {
 
 function nameOf({ content }: Slot): string {
   if (content.kind === 'node' || content.kind === 'free') return content.kind
-  const { group, replicaId } = content.kind === 'replica' ? content.record : content
-  return replicaName({ group, replicaId })
+  const { shard, replicaId } = content.kind === 'replica' ? content.record : content
+  return replicaName({ shard, replicaId })
 }
 
 /** `slots[parity][file]`. */

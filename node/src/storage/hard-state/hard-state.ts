@@ -1,5 +1,5 @@
 // Keeps terms, votes and configurations of all replicas on the node. An actor: changes that come
-// while a write is under way are gathered, so many groups share one write and one sync per file.
+// while a write is under way are gathered, so many shards share one write and one sync per file.
 // Promise: `done` is called only after both files are synced, B being written after A was. A full
 // disk is waited out. Fed by storage.ts; a persist request goes on to wal.ts from here.
 import type { Actor, ActorContext } from '@quorate/actors'

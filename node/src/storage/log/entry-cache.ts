@@ -1,11 +1,11 @@
-// Bounds the entries of all groups that are held in memory: the oldest go first, whatever group
-// they belong to. Only entries that are committed and on disk may go, so a group without a quorum
+// Bounds the entries of all shards that are held in memory: the oldest go first, whatever shard
+// they belong to. Only entries that are committed and on disk may go, so a shard without a quorum
 // keeps its tail. Knows nothing of what entries hold.
 import type { NodeProbe } from '../../probes.ts'
-import type { GroupLogState } from './group-log.ts'
+import type { ShardLogState } from './shard-log.ts'
 
 interface Share {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   bytes: number
 }
 
@@ -33,7 +33,7 @@ export class EntryCache {
   }
 
   /** Entries of so many bytes were added to the log's memory. */
-  added(log: GroupLogState, bytes: number): void {
+  added(log: ShardLogState, bytes: number): void {
     if (bytes === 0) return
     this.#bytes += bytes
     this.#shares.push({ log, bytes })
@@ -48,7 +48,7 @@ export class EntryCache {
    * The whole replica is gone. Its shares would go when as much has come after them as the cache may
    * hold: never, on a node whose topics come and go.
    */
-  dropped({ cachedBytes }: GroupLogState): void {
+  dropped({ cachedBytes }: ShardLogState): void {
     this.removed(cachedBytes)
     this.#droppedBytes += cachedBytes
     if (this.#droppedBytes <= this.#bytesMax * droppedShare) return

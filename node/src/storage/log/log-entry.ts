@@ -1,4 +1,4 @@
-// One entry of a group's log, as the node carries it from admission to disk, peers and readers.
+// One entry of a shard's log, as the node carries it from admission to disk, peers and readers.
 // The payload is never copied: it is the run of chunks that arrived, or a slice of what is stored.
 import type { Chunks } from '@quorate/protocol'
 import type { RaftEntry } from '@quorate/raft'
@@ -9,7 +9,7 @@ export const EntryType = {
   records: 1,
   /** The first entry of a leader's term; empty. */
   termStart: 2,
-  /** A command of the metadata group, JSON. */
+  /** A command of the metadata shard, JSON. */
   metadata: 3,
   /** Records below an index are retired (retention), JSON `LogStart`. */
   logStart: 4,
@@ -36,24 +36,24 @@ export interface LogEntry extends RaftEntry {
   readonly nextOffset: number
 }
 
-/** Identity of a Raft group: the metadata group is { topicId: 0, partition: 0 }. */
-export interface GroupId {
+/** Identity of a shard: the metadata shard is { topicId: 0, partition: 0 }. */
+export interface ShardId {
   /** Index of the metadata entry that created the topic. Never reused. */
   readonly topicId: number
   readonly partition: number
 }
 
 /** `topicId-partition`, the form used as map key, folder name and in logs. */
-export type GroupKey = string
+export type ShardKey = string
 
-export function groupKey(group: GroupId): GroupKey {
-  return `${group.topicId}-${group.partition}`
+export function shardKey(shard: ShardId): ShardKey {
+  return `${shard.topicId}-${shard.partition}`
 }
 
-export function parseGroupKey(key: GroupKey): GroupId {
+export function parseShardKey(key: ShardKey): ShardId {
   const dash = key.indexOf('-')
   return { topicId: Number(key.slice(0, dash)), partition: Number(key.slice(dash + 1)) }
 }
 
-export const metadataGroup: GroupId = { topicId: 0, partition: 0 }
-export const metadataKey: GroupKey = groupKey(metadataGroup)
+export const metadataShard: ShardId = { topicId: 0, partition: 0 }
+export const metadataKey: ShardKey = shardKey(metadataShard)

@@ -1,7 +1,7 @@
-// Reads a group's log: from memory at once; else from the WAL or a segment, in pieces through the
+// Reads a shard's log: from memory at once; else from the WAL or a segment, in pieces through the
 // gate for background IO. What comes from disk is verified (header, payload, chain) before it is
 // handed on, so damage never spreads to a peer or a reader. One read answers from one medium; the
-// caller asks on for more. Previous stop: group-log.ts.
+// caller asks on for more. Previous stop: shard-log.ts.
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { DiskFile } from '../disk/disk.ts'
@@ -24,9 +24,9 @@ import type { Segment } from '../segments/segment.ts'
 import { type IndexRow, indexBlockType } from '../segments/segment-format.ts'
 import { entryOf, verifyEntry } from './entry-format.ts'
 import { EntryScanner } from './entry-scanner.ts'
-import type { GroupLogState } from './group-log.ts'
 import type { LogEntry } from './log-entry.ts'
 import type { ReadDone, ReadFrom, ReadLimit, TimedOffset } from './log-view.ts'
+import type { ShardLogState } from './shard-log.ts'
 import type { TailRecord } from './tail.ts'
 
 /** Bytes of one background read. */
@@ -58,7 +58,7 @@ export class LogReader {
     this.#pending = pending
   }
 
-  read(log: GroupLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
+  read(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
     if (log.dropped) {
       done(new QuorateError('QUORATE_CLOSED', `replica ${log.replicaId} is dropped`), log.start, [])
       return
@@ -67,7 +67,7 @@ export class LogReader {
     else this.#readFrom(log, from, limit, done)
   }
 
-  #readFrom(log: GroupLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
+  #readFrom(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
     const index = 'index' in from ? from.index : indexOfOffset(log, from.offset)
     const below = 'index' in from ? from.index < log.firstIndex : from.offset < log.start.endOffset
     if (below) {
@@ -92,7 +92,7 @@ export class LogReader {
   }
 
   /** Reads what may be damaged, so that it becomes a hole; what is one already is left out. */
-  probe(log: GroupLogState, firstIndex: number, lastIndex: number): void {
+  probe(log: ShardLogState, firstIndex: number, lastIndex: number): void {
     let index = firstIndex
     for (let hole = log.damaged.at(index); hole !== undefined; hole = log.damaged.at(index)) {
       index = hole.lastIndex + 1
@@ -101,7 +101,7 @@ export class LogReader {
   }
 
   /** Reads the bytes of a hole whose place is known once more; undefined: they are not its entries. */
-  reread(log: GroupLogState, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void {
+  reread(log: ShardLogState, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void {
     const { file: path, before, firstIndex, lastIndex, to: end } = hole
     const limit = { index: lastIndex, bytes: Number.POSITIVE_INFINITY }
     const from = beginOf(hole)
@@ -128,7 +128,7 @@ export class LogReader {
   }
 
   offsetAtTime(
-    log: GroupLogState,
+    log: ShardLogState,
     timeMs: number,
     limitIndex: number,
     done: (error: QuorateError | undefined, found: TimedOffset | undefined) => void,
@@ -153,7 +153,7 @@ export class LogReader {
   }
 
   #timeInSegment(
-    log: GroupLogState,
+    log: ShardLogState,
     segment: Segment,
     timeMs: number,
     limitIndex: number,
@@ -179,7 +179,7 @@ export class LogReader {
   }
 
   /** Records that lie one behind the other in one WAL file. */
-  #readWal(log: GroupLogState, first: TailRecord, limit: ReadLimit, done: ReadDone): void {
+  #readWal(log: ShardLogState, first: TailRecord, limit: ReadLimit, done: ReadDone): void {
     const file = first.file!
     let end = first.position + first.sizeBytes
     let last = first
@@ -208,7 +208,7 @@ export class LogReader {
     })
   }
 
-  #readSegment(log: GroupLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
+  #readSegment(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
     const segment = log.segmentList.find((each) =>
       'index' in from ? each.last.index >= from.index : each.last.endOffset > from.offset,
     )
@@ -238,7 +238,7 @@ export class LogReader {
     })
   }
 
-  #scan(log: GroupLogState, segment: Segment, scan: Scan, done: ReadDone): void {
+  #scan(log: ShardLogState, segment: Segment, scan: Scan, done: ReadDone): void {
     const damagedAt = (damage: Damage): void => {
       foundInSegment(log, segment, damage)
       done(damage.error, scan.previous, [])
@@ -347,7 +347,7 @@ class Collector {
   }
 }
 
-function readMemory(log: GroupLogState, index: number, limit: ReadLimit, done: ReadDone): void {
+function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: ReadDone): void {
   const entries: LogEntry[] = []
   let bytes = 0
   const last = Math.min(limit.index, log.lastIndex)
@@ -362,7 +362,7 @@ function readMemory(log: GroupLogState, index: number, limit: ReadLimit, done: R
 }
 
 /** Undefined: the offset lies in a segment. */
-function indexOfOffset(log: GroupLogState, offset: number): number | undefined {
+function indexOfOffset(log: ShardLogState, offset: number): number | undefined {
   if (offset < log.tail.before.endOffset) return undefined
   return log.tail.indexOfOffset(offset) ?? log.lastIndex + 1
 }
@@ -379,7 +379,7 @@ function scanOf(
   return { path, from: position, end: sizeBytes, previous, wanted, limit: { ...limit, index } }
 }
 
-function closed(log: GroupLogState): QuorateError {
+function closed(log: ShardLogState): QuorateError {
   return new QuorateError('QUORATE_CLOSED', `replica ${log.replicaId} is dropped`)
 }
 

@@ -1,9 +1,9 @@
-// A group's log as the replication host and the partition actor see it. Vocabulary only; the log
-// itself is group-log.ts.
+// A shard's log as the replication host and the partition actor see it. Vocabulary only; the log
+// itself is shard-log.ts.
 import type { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { LogHole } from '../repair/log-hole.ts'
-import type { GroupId, LogEntry } from './log-entry.ts'
+import type { LogEntry, ShardId } from './log-entry.ts'
 import type { LogMark } from './tail.ts'
 
 export type ReadFrom = { readonly index: number } | { readonly offset: number }
@@ -38,8 +38,8 @@ export interface SegmentSummary {
   readonly lastAppendTimeMs: number
 }
 
-export interface GroupLog {
-  readonly group: GroupId
+export interface ShardLog {
+  readonly shard: ShardId
   readonly replicaId: number
   /** Log start + 1: the first retained entry, or where it will be. */
   readonly firstIndex: number

@@ -1,4 +1,4 @@
-// The recent end of one group's log in memory: a record per entry with its place in the WAL, and
+// The recent end of one shard's log in memory: a record per entry with its place in the WAL, and
 // the entry itself while it is cached. Invariant: indexes are dense from `firstIndex` to
 // `lastIndex`, and `before` is the mark of the entry just before the first. Knows nothing of disks.
 import type { Chain, LogPoint } from '@quorate/raft'

@@ -1,7 +1,8 @@
 // What an operator is told about damage: the findings of a start and of reads, as they stand now. Holes
 // come from the logs themselves, so a repaired one is told as repaired. Knows nothing of repair.
-import type { GroupLogState } from '../log/group-log.ts'
-import { groupKey } from '../log/log-entry.ts'
+
+import { shardKey } from '../log/log-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { RecoveredStore } from '../recovery.ts'
 import type { DamageReport, LogHole } from './log-hole.ts'
 
@@ -11,37 +12,37 @@ export function damageOf(store: RecoveredStore): readonly DamageReport[] {
 
 /** All but holes. */
 function foundAtStart(store: RecoveredStore): readonly DamageReport[] {
-  const lost = store.lost.map(({ group, replicaId, reason }): DamageReport => {
+  const lost = store.lost.map(({ shard, replicaId, reason }): DamageReport => {
     const detail = `replica ${replicaId}: ${reason}`
-    return { group: groupKey(group), state: 'amnesiac', file: 'hard.A', from: 0, to: 0, detail }
+    return { group: shardKey(shard), state: 'amnesiac', file: 'hard.A', from: 0, to: 0, detail }
   })
   return [...store.reports, ...lost, ...store.replicas.flatMap(({ reports }) => reports)]
 }
 
-function holesOf(log: GroupLogState): DamageReport[] {
+function holesOf(log: ShardLogState): DamageReport[] {
   return log.holes().map((hole) => holeReport(log.key, hole, 'faulty'))
 }
 
-function holeReport(group: string, hole: LogHole, state: 'faulty' | 'repaired'): DamageReport {
+function holeReport(shard: string, hole: LogHole, state: 'faulty' | 'repaired'): DamageReport {
   const { file, from, to, firstIndex, lastIndex, evidence, where } = hole
   const what = where === 'checkpoint' ? 'the state at the log start' : 'entries'
   const detail =
     evidence === 'synced' ? `${what} cannot be read` : `${what} were perhaps never written`
-  return { group, state, file, from, to, detail, firstIndex, lastIndex }
+  return { group: shard, state, file, from, to, detail, firstIndex, lastIndex }
 }
 
 /** Keeps what was found, and which of it is repaired. */
 export class DamageBook {
   #fixed: readonly DamageReport[]
-  readonly #logs: () => Iterable<GroupLogState>
+  readonly #logs: () => Iterable<ShardLogState>
   readonly #repaired: DamageReport[] = []
 
-  constructor(store: RecoveredStore, logs: () => Iterable<GroupLogState>) {
+  constructor(store: RecoveredStore, logs: () => Iterable<ShardLogState>) {
     this.#fixed = foundAtStart(store)
     this.#logs = logs
   }
 
-  repaired(log: GroupLogState, hole: LogHole): void {
+  repaired(log: ShardLogState, hole: LogHole): void {
     this.#repaired.push(holeReport(log.key, hole, 'repaired'))
   }
 
@@ -53,14 +54,21 @@ export class DamageBook {
     })
   }
 
-  tailUnknown(group: string, detail: string): void {
-    const report = { group, state: 'unknown-tail', file: '', from: 0, to: 0, detail } as const
+  tailUnknown(shard: string, detail: string): void {
+    const report = {
+      group: shard,
+      state: 'unknown-tail',
+      file: '',
+      from: 0,
+      to: 0,
+      detail,
+    } as const
     this.#fixed = [...this.#fixed, report]
   }
 
-  tailKnown(group: string): void {
+  tailKnown(shard: string): void {
     this.#fixed = this.#fixed.map((report) => {
-      const isOf = report.group === group && report.state === 'unknown-tail'
+      const isOf = report.group === shard && report.state === 'unknown-tail'
       return isOf ? { ...report, state: 'repaired' } : report
     })
   }

@@ -1,4 +1,4 @@
-// Reads the files of a stopped node and gives every retained entry of every group, segments first,
+// Reads the files of a stopped node and gives every retained entry of every shard, segments first,
 // then the WAL. Changes nothing, not even what a start would repair; verifies header, payload and
 // chain of each entry and stops at damage. The caller holds the data lock. For `storage dump` and
 // for oracles of a simulation.
@@ -9,7 +9,7 @@ import type { Disk } from '../disk/disk.ts'
 import { chainText } from '../log/chain.ts'
 import { entryOf, verifyEntry } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
-import { EntryType, type GroupId, type LogEntry } from '../log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardId } from '../log/log-entry.ts'
 import { readStoreSync } from '../recovery.ts'
 import { checkpointPath } from '../replica-files.ts'
 import type { RecoveredReplica } from '../replica-recovery.ts'
@@ -19,7 +19,7 @@ import type { WalIdentity } from '../wal/wal-file.ts'
 import type { StorageEvent } from '../wal/wal-recovery.ts'
 
 export interface DumpRow {
-  readonly group: GroupId
+  readonly group: ShardId
   readonly replicaId: number
   readonly index: number
   readonly term: number
@@ -36,8 +36,8 @@ export interface DumpRow {
   readonly place: 'segment' | 'wal'
 }
 
-export interface DumpedGroup {
-  readonly group: GroupId
+export interface DumpedShard {
+  readonly group: ShardId
   readonly replicaId: number
   /** Last index that retention has removed; 0 for none. */
   readonly logStartIndex: number
@@ -55,7 +55,7 @@ export interface Dump {
   readonly nodeId: string
   readonly clusterId: string
   /** By topic, then by partition. */
-  readonly groups: readonly DumpedGroup[]
+  readonly groups: readonly DumpedShard[]
   /** Tails that a start would drop, and the like. */
   readonly events: readonly StorageEvent[]
 }
@@ -70,10 +70,10 @@ export function dumpStorage(disk: Disk, folder: string): Dump {
   const store = readStoreSync(disk, folder, 'read')
   for (const file of store.hard.files) file.close()
   for (const { file } of store.wal.files) file.close()
-  const groups = store.replicas.map((replica): DumpedGroup => {
+  const shards = store.replicas.map((replica): DumpedShard => {
     const { log, record } = replica
     return {
-      group: record.group,
+      group: record.shard,
       replicaId: record.replicaId,
       logStartIndex: log.start.index,
       lastIndex: log.lastIndex,
@@ -83,22 +83,22 @@ export function dumpStorage(disk: Disk, folder: string): Dump {
       entries: () => entriesOf(disk, replica),
     }
   })
-  groups.sort(
+  shards.sort(
     (one, other) =>
       one.group.topicId - other.group.topicId || one.group.partition - other.group.partition,
   )
   const { nodeId, clusterId } = store.identity
-  return { nodeId, clusterId, groups, events: store.events }
+  return { nodeId, clusterId, groups: shards, events: store.events }
 }
 
 function checkpointOf(
   disk: Disk,
   identity: WalIdentity,
   { log, checkpoint }: RecoveredReplica,
-): DumpedGroup['checkpoint'] {
+): DumpedShard['checkpoint'] {
   if (checkpoint === undefined) return undefined
   const { stateBytes, ...point } = checkpoint
-  const owner = { identity, group: log.group, replicaId: log.replicaId }
+  const owner = { identity, shard: log.shard, replicaId: log.replicaId }
   const pieces: Uint8Array[] = []
   const path = checkpointPath(log.folder, point.index)
   const found = checkCheckpointSync(disk, path, owner, (bytes) => pieces.push(bytes))
@@ -110,11 +110,11 @@ function checkpointOf(
 function* rowsOf(disk: Disk, { log, record, walEntries }: RecoveredReplica): Generator<DumpRow> {
   for (const segment of log.segmentList) {
     for (const entry of segmentEntries(disk, segment)) {
-      yield rowOf(record.group, record.replicaId, entry, 'segment')
+      yield rowOf(record.shard, record.replicaId, entry, 'segment')
     }
   }
   for (const { entry } of walEntries) {
-    if (entry.missing !== true) yield rowOf(record.group, record.replicaId, entry, 'wal')
+    if (entry.missing !== true) yield rowOf(record.shard, record.replicaId, entry, 'wal')
   }
 }
 
@@ -156,14 +156,14 @@ function* segmentEntries(disk: Disk, segment: Segment): Generator<LogEntry> {
 }
 
 function rowOf(
-  group: GroupId,
+  shard: ShardId,
   replicaId: number,
   entry: LogEntry,
   place: 'segment' | 'wal',
 ): DumpRow {
   const { index, term, type, appendTimeMs, chain, payloadCrc, payload, baseOffset } = entry
   return {
-    group,
+    group: shard,
     replicaId,
     index,
     term,

@@ -2,7 +2,7 @@
 // operator is told about them. Vocabulary. Found by recovery.ts and log-reader.ts; filled by
 // Storage.repair.
 import type { LogPoint } from '@quorate/raft'
-import type { GroupKey } from '../log/log-entry.ts'
+import type { ShardKey } from '../log/log-entry.ts'
 
 /** Whether the entries of a hole are proven to have been synced, or only to have been begun. */
 export type HoleEvidence = 'synced' | 'begun'
@@ -40,7 +40,7 @@ export type DamageState = 'faulty' | 'unknown-tail' | 'amnesiac' | 'repaired'
 /** One finding, as it stands now. */
 export interface DamageReport {
   /** Absent when the file belongs to the whole node. */
-  readonly group?: GroupKey
+  readonly group?: ShardKey
   readonly state: DamageState
   readonly file: string
   readonly from: number

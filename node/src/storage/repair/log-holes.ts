@@ -1,10 +1,9 @@
 // The damaged ranges of one log: those in segments and at the log start as they were found, those in
 // the WAL as the tail's missing entries say. Kept as one rising list, made again when something
-// changed. Owned by group-log.ts; asked by reads, segment moves and the replication host.
+// changed. Owned by shard-log.ts; asked by reads, segment moves and the replication host.
 
 import type { LogPoint } from '@quorate/raft'
 import { folderOf } from '../folder/checked-text.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import {
   isChainKnown,
@@ -14,6 +13,7 @@ import {
   missingEntry,
   splitMissing,
 } from '../log/missing-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import { checkpointPath } from '../replica-files.ts'
 import { walPath } from '../wal/wal-file.ts'
 import type { LogHole } from './log-hole.ts'
@@ -21,12 +21,12 @@ import type { LogHole } from './log-hole.ts'
 const none: readonly LogHole[] = []
 
 export class LogHoles {
-  readonly #log: GroupLogState
+  readonly #log: ShardLogState
   #segments: LogHole[]
   #checkpoint: LogHole | undefined
   #all: readonly LogHole[] | undefined
 
-  constructor(log: GroupLogState, segments: readonly LogHole[]) {
+  constructor(log: ShardLogState, segments: readonly LogHole[]) {
     this.#log = log
     this.#segments = [...segments]
   }

@@ -6,9 +6,9 @@ import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { DiskError } from '../disk/disk.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { ReadDone } from '../log/log-view.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { Segment } from '../segments/segment.ts'
 import { blockBytes } from '../wal/wal-format.ts'
 import type { LogHole } from './log-hole.ts'
@@ -58,7 +58,7 @@ export function mayBeDamage({ code }: DiskError): boolean {
   return code === 'EIO' || code === 'ENOENT'
 }
 
-export function foundInSegment(log: GroupLogState, segment: Segment, damage: Damage): void {
+export function foundInSegment(log: ShardLogState, segment: Segment, damage: Damage): void {
   if (log.dropped || !log.segmentList.includes(segment)) return
   const { before, position, entry } = damage
   const { last: end } = segment
@@ -99,7 +99,7 @@ export function foundInSegment(log: GroupLogState, segment: Segment, damage: Dam
 }
 
 /** In the WAL each entry's place and identifier are in memory. */
-export function foundInWal(log: GroupLogState, { before }: Damage): void {
+export function foundInWal(log: ShardLogState, { before }: Damage): void {
   const index = before.index + 1
   const record = log.tail.get(index)
   if (log.dropped || record?.file === undefined || record.isMissing) return
@@ -119,7 +119,7 @@ export function beginOf({ where, from }: LogHole): number {
  * Whether the bytes of the hole may still be read. In the WAL only for an entry whose loss a read
  * found: what a start finds, and what was copied forward since, is kept by identifier only.
  */
-export function isPlaceKnown(log: GroupLogState, hole: LogHole): boolean {
+export function isPlaceKnown(log: ShardLogState, hole: LogHole): boolean {
   const { where, before, file, from, to, firstIndex, lastIndex } = hole
   if (before === undefined || where === 'checkpoint') return false
   if (where === 'segment') return true
@@ -130,7 +130,7 @@ export function isPlaceKnown(log: GroupLogState, hole: LogHole): boolean {
 
 /** The bytes of the hole hold these entries after all; its place is known. */
 export function readableAgain(
-  log: GroupLogState,
+  log: ShardLogState,
   hole: LogHole,
   entries: readonly LogEntry[],
 ): void {
@@ -151,7 +151,7 @@ export function readableAgain(
 }
 
 /** A read by offset that begins behind a hole would pass over what the hole holds. */
-export function notInside(log: GroupLogState, offset: number, done: ReadDone): ReadDone {
+export function notInside(log: ShardLogState, offset: number, done: ReadDone): ReadDone {
   return (error, previous, entries) => {
     const first = entries.find(({ nextOffset }) => nextOffset >= 0)
     const hole =

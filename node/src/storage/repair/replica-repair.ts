@@ -7,8 +7,8 @@ import type { LogPoint } from '@quorate/raft'
 import { sameChain } from '../log/chain.ts'
 import type { EntryCache } from '../log/entry-cache.ts'
 import { verifyEntry, verifyPayload } from '../log/entry-format.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import { PersistStep } from '../persist-order.ts'
 import type { Replica } from '../replica.ts'
 import type { Done } from '../storage.ts'
@@ -136,7 +136,7 @@ function fillInWal(
 
 function fillInSegment(
   parts: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   hole: LogHole,
   entries: readonly LogEntry[],
   done: Done,
@@ -147,7 +147,7 @@ function fillInSegment(
 
 function filled(
   { settings }: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   hole: LogHole,
   damage: DamageBook,
 ): void {

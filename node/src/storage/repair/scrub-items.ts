@@ -2,14 +2,14 @@
 // entry, checkpoints chunk by chunk. A file may go away while the cycle is under way. Does no IO.
 // Next stop: scrubber.ts feeds them.
 import { CheckpointCheck } from '../checkpoints/checkpoint.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import { checkpointPath } from '../replica-files.ts'
 import type { Segment, SegmentOwner } from '../segments/segment.ts'
 import { type DamagedRange, SegmentCheck } from '../segments/segment-check.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
 
 export interface ScrubFinding {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   readonly file: string
   readonly range: DamagedRange
   /** Absent: it is a checkpoint. */
@@ -29,10 +29,10 @@ export interface ScrubItem {
   missing(): ScrubFinding[]
 }
 
-/** In the order of groups and indexes. */
-export function scrubItems(logs: readonly GroupLogState[], identity: WalIdentity): ScrubItem[] {
+/** In the order of shards and indexes. */
+export function scrubItems(logs: readonly ShardLogState[], identity: WalIdentity): ScrubItem[] {
   return logs.flatMap((log): ScrubItem[] => {
-    const owner = { identity, group: log.group, replicaId: log.replicaId }
+    const owner = { identity, shard: log.shard, replicaId: log.replicaId }
     return [
       ...log.segmentList.map((segment) => new SegmentItem(log, segment, owner)),
       ...log.checkpointList.map((index) => new CheckpointItem(log, index, owner)),
@@ -43,12 +43,12 @@ export function scrubItems(logs: readonly GroupLogState[], identity: WalIdentity
 class SegmentItem implements ScrubItem {
   readonly path: string
   sizeBytes = 0
-  readonly #log: GroupLogState
+  readonly #log: ShardLogState
   readonly #segment: Segment
   readonly #owner: SegmentOwner
   #check: SegmentCheck | undefined
 
-  constructor(log: GroupLogState, segment: Segment, owner: SegmentOwner) {
+  constructor(log: ShardLogState, segment: Segment, owner: SegmentOwner) {
     this.path = segment.path
     this.#log = log
     this.#segment = segment
@@ -88,12 +88,12 @@ class SegmentItem implements ScrubItem {
 class CheckpointItem implements ScrubItem {
   readonly path: string
   sizeBytes = 0
-  readonly #log: GroupLogState
+  readonly #log: ShardLogState
   readonly #index: number
   readonly #owner: SegmentOwner
   #check: CheckpointCheck | undefined
 
-  constructor(log: GroupLogState, index: number, owner: SegmentOwner) {
+  constructor(log: ShardLogState, index: number, owner: SegmentOwner) {
     this.path = checkpointPath(log.folder, index)
     this.#log = log
     this.#index = index

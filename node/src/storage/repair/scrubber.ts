@@ -1,5 +1,5 @@
 // Reads again what lies on disk and nobody asks for, so that damage is found while other replicas
-// still hold the same entries: every segment and checkpoint of every group, once a day or, when the
+// still hold the same entries: every segment and checkpoint of every shard, once a day or, when the
 // rate does not allow it, without a pause between cycles. An actor; one read at a time through the
 // gate for background IO, none while the WAL has much to write. What looks damaged is read a second
 // time before it is told. Decides nothing about repair. Checks: segment-check.ts, checkpoint.ts.
@@ -10,7 +10,7 @@ import type { DiskError, DiskFile } from '../disk/disk.ts'
 import type { IoGate } from '../disk/io-gate.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
 import { backgroundPieceBytes } from '../disk/replace-file.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
 import { type ScrubFinding, type ScrubItem, scrubItems } from './scrub-items.ts'
 
@@ -26,7 +26,7 @@ export interface ScrubberOptions {
   readonly bytesPerSecond: number
   /** From the start of one cycle to that of the next, when the rate allows it. */
   readonly cycleMs: number
-  readonly logs: () => readonly GroupLogState[]
+  readonly logs: () => readonly ShardLogState[]
   /** The disk has more urgent work. */
   readonly busy: () => boolean
   readonly found: (finding: ScrubFinding) => void

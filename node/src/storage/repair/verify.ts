@@ -13,7 +13,7 @@ import { decodeManifest, manifestPaths } from '../folder/manifest.ts'
 import { secretPaths } from '../folder/secret.ts'
 import type { LostReplica } from '../hard-state/amnesia.ts'
 import { verifyHardState } from '../hard-state/verify-hard-state.ts'
-import { type GroupKey, groupKey } from '../log/log-entry.ts'
+import { type ShardKey, shardKey } from '../log/log-entry.ts'
 import { type RecoveredStore, readStoreSync } from '../recovery.ts'
 import { checkpointIndexOf, checkpointPath } from '../replica-files.ts'
 import type { RecoveredReplica } from '../replica-recovery.ts'
@@ -42,7 +42,7 @@ export interface VerifiedRange {
   readonly from: number
   readonly to: number
   readonly state: RangeState
-  readonly group?: GroupKey
+  readonly shard?: ShardKey
   readonly replicaId?: number
   readonly firstIndex?: number
   readonly lastIndex?: number
@@ -52,8 +52,8 @@ export interface VerifiedRange {
 /** What a start would make of it; `damaged`: it runs, and not all of its files are good. */
 export type ReplicaState = 'clean' | 'damaged' | 'holes' | 'unknown-tail' | 'amnesiac'
 
-export interface VerifiedGroup {
-  readonly group: GroupKey
+export interface VerifiedShard {
+  readonly group: ShardKey
   readonly replicaId: number
   readonly state: ReplicaState
   readonly firstIndex: number
@@ -66,7 +66,7 @@ export interface Verification {
   readonly nodeId: string | undefined
   readonly clean: boolean
   readonly ranges: readonly VerifiedRange[]
-  readonly groups: readonly VerifiedGroup[]
+  readonly shards: readonly VerifiedShard[]
 }
 
 const readBytes = 256 * 1024
@@ -88,19 +88,19 @@ function verify(disk: Disk, folder: string): Verification {
   const store = readStore(disk, folder, ranges)
   ranges.push(...copies(disk, folder))
   ranges.push(...verifyHardState(disk, folder, store?.identity))
-  const groups: VerifiedGroup[] = []
+  const shards: VerifiedShard[] = []
   if (store !== undefined) {
     ranges.push(...walRanges(store))
     for (const replica of store.replicas) {
       const found = replicaRanges(disk, store, replica)
       ranges.push(...found)
-      groups.push(groupOf(replica, found))
+      shards.push(shardOf(replica, found))
     }
-    groups.push(...store.lost.map(amnesiac))
+    shards.push(...store.lost.map(amnesiac))
   }
-  const runs = groups.every(({ state }) => state !== 'unknown-tail' && state !== 'amnesiac')
+  const runs = shards.every(({ state }) => state !== 'unknown-tail' && state !== 'amnesiac')
   const clean = runs && ranges.every(({ state }) => state === 'good' || state === 'torn')
-  return { nodeId: store?.identity.nodeId, clean, ranges, groups }
+  return { nodeId: store?.identity.nodeId, clean, ranges, shards }
 }
 
 /** As a start reads it; undefined when a start would refuse the folder. */
@@ -176,8 +176,8 @@ function walRanges({ wal, replicas }: RecoveredStore): VerifiedRange[] {
   for (const { log } of replicas) {
     for (const { where, file, from, to, firstIndex, lastIndex, evidence } of log.holes()) {
       if (where !== 'wal') continue
-      const what = { group: log.key, replicaId: log.replicaId, firstIndex, lastIndex }
-      // The replicas of the group decide together whether it was ever written.
+      const what = { shard: log.key, replicaId: log.replicaId, firstIndex, lastIndex }
+      // The replicas of the shard decide together whether it was ever written.
       if (evidence === 'begun') torn.push({ kind, file, from, to, state: 'torn', ...what })
       else damaged.push({ kind, file, from, to, state: 'damaged', ...what })
     }
@@ -196,9 +196,9 @@ function replicaRanges(
   { identity }: RecoveredStore,
   { log, record }: RecoveredReplica,
 ): VerifiedRange[] {
-  const { group, replicaId } = record
-  const owner = { identity, group, replicaId }
-  const named = { group: groupKey(group), replicaId }
+  const { shard, replicaId } = record
+  const owner = { identity, shard, replicaId }
+  const named = { shard: shardKey(shard), replicaId }
   const segments = log.segmentList.flatMap((segment) =>
     segmentRanges(disk, segment, owner).map((range) => ({ ...range, ...named })),
   )
@@ -267,17 +267,17 @@ function sizeOf(disk: Disk, path: string): number {
   }
 }
 
-function groupOf(
+function shardOf(
   { log, record }: RecoveredReplica,
   ranges: readonly VerifiedRange[],
-): VerifiedGroup {
+): VerifiedShard {
   let damagedEntries = 0
   for (const { state, firstIndex, lastIndex } of ranges) {
     if (state === 'good' || firstIndex === undefined || lastIndex === undefined) continue
     damagedEntries += lastIndex - firstIndex + 1
   }
   return {
-    group: groupKey(record.group),
+    group: shardKey(record.shard),
     replicaId: record.replicaId,
     state: stateOf(log, record, ranges),
     firstIndex: log.firstIndex,
@@ -300,10 +300,10 @@ function stateOf(
 }
 
 /** It never runs again, whatever its files still hold. */
-function amnesiac({ group, replicaId }: LostReplica): VerifiedGroup {
+function amnesiac({ shard, replicaId }: LostReplica): VerifiedShard {
   const state = 'amnesiac'
   return {
-    group: groupKey(group),
+    group: shardKey(shard),
     replicaId,
     state,
     firstIndex: 0,

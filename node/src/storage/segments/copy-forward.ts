@@ -1,6 +1,6 @@
 // Has entries that cannot leave the WAL, because they are not committed, written again into its newest file,
 // so that the oldest one can go. Decides when that pays. Asked by segment-writer.ts when nothing can move.
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { WalFile } from '../wal/wal-file.ts'
 import type { SegmentWriterOptions } from './segment-writer.ts'
 
@@ -28,7 +28,7 @@ export class CopyForward {
   }
 
   /** Runs of entries: some of a log's may have been copied into this file before others. */
-  #copyOutOf(oldest: WalFile, log: GroupLogState): number {
+  #copyOutOf(oldest: WalFile, log: ShardLogState): number {
     const { lastIndex } = log
     let copied = 0
     let begin = log.settled.index + 1

@@ -90,12 +90,12 @@ export class SegmentCheck {
       this.damage.push({ from: 0, to: blockBytes, detail: 'file header' })
       return
     }
-    const { identity, group, replicaId } = this.#owner
+    const { identity, shard, replicaId } = this.#owner
     const same =
       header.identity.clusterId === identity.clusterId &&
       header.identity.incarnation === identity.incarnation &&
-      header.group.topicId === group.topicId &&
-      header.group.partition === group.partition &&
+      header.shard.topicId === shard.topicId &&
+      header.shard.partition === shard.partition &&
       header.replicaId === replicaId &&
       header.previous.index === this.#at.index &&
       sameChain(header.previous.chain, this.#at.chain)

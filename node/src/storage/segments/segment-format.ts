@@ -7,7 +7,7 @@ import { chunksOf, crc32c, readUint64, viewOf, writeUint64 } from '@quorate/prot
 import type { LogPoint } from '@quorate/raft'
 import { formatVersion } from '../folder/format-version.ts'
 import { type EntryHeader, entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { GroupId } from '../log/log-entry.ts'
+import type { ShardId } from '../log/log-entry.ts'
 import type { LogMark } from '../log/tail.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
 import { blockBytes, readHex, writeHex } from '../wal/wal-format.ts'
@@ -23,7 +23,7 @@ const indexPreludeBytes = 16
 
 export interface SegmentHeader {
   readonly identity: WalIdentity
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   /** The point just before the first entry. */
   readonly previous: LogMark
@@ -49,14 +49,14 @@ export interface IndexBlock {
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const block = new Uint8Array(blockBytes)
   const view = viewOf(block)
-  const { identity, group, previous } = header
+  const { identity, shard, previous } = header
   view.setUint32(0, segmentMagic)
   view.setUint32(8, formatVersion)
   view.setUint32(12, segmentHeaderBytes)
   writeHex(view, 16, identity.clusterId)
   writeHex(view, 24, identity.incarnation)
-  writeUint64(view, 32, group.topicId)
-  view.setUint32(40, group.partition)
+  writeUint64(view, 32, shard.topicId)
+  view.setUint32(40, shard.partition)
   view.setUint32(44, previous.chain.high)
   view.setUint32(48, previous.chain.low)
   writeUint64(view, 56, header.replicaId)
@@ -76,7 +76,7 @@ export function decodeSegmentHeader(block: Uint8Array): SegmentHeader | 'version
   if (view.getUint32(8) !== formatVersion) return 'version'
   return {
     identity: { clusterId: readHex(view, 16), incarnation: readHex(view, 24) },
-    group: { topicId: readUint64(view, 32), partition: view.getUint32(40) },
+    shard: { topicId: readUint64(view, 32), partition: view.getUint32(40) },
     replicaId: readUint64(view, 56),
     previous: {
       index: readUint64(view, 64),

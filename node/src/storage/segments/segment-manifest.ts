@@ -1,26 +1,26 @@
 // What a move, a rewrite or a deletion of segments changes in the manifest. Pure. Used by
 // segment-writer.ts, whose changes are applied by manifest-store.ts.
 
-import type { Manifest, ManifestGroup, ManifestSegment } from '../folder/manifest.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { Manifest, ManifestSegment, ManifestShard } from '../folder/manifest.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { LogMark } from '../log/tail.ts'
 import { replicaName } from '../replica-files.ts'
 import type { MovedSegment, MoveOutcome } from './segment-move.ts'
 
 export function withMoved(manifest: Manifest, outcomes: readonly MoveOutcome[]): Manifest {
-  const groups = new Map(manifest.groups.map((each) => [replicaName(each), each]))
+  const shards = new Map(manifest.shards.map((each) => [replicaName(each), each]))
   for (const outcome of outcomes) {
     const { log, moved } = outcome
     if (isStale(outcome)) continue
-    const known = groups.get(replicaName(log)) ?? {
-      group: log.group,
+    const known = shards.get(replicaName(log)) ?? {
+      shard: log.shard,
       replicaId: log.replicaId,
       start: log.start,
       segments: [],
     }
-    groups.set(replicaName(log), { ...known, segments: mergeSegments(known.segments, moved) })
+    shards.set(replicaName(log), { ...known, segments: mergeSegments(known.segments, moved) })
   }
-  return { ...manifest, groups: [...groups.values()] }
+  return { ...manifest, shards: [...shards.values()] }
 }
 
 /** The replica was dropped, or its log began anew, while entries were moved. */
@@ -30,17 +30,17 @@ export function isStale({ log, epoch }: MoveOutcome): boolean {
 
 export function withRewritten(
   manifest: Manifest,
-  log: GroupLogState,
+  log: ShardLogState,
   state: ManifestSegment,
 ): Manifest {
-  const groups = manifest.groups.map((each): ManifestGroup => {
+  const shards = manifest.shards.map((each): ManifestShard => {
     if (replicaName(each) !== replicaName(log)) return each
     const segments = each.segments.map((known) => {
       return known.firstIndex === state.firstIndex ? state : known
     })
     return { ...each, segments }
   })
-  return { ...manifest, groups }
+  return { ...manifest, shards }
 }
 
 function mergeSegments(
@@ -53,11 +53,11 @@ function mergeSegments(
 }
 
 /** A start never goes back: a drop that was asked for earlier may have gone further. */
-export function withStart(manifest: Manifest, log: GroupLogState, start: LogMark): Manifest {
-  const groups = manifest.groups.map((each): ManifestGroup => {
+export function withStart(manifest: Manifest, log: ShardLogState, start: LogMark): Manifest {
+  const shards = manifest.shards.map((each): ManifestShard => {
     if (replicaName(each) !== replicaName(log) || each.start.index >= start.index) return each
     const segments = each.segments.filter((segment) => segment.last.index > start.index)
     return { ...each, start, segments }
   })
-  return { ...manifest, groups }
+  return { ...manifest, shards }
 }

@@ -1,4 +1,4 @@
-// Moves one group's committed entries from the WAL into segment files: writes them in small pieces
+// Moves one shard's committed entries from the WAL into segment files: writes them in small pieces
 // through the gate for background IO, ends each file exactly where the log rolls, adds the index
 // block and syncs. What it made counts only once the manifests name it (segment-writer.ts). A chain
 // of completions; every step runs in the segment actor.
@@ -11,8 +11,8 @@ import type { IoGate } from '../disk/io-gate.ts'
 import { backgroundPieceBytes, create } from '../disk/replace-file.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { LogMark } from '../log/tail.ts'
 import { segmentPath } from '../replica-files.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
@@ -46,7 +46,7 @@ export interface MovedConfiguration {
 }
 
 export interface MoveOutcome {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   /** Of the log when the move began. */
   readonly epoch: number
   readonly configuration: MovedConfiguration | undefined
@@ -71,7 +71,7 @@ interface OpenPart {
 
 export class SegmentMove {
   readonly #options: MoveOptions
-  readonly #log: GroupLogState
+  readonly #log: ShardLogState
   readonly #through: number
   readonly #done: (outcome: MoveOutcome) => void
   readonly #moved: MovedSegment[] = []
@@ -87,7 +87,7 @@ export class SegmentMove {
   #finished = false
 
   constructor(
-    log: GroupLogState,
+    log: ShardLogState,
     through: number,
     options: MoveOptions,
     done: (outcome: MoveOutcome) => void,
@@ -141,7 +141,7 @@ export class SegmentMove {
 
   #newFile(): void {
     const { disk, identity } = this.#options
-    const { group, replicaId, folder } = this.#log
+    const { shard, replicaId, folder } = this.#log
     const previous = this.#at
     const path = segmentPath(folder, previous.index + 1)
     const state = {
@@ -154,7 +154,7 @@ export class SegmentMove {
     const segment = new Segment(path, previous, state, [])
     create(disk, path, (openError, file) => {
       this.#then(openError, () => {
-        const header = encodeSegmentHeader({ identity, group, replicaId, previous })
+        const header = encodeSegmentHeader({ identity, shard, replicaId, previous })
         this.#gated(
           (settle) => file.write([header], 0, settle),
           (error) => {

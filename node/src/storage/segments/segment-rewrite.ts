@@ -13,8 +13,8 @@ import { backgroundPieceBytes, create } from '../disk/replace-file.ts'
 import { folderOf } from '../folder/checked-text.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { LogMark } from '../log/tail.ts'
 import type { LogHole } from '../repair/log-hole.ts'
 import { beginOf } from '../repair/read-damage.ts'
@@ -24,7 +24,7 @@ import { encodeIndexBlock, encodeSegmentHeader, type IndexRow } from './segment-
 import type { MoveOptions } from './segment-move.ts'
 
 export interface RepairTask {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   readonly segment: Segment
   /** Undefined: every entry can be read, though not the file as it is meant to be. */
   readonly hole: LogHole | undefined
@@ -34,7 +34,7 @@ export interface RepairTask {
 }
 
 /** What a start had to read through: once is enough. One that fails is left to the next start. */
-export function wornSegments(logs: readonly GroupLogState[]): RepairTask[] {
+export function wornSegments(logs: readonly ShardLogState[]): RepairTask[] {
   return logs.flatMap((log) =>
     log.segmentList
       .filter(({ worn }) => worn)
@@ -85,7 +85,7 @@ export class SegmentRewrite {
 
   start(): void {
     const { log, segment } = this.#task
-    const { group, replicaId } = log
+    const { shard, replicaId } = log
     const { previous } = segment
     create(this.#disk, this.#temporary, (error, file) => {
       this.#continue(() => {
@@ -94,7 +94,7 @@ export class SegmentRewrite {
           return
         }
         this.#file = file
-        const header = { identity: this.#options.identity, group, replicaId, previous }
+        const header = { identity: this.#options.identity, shard, replicaId, previous }
         this.#write([encodeSegmentHeader(header)], 0, () => this.#next())
       })
     })

@@ -1,5 +1,5 @@
 // Decides when committed entries leave the WAL: when their file is full, or when a segment ends.
-// An actor; one job at a time moves entries of some groups (segment-move.ts), then both manifests
+// An actor; one job at a time moves entries of some shards (segment-move.ts), then both manifests
 // name the result, then the logs and the WAL let go of it. Also deletes segments below a log start,
 // and has entries that cannot move written again into the newest WAL file. What fails here is tried
 // again: the entries are still in the WAL. Fed by node-storage.ts.
@@ -12,7 +12,7 @@ import type { IoGate } from '../disk/io-gate.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
 import type { Remover } from '../disk/remover.ts'
 import type { ManifestMessage } from '../folder/manifest-store.ts'
-import type { GroupLogState } from '../log/group-log.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { StorageSettings } from '../options.ts'
 import type { WalMessage } from '../wal/wal.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
@@ -54,15 +54,15 @@ export interface SegmentWriterOptions {
   readonly walFiles: WalFiles
   readonly manifest: ActorRef<ManifestMessage>
   readonly remover: Remover
-  readonly logs: () => readonly GroupLogState[]
+  readonly logs: () => readonly ShardLogState[]
   /** The configuration that segments are about to hold; durable before `done`. */
   readonly settleConfiguration: (
-    log: GroupLogState,
+    log: ShardLogState,
     configuration: MovedConfiguration,
     done: () => void,
   ) => void
   /** Puts entries `from` to `to` into the newest WAL file. */
-  readonly copyForward: (log: GroupLogState, from: number, to: number) => void
+  readonly copyForward: (log: ShardLogState, from: number, to: number) => void
   readonly diskFull: (full: boolean) => void
   readonly workFailed: (error: unknown) => void
   /** The file is whole again. */
@@ -70,13 +70,13 @@ export interface SegmentWriterOptions {
 }
 
 interface Task {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   readonly through: number
 }
 
 const gatherMs = 20
 const damagedCode = 'QUORATE_STORAGE_DAMAGED'
-/** Groups moved at the same time; their IO shares the gate. */
+/** Shards moved at the same time; their IO shares the gate. */
 const movesMax = 2
 
 export class SegmentActor implements Actor<SegmentMessage> {
@@ -89,7 +89,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
   readonly #copies: CopyForward
   readonly #pause = new FailurePause()
   /** Logs whose new segments the manifests name and that could not take them over: until a start. */
-  readonly #stuck = new Set<GroupLogState>()
+  readonly #stuck = new Set<ShardLogState>()
   #closing: (() => void) | undefined
   #context!: ActorContext<SegmentMessage>
 
@@ -345,7 +345,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     })
   }
 
-  #repairFailed(log: GroupLogState, error: Error): Error {
+  #repairFailed(log: ShardLogState, error: Error): Error {
     // The files of a replica that was dropped meanwhile are gone.
     if (log.dropped || !(error instanceof DiskError)) return error
     if (!isDiskFull(error)) this.#options.workFailed(error)

@@ -1,4 +1,4 @@
-// One segment file of a group: what it holds, and its sparse index in memory. It holds committed
+// One segment file of a shard: what it holds, and its sparse index in memory. It holds committed
 // entries only and is never truncated; bytes beyond `sizeBytes` are left over from a crash and mean
 // nothing. Read by log-reader.ts, written by segment-writer.ts, opened by recovery.
 import { QuorateError, viewOf } from '@quorate/protocol'
@@ -7,7 +7,7 @@ import { readBytesSync } from '../disk/read-bytes.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { sameChain } from '../log/chain.ts'
 import { decodeEntryHeader, entryHeaderBytes } from '../log/entry-format.ts'
-import type { GroupId } from '../log/log-entry.ts'
+import type { ShardId } from '../log/log-entry.ts'
 import type { SegmentSummary } from '../log/log-view.ts'
 import type { LogMark } from '../log/tail.ts'
 import type { WalIdentity } from '../wal/wal-file.ts'
@@ -110,7 +110,7 @@ export class Segment {
 
 export interface SegmentOwner {
   readonly identity: WalIdentity
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
 }
 
@@ -159,12 +159,12 @@ function headerFault(
   if (header === undefined) {
     return { reason: `bytes 0..${blockBytes} are not readable`, isOurs: undefined }
   }
-  const { identity, group, replicaId } = owner
+  const { identity, shard, replicaId } = owner
   const same =
     header.identity.clusterId === identity.clusterId &&
     header.identity.incarnation === identity.incarnation &&
-    header.group.topicId === group.topicId &&
-    header.group.partition === group.partition &&
+    header.shard.topicId === shard.topicId &&
+    header.shard.partition === shard.partition &&
     header.replicaId === replicaId &&
     header.previous.index === previous.index &&
     sameChain(header.previous.chain, previous.chain)

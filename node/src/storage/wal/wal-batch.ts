@@ -1,12 +1,12 @@
 // Turns queued requests into the bytes of one WAL batch: directory blocks, entry headers, payload
-// pieces by reference, padding. Decides which entries form one directory record (same group, same
+// pieces by reference, padding. Decides which entries form one directory record (same shard, same
 // term, dense). Allocation-light: per entry only its header is written, into a slab that is used
 // again. Fed by wal.ts; the layout is wal-format.ts's.
 
 import { Gatherer } from '../disk/gather.ts'
 import { emptyChain } from '../log/chain.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { GroupId, LogEntry } from '../log/log-entry.ts'
+import type { LogEntry, ShardId } from '../log/log-entry.ts'
 import { isMissing, type MissingEntry } from '../log/missing-entry.ts'
 import type { LogMark } from '../log/tail.ts'
 import {
@@ -22,7 +22,7 @@ import {
 
 /** What one request adds to a batch, in this order. */
 export interface WalWork {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly drop: boolean
   /** The log begins anew after this mark. */
@@ -37,14 +37,14 @@ export interface WalWork {
 /** Directory records of a batch; one more request may add a few. */
 const recordsMax = 1_000
 
-/** Small requests of one group that follow each other share a record. */
+/** Small requests of one shard that follow each other share a record. */
 function continues(work: WalWork, first: LogEntry, last: DirectoryRecord): boolean {
   return (
     last.kind === RecordKind.append &&
     last.copied === work.copied &&
     last.replicaId === work.replicaId &&
-    last.group.topicId === work.group.topicId &&
-    last.group.partition === work.group.partition &&
+    last.shard.topicId === work.shard.topicId &&
+    last.shard.partition === work.shard.partition &&
     last.term === first.term &&
     last.index + last.count === first.index
   )
@@ -52,12 +52,12 @@ function continues(work: WalWork, first: LogEntry, last: DirectoryRecord): boole
 
 const padding = new Uint8Array(blockBytes)
 
-function plainRecord({ group, replicaId }: WalWork, kind: RecordKind): DirectoryRecord {
+function plainRecord({ shard, replicaId }: WalWork, kind: RecordKind): DirectoryRecord {
   return {
     kind,
     copied: false,
     begun: false,
-    group,
+    shard,
     replicaId,
     index: 0,
     term: 0,
@@ -160,7 +160,7 @@ export class WalBatch {
       kind: RecordKind.append,
       copied: work.copied,
       begun: false,
-      group: work.group,
+      shard: work.shard,
       replicaId: work.replicaId,
       index: first.index,
       term: first.term,

@@ -1,9 +1,10 @@
 // Puts the entries of a log into the WAL actor's queue: new ones, and old ones that are to leave an
 // old file (copy-forward). Cuts what is larger than a batch, so that every part fits into a file.
 // Previous stop: node-storage.ts; next stop: wal.ts.
-import type { GroupLogState } from '../log/group-log.ts'
+
 import type { LogEntry } from '../log/log-entry.ts'
 import { splitMissing } from '../log/missing-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { TailRecord } from '../log/tail.ts'
 import type { StorageParts } from '../storage-parts.ts'
 import { splitEntries } from './wal.ts'
@@ -20,7 +21,7 @@ export interface WalEntries {
 /** `written` is called once all of it is on disk. The entries are pending bytes already. */
 export function feedWal(
   parts: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   work: WalEntries,
   written: () => void,
 ): void {
@@ -31,7 +32,7 @@ export function feedWal(
     parts.wal.reply({
       type: 'append',
       request: {
-        group: log.group,
+        shard: log.shard,
         replicaId: log.replicaId,
         log,
         drop: false,
@@ -48,7 +49,7 @@ export function feedWal(
 /** Entries of an old WAL file that cannot leave it otherwise, once more into the newest file. */
 export function copyForward(
   parts: StorageParts,
-  log: GroupLogState,
+  log: ShardLogState,
   from: number,
   to: number,
 ): void {
@@ -66,7 +67,7 @@ export function copyForward(
     parts.wal.reply({
       type: 'append',
       request: {
-        group: log.group,
+        shard: log.shard,
         replicaId: log.replicaId,
         log,
         drop: false,

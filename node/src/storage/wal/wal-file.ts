@@ -12,7 +12,7 @@ export class WalFile {
   readonly salt: number
   /** Where the next batch begins. */
   position = blockBytes
-  /** Entries of all groups whose only synced place is this file, and their bytes. */
+  /** Entries of all shards whose only synced place is this file, and their bytes. */
   liveEntries = 0
   liveBytes = 0
   /** Reads under way: the file must not be recycled below them. */

@@ -6,7 +6,7 @@
 import { crc32c, readUint64, viewOf, writeUint64 } from '@quorate/protocol'
 import type { Chain } from '@quorate/raft'
 import { formatVersion } from '../folder/format-version.ts'
-import type { GroupId } from '../log/log-entry.ts'
+import type { ShardId } from '../log/log-entry.ts'
 
 export const blockBytes = 4096
 const walMagic = 0x5157_414c
@@ -43,14 +43,14 @@ export const RecordKind = {
 } as const
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind]
 
-/** What a batch did to one group. Records of a batch are obeyed in order. */
+/** What a batch did to one shard. Records of a batch are obeyed in order. */
 export interface DirectoryRecord {
   readonly kind: RecordKind
   /** Entries that are in an older batch too, as entries or as missing: nothing is truncated. */
   readonly copied: boolean
   /** Missing only: nothing proves that the entries were synced. */
   readonly begun: boolean
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   /** Append, missing: of the first entry. Truncate-after, reset-to-snapshot: the index named. */
   readonly index: number
@@ -264,8 +264,8 @@ export function decodeDirectory(
 function writeRecord(view: DataView, position: number, record: DirectoryRecord): void {
   view.setUint8(position, record.kind)
   view.setUint8(position + 1, (record.copied ? copiedFlag : 0) | (record.begun ? begunFlag : 0))
-  view.setUint32(position + 4, record.group.partition)
-  writeUint64(view, position + 8, record.group.topicId)
+  view.setUint32(position + 4, record.shard.partition)
+  writeUint64(view, position + 8, record.shard.topicId)
   writeUint64(view, position + 16, record.replicaId)
   writeUint64(view, position + 24, record.index)
   writeUint64(view, position + 32, record.term)
@@ -299,7 +299,7 @@ function readRecord(view: DataView, position: number): DirectoryRecord {
     kind,
     copied: (flags & copiedFlag) !== 0,
     begun: (flags & begunFlag) !== 0,
-    group: { topicId: readUint64(view, position + 8), partition: view.getUint32(position + 4) },
+    shard: { topicId: readUint64(view, position + 8), partition: view.getUint32(position + 4) },
     replicaId: readUint64(view, position + 16),
     index: readUint64(view, position + 24),
     term: readUint64(view, position + 32),

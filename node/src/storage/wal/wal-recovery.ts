@@ -20,7 +20,7 @@ export interface StorageEvent {
 export interface RecoveredWal {
   readonly files: readonly ScannedFile[]
   readonly lostFiles: readonly LostFile[]
-  /** By replica folder name: group and replica id. */
+  /** By replica folder name: shard and replica id. */
   readonly replicas: ReadonlyMap<string, ReplicaReplay>
   /**
    * Of other replicas that the WAL holds records of, those it says are dropped left out: by name the

@@ -1,11 +1,11 @@
 // The write-ahead log: group commit. An actor with one durable write outstanding; requests that
-// come meanwhile are gathered into the next batch, so under load one sync carries many groups. Calls
+// come meanwhile are gathered into the next batch, so under load one sync carries many shards. Calls
 // back when a request is on disk, in the order requests came. After a failed write it writes no more
 // and the node must stop. Previous stop: storage.ts; files: wal-files.ts; bytes: wal-batch.ts.
 import type { Actor, ActorContext } from '@quorate/actors'
 import type { DiskError } from '../disk/disk.ts'
-import type { GroupLogState } from '../log/group-log.ts'
 import type { LogEntry } from '../log/log-entry.ts'
+import type { ShardLogState } from '../log/shard-log.ts'
 import type { TailRecord } from '../log/tail.ts'
 import { WalBatch, type WalWork } from './wal-batch.ts'
 import type { WalFile } from './wal-file.ts'
@@ -13,7 +13,7 @@ import { WalFiles, type WalFilesOptions } from './wal-files.ts'
 import { BatchKind, type PreviousBatch } from './wal-format.ts'
 
 export interface WalRequest extends WalWork {
-  readonly log: GroupLogState
+  readonly log: ShardLogState
   /** Records that `truncateAfter` removed: their places are needed until this is on disk. */
   readonly cut: readonly TailRecord[]
   written(): void

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { EntryRun } from '../../src/replication/entry-run.ts'
-import { GroupNodes } from '../../src/replication/group-nodes.ts'
+import { ShardNodes } from '../../src/replication/shard-nodes.ts'
 import { logBegin } from '../../src/storage/log/chain.ts'
 
-describe('the nodes of a group', () => {
+describe('the nodes of a shard', () => {
   test('are those of the places as they are now, of configurations and of senders', () => {
     const places = [{ replicaId: 1, nodeId: 'n1' }]
-    const nodes = new GroupNodes(() => places)
+    const nodes = new ShardNodes(() => places)
     expect(nodes.nodeOf(1)).toBe('n1')
     expect(nodes.nodeOf(2)).toBeUndefined()
     places.push({ replicaId: 2, nodeId: 'n2' })
@@ -22,7 +22,7 @@ describe('the nodes of a group', () => {
 
   test('stay known when the places forget them, and never change', () => {
     let places = [{ replicaId: 1, nodeId: 'n1' }]
-    const nodes = new GroupNodes(() => places)
+    const nodes = new ShardNodes(() => places)
     expect(nodes.nodeOf(1)).toBe('n1')
     places = [{ replicaId: 3, nodeId: 'n3' }]
     nodes.learn(1, 'other')

@@ -1,20 +1,20 @@
-// The configuration of one group as its host follows it: which one is committed, where its members
+// The configuration of one shard as its host follows it: which one is committed, where its members
 // live, and the entries that change it. Which change is legal the core decides. Previous stop:
 // raft-host.ts; next: configuration-entry.ts.
 import type { Configuration, RaftEffect } from '@quorate/raft'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { GroupLog } from '../storage/storage.ts'
+import type { ShardLog } from '../storage/storage.ts'
 import type { EntryRun } from './entry-run.ts'
-import type { GroupNodes } from './group-nodes.ts'
+import type { ShardNodes } from './shard-nodes.ts'
 
 type Changed = Extract<RaftEffect<LogEntry>, { type: 'configuration' }>
 
-export class GroupMembers {
-  readonly #log: GroupLog
-  readonly #nodes: GroupNodes
+export class ShardMembers {
+  readonly #log: ShardLog
+  readonly #nodes: ShardNodes
   #committed: Configuration
 
-  constructor(log: GroupLog, nodes: GroupNodes, committed: Configuration) {
+  constructor(log: ShardLog, nodes: ShardNodes, committed: Configuration) {
     this.#log = log
     this.#nodes = nodes
     this.#committed = committed

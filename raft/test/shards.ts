@@ -1,4 +1,4 @@
-// Leaders and groups at the point where a change of members begins, and the steps of one, for the
+// Leaders and shards at the point where a change of members begins, and the steps of one, for the
 // tests of membership.test.ts and removal.test.ts.
 import type { Configuration, ReplicaId } from '../src/index.ts'
 import { makeConfigurationEntry, RaftCluster } from '../src/testing/index.ts'

@@ -1,77 +1,77 @@
-// The question between nodes of how the groups stand that a node leads, and all answers together:
-// which voters are missing in the cluster, and what stopping one node would do. A group no leader
+// The question between nodes of how the shards stand that a node leads, and all answers together:
+// which voters are missing in the cluster, and what stopping one node would do. A shard no leader
 // answers for has none that can be reached.
 import { limits } from '../limits.ts'
 import {
-  type GroupHealth,
   hasVoter,
   losesQuorum,
   missingNodes,
+  type ShardHealth,
   withoutNodesDown,
-} from '../replication/group-health.ts'
-import { type GroupId, type GroupKey, groupKey } from '../storage/log/log-entry.ts'
+} from '../replication/shard-health.ts'
+import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { Broker } from './broker.ts'
 import type { AnswerReader } from './node-answers.ts'
 
-export const groupsQuestion = 'groups'
+export const shardsQuestion = 'groups'
 
-/** A group led on the answering node. */
-export interface LedGroup {
-  readonly group: GroupId
-  readonly health: GroupHealth
+/** A shard led on the answering node. */
+export interface LedShard {
+  readonly shard: ShardId
+  readonly health: ShardHealth
 }
 
-export interface GroupsAnswer {
-  /** Keys of all groups the node leads. */
-  readonly led: readonly GroupKey[]
+export interface ShardsAnswer {
+  /** Keys of all shards the node leads. */
+  readonly led: readonly ShardKey[]
   /** Those with voters that are down or behind, at most `limits.listedGroupsMax`. */
   readonly missing: readonly {
-    readonly key: GroupKey
+    readonly key: ShardKey
     readonly voters: number
     readonly nodes: readonly string[]
   }[]
   readonly missingCount: number
   /** Those that would lose their quorum without the node that was asked about. */
-  readonly critical: readonly GroupKey[]
+  readonly critical: readonly ShardKey[]
 }
 
 /** `without`: a node id, empty when nobody asks about a node. */
-export function groupsHere(
+export function shardsHere(
   broker: Broker,
   without: string,
-  done: (answer: GroupsAnswer) => void,
+  done: (answer: ShardsAnswer) => void,
 ): void {
-  broker.ledGroups((found) => {
-    const groups = found.map(({ group, health }) => ({
-      group,
+  broker.ledShards((found) => {
+    const shards = found.map(({ shard, health }) => ({
+      shard,
       health: withoutNodesDown(health, (node) => broker.isUp(node)),
     }))
-    const missing = groups.filter(({ health }) => missingNodes(health).length > 0)
+    const missing = shards.filter(({ health }) => missingNodes(health).length > 0)
     done({
-      led: groups.map(({ group }) => groupKey(group)),
-      missing: missing.slice(0, limits.listedGroupsMax).map(({ group, health }) => ({
-        key: groupKey(group),
+      led: shards.map(({ shard }) => shardKey(shard)),
+      missing: missing.slice(0, limits.listedGroupsMax).map(({ shard, health }) => ({
+        key: shardKey(shard),
         voters: health.voters.length,
         nodes: missingNodes(health),
       })),
       missingCount: missing.length,
-      critical: groups
+      critical: shards
         .filter(({ health }) => hasVoter(health, without) && losesQuorum(health, without))
-        .map(({ group }) => groupKey(group)),
+        .map(({ shard }) => shardKey(shard)),
     })
   })
 }
 
 /** From every node that answers. */
-export function gatherGroups(
+export function gatherShards(
   broker: Broker,
   without: string,
-  done: (answer: GroupsAnswer) => void,
+  done: (answer: ShardsAnswer) => void,
 ): void {
-  const answers: GroupsAnswer[] = []
+  const answers: ShardsAnswer[] = []
   const nodes = broker.nodeIds()
   let open = nodes.length
-  const settle = (answer: GroupsAnswer | undefined) => {
+  const settle = (answer: ShardsAnswer | undefined) => {
     if (answer !== undefined) answers.push(answer)
     open -= 1
     if (open > 0) return
@@ -83,16 +83,16 @@ export function gatherGroups(
     })
   }
   for (const node of nodes) {
-    if (node === broker.node) groupsHere(broker, without, settle)
+    if (node === broker.node) shardsHere(broker, without, settle)
     else {
-      broker.askNode(node, groupsQuestion, { without }, groupsAnswer, (outcome) =>
+      broker.askNode(node, shardsQuestion, { without }, shardsAnswer, (outcome) =>
         settle('value' in outcome ? outcome.value : undefined),
       )
     }
   }
 }
 
-const groupsAnswer: AnswerReader<GroupsAnswer> = (answer) => {
+const shardsAnswer: AnswerReader<ShardsAnswer> = (answer) => {
   if (typeof answer !== 'object' || answer === null) return undefined
   const { led, missing, missingCount, critical } = answer as Record<string, unknown>
   const readable =
@@ -106,7 +106,7 @@ function areTexts(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((each) => typeof each === 'string')
 }
 
-function isMissing(value: unknown): value is GroupsAnswer['missing'][number] {
+function isMissing(value: unknown): value is ShardsAnswer['missing'][number] {
   if (typeof value !== 'object' || value === null) return false
   const { key, voters, nodes } = value as Record<string, unknown>
   return typeof key === 'string' && typeof voters === 'number' && areTexts(nodes)

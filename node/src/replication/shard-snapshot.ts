@@ -1,4 +1,4 @@
-// A group's snapshot in bytes, as a leader sends it to a replica that needs more than the log still
+// A shard's snapshot in bytes, as a leader sends it to a replica that needs more than the log still
 // holds: the machine's state at log start, the place in the log it belongs to, and a committed
 // configuration with the nodes of its members. Made and checked piece by piece. Knows nothing of
 // what the state means. Made by snapshot-source.ts; read by snapshot-intake.ts.

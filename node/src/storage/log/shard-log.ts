@@ -1,22 +1,22 @@
-// One group's log as the node sees it: segments (committed, on disk), then the tail (in the WAL and
+// One shard's log as the node sees it: segments (committed, on disk), then the tail (in the WAL and
 // mostly in memory). Entries appear with `append` at once and become durable later. Synchronous but
 // for reads of what is no longer in memory. Changed by storage.ts, wal.ts and segment-writer.ts;
-// read by the replication host and the partition actor through the GroupLog interface.
+// read by the replication host and the partition actor through the ShardLog interface.
 import type { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { LogHole } from '../repair/log-hole.ts'
 import { LogHoles } from '../repair/log-holes.ts'
 import type { Segment } from '../segments/segment.ts'
 import type { MovedConfiguration } from '../segments/segment-move.ts'
-import type { GroupId, GroupKey, LogEntry } from './log-entry.ts'
-import { groupKey } from './log-entry.ts'
+import type { LogEntry, ShardId, ShardKey } from './log-entry.ts'
+import { shardKey } from './log-entry.ts'
 import type { LogReader } from './log-reader.ts'
 import type {
-  GroupLog,
   ReadDone,
   ReadFrom,
   ReadLimit,
   SegmentSummary,
+  ShardLog,
   TimedOffset,
 } from './log-view.ts'
 import { type LogMark, Tail, type TailRecord } from './tail.ts'
@@ -25,18 +25,18 @@ import { type LogMark, Tail, type TailRecord } from './tail.ts'
 export interface LogOwner {
   readonly reader: LogReader
   /** A read found damage that was not known. */
-  holeFound(log: GroupLogState, hole: LogHole): void
+  holeFound(log: ShardLogState, hole: LogHole): void
   /** A segment may be due. */
-  committed(log: GroupLogState): void
+  committed(log: ShardLogState): void
   dropBelow(
-    log: GroupLogState,
+    log: ShardLogState,
     index: number,
     done: (error: Error | undefined, startIndex: number) => void,
   ): void
 }
 
 export interface RestoredLog {
-  readonly group: GroupId
+  readonly shard: ShardId
   readonly replicaId: number
   readonly folder: string
   readonly start: LogMark
@@ -56,9 +56,9 @@ function memoryOf({ sizeBytes, missing }: LogEntry): number {
   return missing === true ? sizeBytes : sizeBytes + entryMemoryBytes
 }
 
-export class GroupLogState implements GroupLog {
-  readonly group: GroupId
-  readonly key: GroupKey
+export class ShardLogState implements ShardLog {
+  readonly shard: ShardId
+  readonly key: ShardKey
   readonly replicaId: number
   /** Of the replica's files. */
   readonly folder: string
@@ -89,8 +89,8 @@ export class GroupLogState implements GroupLog {
   #owner: LogOwner | undefined
 
   constructor(restored: RestoredLog) {
-    this.group = restored.group
-    this.key = groupKey(restored.group)
+    this.shard = restored.shard
+    this.key = shardKey(restored.shard)
     this.replicaId = restored.replicaId
     this.folder = restored.folder
     this.#start = restored.start

@@ -1,6 +1,6 @@
-// How a group stands, as its leader sees it: who votes, and who of them is up and has what is
+// How a shard stands, as its leader sees it: who votes, and who of them is up and has what is
 // committed. From it follows what stopping one node would do. Pure. Asked for `cluster status` and
-// `cluster can-stop`; next stop: handlers/groups.ts.
+// `cluster can-stop`; next stop: handlers/shards.ts.
 import type { RaftInspection, ReplicaId } from '@quorate/raft'
 
 export interface Voter {
@@ -11,7 +11,7 @@ export interface Voter {
   readonly current: boolean
 }
 
-export interface GroupHealth {
+export interface ShardHealth {
   readonly voters: readonly Voter[]
   /** Voters of before while the configuration changes: a decision needs both. */
   readonly outgoing: readonly Voter[]
@@ -20,18 +20,18 @@ export interface GroupHealth {
 /** The question as a replica's actor gets it; only a leader has an answer. */
 export interface HealthMessage {
   readonly type: 'health'
-  respond(health: GroupHealth | undefined): void
+  respond(health: ShardHealth | undefined): void
 }
 
 /** Entries that may still be on their way to a replica that keeps up under load. */
 const lagMax = 256
 
-export function groupHealth(
+export function shardHealth(
   raft: RaftInspection,
   nodeOf: (replica: ReplicaId) => string | undefined,
   nowMs: number,
   silenceMsMax: number,
-): GroupHealth | undefined {
+): ShardHealth | undefined {
   if (raft.role !== 'leader') return undefined
   const voter = (replicaId: ReplicaId): Voter => {
     const nodeId = nodeOf(replicaId)
@@ -50,9 +50,9 @@ export function groupHealth(
 
 /** A voter on a node that is down was heard of a moment ago and counts no more. */
 export function withoutNodesDown(
-  { voters, outgoing }: GroupHealth,
+  { voters, outgoing }: ShardHealth,
   isUp: (nodeId: string) => boolean,
-): GroupHealth {
+): ShardHealth {
   const here = (voter: Voter): Voter => {
     const isDown = voter.nodeId !== undefined && !isUp(voter.nodeId)
     return isDown ? { ...voter, current: false } : voter
@@ -60,8 +60,8 @@ export function withoutNodesDown(
   return { voters: voters.map(here), outgoing: outgoing.map(here) }
 }
 
-/** The group could decide nothing without the node. Voters that are not current do not count. */
-export function losesQuorum({ voters, outgoing }: GroupHealth, nodeId: string): boolean {
+/** The shard could decide nothing without the node. Voters that are not current do not count. */
+export function losesQuorum({ voters, outgoing }: ShardHealth, nodeId: string): boolean {
   return [voters, outgoing].some((half) => {
     const left = half.filter((voter) => voter.current && voter.nodeId !== nodeId)
     return half.length > 0 && left.length <= half.length / 2
@@ -69,12 +69,12 @@ export function losesQuorum({ voters, outgoing }: GroupHealth, nodeId: string): 
 }
 
 /** Nodes of voters that are down or behind. */
-export function missingNodes({ voters, outgoing }: GroupHealth): string[] {
+export function missingNodes({ voters, outgoing }: ShardHealth): string[] {
   const missing = [...voters, ...outgoing].filter(({ current }) => !current)
   const names = missing.map(({ nodeId, replicaId }) => nodeId ?? `replica ${replicaId}`)
   return [...new Set(names)].sort()
 }
 
-export function hasVoter({ voters, outgoing }: GroupHealth, nodeId: string): boolean {
+export function hasVoter({ voters, outgoing }: ShardHealth, nodeId: string): boolean {
   return [...voters, ...outgoing].some((voter) => voter.nodeId === nodeId)
 }

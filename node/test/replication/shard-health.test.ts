@@ -1,12 +1,12 @@
 import type { ProgressInspection, RaftInspection } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
 import {
-  type GroupHealth,
-  groupHealth,
   hasVoter,
   losesQuorum,
   missingNodes,
-} from '../../src/replication/group-health.ts'
+  type ShardHealth,
+  shardHealth,
+} from '../../src/replication/shard-health.ts'
 
 function leader(
   peers: readonly Partial<ProgressInspection>[],
@@ -17,9 +17,9 @@ function leader(
 }
 
 const nodeOf = (replica: number) => (replica === 9 ? undefined : `n${replica}`)
-const health = (raft: RaftInspection) => groupHealth(raft, nodeOf, 10_000, 900)!
+const health = (raft: RaftInspection) => shardHealth(raft, nodeOf, 10_000, 900)!
 
-describe('the health of a group', () => {
+describe('the health of a shard', () => {
   test('counts as current who was heard of lately and has nearly everything committed', () => {
     const raft = leader(
       [
@@ -45,7 +45,7 @@ describe('the health of a group', () => {
 
   test('is told by the leader alone', () => {
     const raft = { ...leader([], { voters: [1] }), role: 'follower' } as const
-    expect(groupHealth(raft, nodeOf, 0, 900)).toBeUndefined()
+    expect(shardHealth(raft, nodeOf, 0, 900)).toBeUndefined()
   })
 })
 
@@ -56,24 +56,24 @@ describe('without a node', () => {
       nodeId: `n${replicaId}`,
       current: current.includes(String(replicaId)),
     }))
-  const group = (voters: string, outgoing?: string): GroupHealth => ({
+  const shard = (voters: string, outgoing?: string): ShardHealth => ({
     voters: half(voters),
     outgoing: outgoing === undefined ? [] : half(outgoing),
   })
 
   test.each([
-    [group('123'), 'n1', false],
-    [group('12'), 'n1', true],
-    [group('12'), 'n3', false],
-    [group('1'), 'n3', true],
-    [group('123', '123'), 'n2', false],
-    [group('123', '23'), 'n2', true],
-    [group('123', '23'), 'n1', false],
-  ])('%# a group keeps or loses its quorum, in both halves of a change', (health, node, loses) => {
+    [shard('123'), 'n1', false],
+    [shard('12'), 'n1', true],
+    [shard('12'), 'n3', false],
+    [shard('1'), 'n3', true],
+    [shard('123', '123'), 'n2', false],
+    [shard('123', '23'), 'n2', true],
+    [shard('123', '23'), 'n1', false],
+  ])('%# a shard keeps or loses its quorum, in both halves of a change', (health, node, loses) => {
     expect(losesQuorum(health, node)).toBe(loses)
   })
 
-  test('a group of one replica is lost with it', () => {
+  test('a shard of one replica is lost with it', () => {
     const alone = { voters: half('1').slice(0, 1), outgoing: [] }
     expect(losesQuorum(alone, 'n1')).toBe(true)
     expect(losesQuorum(alone, 'n2')).toBe(false)

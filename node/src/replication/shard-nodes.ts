@@ -1,5 +1,5 @@
-// Where each replica of one group lives. Learned from what is at hand: the places in the metadata,
-// the configuration entries of the group's own log, and the sender of a message. A replica never
+// Where each replica of one shard lives. Learned from what is at hand: the places in the metadata,
+// the configuration entries of the shard's own log, and the sender of a message. A replica never
 // moves to another node, so what was learned once stays true. Used by raft-host.ts for every message.
 import type { ReplicaId } from '@quorate/raft'
 import { decodeConfiguration } from '../storage/log/configuration-entry.ts'
@@ -10,9 +10,9 @@ export interface Place {
   readonly nodeId: string
 }
 
-export class GroupNodes {
+export class ShardNodes {
   readonly #known = new Map<ReplicaId, string>()
-  /** The group's places as the metadata have them now; asked when a replica is not known. */
+  /** The shard's places as the metadata have them now; asked when a replica is not known. */
   readonly #places: () => Iterable<Place>
 
   constructor(places: () => Iterable<Place>) {
