@@ -5,7 +5,7 @@ import { Simulation } from '../src/testing/index.ts'
 import { Timer, Timers } from '../src/timers.ts'
 import { world } from './support/world.ts'
 
-class Probe extends Timer {
+class Alarm extends Timer {
   readonly name: number
   readonly fired: (name: number) => void
 
@@ -109,7 +109,7 @@ describe('timers', () => {
     }
     const timers = new Timers(host)
     const fired: number[] = []
-    const timer = new Probe(0, () => fired.push(simulation.nowMs))
+    const timer = new Alarm(0, () => fired.push(simulation.nowMs))
     for (let i = 0; i < 1_000; i += 1) {
       timers.arm(timer, 600)
       simulation.runUntil(simulation.nowMs + 1)
@@ -125,7 +125,7 @@ describe('timers', () => {
     const timers = new Timers(simulation.host('h'))
     const fired: number[] = []
     const delayMs = 2 ** 31 * 3
-    timers.arm(new Probe(0, () => fired.push(simulation.nowMs)), delayMs)
+    timers.arm(new Alarm(0, () => fired.push(simulation.nowMs)), delayMs)
     simulation.runUntil(delayMs - 1)
     expect(fired).toEqual([])
     simulation.runUntil(delayMs)
@@ -146,7 +146,7 @@ describe('timers', () => {
         const fired: string[] = []
         const expected: { at: number; order: number; name: number }[] = []
         const note = (name: number) => fired.push(`${name}@${simulation.nowMs}`)
-        const probes = Array.from({ length: 7 }, (_, name) => new Probe(name, note))
+        const alarms = Array.from({ length: 7 }, (_, name) => new Alarm(name, note))
         let order = 0
         for (const { waitMs, timer, delayMs } of steps) {
           simulation.runUntil(simulation.nowMs + waitMs)
@@ -154,9 +154,9 @@ describe('timers', () => {
           const index = expected.findIndex(({ name, at }) => name === timer && at > now)
           // What is due at this very moment has fired: runUntil includes its end.
           if (index >= 0) expected.splice(index, 1)
-          if (delayMs === undefined) timers.cancel(probes[timer]!)
+          if (delayMs === undefined) timers.cancel(alarms[timer]!)
           else {
-            timers.arm(probes[timer]!, delayMs + 1)
+            timers.arm(alarms[timer]!, delayMs + 1)
             expected.push({ at: now + delayMs + 1, order, name: timer })
             order += 1
           }

@@ -239,8 +239,8 @@ describe('leaders', () => {
     world.until(() => sender.settled)
     expect(sent.outcome!.atMs - startMs).toBeGreaterThanOrEqual(300)
     expect(sent.outcome!.atMs - startMs).toBeLessThan(320)
-    const probes = cluster.requestsOf('leader')
-    expect(probes.map(({ node }) => node.id)).not.toContain('n1')
+    const questions = cluster.requestsOf('leader')
+    expect(questions.map(({ node }) => node.id)).not.toContain('n1')
     expect(texts(topic)).toEqual(['before', 'after'])
   })
 

@@ -47,7 +47,7 @@ export const raftProbes = {
     'raft.pre-vote-refused': 'a pre-vote is refused that might have been given',
     'raft.append-one-entry': 'an append carries one entry',
     'raft.append-left-out': 'a peer gets no append now, as if only a minimal quorum were fed',
-    'raft.window-given-up': 'a peer is probed again although its window is fine',
+    'raft.window-given-up': 'a peer gets trial appends again although its window is fine',
     'raft.heartbeat-left-out': 'a peer gets no heartbeat this time',
     'raft.commit-later': 'a follower leaves the commit index of an append for the next message',
     'raft.snapshot-chunk-small': 'a piece of a snapshot has 100 bytes',

@@ -1,6 +1,6 @@
 // What a leader knows of one peer: how far its log agrees, what is on its way to it, and when it
 // was last heard. Bookkeeping only: it decides when the next append may leave, replication.ts builds
-// and sends it. Probe sends one append at a time until a point of agreement is found; replicate
+// and sends it. State `probe` sends one append at a time until a point of agreement is found; replicate
 // sends ahead of the replies, within a window of messages and bytes.
 // A peer that needs a snapshot gets no appends until it holds it (snapshot-transfer.ts).
 import type { Fence } from './fence.ts'
@@ -32,7 +32,7 @@ export class Progress {
   unprovenSession = 0
   /** The ReadIndex position that proves it: a late reply of an ended session cannot carry it. */
   provingPosition = 0
-  /** Probe: an append is on its way, and nothing more is sent until its answer. */
+  /** In state `probe`: an append is on its way, and nothing more is sent until its answer. */
   paused = false
   /** Last time `reached` rose or something was sent into an empty window. */
   movedMs: number
@@ -120,7 +120,7 @@ export class Progress {
 
   /**
    * The peer refused an append that followed `rejected`; its log may agree up to `agreed`. False
-   * for a late refusal: of a point known to match, of one not sent since, or of another probe.
+   * for a late refusal: of a point known to match, of one not sent since, or of another trial append.
    */
   refused(rejected: number, agreed: number): boolean {
     if (this.state === 'snapshot' || rejected <= this.reached || rejected >= this.next) return false

@@ -36,7 +36,7 @@ function progressOf(leadership: Leadership, peer: ReplicaId): Progress | undefin
   return undefined
 }
 
-/** Sends what the peer's window has room for. A probe leaves even when it carries nothing. */
+/** Sends what the peer's window has room for. A trial append leaves even when it carries nothing. */
 export function sendAppends<Entry extends RaftEntry>(raft: Raft<Entry>, progress: Progress): void {
   const { log, options } = raft
   while (progress.maySend(options)) {
@@ -209,7 +209,7 @@ function agreedIndex<Entry extends RaftEntry>(raft: Raft<Entry>, reply: AppendRe
 }
 
 /**
- * Called with each heartbeat reply. A probe or the end of the window may have been lost: a probe is
+ * Called with each heartbeat reply. A trial append or the end of the window may be lost: a trial is
  * sent again, and behind a window that does not move an empty append asks how far the peer is. So it
  * does while the peer cannot read all it has: the ack that follows its repair may have been lost.
  */

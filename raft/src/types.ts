@@ -156,7 +156,7 @@ export interface AppendReply {
   readonly success: boolean
   /**
    * Success: last index known to equal the leader's log, synced, and without a hole up to it.
-   * Reject: hint to probe next.
+   * Reject: hint where to try next.
    */
   readonly match: number
   /** Success: as `match`, holes included, so at least `match`. Moves the window, never counts. */

@@ -237,7 +237,7 @@ describe('progress of a peer', () => {
     fc.assert(fc.property(schedules, play), { numRuns: 500 })
   })
 
-  test('probing ends: each refusal of a probe lowers the point it starts from', () => {
+  test('the search ends: each refusal of a trial append lowers the point it starts from', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 200 }),

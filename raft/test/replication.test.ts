@@ -65,7 +65,7 @@ describe('the window of a peer', () => {
 })
 
 describe('a peer whose log differs', () => {
-  test('is probed with one append at a time until a point of agreement is found', () => {
+  test('is tried with one append at a time until a point of agreement is found', () => {
     const solo = new Solo({ log: [1, 1, 1] })
     solo.becomeLeader()
     expect(appends(solo.propose('own'), 2)).toEqual([[4, 1]])
@@ -119,7 +119,7 @@ describe('a peer whose log differs', () => {
 })
 
 describe('messages that are lost', () => {
-  test('a probe is sent again after a heartbeat reply', () => {
+  test('a trial append is sent again after a heartbeat reply', () => {
     const solo = new Solo()
     solo.becomeLeader()
     solo.propose('own')
@@ -152,7 +152,7 @@ describe('a peer that restarts', () => {
     return solo
   }
 
-  test('is probed again once its new session has confirmed a new heartbeat', () => {
+  test('is tried again once its new session has confirmed a new heartbeat', () => {
     const solo = restartedPeer()
     expect(solo.receive(2, heartbeatReply(1, 0, { index: 2, term: 1 }, reborn))).toEqual([])
     expect(progress(solo, 2).match).toBe(2)

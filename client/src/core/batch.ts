@@ -3,7 +3,7 @@
 // settled in delivery.ts.
 import type { QuorateError, RecordHeader, RecordInput } from '@quorate/protocol'
 import { batchHeaderBytes } from '@quorate/protocol'
-import type { Watched } from './probe.ts'
+import type { Watched } from './silence-watch.ts'
 
 export interface PendingRecord extends RecordInput {
   readonly topic: string

@@ -1,4 +1,4 @@
-// The client without promises: joins connections, routes, probes and calls, and passes what changes
+// The client without promises: joins connections, routes, silence watch and calls, and passes what changes
 // on to producers and readers. Runs as it is on real links (connect.ts) and simulated ones
 // (testing/).
 import type { QuorateError } from '@quorate/protocol'
@@ -7,18 +7,18 @@ import { Calls } from './calls.ts'
 import { Connections } from './connections.ts'
 import type { CoreParts } from './delivery.ts'
 import type { Environment } from './environment.ts'
-import { SilenceProbe } from './probe.ts'
 import type { ProducerSettings } from './producer-core.ts'
 import { ProducerCore } from './producer-core.ts'
 import { ReaderCore } from './reader.ts'
 import type { ReaderListener, ReaderSettings } from './reader-settings.ts'
 import { Routing } from './routing.ts'
+import { SilenceWatch } from './silence-watch.ts'
 
 export class ClientCore {
   readonly environment: Environment
   readonly #connections: Connections
   readonly #routing: Routing
-  readonly #probe: SilenceProbe
+  readonly #silence: SilenceWatch
   readonly #calls: Calls
   readonly #parts: CoreParts
   readonly #producers = new Set<ProducerCore>()
@@ -52,13 +52,13 @@ export class ClientCore {
         for (const each of this.#users()) each.topicFailed(topic, error)
       },
     })
-    this.#probe = new SilenceProbe(environment, this.#connections, this.#routing)
+    this.#silence = new SilenceWatch(environment, this.#connections, this.#routing)
     this.#calls = new Calls(environment, this.#connections)
     this.#parts = {
       environment,
       connections: this.#connections,
       routing: this.#routing,
-      probe: this.#probe,
+      silence: this.#silence,
     }
   }
 
@@ -109,7 +109,7 @@ export class ClientCore {
     for (const producer of [...this.#producers]) producer.destroy()
     for (const reader of [...this.#readers]) reader.close()
     this.#calls.close()
-    this.#probe.close()
+    this.#silence.close()
     this.#routing.close()
     this.#connections.close()
   }

@@ -19,9 +19,9 @@ import type { Environment } from './environment.ts'
 import type { Identity } from './identity.ts'
 import type { Lane } from './lane.ts'
 import { Outbox } from './outbox.ts'
-import type { SilenceProbe } from './probe.ts'
 import { RequestGate } from './request-gate.ts'
 import type { Routing } from './routing.ts'
+import type { SilenceWatch } from './silence-watch.ts'
 import { writeResults } from './write-reply.ts'
 
 export interface DeliveryOptions {
@@ -47,7 +47,7 @@ export interface CoreParts {
   readonly environment: Environment
   readonly connections: Connections
   readonly routing: Routing
-  readonly probe: SilenceProbe
+  readonly silence: SilenceWatch
 }
 
 export class Delivery {
@@ -244,7 +244,7 @@ export class Delivery {
     // Settling some batches may have ended others, even the producer: those are not sent any more.
     const batches = this.#closed ? [] : formed.filter((batch) => !batch.settled)
     if (batches.length === 0) return
-    const { environment, connections, probe } = this.#parts
+    const { environment, connections, silence } = this.#parts
     const { host, limits } = environment
     const sentMs = host.monotonicMs()
     const dueMs = sentMs + limits.silenceMs
@@ -256,7 +256,7 @@ export class Delivery {
       batch.last = attempt
     }
     this.#gate.begin(address)
-    probe.watch(attempt)
+    silence.watch(attempt)
     const payload = encodeWriteRequest(
       batches.map(({ topicId, partition, bytes }) => {
         return { topicId, partition, batch: chunksOf(bytes) }
@@ -276,7 +276,7 @@ export class Delivery {
     reply: LinkMessage | undefined,
   ): void {
     const { address, batches } = attempt
-    this.#parts.probe.forget(attempt)
+    this.#parts.silence.forget(attempt)
     this.#gate.end(address)
     if (this.#closed) return
     const results = reply === undefined ? undefined : writeResults(reply, batches)

@@ -3,7 +3,7 @@
 import type { TimerHandle } from '@quorate/actors'
 import type { BatchHeader, Chunks } from '@quorate/protocol'
 import type { Backoff } from './backoff.ts'
-import type { Watched } from './probe.ts'
+import type { Watched } from './silence-watch.ts'
 
 /** A batch on its way from a fetch to the reader's caller. */
 export interface FetchedBatch {

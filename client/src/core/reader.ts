@@ -21,9 +21,9 @@ import { fetchReplyOf } from './fetch-reply.ts'
 import { FetchedBuffer } from './fetched-buffer.ts'
 import type { FetchedBatch } from './partition-reader.ts'
 import { PartitionReader } from './partition-reader.ts'
-import type { Watched } from './probe.ts'
 import type { ReaderListener, ReaderSettings } from './reader-settings.ts'
 import type { TopicRoute } from './routing.ts'
+import type { Watched } from './silence-watch.ts'
 import { StartFinder } from './start-finder.ts'
 
 /** Of a provoked fetch. */
@@ -264,7 +264,7 @@ export class ReaderCore {
   }
 
   #fetch(reader: PartitionReader, address: string, nowMs: number): void {
-    const { environment, connections, probe } = this.#parts
+    const { environment, connections, silence } = this.#parts
     const { fetchBytes, silenceMs, callAttemptMs, fetchWaitMs: usualWaitMs } = environment.limits
     const isShort = environment.probe.provoke('client.fetch-wait-short')
     const fetchWaitMs = isShort ? shortWaitMs : usualWaitMs
@@ -276,7 +276,7 @@ export class ReaderCore {
       partitions: [reader],
     }
     reader.attempt = attempt
-    probe.watch(attempt)
+    silence.watch(attempt)
     const maxBytes = Math.min(fetchBytes, this.#settings.maxBufferedBytes)
     const request = { topicId, partition, offset: reader.position!, maxBytes, waitMs: fetchWaitMs }
     const payload = joinChunks(encodeFetchRequest(request))
@@ -289,7 +289,7 @@ export class ReaderCore {
   }
 
   #abandon(reader: PartitionReader): void {
-    if (reader.attempt !== undefined) this.#parts.probe.forget(reader.attempt)
+    if (reader.attempt !== undefined) this.#parts.silence.forget(reader.attempt)
     reader.attempt = undefined
   }
 

@@ -1,5 +1,5 @@
 // Who leads which partition, as far as the client knows. Keeps one route per topic name, joins what
-// routes, write replies, probes and pushed events say (a higher term wins), and reads a route again,
+// routes, write replies, other nodes and pushed events say (a higher term wins), and reads a route again,
 // with pauses, for as long as somebody asks. A name created again is another topic with a higher
 // id. Tells its listener what changed; batches and fetches are sent elsewhere (delivery.ts,
 // reader.ts).

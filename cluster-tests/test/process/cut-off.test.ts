@@ -5,7 +5,7 @@ import type { PlannedCluster, ProxyMode } from 'quorate/laboratory'
 import { differences } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { compareWithPartition, SteadyProducer } from '../../src/process/steady-producer.ts'
-import { isProbe, StaleLeaderProbe } from './stale-leader.ts'
+import { isStaleWrite, StaleLeaderWriter } from './stale-leader.ts'
 import { plannedCluster } from './support.ts'
 
 const gapMsMax = 10_000
@@ -34,12 +34,12 @@ test.for([
     const { topicId } = await client.admin.createTopic('orders')
     const leader = await cluster.leaderOf(client, 'orders', 0)
     const producer = new SteadyProducer(client, 'orders', 0)
-    const probe = await StaleLeaderProbe.open(leader.address, topicId, 0)
+    const writer = await StaleLeaderWriter.open(leader.address, topicId, 0)
     await cluster.waitUntil('records flow', () => producer.acknowledged.length >= 100)
 
     const cutAtMs = performance.now()
     await cut(cluster, leader.id, 'drop')
-    probe.send(50)
+    writer.send(50)
     await cluster.waitUntil(
       'records flow again',
       () => producer.acknowledgedSince(cutAtMs) >= 100,
@@ -50,14 +50,14 @@ test.for([
     expect(producer.longestGapMs(cutAtMs)).toBeLessThan(gapMsMax)
 
     await cut(cluster, leader.id, 'pass')
-    await cluster.waitUntil('the old leader answered', () => probe.results.length === probe.sent)
-    expect(probe.acknowledged).toEqual([])
+    await cluster.waitUntil('the old leader answered', () => writer.results.length === writer.sent)
+    expect(writer.acknowledged).toEqual([])
 
     await cluster.ready(leader)
     await producer.stop()
-    probe.close()
+    writer.close()
     expect(producer.refused).toEqual([])
-    expect(await compareWithPartition(client, producer, isProbe)).toEqual([])
+    expect(await compareWithPartition(client, producer, isStaleWrite)).toEqual([])
     await cluster.waitUntil('all replicas are equal', async () => {
       return differences(await cluster.describe(client, 'orders'), 3).length === 0
     })

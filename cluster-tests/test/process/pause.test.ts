@@ -4,7 +4,7 @@
 import { differences } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { compareWithPartition, SteadyProducer } from '../../src/process/steady-producer.ts'
-import { isProbe, StaleLeaderProbe } from './stale-leader.ts'
+import { isStaleWrite, StaleLeaderWriter } from './stale-leader.ts'
 import { plannedCluster } from './support.ts'
 
 const gapMsMax = 10_000
@@ -15,7 +15,7 @@ test('a leader that was stopped and continued acknowledges nothing in its old te
   const client = await cluster.connect()
   const { topicId } = await client.admin.createTopic('orders')
   const leader = await cluster.leaderOf(client, 'orders', 0)
-  const probe = await StaleLeaderProbe.open(leader.address, topicId, 0)
+  const writer = await StaleLeaderWriter.open(leader.address, topicId, 0)
   const producer = new SteadyProducer(client, 'orders', 0)
   await cluster.waitUntil('records flow', () => producer.acknowledged.length >= 100)
 
@@ -30,16 +30,16 @@ test('a leader that was stopped and continued acknowledges nothing in its old te
   )
   expect(producer.longestGapMs(stoppedAtMs)).toBeLessThan(gapMsMax)
 
-  probe.send(50)
+  writer.send(50)
   leader.signal('SIGCONT')
-  await cluster.waitUntil('the old leader answered', () => probe.results.length === probe.sent)
-  expect(probe.acknowledged).toEqual([])
+  await cluster.waitUntil('the old leader answered', () => writer.results.length === writer.sent)
+  expect(writer.acknowledged).toEqual([])
 
   await cluster.ready(leader)
   await producer.stop()
-  probe.close()
+  writer.close()
   expect(producer.refused).toEqual([])
-  expect(await compareWithPartition(client, producer, isProbe)).toEqual([])
+  expect(await compareWithPartition(client, producer, isStaleWrite)).toEqual([])
   await cluster.waitUntil('all replicas are equal', async () => {
     return differences(await cluster.describe(client, 'orders'), 3).length === 0
   })

@@ -3,7 +3,7 @@
 import { chunksOf, encodeBatch, type WriteResult } from '@quorate/protocol'
 import { RawConnection } from '../../src/process/raw-connection.ts'
 
-export class StaleLeaderProbe {
+export class StaleLeaderWriter {
   readonly #connection: RawConnection
   readonly #topicId: number
   readonly #partition: number
@@ -20,8 +20,8 @@ export class StaleLeaderProbe {
     address: string,
     topicId: number,
     partition: number,
-  ): Promise<StaleLeaderProbe> {
-    return new StaleLeaderProbe(await RawConnection.connect(address), topicId, partition)
+  ): Promise<StaleLeaderWriter> {
+    return new StaleLeaderWriter(await RawConnection.connect(address), topicId, partition)
   }
 
   get sent(): number {
@@ -43,7 +43,7 @@ export class StaleLeaderProbe {
   send(count: number): void {
     for (let index = 0; index < count; index++) {
       this.#sent += 1
-      const value = new TextEncoder().encode(`${probePrefix}${this.#sent}`)
+      const value = new TextEncoder().encode(`${stalePrefix}${this.#sent}`)
       const record = { key: null, value, headers: [], timestampMs: Date.now() }
       const fields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
       const batch = chunksOf(encodeBatch([record], fields))
@@ -57,8 +57,8 @@ export class StaleLeaderProbe {
   }
 }
 
-const probePrefix = 'probe-'
+const stalePrefix = 'stale-'
 
-export function isProbe(value: string): boolean {
-  return value.startsWith(probePrefix)
+export function isStaleWrite(value: string): boolean {
+  return value.startsWith(stalePrefix)
 }

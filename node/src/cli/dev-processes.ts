@@ -41,7 +41,7 @@ const stopTimeoutMs = 15_000
 const pollMs = 40
 /** Of a node that may be away for hours. */
 const backPollMs = 500
-const probeTimeoutMs = 1000
+const readinessTimeoutMs = 1000
 
 export class DevProcesses {
   readonly nodes: readonly DevNode[]
@@ -218,13 +218,17 @@ function hasEnded(child: ChildProcess): boolean {
 
 function answersReady(address: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const probe = request(`http://${address}/readyz`, { timeout: probeTimeoutMs }, (response) => {
-      response.resume()
-      resolve(response.statusCode === 200)
-    })
-    probe.on('error', () => resolve(false))
-    probe.on('timeout', () => probe.destroy())
-    probe.end()
+    const readiness = request(
+      `http://${address}/readyz`,
+      { timeout: readinessTimeoutMs },
+      (response) => {
+        response.resume()
+        resolve(response.statusCode === 200)
+      },
+    )
+    readiness.on('error', () => resolve(false))
+    readiness.on('timeout', () => readiness.destroy())
+    readiness.end()
   })
 }
 

@@ -383,7 +383,7 @@ export class NodeStorage implements Storage {
     const { firstIndex, lastIndex } = range
     if (firstIndex === undefined || lastIndex === undefined) return
     if (segment === undefined) this.#checkpoints.damaged(log, firstIndex)
-    else this.#parts.reader.probe(log, firstIndex, lastIndex)
+    else this.#parts.reader.findHoles(log, firstIndex, lastIndex)
   }
 
   #fail(error: DiskError): void {

@@ -179,7 +179,7 @@ class Model {
 describe('the cluster router against a slow model', () => {
   // Guarantee 34.
   test('serves every plain subscriber once and of each queue group one, at most once always', () => {
-    const probe = fc.record({
+    const sample = fc.record({
       do: fc.constant('publish' as const),
       settle: fc.constant(true),
       node,
@@ -190,8 +190,8 @@ describe('the cluster router against a slow model', () => {
     fc.assert(
       fc.property(
         fc.array(commandArbitrary, { minLength: 1, maxLength: 60, size: 'max' }),
-        fc.array(probe, { minLength: 1, maxLength: 6, size: 'max' }),
-        (commands, probes) => {
+        fc.array(sample, { minLength: 1, maxLength: 6, size: 'max' }),
+        (commands, samples) => {
           const model = new Model()
           for (const command of commands) model.run(command)
           model.cluster.settle()
@@ -201,7 +201,7 @@ describe('the cluster router against a slow model', () => {
               if (from < to && !model.cluster.isJoined(from, to)) model.cluster.join(from, to)
             }
           }
-          for (const command of probes) model.checkExactly(command)
+          for (const command of samples) model.checkExactly(command)
         },
       ),
       { numRuns: 250 },

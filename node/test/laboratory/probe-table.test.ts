@@ -21,14 +21,9 @@ function productSources(): string[] {
   return ['actors/src', 'raft/src', 'client/src', 'node/src'].flatMap((folder) => {
     const paths = readdirSync(join(repository, folder), { recursive: true, encoding: 'utf8' })
     return paths
-      .filter((path) => path.endsWith('.ts') && !isTable(path))
+      .filter((path) => path.endsWith('.ts') && !notUses.test(path))
       .map((path) => readFileSync(join(repository, folder, path), 'utf8'))
   })
-}
-
-function isTable(path: string): boolean {
-  // The client's core/probe.ts probes servers.
-  return path !== 'core/probe.ts' && notUses.test(path)
 }
 
 describe('the table of probes', () => {

@@ -231,11 +231,11 @@ function checkAgainstReplay(
   const admitted = admission.admit(headerOf(shape), log.timeMs)
   const machine = replayed(leader, replicaLimits)
   const baseOffset = machine.nextOffset
-  const probe = new LogBuilder()
-  probe.previous = log.previous
-  probe.term = log.term
-  probe.timeMs = log.timeMs
-  const entry = probe.records(shape, baseOffset)
+  const scratch = new LogBuilder()
+  scratch.previous = log.previous
+  scratch.term = log.term
+  scratch.timeMs = log.timeMs
+  const entry = scratch.records(shape, baseOffset)
   if (admitted.kind === 'append') {
     expect(admitted.baseOffset).toBe(baseOffset)
     machine.apply(entry)

@@ -264,9 +264,9 @@ describe('creation', () => {
 
 describe('start', () => {
   test('replicas found on disk run; those that must be there and are not are never made anew', () => {
-    const probe = new MetadataBuilder(3)
-    const topicId = probe.create('a', 2).reply!.topicId!
-    const own = probe.machine.assignmentsOf('n1')
+    const scratch = new MetadataBuilder(3)
+    const topicId = scratch.create('a', 2).reply!.topicId!
+    const own = scratch.machine.assignmentsOf('n1')
     const rig = new Rig(new Map([[`${topicId}-0`, own[0]!.replicaId]]), topicId)
     rig.create('a', 2)
     expect(rig.state(topicId, 0)).toBe('running')
@@ -278,10 +278,10 @@ describe('start', () => {
   })
 
   test('a replica that storage found lost is amnesiac, whatever was recorded as executed', () => {
-    const probe = new MetadataBuilder(3)
-    probe.create('a', 1)
+    const scratch = new MetadataBuilder(3)
+    scratch.create('a', 1)
     const rig = new Rig()
-    const { replicaId } = probe.machine.assignmentsOf('n1')[0]!
+    const { replicaId } = scratch.machine.assignmentsOf('n1')[0]!
     rig.lostHere.add(replicaId)
     const topicId = rig.create('a', 1)
     expect(rig.state(topicId)).toBe('amnesiac')
@@ -296,10 +296,10 @@ describe('start', () => {
   })
 
   test('files of a topic deleted meanwhile are removed, and that is told once', () => {
-    const probe = new MetadataBuilder(3)
-    probe.create('a', 2)
+    const scratch = new MetadataBuilder(3)
+    scratch.create('a', 2)
     const files = new Map(
-      probe.machine
+      scratch.machine
         .assignmentsOf('n1')
         .map(({ shard, replicaId }) => [`${shard.topicId}-${shard.partition}`, replicaId]),
     )

@@ -604,14 +604,14 @@ describe('a snapshot', () => {
     rig.host.proposeConfiguration({ voters: [1], learners: [4] })
     rig.settle()
     const extent = { index: 0, term: 0 }
-    for (let probe = rig.sent.at(-1)!.message; probe.type === 'append'; ) {
-      const rejected = probe.previous.index
+    for (let append = rig.sent.at(-1)!.message; append.type === 'append'; ) {
+      const rejected = append.previous.index
       const place = { match: 0, reached: 0, hintTerm: 0, rejected, extent }
       const refusal = { ...place, success: false, recovering: false, session: 5 }
       rig.receive(4, { type: 'append-reply', term: rig.host.term, ...refusal })
       rig.settle()
-      if (rig.sent.at(-1)!.message === probe) break
-      probe = rig.sent.at(-1)!.message
+      if (rig.sent.at(-1)!.message === append) break
+      append = rig.sent.at(-1)!.message
     }
     const sent = rig.sent.at(-1)!
     expect(sent.to).toBe('n4')

@@ -92,7 +92,7 @@ export class LogReader {
   }
 
   /** Reads what may be damaged, so that it becomes a hole; what is one already is left out. */
-  probe(log: ShardLogState, firstIndex: number, lastIndex: number): void {
+  findHoles(log: ShardLogState, firstIndex: number, lastIndex: number): void {
     let index = firstIndex
     for (let hole = log.damaged.at(index); hole !== undefined; hole = log.damaged.at(index)) {
       index = hole.lastIndex + 1

@@ -21,7 +21,7 @@ export interface Watched {
   readonly partitions: readonly PartitionName[]
 }
 
-export class SilenceProbe {
+export class SilenceWatch {
   readonly #environment: Environment
   readonly #connections: Connections
   readonly #routing: Routing
@@ -85,7 +85,8 @@ export class SilenceProbe {
 
   #ask(silent: readonly (PartitionName & { readonly avoid: string })[]): void {
     if (silent.length <= this.#environment.limits.probedPartitions) {
-      for (const { topicId, partition, avoid } of silent) this.probe(topicId, partition, avoid)
+      for (const { topicId, partition, avoid } of silent)
+        this.askForLeader(topicId, partition, avoid)
       return
     }
     for (const { topicId, avoid } of silent) {
@@ -95,7 +96,7 @@ export class SilenceProbe {
   }
 
   /** Asks a node other than `avoid` who leads the partition. */
-  probe(topicId: number, partition: number, avoid: string): void {
+  askForLeader(topicId: number, partition: number, avoid: string): void {
     const address = this.#connections.any(avoid)
     if (address === undefined) return
     const { silenceMs } = this.#environment.limits
