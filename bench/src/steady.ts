@@ -17,7 +17,7 @@ export interface SteadyOptions {
 }
 
 interface Slice {
-  /** Slices of one session follow each other on one running cluster. */
+  /** Slices of one sitting follow each other on one running cluster. */
   readonly session: string
   readonly seconds: number
   readonly targetMegabytesPerSecond: number
@@ -45,7 +45,7 @@ export async function steady(options: SteadyOptions): Promise<Outcome> {
 async function measured(cluster: LocalCluster, options: SteadyOptions): Promise<Slice[]> {
   const { minutes, reportFile, save } = options
   const slices = slicesOf(reportFile)
-  const session = new Date().toISOString()
+  const sitting = new Date().toISOString()
   const batch = batchOf(128 * 1024)
   const client = await cluster.connect()
   await client.admin.createTopic(topicName, { partitions: 6, replicas: 3, ...smallRetention })
@@ -61,7 +61,7 @@ async function measured(cluster: LocalCluster, options: SteadyOptions): Promise<
     const before = await elections(cluster)
     const result = await load.run(batch, windowBatches, sliceSeconds, perSecond)
     slices.push({
-      session,
+      session: sitting,
       seconds: result.seconds,
       targetMegabytesPerSecond: target,
       megabytesPerSecond: megabytes(result),
@@ -97,18 +97,18 @@ function outcomeOf(slices: readonly Slice[]): Outcome {
 }
 
 function summary(slices: readonly Slice[]): Table {
-  const sessions = [...new Set(slices.map(({ session }) => session))]
+  const sittings = [...new Set(slices.map(({ session: sitting }) => sitting))]
   return {
     title: 'Leaders under 80 % of the highest produce rate',
     columns: ['session', 'minutes', 'target', 'produced', 'elections', 'longest gap', 'refused'],
-    rows: sessions.map((session) => {
-      const own = slices.filter((slice) => slice.session === session)
+    rows: sittings.map((sitting) => {
+      const own = slices.filter((slice) => slice.session === sitting)
       const mean =
         own.reduce((sum, slice) => sum + slice.megabytesPerSecond * slice.seconds, 0) /
         totalSeconds(own)
       const refused = own.flatMap(({ errors }) => Object.values(errors))
       return [
-        session,
+        sitting,
         rounded(totalSeconds(own) / 60, 1),
         `${rounded(own[0]!.targetMegabytesPerSecond, 0)} MB/s`,
         `${rounded(mean, 0)} MB/s`,

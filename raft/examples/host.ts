@@ -40,7 +40,7 @@ interface Replica {
 
 export class Shard {
   private nowMs = 0
-  private session = 0
+  private bootId = 0
   private readonly up = new Map<ReplicaId, Replica>()
   private readonly disks = new Map<ReplicaId, TestDisk>()
   private readonly draw = keyedDraw(7)
@@ -63,7 +63,7 @@ export class Shard {
     if (!this.disks.has(id)) disk.format({ voters })
     this.disks.set(id, disk)
     const configuration = disk.configurationAt(disk.checkpoint)
-    const options = { ...defaultRaftOptions, id, configuration, session: ++this.session }
+    const options = { ...defaultRaftOptions, id, configuration, session: ++this.bootId }
     const raft = createRaft(options, disk.restore(), this.nowMs, this.draw)
     this.up.set(id, { id, disk, raft, machine: this.machine(id), applied: 0 })
   }

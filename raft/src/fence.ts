@@ -61,7 +61,7 @@ export function noteTail<Entry extends RaftEntry>(
   return false
 }
 
-/** The peer has begun a new session. Its log may not have become shorter than what it has acked. */
+/** The peer has started again. Its log may not have become shorter than what it has acked. */
 export function noteRestart<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   progress: Progress,
@@ -78,24 +78,29 @@ function putUp<Entry extends RaftEntry>(
   quarantine: number,
 ): void {
   raft.probe.reached(quarantine > 0 ? 'raft.quarantined' : 'raft.fence-raised')
-  const { session } = progress
-  progress.fence = { index: raft.log.lastIndex, session, quarantine, passed: false }
+  const { session: bootId } = progress
+  progress.fence = { index: raft.log.lastIndex, session: bootId, quarantine, passed: false }
 }
 
 function sendPassed<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   progress: Progress,
-  { session }: Fence,
+  { session: bootId }: Fence,
 ): void {
-  send(raft, progress.id, { type: 'fence-passed', term: raft.term, session })
+  send(raft, progress.id, { type: 'fence-passed', term: raft.term, session: bootId })
 }
 
 function sendQuarantine<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   progress: Progress,
-  { session, quarantine }: Fence,
+  { session: bootId, quarantine }: Fence,
 ): void {
-  send(raft, progress.id, { type: 'quarantine', term: raft.term, session, index: quarantine })
+  send(raft, progress.id, {
+    type: 'quarantine',
+    term: raft.term,
+    session: bootId,
+    index: quarantine,
+  })
 }
 
 /** Called whenever copies may have become more. */
@@ -126,7 +131,7 @@ function vouchedIndex<Entry extends RaftEntry>(
   return progress === undefined || progress.fence !== undefined ? -1 : progress.match
 }
 
-/** Is this the leader this replica follows in this term and session, and knows itself equal to? */
+/** Is this the leader this replica follows in this term and boot, and knows itself equal to? */
 function isFromOwnLeader<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   from: ReplicaId,

@@ -19,7 +19,7 @@ export const raftProbes = {
     'raft.transfer-expired': 'the replica that was to lead did not get there in time',
     'raft.reads-refused': 'a leader steps down with reads waiting',
     'raft.read-before-serving': 'a read waits for the first commit of its leader',
-    'raft.session-unproven': 'a reply of another boot session is not believed yet',
+    'raft.session-unproven': 'a reply of another boot is not believed yet',
     'raft.session-proven': 'a peer has restarted, and what was known of it is forgotten',
     'raft.snapshot-started': 'a peer needs entries that no longer exist here',
     'raft.snapshot-resumed': 'a snapshot on its way had to be asked for again',

@@ -16,7 +16,7 @@ export class Progress {
   match = 0
   /** As `match`, but entries that the peer can name and not read count. Invariant: ≥ match. */
   reached = 0
-  /** Highest `reached` in all sessions of this leadership. */
+  /** Highest `reached` in all boots of this leadership. */
   highest = 0
   /** Present: the peer's tail is unknown, and it counts for nothing (fence.ts). */
   fence: Fence | undefined
@@ -26,11 +26,11 @@ export class Progress {
   heardMs: number
   /** Highest ReadIndex position the peer has confirmed. */
   read = 0
-  /** Boot session whose replies count, 0 until the first. */
+  /** Boot id whose replies count, 0 until the first. */
   session = 0
-  /** Another session that was seen. It counts once it has confirmed a heartbeat sent after that. */
+  /** Another boot id that was seen. It counts once it has confirmed a heartbeat sent after that. */
   unprovenSession = 0
-  /** The ReadIndex position that proves it: a late reply of an ended session cannot carry it. */
+  /** The ReadIndex position that proves it: a late reply of an ended boot cannot carry it. */
   provingPosition = 0
   /** In state `probe`: an append is on its way, and nothing more is sent until its answer. */
   paused = false
@@ -150,9 +150,9 @@ export class Progress {
   }
 
   /** The peer has restarted: nothing is known of it any more. */
-  restarted(session: number, extentIndex: number): void {
+  restarted(bootId: number, extentIndex: number): void {
     const next = Math.min(this.reached, extentIndex) + 1
-    this.session = session
+    this.session = bootId
     this.unprovenSession = 0
     this.match = 0
     this.reached = 0

@@ -135,7 +135,7 @@ export function onSnapshotReply<Entry extends RaftEntry>(
 }
 
 /**
- * Notes a sign of life; undefined when the rest of the reply is to be dropped. Sessions have no
+ * Notes a sign of life; undefined when the rest of the reply is to be dropped. Boot ids have no
  * order, so another one than before may be the peer's new life or a late reply of an old one: only
  * the living can confirm a heartbeat that is sent from now on.
  */

@@ -41,13 +41,13 @@ function hearLeader<Entry extends RaftEntry>(
 function hearFollower<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   from: ReplicaId,
-  { session, recovering, read }: HeartbeatReply,
+  { session: bootId, recovering, read }: HeartbeatReply,
   nowMs: number,
 ): 'heard' | undefined {
   const { leadership } = raft
   if (leadership === undefined || recovering || !isQuiet(raft, leadership)) return undefined
   const peer = leadership.progress.find(({ id }) => id === from)
-  if (peer?.session !== session || peer.fence !== undefined) return undefined
+  if (peer?.session !== bootId || peer.fence !== undefined) return undefined
   if (peer.state !== 'replicate') return undefined
   // A leader alone with its learners answers reads without a round, and catches up on it now.
   if (leadership.reads.position > leadership.reads.sent) return undefined

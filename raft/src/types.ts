@@ -83,7 +83,7 @@ export interface RaftOptions {
   readonly snapshotBytesMax: number
   /** The host takes each chunk of a snapshot as it comes, and the core keeps none. Default false. */
   readonly streamSnapshots?: boolean
-  /** Boot session of this process: a random number above zero, new at each start. */
+  /** Boot id of this process: a random number above zero, new at each start. */
   readonly session: number
   /** Added to the first election time-out: another replica is to campaign first. Default 0. */
   readonly patienceMs?: number
@@ -255,7 +255,7 @@ export interface HoleReply {
 export interface FencePassed {
   readonly type: 'fence-passed'
   readonly term: number
-  /** Boot session of the replica that is meant. */
+  /** Boot id of the replica that is meant. */
   readonly session: number
 }
 

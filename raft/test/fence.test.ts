@@ -9,7 +9,7 @@ import {
   heartbeat,
   heartbeatReply,
   only,
-  peerSession,
+  peerBootId,
   Solo,
   sent,
   voteRequest,
@@ -65,7 +65,7 @@ describe('a replica with an unknown tail', () => {
     expect(inspectRaft(solo.raft).condition).toBe('unknown-tail')
   })
 
-  test('is a voter again when its leader says so, for this term and session', () => {
+  test('is a voter again when its leader says so, for this term and boot', () => {
     const solo = lost()
     solo.receive(2, heartbeat(2))
     solo.store()
@@ -99,13 +99,13 @@ function leader(voters: number): Solo {
   return solo
 }
 
-function reply(solo: Solo, match: number, recovering: boolean, session: number = peerSession) {
-  return { ...appendReply(solo.raft.term, match, session), recovering }
+function reply(solo: Solo, match: number, recovering: boolean, bootId: number = peerBootId) {
+  return { ...appendReply(solo.raft.term, match, bootId), recovering }
 }
 
-function beat(solo: Solo, recovering: boolean, read = 0, session: number = peerSession) {
+function beat(solo: Solo, recovering: boolean, read = 0, bootId: number = peerBootId) {
   const { term } = solo.raft
-  return { ...heartbeatReply(term, read, { index: 1, term }, session), recovering }
+  return { ...heartbeatReply(term, read, { index: 1, term }, bootId), recovering }
 }
 
 describe('the leader of a replica with an unknown tail', () => {
@@ -146,7 +146,7 @@ describe('the leader of a replica with an unknown tail', () => {
     solo.store()
     expect(sent(solo.receive(2, reply(solo, 1, true)), 'fence-passed')).toEqual([])
     expect(sent(solo.receive(3, reply(solo, 1, false)), 'fence-passed')).toEqual([
-      [2, { type: 'fence-passed', term: 1, session: peerSession }],
+      [2, { type: 'fence-passed', term: 1, session: peerBootId }],
     ])
   })
 
@@ -214,30 +214,30 @@ describe('the leader of a replica with an unknown tail', () => {
 })
 
 describe('a peer that has lost what it had acked without saying so', () => {
-  const newSession = peerSession + 1
+  const newBootId = peerBootId + 1
 
   /** Peer 2 has acked entry 1, restarted, and ends at this index now. */
   function restarted(index: number, recovering = false) {
     const solo = leader(3)
     solo.ack(2, 1)
-    solo.receive(2, heartbeatReply(1, 0, { index, term: 0 }, newSession))
+    solo.receive(2, heartbeatReply(1, 0, { index, term: 0 }, newBootId))
     const { provingPosition } = solo.raft.leadership!.progress[0]!
-    const proof = heartbeatReply(1, provingPosition, { index, term: 0 }, newSession)
+    const proof = heartbeatReply(1, provingPosition, { index, term: 0 }, newBootId)
     return { solo, effects: solo.receive(2, { ...proof, recovering }) }
   }
 
   test('is quarantined, and counts for nothing', () => {
     const { solo, effects } = restarted(0)
     expect(sent(effects, 'quarantine')).toEqual([
-      [2, { type: 'quarantine', term: 1, session: newSession, index: 1 }],
+      [2, { type: 'quarantine', term: 1, session: newBootId, index: 1 }],
     ])
     expect(inspectRaft(solo.raft).progress[0]).toMatchObject({ recovering: true })
   })
 
   test('is told so until it knows', () => {
     const { solo } = restarted(0)
-    expect(sent(solo.receive(2, beat(solo, false, 9, newSession)), 'quarantine')).toHaveLength(1)
-    expect(sent(solo.receive(2, beat(solo, true, 9, newSession)), 'quarantine')).toEqual([])
+    expect(sent(solo.receive(2, beat(solo, false, 9, newBootId)), 'quarantine')).toHaveLength(1)
+    expect(sent(solo.receive(2, beat(solo, true, 9, newBootId)), 'quarantine')).toEqual([])
     expect(inspectRaft(solo.raft).progress[0]).toMatchObject({ recovering: true })
   })
 

@@ -152,7 +152,7 @@ describe('a peer that restarts', () => {
     return solo
   }
 
-  test('is tried again once its new session has confirmed a new heartbeat', () => {
+  test('is tried again once its new boot id has confirmed a new heartbeat', () => {
     const solo = restartedPeer()
     expect(solo.receive(2, heartbeatReply(1, 0, { index: 2, term: 1 }, reborn))).toEqual([])
     expect(progress(solo, 2).match).toBe(2)
@@ -164,7 +164,7 @@ describe('a peer that restarts', () => {
     expect(progress(solo, 2)).toMatchObject({ match: 2, state: 'replicate' })
   })
 
-  test('late acks of its old session do not count any more', () => {
+  test('late acks of its old boot do not count any more', () => {
     const solo = restartedPeer()
     solo.propose('b')
     solo.receive(2, heartbeatReply(1, 0, { index: 2, term: 1 }, reborn))
@@ -175,11 +175,11 @@ describe('a peer that restarts', () => {
     expect([progress(solo, 2).match, solo.raft.log.commit]).toEqual([0, 2])
   })
 
-  test('a late reply of an older session than any known does not drive out the living one', () => {
+  test('a late reply of an older boot than any known does not drive out the living one', () => {
     const solo = restartedPeer()
     solo.receive(2, heartbeatReply(1, 0, { index: 0, term: 0 }, 55))
     const { read } = sent(solo.timeOut(), 'heartbeat')[0]![1]
-    // The dead session can only repeat what it said; the living one goes on counting.
+    // The dead boot can only repeat what it said; the living one goes on counting.
     expect(solo.receive(2, heartbeatReply(1, 0, { index: 0, term: 0 }, 55))).toEqual([])
     solo.receive(2, heartbeatReply(1, read, { index: 2, term: 1 }))
     expect(progress(solo, 2)).toMatchObject({ match: 2, state: 'replicate', session: 77 })

@@ -87,7 +87,7 @@ test('the short way takes a heartbeat of the own leader with nothing new, and no
   expect(hears(1, 2, 1)).toBe(true)
 })
 
-test('the short way takes the answer of a peer that has all there is, in the session that counts', () => {
+test('the short way takes the answer of a peer that has all there is, in the boot that counts', () => {
   const solo = new Solo()
   solo.becomeServingLeader()
   const answer = heartbeatReply(1, 0, { index: 1, term: 1 })

@@ -10,7 +10,7 @@ import {
   heartbeatReply,
   type Message,
   only,
-  peerSession,
+  peerBootId,
   Solo,
   sent,
   voteRequest,
@@ -32,14 +32,14 @@ function chunk(offset: number, length: number, term = 1, snapshot = point): Mess
 }
 
 function chunkReply(received: number, term: number, index = 4): Message {
-  return { type: 'snapshot-reply', term, index, received, session: peerSession }
+  return { type: 'snapshot-reply', term, index, received, session: peerBootId }
 }
 
 /** Leader of term 2 with 4 entries on its host's side of log start; peer 3 has nothing. */
 function leaderWithoutEntries(): Solo {
   const solo = new Solo({ log: [1, 1, 1, 1], base: 4, raft: { snapshotChunkBytes: 2 } })
   solo.becomeServingLeader()
-  solo.raft.leadership?.progress[1]?.restarted(peerSession, 0)
+  solo.raft.leadership?.progress[1]?.restarted(peerBootId, 0)
   solo.ack(3, 0)
   return solo
 }

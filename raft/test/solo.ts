@@ -52,8 +52,8 @@ export interface SoloOptions {
   readonly raft?: Partial<RaftTuning>
 }
 
-/** Session of every peer a Solo test plays. */
-export const peerSession = 77
+/** Boot id of every peer a Solo test plays. */
+export const peerBootId = 77
 
 export class Solo {
   readonly raft: Raft<TestEntry>
@@ -186,7 +186,7 @@ export function voteRequest(
 }
 
 export function voteReply(term: number, granted: boolean, pre = false): MessageOf<'vote-reply'> {
-  return { type: 'vote-reply', pre, term, granted, session: peerSession }
+  return { type: 'vote-reply', pre, term, granted, session: peerBootId }
 }
 
 export function append(
@@ -201,7 +201,7 @@ export function append(
 export function appendReply(
   term: number,
   match: number,
-  session: number = peerSession,
+  bootId: number = peerBootId,
 ): MessageOf<'append-reply'> {
   const extent = { index: match, term }
   return {
@@ -212,7 +212,7 @@ export function appendReply(
     hintTerm: 0,
     rejected: 0,
     extent,
-    session,
+    session: bootId,
     reached: match,
     recovering: false,
   }
@@ -222,7 +222,7 @@ export function appendRefusal(
   term: number,
   rejected: number,
   hint: { index: number; term: number },
-  session: number = peerSession,
+  bootId: number = peerBootId,
 ): MessageOf<'append-reply'> {
   return {
     type: 'append-reply',
@@ -232,7 +232,7 @@ export function appendRefusal(
     hintTerm: hint.term,
     rejected,
     extent: hint,
-    session,
+    session: bootId,
     reached: hint.index,
     recovering: false,
   }
@@ -246,9 +246,9 @@ export function heartbeatReply(
   term: number,
   read = 0,
   extent: { index: number; term: number } = { index: 0, term: 0 },
-  session: number = peerSession,
+  bootId: number = peerBootId,
 ): MessageOf<'heartbeat-reply'> {
-  return { type: 'heartbeat-reply', term, read, extent, session, recovering: false }
+  return { type: 'heartbeat-reply', term, read, extent, session: bootId, recovering: false }
 }
 
 /** Messages of one type among the effects, as [to, message]. */

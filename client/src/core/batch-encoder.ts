@@ -3,21 +3,21 @@
 import type { Compression } from '@quorate/protocol'
 import { encodeBatch, QuorateError } from '@quorate/protocol'
 import type { Batch, Gathering } from './batch.ts'
-import type { Lane, Session } from './lane.ts'
+import type { Lane, Numbering } from './lane.ts'
 
 /** Throws QuorateError when the records make no valid batch. */
 export function formBatch(
   lane: Lane,
-  session: Session,
+  numbering: Numbering,
   gathering: Gathering,
   compression: Compression,
 ): Batch {
   const { entries } = gathering
   const records = entries.map((entry) => entry.record)
   const fields = {
-    producerId: session.producerId,
-    producerEpoch: session.epoch,
-    baseSequence: session.nextSequence,
+    producerId: numbering.producerId,
+    producerEpoch: numbering.epoch,
+    baseSequence: numbering.nextSequence,
   }
   const encode = (): Uint8Array => {
     try {

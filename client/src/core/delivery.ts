@@ -184,11 +184,11 @@ export class Delivery {
 
   /** `undefined`: no producer id yet, or the lane has to renumber first. */
   #form(lane: Lane): Batch | 'nothing' | undefined {
-    if (lane.session === undefined) {
+    if (lane.numbering === undefined) {
       const producerId = this.#identity.get()
       lane.lastError = this.#identity.lastError
       if (producerId === undefined) return undefined
-      lane.session = { producerId, epoch: 0, nextSequence: 0 }
+      lane.numbering = { producerId, epoch: 0, nextSequence: 0 }
     }
     const gathering = lane.takeNext()!
     const { lastSequence } = this.#parts.environment.limits
@@ -204,10 +204,10 @@ export class Delivery {
   }
 
   #encode(lane: Lane, gathering: Gathering): Batch | 'nothing' {
-    const { session } = lane
+    const { numbering } = lane
     try {
-      const batch = formBatch(lane, session!, gathering, this.#options.compression)
-      session!.nextSequence += gathering.entries.length
+      const batch = formBatch(lane, numbering!, gathering, this.#options.compression)
+      numbering!.nextSequence += gathering.entries.length
       lane.inFlight.push(batch)
       this.#lanes.set(batch, lane)
       return batch
@@ -224,13 +224,14 @@ export class Delivery {
 
   /** False while attempts are out that decide what may be sent again. */
   #renumber(lane: Lane, nowMs: number): boolean {
-    const spent = lane.session
+    const spent = lane.numbering
     const lost = lane.startNextEpoch(nowMs, this.#parts.environment.limits.lastEpoch)
     if (lost === undefined) return false
     const { probe } = this.#parts.environment
     probe.reached('client.epoch-raised')
     if (lost.length > 0) probe.reached('client.outcome-unknown')
-    if (lane.session === undefined && spent !== undefined) this.#identity.discard(spent.producerId)
+    if (lane.numbering === undefined && spent !== undefined)
+      this.#identity.discard(spent.producerId)
     for (const batch of lost) {
       this.forget(batch)
       const detail = `${lane.topic}/${lane.partition}`

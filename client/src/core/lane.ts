@@ -6,7 +6,7 @@ import type { Backoff } from './backoff.ts'
 import type { Batch, Entry, Gathering } from './batch.ts'
 import { newGathering } from './batch.ts'
 
-export interface Session {
+export interface Numbering {
   readonly producerId: number
   epoch: number
   nextSequence: number
@@ -18,7 +18,7 @@ export class Lane {
   readonly partition: number
   readonly backoff: Backoff
   /** Absent until the first batch, and after the last epoch of a producer id. */
-  session: Session | undefined
+  numbering: Numbering | undefined
   /** Full gatherings, and batches taken apart for a new epoch; before `open`. */
   queue: Gathering[] = []
   /** Takes further records. */
@@ -141,12 +141,12 @@ export class Lane {
     this.inFlight = []
     this.queue.unshift(...again.map((batch) => newGathering(nowMs, [...batch.entries])))
     for (const { entries } of again) for (const entry of entries) entry.state = 'queued'
-    const { session } = this
-    if (this.fenced || session === undefined || session.epoch >= lastEpoch) {
-      this.session = undefined
+    const { numbering } = this
+    if (this.fenced || numbering === undefined || numbering.epoch >= lastEpoch) {
+      this.numbering = undefined
     } else {
-      session.epoch += 1
-      session.nextSequence = 0
+      numbering.epoch += 1
+      numbering.nextSequence = 0
     }
     this.fenced = false
     this.renumbering = false
@@ -155,6 +155,6 @@ export class Lane {
 
   /** Whether `count` more records would come too near to the end of the sequence numbers. */
   needsEpochFor(count: number, lastSequence: number): boolean {
-    return this.session !== undefined && this.session.nextSequence + count > lastSequence
+    return this.numbering !== undefined && this.numbering.nextSequence + count > lastSequence
   }
 }

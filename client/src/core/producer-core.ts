@@ -185,7 +185,7 @@ export class ProducerCore {
     this.#topics.delete(name)
     for (const lane of topic.lanes ?? []) {
       // It may be there after all, and must not take what comes then for what it has.
-      if (lane.session !== undefined) this.#identity.discard(lane.session.producerId)
+      if (lane.numbering !== undefined) this.#identity.discard(lane.numbering.producerId)
       this.#endLane(lane, error, true)
     }
     this.#settle([...topic.parked], error, -1, -1)

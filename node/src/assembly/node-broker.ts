@@ -32,7 +32,7 @@ import type { NodeLevel } from './node-level.ts'
 
 export interface BrokerParts {
   readonly node: string
-  readonly session: number
+  readonly bootId: number
   readonly clock: Clock
   readonly random: Random
   readonly autoCreateTopics: boolean
@@ -84,7 +84,7 @@ export class NodeBroker implements Broker {
 
   requestId(): string {
     this.#ids += 1
-    return `${this.node}/${this.#parts.session}-${this.#ids}`
+    return `${this.node}/${this.#parts.bootId}-${this.#ids}`
   }
 
   draw(purpose: string, bound: number): number {

@@ -27,7 +27,7 @@ export function openDoorOfNode(
   done: (error: QuorateError | undefined, door?: NatsDoor, address?: string) => void,
 ): void {
   const { environment, options, identity, router } = parts
-  const { network, host, log, session } = environment
+  const { network, host, log, session: bootId } = environment
   const { nodeId, plan } = identity
   const planned = planNode(plan, nodeId)
   if (planned === undefined) throw new Error(`${nodeId} is not in its own plan`)
@@ -38,7 +38,7 @@ export function openDoorOfNode(
       host,
       address: listen,
       nodeId,
-      serverId: `${nodeId}-${session}`,
+      serverId: `${nodeId}-${bootId}`,
       version: options.version,
       cluster: plan.clusterId,
       otherNodes: () => parts.otherAddresses(),

@@ -57,7 +57,7 @@ export interface MeshWiring {
 export function createNodeMesh(wiring: MeshWiring): Mesh {
   const { environment, system, opened, members, address, pinned, level, version } = wiring
   const { identity, secret } = opened
-  const { network, host, session } = environment
+  const { network, host, session: bootId } = environment
   const { nodeId, incarnation, clusterId } = identity
   const others = members
     .all()
@@ -78,7 +78,7 @@ export function createNodeMesh(wiring: MeshWiring): Mesh {
       incarnation,
       clusterId,
       secret,
-      session,
+      session: bootId,
       address,
       version,
       levels: () => level.levels(),

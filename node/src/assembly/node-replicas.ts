@@ -44,8 +44,8 @@ export interface ReplicaWiring {
   readonly health: NodeHealth
   readonly level: ClusterLevel
   readonly timing: RaftTiming
-  /** Boot session of the process. */
-  readonly session: number
+  /** Boot id of the process. */
+  readonly bootId: number
   readonly pacer: SnapshotPacer
   readonly isGone: IsGone
   metadata(): MetadataMachine
@@ -60,9 +60,9 @@ export interface ReplicaWiring {
 }
 
 function sharedByReplicas(wiring: ReplicaWiring): Omit<ShellOptions, 'nodes' | 'history'> {
-  const { session, timing, storage, probe, background, journal, mesh, pacer, isGone } = wiring
+  const { bootId, timing, storage, probe, background, journal, mesh, pacer, isGone } = wiring
   return {
-    session,
+    bootId,
     timing,
     storage,
     probe,

@@ -228,7 +228,7 @@ export class BrokerNode {
         parts.givenUp.has(node),
       mesh: this.#mesh,
       timing: parts.options.timing,
-      session: parts.environment.session,
+      bootId: parts.environment.session,
       metadata: () => parts.machine,
       metadataApplied: (machine, topicsChanged) => {
         parts.machine = machine
@@ -246,11 +246,11 @@ export class BrokerNode {
 
   #createBroker(): NodeBroker {
     const parts = this.#parts
-    const { host, random, session } = parts.environment
+    const { host, random, session: bootId } = parts.environment
     return new NodeBroker({
       ...parts,
       node: this.nodeId,
-      session,
+      bootId,
       clock: host,
       random,
       autoCreateTopics: parts.options.autoCreateTopics,

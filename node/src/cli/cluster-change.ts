@@ -16,8 +16,8 @@ import {
   withPending,
   writePlanFile,
 } from './plan-file.ts'
-import { type ClientOptions, withClient } from './session.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, withClient } from './with-client.ts'
 
 const formats = ['table', 'json', 'jsonl'] as const
 

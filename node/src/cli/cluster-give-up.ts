@@ -2,8 +2,8 @@
 // leader that could replace the node, because it waits for it.
 import { confirmed } from './confirmed.ts'
 import { outputFormat, printRows } from './output.ts'
-import { type ClientOptions, withClient } from './session.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, withClient } from './with-client.ts'
 
 interface GiveUpOptions extends ClientOptions {
   readonly yes?: boolean

@@ -10,8 +10,8 @@ import { isNodeId } from '../storage/folder/plan.ts'
 import { wholeNumber } from './arguments.ts'
 import { checkWait, type WaitOptions, waitUntilDone } from './cluster-wait.ts'
 import { outputFormat, printRows, type Row } from './output.ts'
-import { type ClientOptions, withClient } from './session.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, withClient } from './with-client.ts'
 
 const formats = ['table', 'json', 'jsonl'] as const
 

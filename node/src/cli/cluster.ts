@@ -3,7 +3,7 @@ import type { ClusterStatus, NodeStatus } from '@quorate/client'
 import type { NodeDamage, TimeAhead } from '@quorate/protocol'
 import { shardText } from './cluster-moves.ts'
 import { outputFormat, printRows, type Row } from './output.ts'
-import { type ClientOptions, withClient } from './session.ts'
+import { type ClientOptions, withClient } from './with-client.ts'
 
 export async function runStatus(options: ClientOptions): Promise<void> {
   const format = outputFormat(options.output, ['table', 'json', 'jsonl'])

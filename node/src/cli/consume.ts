@@ -7,8 +7,8 @@ import { Output, outputFormat } from './output.ts'
 import { type PositionOptions, streamOptions, withLastRecords } from './position.ts'
 import { onReaderGone } from './reader-watch.ts'
 import { separatorBytes } from './record-line.ts'
-import { type ClientOptions, interruption, withClient } from './session.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, interruption, withClient } from './with-client.ts'
 
 interface ConsumeOptions extends ClientOptions, PositionOptions {
   readonly max?: string

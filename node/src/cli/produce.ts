@@ -16,9 +16,9 @@ import { defaultServer } from './program-parts.ts'
 import { Progress } from './progress.ts'
 import { type LineOptions, type LineReader, lineReader } from './record-line.ts'
 import { Sending } from './sending.ts'
-import { type ClientOptions, interruption, withClient } from './session.ts'
 import { shellWord } from './shell.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, interruption, withClient } from './with-client.ts'
 
 interface ProduceOptions extends ClientOptions, LineOptions {
   readonly file?: string

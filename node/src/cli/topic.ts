@@ -17,9 +17,9 @@ import {
 } from './arguments.ts'
 import { confirmed } from './confirmed.ts'
 import { type OutputFormat, outputFormat, printRows, type Row } from './output.ts'
-import { type ClientOptions, withClient } from './session.ts'
 import { sizesOf } from './topic-size.ts'
 import { UsageError } from './usage-error.ts'
+import { type ClientOptions, withClient } from './with-client.ts'
 
 const formats = ['table', 'json', 'jsonl'] as const
 const unlimited = 'unlimited'

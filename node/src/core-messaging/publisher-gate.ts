@@ -2,7 +2,7 @@
 // message has to wait and who goes on when there is room again: one after the other, each seeing what
 // those before it have sent, so that together they do not overfill the way. One that takes nothing for
 // long is not waited for until it moves, so a receiver that hangs costs its publishers one pause.
-// Previous stop: router.ts; next: the session of the publisher, which publishes again.
+// Previous stop: router.ts; next: the conversation of the publisher, which publishes again.
 import type { Publisher } from './subscription.ts'
 
 /** To a peer, or to a client of this node. */

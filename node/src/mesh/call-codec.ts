@@ -4,7 +4,7 @@
 // next: frame-writer.ts, and the request table, a handler or the core router.
 //
 //   request = id uint64 | time-out ms uint32 | subject text16 | headers | payload
-//   reply   = id uint64 | asker's session uint32 | error uint16 (0 none) | outcome uint8
+//   reply   = id uint64 | asker's boot id uint32 | error uint16 (0 none) | outcome uint8
 //             | detail text16 | headers | payload
 //   actor   = flags uint8 (1 reply) | path text16 | type text16 | payload
 //   interest, core, leaders = payload
@@ -52,7 +52,7 @@ export interface RequestItem {
 export interface ReplyItem {
   readonly type: 'reply'
   readonly id: number
-  /** Boot session of the asker: a restarted node counts its requests from 1 again. */
+  /** Boot id of the asker: a restarted node counts its requests from 1 again. */
   readonly session: number
   readonly outcome: QuorateError | MeshReply
 }
@@ -119,14 +119,14 @@ export function prepareRequest(
 /** Throws QUORATE_INVALID_ARGUMENT when a header is too long. */
 export function prepareReply(
   id: number,
-  session: number,
+  bootId: number,
   outcome: QuorateError | MeshReply,
 ): PreparedItem {
   const error = outcome instanceof QuorateError ? outcome : undefined
   const reply = outcome instanceof QuorateError ? undefined : outcome
   const writer = new FieldWriter(64)
   writer.uint64(id)
-  writer.uint32(session)
+  writer.uint32(bootId)
   writer.uint16(error === undefined ? 0 : errorByCode(error.code).number)
   writer.uint8(error === undefined ? 0 : outcomes.indexOf(error.outcome))
   writer.string(error?.detail?.slice(0, detailLengthMax) ?? '')
@@ -223,7 +223,7 @@ function readRequest(reader: FrameReader): RequestItem {
 function readReply(reader: FrameReader): ReplyItem {
   const head = headOf(reader)
   const id = head.uint64()
-  const session = head.uint32()
+  const bootId = head.uint32()
   const number = head.uint16()
   const outcome = outcomes[head.uint8()]
   const detail = head.string()
@@ -233,14 +233,14 @@ function readReply(reader: FrameReader): ReplyItem {
   const payload = reader.payload(reader.itemRemaining)
   if (number === 0) {
     const headers = entries.length === 0 ? {} : { headers: Object.fromEntries(entries) }
-    return { type: 'reply', id, session, outcome: { ...headers, payload } }
+    return { type: 'reply', id, session: bootId, outcome: { ...headers, payload } }
   }
   const code = errorByNumber(number)
   const error =
     code === undefined
       ? new QuorateError('QUORATE_INTERNAL', `error ${number} of a newer version`, { outcome })
       : new QuorateError(code, detail === '' ? undefined : detail, { outcome })
-  return { type: 'reply', id, session, outcome: error }
+  return { type: 'reply', id, session: bootId, outcome: error }
 }
 
 function readActor(reader: FrameReader): ActorItem {

@@ -28,7 +28,7 @@ export interface MeshEvents {
     toReplica: ReplicaId,
     message: RaftMessage<LogEntry>,
     fromNode: string,
-    session: number,
+    bootId: number,
   ): void
   request(request: PeerRequest): void
   /** In the order sent, of all kinds together, while the peer is up. */

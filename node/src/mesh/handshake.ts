@@ -38,7 +38,7 @@ export interface MeshSelf {
   readonly secret: string
   readonly nodeId: string
   readonly incarnation: string
-  /** Boot session: another one after each start. */
+  /** Boot id: another one after each start. */
   readonly session: number
   /** `host:port` where peers reach this node. */
   readonly address: string
@@ -102,8 +102,8 @@ export function makeHello(
   nonce: string,
   doorNonce: string,
 ): MeshHello {
-  const { clusterId, nodeId, incarnation, session, address } = self
-  const claims = { version: meshVersion, clusterId, nodeId, incarnation, session, address }
+  const { clusterId, nodeId, incarnation, session: bootId, address } = self
+  const claims = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId, address }
   const hello = { ...claims, target, channel, nonce }
   return proven(self, hello, helloProof(self.secret, hello, doorNonce))
 }
@@ -145,8 +145,8 @@ export function judgeHello(
 }
 
 export function makeAnswer(self: MeshSelf, hello: MeshHello, doorNonce: string): MeshAnswer {
-  const { clusterId, nodeId, incarnation, session } = self
-  const answer = { version: meshVersion, clusterId, nodeId, incarnation, session }
+  const { clusterId, nodeId, incarnation, session: bootId } = self
+  const answer = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId }
   return proven(self, answer, answerProof(self.secret, answer, hello, doorNonce))
 }
 
@@ -223,9 +223,9 @@ export function takesCore(info: Readonly<Record<string, unknown>>): boolean {
 type Told = 'proof' | 'levelProof' | keyof MeshLevels | keyof MeshAge
 
 function helloProof(secret: string, hello: Omit<MeshHello, Told>, doorNonce: string): string {
-  const { version, clusterId, nodeId, incarnation, session, address } = hello
+  const { version, clusterId, nodeId, incarnation, session: bootId, address } = hello
   const { target, channel, nonce } = hello
-  const claims = [version, clusterId, nodeId, incarnation, session, address, target, channel]
+  const claims = [version, clusterId, nodeId, incarnation, bootId, address, target, channel]
   return hmac(secret, ['quorate mesh hello', doorNonce, nonce, ...claims])
 }
 
@@ -235,8 +235,8 @@ function answerProof(
   hello: MeshHello,
   doorNonce: string,
 ): string {
-  const { version, clusterId, nodeId, incarnation, session } = answer
-  const claims = [version, clusterId, nodeId, incarnation, session]
+  const { version, clusterId, nodeId, incarnation, session: bootId } = answer
+  const claims = [version, clusterId, nodeId, incarnation, bootId]
   return hmac(secret, ['quorate mesh answer', doorNonce, hello.nonce, hello.proof, ...claims])
 }
 
@@ -284,7 +284,7 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && claimText.test(value)
 }
 
-function isSession(value: unknown): value is number {
+function isBootId(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) > 0 && (value as number) <= 0xffff_ffff
 }
 
@@ -300,14 +300,14 @@ function readHello(claimed: unknown): MeshHello | undefined {
 }
 
 function readAnswer(claimed: unknown): MeshAnswer | undefined {
-  const { clusterId, nodeId, incarnation, session, proof } = fieldsOf(claimed)
+  const { clusterId, nodeId, incarnation, session: bootId, proof } = fieldsOf(claimed)
   if (!isText(clusterId) || !isText(nodeId) || !isText(incarnation)) return undefined
-  if (!isText(proof) || !isSession(session)) return undefined
+  if (!isText(proof) || !isBootId(bootId)) return undefined
   const levels = readLevels(fieldsOf(claimed))
   if (levels === undefined) return undefined
   const { age } = fieldsOf(claimed)
   const aged = Number.isSafeInteger(age) ? { age: age as number } : {}
-  const claims = { version: meshVersion, clusterId, nodeId, incarnation, session, proof }
+  const claims = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId, proof }
   return { ...claims, ...levels, ...aged }
 }
 

@@ -49,7 +49,7 @@ export interface InboxOptions {
   opened(hello: MeshHello): void
   closed(node: string, channel: MeshChannel): void
   reply(fromNode: string, item: ReplyItem): void
-  respond(toNode: string, item: PreparedItem, id: number, session: number): void
+  respond(toNode: string, item: PreparedItem, id: number, bootId: number): void
   deliver(envelope: RemoteEnvelope): void
   /** All of a frame of this node was given to whoever it is for. */
   taken(node: string): void
@@ -205,7 +205,7 @@ export class Inbox {
     this.requestsServed += 1
     const { clock, events, respond } = this.#options
     const { id, timeoutMs, subject, headers, payload } = item
-    const { nodeId: fromNode, session } = hello
+    const { nodeId: fromNode, session: bootId } = hello
     let answered = false
     events.request({
       fromNode,
@@ -217,19 +217,19 @@ export class Inbox {
       respond: (outcome) => {
         if (answered) return
         answered = true
-        respond(fromNode, replyItem(id, session, outcome), id, session)
+        respond(fromNode, replyItem(id, bootId, outcome), id, bootId)
       },
     })
   }
 }
 
 /** A reply whose headers cannot travel is still an answer. */
-function replyItem(id: number, session: number, outcome: MeshReply | QuorateError): PreparedItem {
+function replyItem(id: number, bootId: number, outcome: MeshReply | QuorateError): PreparedItem {
   try {
-    return prepareReply(id, session, outcome)
+    return prepareReply(id, bootId, outcome)
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const unsendable = new QuorateError(error.code, error.detail, { outcome: 'unknown' })
-    return prepareReply(id, session, unsendable)
+    return prepareReply(id, bootId, unsendable)
   }
 }

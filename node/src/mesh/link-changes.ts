@@ -59,13 +59,13 @@ export class LinkChanges {
   linkUp(
     node: string,
     place: LinkPlace,
-    { session, level }: MeshAnswer | MeshHello,
+    { session: bootId, level }: MeshAnswer | MeshHello,
     address: string | undefined,
   ): void {
     const entry = this.#options.peers.get(node)
     if (entry === undefined) return
     this.#mark(entry, place, true)
-    const { restarted } = entry.state.linkUp(place, session)
+    const { restarted } = entry.state.linkUp(place, bootId)
     entry.state.level = level
     if (restarted) this.#options.requests.reply({ type: 'lost', node })
     if (address !== undefined) {

@@ -128,8 +128,8 @@ class NodeMesh implements Mesh {
         this.#changes.linkUp(hello.nodeId, `in/${hello.channel}`, hello, hello.address),
       closed: (node, channel) => this.#changes.linkDown(node, `in/${channel}`),
       reply: (fromNode, item) => this.#requests.reply({ type: 'reply', fromNode, item }),
-      respond: (toNode, item, id, session) =>
-        this.#peers.get(toNode)?.links.bulk.ref.reply({ type: 'item', item, id, session }),
+      respond: (toNode, item, id, bootId) =>
+        this.#peers.get(toNode)?.links.bulk.ref.reply({ type: 'item', item, id, bootId }),
       deliver: (envelope) => system.deliver(envelope),
       taken: (node) => this.#peers.get(node)?.links.control.actor?.flushNow(),
       tap: options.tap,
@@ -293,7 +293,7 @@ class NodeMesh implements Mesh {
 
   #requestTable(): RequestTable {
     return new RequestTable({
-      session: this.#options.self.session,
+      bootId: this.#options.self.session,
       outstandingMax: this.#limits.outstandingRequestsMax,
       counters: this.#requestCounters,
       link: (node) => this.#peers.get(node)?.links.bulk.ref,

@@ -21,8 +21,8 @@ const corePlaces: readonly LinkPlace[] = ['out/core', 'in/core']
 
 export class PeerState {
   peer: MeshPeer
-  /** Boot session of the peer heard of last; 0 before the first. */
-  session = 0
+  /** Boot id of the peer heard of last; 0 before the first. */
+  bootId = 0
   up = false
   /** Core messaging can reach the peer and hear of it. */
   coreUp = false
@@ -30,27 +30,27 @@ export class PeerState {
   takesCore = false
   /** What it can read, as it said last. */
   level = firstLevel
-  readonly #sessions = new Map<LinkPlace, number>()
+  readonly #bootIds = new Map<LinkPlace, number>()
 
   constructor(peer: MeshPeer) {
     this.peer = peer
   }
 
   /** `restarted`: the peer is not the process it was before. */
-  linkUp(place: LinkPlace, session: number): { readonly restarted: boolean } {
-    const restarted = this.session !== 0 && this.session !== session
-    this.session = session
-    this.#sessions.set(place, session)
+  linkUp(place: LinkPlace, bootId: number): { readonly restarted: boolean } {
+    const restarted = this.bootId !== 0 && this.bootId !== bootId
+    this.bootId = bootId
+    this.#bootIds.set(place, bootId)
     return { restarted }
   }
 
   linkDown(place: LinkPlace): void {
-    this.#sessions.delete(place)
+    this.#bootIds.delete(place)
   }
 
   /** At least one link stands. */
   get linked(): boolean {
-    return places.some((place) => this.#sessions.has(place))
+    return places.some((place) => this.#bootIds.has(place))
   }
 
   /** Invariant: after it `up` says how things are. */
@@ -70,6 +70,6 @@ export class PeerState {
   }
 
   #stand(wanted: readonly LinkPlace[]): boolean {
-    return wanted.every((place) => this.#sessions.get(place) === this.session)
+    return wanted.every((place) => this.#bootIds.get(place) === this.bootId)
   }
 }

@@ -12,7 +12,7 @@ import type { MeshLogRecord } from './events.ts'
 import type { MeshAnswer, MeshChannel, MeshSelf } from './handshake.ts'
 import { ItemKind } from './item-kind.ts'
 import { type ChannelLimits, limitsOfChannel, type MeshLimits } from './limits.ts'
-import { LinkSession, type PeerDoor } from './link-session.ts'
+import { LinkOpening, type PeerDoor } from './link-opening.ts'
 import type { MessageQueue } from './message-queue.ts'
 import type { LinkCounters } from './metrics.ts'
 import type { ByteLink, Network } from './network.ts'
@@ -30,12 +30,12 @@ export type PeerLinkMessage =
       readonly to: ReplicaId
       readonly message: RaftMessage<LogEntry>
     }
-  /** `id` of a request or reply; `session` of the asker for a reply. */
+  /** `id` of a request or reply; `bootId` of the asker for a reply. */
   | {
       readonly type: 'item'
       readonly item: PreparedItem
       readonly id?: number
-      readonly session?: number
+      readonly bootId?: number
     }
   /** Messages wait in the queue of this link. */
   | { readonly type: 'messages' }
@@ -99,7 +99,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
   /** The attempt that counts; what an earlier one still reports is ignored. */
   #attempt: Attempt | undefined
   #link: ByteLink | undefined
-  #session: LinkSession | undefined
+  #opening: LinkOpening | undefined
   #flushAsked = false
   #upSinceMs = 0
   /** PINGs in a row after which nothing arrived. */
@@ -146,7 +146,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
         this.sendNow(message.shard, message.from, message.to, message.message)
         return
       case 'item':
-        this.#add(message.item, message.id, message.session)
+        this.#add(message.item, message.id, message.bootId)
         return
       case 'messages':
         for (const item of this.#options.messages.take()) {
@@ -181,7 +181,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
       case 'bytes':
         if (message.attempt !== this.#attempt) return
         this.#unheard = 0
-        this.#session?.push(message.chunk)
+        this.#opening?.push(message.chunk)
         return
       case 'closed':
         if (message.attempt === this.#attempt) this.#ended(endOf(message.error), message.error)
@@ -222,7 +222,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     const { self, node, channel, target, nonce, limits } = this.#options
     this.#link = link
     const registeredIncarnation = target().incarnation
-    this.#session = new LinkSession(
+    this.#opening = new LinkOpening(
       link,
       { self, node, registeredIncarnation, channel, nonce: nonce() },
       {
@@ -259,7 +259,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     if (this.#state === 'idle' || this.#state === 'closed') return
     this.#link?.destroy()
     this.#link = undefined
-    this.#session = undefined
+    this.#opening = undefined
     this.#state = 'idle'
     // What this attempt still reports belongs to the past.
     this.#attempt = undefined
@@ -322,7 +322,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     this.#outbox.flush()
   }
 
-  #add(item: PreparedItem, id: number | undefined, session: number | undefined): void {
+  #add(item: PreparedItem, id: number | undefined, bootId: number | undefined): void {
     const request = item.kind === ItemKind.request
     const placement = this.#outbox.add(item, request ? id : undefined)
     if (placement === 'queued' || placement === 'down') {
@@ -336,7 +336,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
       const error = new QuorateError('QUORATE_PAYLOAD_TOO_LARGE', 'the reply fits no frame', {
         outcome: 'unknown',
       })
-      this.#placed(this.#outbox.add(prepareReply(id ?? 0, session ?? 0, error)), 'reply')
+      this.#placed(this.#outbox.add(prepareReply(id ?? 0, bootId ?? 0, error)), 'reply')
     } else this.#placed(placement, 'item')
   }
 

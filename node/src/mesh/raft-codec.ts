@@ -5,14 +5,14 @@
 //
 //   common         = topic uint64 | partition uint32 | from uint64 | to uint64 | term uint64
 //   vote-request   = common | flags uint8 (1 pre, 2 transfer) | last index uint64 | last term uint64
-//   vote-reply     = common | flags uint8 (1 pre, 2 granted) | session uint32
+//   vote-reply     = common | flags uint8 (1 pre, 2 granted) | boot id uint32
 //   append         = common | previous (index uint64 | term uint64 | chain 2 × uint32)
 //                    | commit uint64 | count uint32 | { entry header | payload }*
 //   append-reply   = common | flags uint8 (1 success, 2 recovering) | match uint64 | hint term uint64
-//                    | rejected uint64 | extent (index uint64 | term uint64) | session uint32
+//                    | rejected uint64 | extent (index uint64 | term uint64) | boot id uint32
 //                    | reached uint64
 //   heartbeat      = common | commit uint64 | read uint64
-//   heartbeat-reply= common | read uint64 | extent (index uint64 | term uint64) | session uint32
+//   heartbeat-reply= common | read uint64 | extent (index uint64 | term uint64) | boot id uint32
 //                    | flags uint8 (2 recovering)
 //   timeout-now    = common
 //   snapshot, snapshot-reply: snapshot-codec.ts; hole-request and what follows: recovery-codec.ts
@@ -185,9 +185,9 @@ function readMessage(reader: FrameReader, kind: number, term: number): Message {
     case ItemKind.voteReply: {
       const at = reader.head(layouts['vote-reply'].own)
       const flags = flagsOf(reader, at, 3)
-      const session = reader.view.getUint32(at + 1)
+      const bootId = reader.view.getUint32(at + 1)
       const pre = (flags & 1) !== 0
-      return { type: 'vote-reply', pre, term, granted: (flags & 2) !== 0, session }
+      return { type: 'vote-reply', pre, term, granted: (flags & 2) !== 0, session: bootId }
     }
     case ItemKind.append:
       return readAppend(reader, term)
@@ -213,10 +213,17 @@ function readMessage(reader: FrameReader, kind: number, term: number): Message {
     }
     case ItemKind.heartbeatReply: {
       const at = reader.head(layouts['heartbeat-reply'].own)
-      const session = reader.view.getUint32(at + 24)
+      const bootId = reader.view.getUint32(at + 24)
       const extent = extentAt(reader, at + 8)
       const recovering = flagsOf(reader, at + 28, 2) === 2
-      return { type: 'heartbeat-reply', term, read: reader.uint64(at), extent, session, recovering }
+      return {
+        type: 'heartbeat-reply',
+        term,
+        read: reader.uint64(at),
+        extent,
+        session: bootId,
+        recovering,
+      }
     }
     case ItemKind.snapshot:
       return readSnapshot(reader, term)

@@ -3,8 +3,8 @@
 //
 //   hole-request = common | flags uint8 (1 pre) | index uint64 | entry term uint64
 //   hole-reply   = common | flags uint8 (1 pre) | holding uint8 | index uint64 | entry term uint64
-//   fence-passed = common | session uint32
-//   quarantine   = common | session uint32 | index uint64
+//   fence-passed = common | boot id uint32
+//   quarantine   = common | boot id uint32 | index uint64
 import type { FencePassed, Holding, HoleReply, HoleRequest, Quarantine } from '@quorate/raft'
 import { damaged, type FrameReader } from './frame-reader.ts'
 import type { FrameWriter } from './frame-writer.ts'
@@ -73,8 +73,8 @@ export function readRecovery(
     }
     case ItemKind.quarantine: {
       const at = reader.head(recoveryLayouts.quarantine.own)
-      const session = reader.view.getUint32(at)
-      return { type: 'quarantine', term, session, index: reader.uint64(at + 4) }
+      const bootId = reader.view.getUint32(at)
+      return { type: 'quarantine', term, session: bootId, index: reader.uint64(at + 4) }
     }
     default:
       return undefined

@@ -28,8 +28,8 @@ export type RequestTableMessage =
   | { readonly type: 'expire' }
 
 export interface RequestTableOptions {
-  /** Session of this process; comes back in each reply. */
-  readonly session: number
+  /** Boot id of this process; comes back in each reply. */
+  readonly bootId: number
   readonly outstandingMax: number
   readonly counters: RequestCounters
   /** The bulk link to a node; undefined when there is no such node. */
@@ -126,8 +126,8 @@ export class RequestTable implements Actor<RequestTableMessage> {
     }
   }
 
-  #reply(fromNode: string, { id, session, outcome }: ReplyItem): void {
-    if (session !== this.#options.session) return
+  #reply(fromNode: string, { id, session: bootId, outcome }: ReplyItem): void {
+    if (bootId !== this.#options.bootId) return
     if (this.#outstanding.get(id)?.node !== fromNode) return
     this.#settle(id, outcome)
   }

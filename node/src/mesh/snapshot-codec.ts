@@ -6,7 +6,7 @@
 //                    | offset uint64 | total bytes uint64 | data crc uint32 | data length uint32
 //                    | voters uint16 | outgoing uint16 | learners uint16 | { replica id uint64 }*
 //                    | data
-//   snapshot-reply = common | index uint64 | received uint64 | session uint32
+//   snapshot-reply = common | index uint64 | received uint64 | boot id uint32
 import { chunksOf, crc32c, joinChunks } from '@quorate/protocol'
 import type { Configuration, SnapshotChunk, SnapshotReply } from '@quorate/raft'
 import { damaged, type FrameReader } from './frame-reader.ts'

@@ -11,8 +11,8 @@ export interface ReplacementSurroundings {
   readonly node: string
   /** The one that is lost. */
   readonly replicaId: number
-  /** Boot session of the process: names the request. */
-  readonly session: number
+  /** Boot id of the process: names the request. */
+  readonly bootId: number
   readonly forwarder: MetadataForwarder
   readonly storage: Pick<Storage, 'createReplica' | 'executedIndex'>
   /** Other nodes of the cluster. */
@@ -33,12 +33,12 @@ export class MetadataReplacement {
 
   /** One peer after the other: the one that leads grants it. */
   ask(): void {
-    const { node, replicaId, session, forwarder, peers, failed } = this.#around
+    const { node, replicaId, bootId, forwarder, peers, failed } = this.#around
     const nodes = peers()
     const peer = nodes[this.#asked % nodes.length]
     this.#asked += 1
     if (peer === undefined) return
-    const requestId = `${node}/lost-${replicaId}-${session}`
+    const requestId = `${node}/lost-${replicaId}-${bootId}`
     const lost = { ...metadataShard, nodeId: node, replicaId }
     forwarder.propose(peer, { kind: 'replace-replica', requestId, ...lost }, (outcome) => {
       if ('error' in outcome) failed(outcome.error)

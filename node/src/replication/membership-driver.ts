@@ -88,13 +88,15 @@ export class MembershipDriver {
       transferring: inspection.transferring !== 0,
       lastIndex: inspection.lastIndex,
       handOvers,
-      peers: inspection.progress.map(({ id, match, recovering, state, session, heardMs }) => ({
-        id,
-        match,
-        incomplete: recovering || state === 'snapshot',
-        // One that was never heard of has no session yet.
-        alive: session !== 0 && nowMs - heardMs < silenceMs,
-      })),
+      peers: inspection.progress.map(
+        ({ id, match, recovering, state, session: bootId, heardMs }) => ({
+          id,
+          match,
+          incomplete: recovering || state === 'snapshot',
+          // One that was never heard of has no boot id yet.
+          alive: bootId !== 0 && nowMs - heardMs < silenceMs,
+        }),
+      ),
     }
     return nextStep(shard, { voters, learners })
   }

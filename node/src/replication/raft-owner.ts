@@ -48,7 +48,7 @@ export interface RaftHostOptions {
   readonly recovered: RecoveredShard
   /** Outlives the host: what was learned stays known. */
   readonly nodes: ShardNodes
-  readonly session: number
+  readonly bootId: number
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly clock: Clock
@@ -88,12 +88,12 @@ export interface RaftTiming {
   readonly snapshotChunkBytes?: number
 }
 
-const sessionMax = 0xffff_ffff
+const bootIdMax = 0xffff_ffff
 
 /**
  * What a replica calls itself in its replies: another value for each start of the process and each
  * restart of its actor, so that a leader forgets what the one before had on disk. An uint32 above 0.
  */
-export function replicaSession(bootSession: number, incarnation: number): number {
-  return ((bootSession - 1 + incarnation) % sessionMax) + 1
+export function replicaBootId(bootId: number, incarnation: number): number {
+  return ((bootId - 1 + incarnation) % bootIdMax) + 1
 }

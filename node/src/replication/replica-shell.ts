@@ -16,7 +16,7 @@ import { LostParts } from './lost-parts.ts'
 import { MachineBuilder } from './machine-builder.ts'
 import { MembershipDriver } from './membership-driver.ts'
 import { RaftHost } from './raft-host.ts'
-import { type HostCompletion, type RaftHostOwner, replicaSession } from './raft-owner.ts'
+import { type HostCompletion, type RaftHostOwner, replicaBootId } from './raft-owner.ts'
 import { replicaEvents, type TellEvent } from './replica-events.ts'
 import { type MaintainedMachine, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
@@ -128,7 +128,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
         {
           ...this.#options,
           recovered,
-          session: replicaSession(this.#options.session, incarnation),
+          bootId: replicaBootId(this.#options.bootId, incarnation),
           clock,
           patienceMs: this.#patienceMs(recovered.replicaId),
           draw: (purpose, bound) => random.integer(`${this.#key}/${purpose}`, bound),

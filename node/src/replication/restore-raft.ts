@@ -36,11 +36,11 @@ const tuning = { ...defaultRaftOptions, streamSnapshots: true, snapshotBytesMax:
 
 /** `commit`: index known to be committed. */
 export function restoreRaft(options: RaftHostOptions, commit: number): Raft<LogEntry> {
-  const { recovered, timing, session, clock, draw, probe, patienceMs = 0 } = options
+  const { recovered, timing, bootId, clock, draw, probe, patienceMs = 0 } = options
   const { replicaId, configuration, hardState, condition, log } = recovered
   const { base } = log
   return createRaft<LogEntry>(
-    { ...tuning, ...timing, id: replicaId, configuration, session, patienceMs },
+    { ...tuning, ...timing, id: replicaId, configuration, session: bootId, patienceMs },
     {
       hardState,
       base,

@@ -16,9 +16,9 @@ import type { AppliedFiles, MaintenanceOptions, ReplicaMaintenance } from './rep
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
 
 export interface ShellOptions
-  extends Omit<RaftHostOptions, 'recovered' | 'clock' | 'draw' | 'session' | 'patienceMs'> {
-  /** Boot session of the process. */
-  readonly session: number
+  extends Omit<RaftHostOptions, 'recovered' | 'clock' | 'draw' | 'bootId' | 'patienceMs'> {
+  /** Boot id of the process. */
+  readonly bootId: number
   readonly background: BackgroundWork
   /** Survives restarts of the actor. */
   readonly history: ApplyHistory

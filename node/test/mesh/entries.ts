@@ -50,7 +50,7 @@ export function entriesAfter(
 const index = fc.nat({ max: 2 ** 31 - 1 })
 const uint53 = fc.maxSafeNat()
 const uint32 = fc.nat({ max: 0xffff_ffff })
-const session = fc.integer({ min: 1, max: 0xffff_ffff })
+const bootId = fc.integer({ min: 1, max: 0xffff_ffff })
 const extent = fc.record({ index: uint53, term: uint53 })
 
 const append = fc
@@ -107,7 +107,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     pre: fc.boolean(),
     term: uint53,
     granted: fc.boolean(),
-    session,
+    session: bootId,
   }),
   fc.record({
     type: fc.constant('append-reply' as const),
@@ -117,7 +117,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     hintTerm: uint53,
     rejected: uint53,
     extent,
-    session,
+    session: bootId,
     reached: uint53,
     recovering: fc.boolean(),
   }),
@@ -132,7 +132,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     term: uint53,
     read: uint53,
     extent,
-    session,
+    session: bootId,
     recovering: fc.boolean(),
   }),
   fc.record({ type: fc.constant('timeout-now' as const), term: uint53 }),
@@ -142,7 +142,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     term: uint53,
     index: uint53,
     received: uint53,
-    session,
+    session: bootId,
   }),
   fc.record({
     type: fc.constant('hole-request' as const),
@@ -159,8 +159,13 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     entryTerm: uint53,
     holding: fc.constantFrom<Holding>('have', 'lack', 'undecided', 'faulty', 'unknown', 'refused'),
   }),
-  fc.record({ type: fc.constant('fence-passed' as const), term: uint53, session }),
-  fc.record({ type: fc.constant('quarantine' as const), term: uint53, session, index: uint53 }),
+  fc.record({ type: fc.constant('fence-passed' as const), term: uint53, session: bootId }),
+  fc.record({
+    type: fc.constant('quarantine' as const),
+    term: uint53,
+    session: bootId,
+    index: uint53,
+  }),
 )
 
 export const heartbeat: Message = { type: 'heartbeat', term: 3, commit: 17, read: 4 }

@@ -130,7 +130,7 @@ describe('a peer is lost', () => {
 })
 
 describe('a restarted peer', () => {
-  test('comes back with its new session, after a down', () => {
+  test('comes back with its new boot id, after a down', () => {
     const { world, n1, n2 } = pair('restart')
     world.run(2_000)
     world.kill(n2)
@@ -139,7 +139,7 @@ describe('a restarted peer', () => {
     expect(n1.peers.filter((event) => event !== 'lost n2')).toEqual(['up n2', 'down n2', 'up n2'])
     again.mesh.sendRaft('n1', partition, 1, 2, heartbeat)
     world.run(10)
-    expect(n1.raft).toMatchObject([{ from: 'n2', session: 23 }])
+    expect(n1.raft).toMatchObject([{ from: 'n2', bootId: 23 }])
   })
 
   test('is found at its new address when it says so itself, unless the address is pinned', () => {

@@ -20,7 +20,7 @@ export interface Received {
   readonly from: string
   readonly fromReplica: number
   readonly toReplica: number
-  readonly session: number
+  readonly bootId: number
   readonly message: Message
 }
 
@@ -50,7 +50,7 @@ export class TestNode {
   constructor(
     world: MeshWorld,
     id: string,
-    session: number,
+    bootId: number,
     overrides: { readonly secret?: string; readonly clusterId?: string } = {},
     isReleased = false,
   ) {
@@ -74,7 +74,7 @@ export class TestNode {
         clusterId: 'c1c1c1c1c1c1c1c1',
         secret: 'ab'.repeat(32),
         nodeId: id,
-        session,
+        session: bootId,
         levels: () => ({ level: 1, folderLevel: 1 }),
         version: '0',
         ...peer(id),
@@ -97,8 +97,8 @@ export class TestNode {
 
   #events(): MeshEvents {
     return {
-      raft: (_shard, fromReplica, toReplica, message, from, peerSession) =>
-        this.raft.push({ from, fromReplica, toReplica, session: peerSession, message }),
+      raft: (_shard, fromReplica, toReplica, message, from, peerBootId) =>
+        this.raft.push({ from, fromReplica, toReplica, bootId: peerBootId, message }),
       request: (request) => this.serve(request),
       message: (from, kind, bytes) => {
         if (kind !== 'leaders' && this.router !== undefined) this.router.receive(from, kind, bytes)

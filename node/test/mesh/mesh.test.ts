@@ -43,7 +43,7 @@ describe('two nodes', () => {
     expect([n1.peers, n2.peers]).toEqual([['up n2'], ['up n1']])
   })
 
-  test('raft messages arrive in order per channel, with their replicas and the session', () => {
+  test('raft messages arrive in order per channel, with their replicas and the boot id', () => {
     const { world, n1, n2 } = pair('order')
     for (let term = 1; term <= 500; term++) {
       n1.mesh.sendRaft('n2', partition, 1001, 1002, append(term, [20]))
@@ -61,7 +61,7 @@ describe('two nodes', () => {
       from: 'n1',
       fromReplica: 1001,
       toReplica: 1002,
-      session: 11,
+      bootId: 11,
     })
     expect(comparable(n2.raft.find(({ message }) => message.type === 'append')!.message)).toEqual(
       comparable(append(1, [20])),
@@ -165,13 +165,13 @@ describe('two nodes', () => {
     const n1 = new TestNode(world, 'n1', 1)
     let n2 = new TestNode(world, 'n2', 2, {}, true)
     world.run(2_000)
-    for (const [session, isReleased] of [
+    for (const [bootId, isReleased] of [
       [3, false],
       [4, true],
     ] as const) {
       world.kill(n2)
       world.run(1_000)
-      n2 = new TestNode(world, 'n2', session, {}, isReleased)
+      n2 = new TestNode(world, 'n2', bootId, {}, isReleased)
       world.run(3_000)
     }
     const ups = n1.core.filter((event) => event.startsWith('up'))

@@ -56,7 +56,7 @@ class Rig {
           mesh: { request: () => {} },
           journal: { event: () => {} },
           isGone: () => false,
-          session: 1,
+          bootId: 1,
           history,
           storage: this.fake.storage,
           probe: noProbe,

@@ -59,7 +59,7 @@ export class Rig {
         this.changes.push(now)
         done()
       },
-      session: 5,
+      bootId: 5,
       nodes: nodesOf(1, 2, 3, 4, 5),
       admitsSnapshot: () => true,
       probe: noProbe,

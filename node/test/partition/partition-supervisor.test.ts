@@ -31,7 +31,7 @@ const alone = {
 
 /** What the supervisor asks of storage; completions wait for the test. */
 const surroundings = {
-  session: 1,
+  bootId: 1,
   timing: { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 },
   probe: noProbe,
   level: atLevel(),

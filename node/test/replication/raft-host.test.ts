@@ -7,7 +7,7 @@ import { RaftHost } from '../../src/replication/raft-host.ts'
 import {
   type HostCompletion,
   type RaftHostOwner,
-  replicaSession,
+  replicaBootId,
 } from '../../src/replication/raft-owner.ts'
 import type { Beating } from '../../src/replication/shared-beat.ts'
 import { logBegin } from '../../src/storage/log/chain.ts'
@@ -56,7 +56,7 @@ class Rig implements RaftHostOwner {
         recovered: this.fake.recovered,
         nodes: this.nodes,
         admitsSnapshot: () => true,
-        session: 77,
+        bootId: 77,
         storage: this.fake.storage,
         probe: noProbe,
         clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
@@ -718,11 +718,11 @@ function pointOf({ index, term, chain }: LogEntry): LogPoint {
 
 test('a replica goes by another number after each restart of its actor, and always fits 32 bits', () => {
   for (const boot of [1, 77, 0xffff_fffe, 0xffff_ffff]) {
-    const sessions = [1, 2, 3, 4].map((incarnation) => replicaSession(boot, incarnation))
-    expect(new Set(sessions).size).toBe(4)
-    for (const session of sessions) {
-      expect(session).toBeGreaterThan(0)
-      expect(session).toBeLessThanOrEqual(0xffff_ffff)
+    const bootIds = [1, 2, 3, 4].map((incarnation) => replicaBootId(boot, incarnation))
+    expect(new Set(bootIds).size).toBe(4)
+    for (const bootId of bootIds) {
+      expect(bootId).toBeGreaterThan(0)
+      expect(bootId).toBeLessThanOrEqual(0xffff_ffff)
     }
   }
 })

@@ -182,9 +182,9 @@ export class TestHost {
 
   protected boot(id: ReplicaId, disk: TestDisk, starts: number): Raft<TestEntry> {
     const configuration = disk.configurationAt(disk.checkpoint)
-    const session = id * 1000 + starts
-    const options: RaftOptions = { ...this.tuning, id, configuration, session }
-    const draw = keyedDraw(this.seed * 31 + session)
+    const bootId = id * 1000 + starts
+    const options: RaftOptions = { ...this.tuning, id, configuration, session: bootId }
+    const draw = keyedDraw(this.seed * 31 + bootId)
     return createRaft(options, disk.restore(), this.nowMs, draw, this.probe)
   }
 

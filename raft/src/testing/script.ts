@@ -32,12 +32,12 @@ const stepsMax = 10_000
 
 /** Runs a script and returns its trace: each command, and below it what every step did. */
 export function runScript(text: string): string {
-  const session = new ScriptSession()
+  const playback = new ScriptPlayback()
   for (const raw of text.split('\n')) {
     const line = raw.replace(/#.*/, '').trim()
-    if (line !== '') session.run(line)
+    if (line !== '') playback.run(line)
   }
-  return `${session.lines.join('\n')}\n`
+  return `${playback.lines.join('\n')}\n`
 }
 
 function option(words: readonly string[], name: string): string | undefined {
@@ -45,7 +45,7 @@ function option(words: readonly string[], name: string): string | undefined {
   return words.find((word) => word.startsWith(prefix))?.slice(prefix.length)
 }
 
-class ScriptSession {
+class ScriptPlayback {
   readonly lines: string[] = []
   private readonly disks = new Map<ReplicaId, TestDisk>()
   private replicas = 3

@@ -19,7 +19,7 @@ const feeding: ReadonlySet<Message['type']> = new Set([
   'quarantine',
 ])
 
-/** Heartbeats, until these have all there is: new sessions need a few to be believed. */
+/** Heartbeats, until these have all there is: new boot ids need a few to be believed. */
 export function feed(turn: Turn, id: ReplicaId, among: readonly ReplicaId[], heldUp: number): void {
   let beats = 0
   for (let isMoving = true; isMoving; ) {
@@ -33,7 +33,9 @@ export function feed(turn: Turn, id: ReplicaId, among: readonly ReplicaId[], hel
     turn.exchange(among, feeding, heldUp)
     // Else it would be sent again at once, and its lateness would mean nothing.
     if (heldUp >= 0 && turn.news > heldUp) return
-    const isUnproven = leadership.progress.some(({ unprovenSession }) => unprovenSession !== 0)
+    const isUnproven = leadership.progress.some(
+      ({ unprovenSession: unprovenBootId }) => unprovenBootId !== 0,
+    )
     const hasMoved = whatFeedingMoves(turn, among) !== before
     isMoving = hasMoved || (isUnproven && ++beats < 3)
   }
@@ -44,8 +46,9 @@ function whatFeedingMoves(turn: Turn, among: readonly ReplicaId[]): string {
   return among
     .map((id) => {
       const { log, term, recovery, leadership } = turn.at(id).raft
-      const progress = leadership?.progress.map(({ state, match, reached, next, session }) =>
-        [state, match, reached, next, session].join(),
+      const progress = leadership?.progress.map(
+        ({ state, match, reached, next, session: bootId }) =>
+          [state, match, reached, next, bootId].join(),
       )
       const { lastIndex, lastTerm, stable, commit } = log
       return [term, recovery.tailKnown, lastIndex, lastTerm, stable, commit, progress].join()

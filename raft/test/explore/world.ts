@@ -69,19 +69,19 @@ export interface Observer {
 const names = new Map<string, number>()
 
 function named(id: ReplicaId, raft: Raft<TestEntry>, disk: Disk): Replica {
-  const { hardState, entries, qualities, tailKnown, session } = disk
+  const { hardState, entries, qualities, tailKnown, session: bootId } = disk
   const marks = entries.map(({ term, value }, place) => `${term}${value}${qualities[place]}`)
-  const text = `${nameOf(raft)} ${hardState.term} ${hardState.votedFor} ${marks} ${tailKnown} ${session}`
+  const text = `${nameOf(raft)} ${hardState.term} ${hardState.votedFor} ${marks} ${tailKnown} ${bootId}`
   const name = names.get(text) ?? names.size
   names.set(text, name)
   return { id, raft, disk, name }
 }
 
 export function boot(id: ReplicaId, voters: readonly ReplicaId[], disk: Disk): Replica {
-  const { hardState, entries, tailKnown, session } = disk
+  const { hardState, entries, tailKnown, session: bootId } = disk
   const qualities = disk.qualities.map(asFound)
   const raft = createRaft<TestEntry>(
-    { ...defaultRaftOptions, id, configuration: { voters }, session },
+    { ...defaultRaftOptions, id, configuration: { voters }, session: bootId },
     {
       hardState,
       base: origin,

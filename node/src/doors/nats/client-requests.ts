@@ -1,5 +1,5 @@
 // Requests of one client on `$Q.` subjects: bounded, given to the handlers, answered on the reply
-// subject. Knows nothing of subscriptions. Previous stop: client-session.ts; next stop: api.ts.
+// subject. Knows nothing of subscriptions. Previous stop: client-conversation.ts; next stop: api.ts.
 import { decodeHeaders, encodeHeaders, QuorateError } from '@quorate/protocol'
 import {
   type ApiCall,

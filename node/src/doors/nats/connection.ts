@@ -1,12 +1,12 @@
 // One NATS connection: greeting, CONNECT, keep-alive, errors and its end. Who connected decides who
-// gets the rest: a client's messages go to client-session.ts, a proven peer's frames to the mesh.
+// gets the rest: a client's messages go to client-conversation.ts, a proven peer's frames to the mesh.
 // A client hears a reason only where the stock server gives one: clients of several languages never
 // come back after an error they do not know.
 // A throw while the bytes of one connection are read ends that connection and no other. Previous
-// stop: the Network's link; next stop: client-session.ts or the MeshAcceptor.
+// stop: the Network's link; next stop: client-conversation.ts or the MeshAcceptor.
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
 import type { ByteLink, LinkHandlers } from '../../mesh/network.ts'
-import { ClientSession } from './client-session.ts'
+import { ClientConversation } from './client-conversation.ts'
 import { connectRefusal, readConnectOptions } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 import type { AcceptedPeer } from './mesh-acceptor.ts'
@@ -15,7 +15,7 @@ import { globalAccount } from './user-info.ts'
 /** `waiting`: it has said nothing yet. `ending`: the last bytes are on their way out. */
 type State =
   | { readonly kind: 'waiting' }
-  | { readonly kind: 'client'; readonly session: ClientSession }
+  | { readonly kind: 'client'; readonly conversation: ClientConversation }
   | { readonly kind: 'peer'; readonly peer: AcceptedPeer }
   | { readonly kind: 'ending'; readonly deadlineMs: number }
   | { readonly kind: 'closed' }
@@ -77,7 +77,7 @@ export class NatsConnection implements LinkHandlers {
 
   drained(): void {
     this.#attempt(() => {
-      if (this.#state.kind === 'client') this.#state.session.checkFlow()
+      if (this.#state.kind === 'client') this.#state.conversation.checkFlow()
     })
   }
 
@@ -106,8 +106,8 @@ export class NatsConnection implements LinkHandlers {
       return
     }
     if (state.kind === 'client') {
-      state.session.checkFlow()
-      state.session.checkDeadline(nowMs)
+      state.conversation.checkFlow()
+      state.conversation.checkDeadline(nowMs)
     }
     const intervalMs = state.kind === 'peer' ? limits.peerPingIntervalMs : limits.pingIntervalMs
     if (nowMs - this.#heardMs < intervalMs * (this.#pingsMissed + 1)) return
@@ -120,8 +120,8 @@ export class NatsConnection implements LinkHandlers {
   }
 
   /** The client, if it is one. */
-  get session(): ClientSession | undefined {
-    return this.#state.kind === 'client' ? this.#state.session : undefined
+  get conversation(): ClientConversation | undefined {
+    return this.#state.kind === 'client' ? this.#state.conversation : undefined
   }
 
   get facts(): ConnectionFacts {
@@ -132,7 +132,8 @@ export class NatsConnection implements LinkHandlers {
 
   /** Something in INFO has changed; `more` stands in this one alone. */
   tell(more: Readonly<Record<string, unknown>> = {}): void {
-    if (this.session !== undefined && this.session.options.protocol >= 1) this.#sendInfo(more)
+    if (this.conversation !== undefined && this.conversation.options.protocol >= 1)
+      this.#sendInfo(more)
   }
 
   /** Says why if there is a text, then closes. Nothing is read any more. */
@@ -173,9 +174,9 @@ export class NatsConnection implements LinkHandlers {
   }
 
   #ping(): void {
-    const { session } = this
-    if (session === undefined) this.#link.write(natsWriter.pong())
-    else session.whenKnown(() => this.#pong())
+    const { conversation } = this
+    if (conversation === undefined) this.#link.write(natsWriter.pong())
+    else conversation.whenKnown(() => this.#pong())
   }
 
   #pong(): void {
@@ -198,12 +199,12 @@ export class NatsConnection implements LinkHandlers {
   }
 
   #connectClient(sent: Readonly<Record<string, unknown>>): void {
-    const session = this.#client()
-    if (session === undefined) return
-    const options = readConnectOptions(sent, session.options)
+    const conversation = this.#client()
+    if (conversation === undefined) return
+    const options = readConnectOptions(sent, conversation.options)
     const refusal = options === undefined ? undefined : connectRefusal(options)
     if (options === undefined || refusal !== undefined) this.end('protocol-error', refusal)
-    else session.configure(options)
+    else conversation.configure(options)
   }
 
   #connectPeer(options: Readonly<Record<string, unknown>>): void {
@@ -228,10 +229,11 @@ export class NatsConnection implements LinkHandlers {
 
   #publish(message: NatsMessage): void {
     if (this.#state.kind !== 'peer') {
-      const session = this.#client()
-      if (message.headers === undefined || session?.options.headers) session?.publish(message)
+      const conversation = this.#client()
+      if (message.headers === undefined || conversation?.options.headers)
+        conversation?.publish(message)
       else this.end('protocol-error')
-      if (session?.waits) this.#parser.pause()
+      if (conversation?.waits) this.#parser.pause()
     } else if (message.subject.startsWith('$Q.mesh.')) {
       this.#state.peer.frame(message.payload)
     } else {
@@ -241,21 +243,21 @@ export class NatsConnection implements LinkHandlers {
 
   /** With the message for which there was no room, and what came behind it. */
   #goOn(insists = false): void {
-    const { session } = this
-    if (!session?.waits) return
-    session.publishWaiting(insists)
-    if (!session.waits) this.#parser.resume()
+    const { conversation } = this
+    if (!conversation?.waits) return
+    conversation.publishWaiting(insists)
+    if (!conversation.waits) this.#parser.resume()
   }
 
-  /** Whoever is no peer is a client, also before CONNECT. A peer that asks for a session is closed. */
-  #client(): ClientSession | undefined {
-    if (this.#state.kind === 'client') return this.#state.session
+  /** Whoever is no peer is a client, also before CONNECT. A peer that acts as a client is closed. */
+  #client(): ClientConversation | undefined {
+    if (this.#state.kind === 'client') return this.#state.conversation
     if (this.#state.kind === 'waiting') return this.#becomeClient()
     this.end('peer-violation', 'Permissions Violation for Subscription')
     return undefined
   }
 
-  #becomeClient(): ClientSession | undefined {
+  #becomeClient(): ClientConversation | undefined {
     const context = this.#context
     if (context.clients >= context.limits.clientsMax) {
       context.log.warn('door.connections-full', { clients: context.clients })
@@ -263,12 +265,12 @@ export class NatsConnection implements LinkHandlers {
       return undefined
     }
     context.clients += 1
-    const session = new ClientSession(context, this.#link, this.#clientId, {
+    const conversation = new ClientConversation(context, this.#link, this.#clientId, {
       tooSlow: () => this.#drop('slow-consumer'),
       tryAgain: () => this.#attempt(() => this.#goOn()),
     })
-    this.#state = { kind: 'client', session }
-    return session
+    this.#state = { kind: 'client', conversation }
+    return conversation
   }
 
   #protocolError(kind: ProtocolErrorKind, text: string): void {
@@ -293,7 +295,7 @@ export class NatsConnection implements LinkHandlers {
     try {
       if (previous.kind === 'client') {
         this.#context.clients -= 1
-        previous.session.close()
+        previous.conversation.close()
       } else if (previous.kind === 'peer') {
         this.#context.peers -= 1
         previous.peer.closed()

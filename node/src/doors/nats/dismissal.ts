@@ -13,7 +13,7 @@ export function dismiss(
   done: () => void,
 ): void {
   const untilMs = host.monotonicMs() + 2 * overMs
-  const clients = () => [...connections].filter(({ session }) => session !== undefined)
+  const clients = () => [...connections].filter(({ conversation }) => conversation !== undefined)
   const atOnce = Math.ceil((clients().length * stepMs) / overMs)
   const step = (): void => {
     const left = clients()
@@ -22,7 +22,7 @@ export function dismiss(
       return
     }
     host.setTimer(step, stepMs)
-    const free = left.filter(({ session }) => session!.requestsInWork === 0)
+    const free = left.filter(({ conversation }) => conversation!.requestsInWork === 0)
     for (const connection of free.slice(0, atOnce)) connection.end('shutdown')
   }
   step()

@@ -1,6 +1,6 @@
 // What all connections of the door share: the node's identity as INFO shows it, the router, the
 // handlers, the bounds and the counts. Built by listener.ts, read by connection.ts and
-// client-session.ts; nothing here decides anything.
+// client-conversation.ts; nothing here decides anything.
 
 import type { ApiHandler } from '../../api.ts'
 import type { LocalSubscriptions } from '../../core-messaging/local-subscriptions.ts'

@@ -187,8 +187,8 @@ class Door implements NatsDoor {
   }
 
   monitored(wallMs: number): MonitoredDoor {
-    const clients = [...this.#connections].flatMap(({ facts, session }) => {
-      return session === undefined ? [] : [{ facts, session }]
+    const clients = [...this.#connections].flatMap(({ facts, conversation }) => {
+      return conversation === undefined ? [] : [{ facts, conversation }]
     })
     const nowMs = this.#context.monotonicMs()
     return { context: this.#context, clients, startedMs: this.#startedMs, nowMs, wallMs }

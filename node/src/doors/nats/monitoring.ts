@@ -1,13 +1,13 @@
 // The pages that stock NATS tools ask a server for: /varz about the node, /connz about its clients,
 // with the fields of the stock server as far as there is something to tell. Pure.
 import { QuorateError } from '@quorate/protocol'
-import type { ClientSession } from './client-session.ts'
+import type { ClientConversation } from './client-conversation.ts'
 import { type ConnectionFacts, hostOf } from './connection.ts'
 import type { DoorContext } from './door-context.ts'
 
 export interface MonitoredClient {
   readonly facts: ConnectionFacts
-  readonly session: ClientSession
+  readonly conversation: ClientConversation
 }
 
 export interface MonitoredDoor {
@@ -76,10 +76,10 @@ export function connectionsPage(door: MonitoredDoor, query: URLSearchParams): ob
 }
 
 function describe(door: MonitoredDoor, client: MonitoredClient, withSubjects: boolean): object {
-  const { facts, session } = client
+  const { facts, conversation } = client
   const { acceptedMs, heardMs, from } = facts
-  const { traffic, options } = session
-  const subjects = [...session.subscriptions].map(({ pattern }) => pattern)
+  const { traffic, options } = conversation
+  const subjects = [...conversation.subscriptions].map(({ pattern }) => pattern)
   return {
     cid: facts.clientId,
     kind: 'Client',
@@ -95,7 +95,7 @@ function describe(door: MonitoredDoor, client: MonitoredClient, withSubjects: bo
     out_msgs: traffic.messagesOut,
     in_bytes: traffic.bytesIn,
     out_bytes: traffic.bytesOut,
-    subscriptions: session.subscriptionCount,
+    subscriptions: conversation.subscriptionCount,
     ...{ name: options.name, lang: options.lang, version: options.version },
     ...(withSubjects ? { subscriptions_list: subjects } : {}),
   }
@@ -108,12 +108,12 @@ const sorts: Readonly<Record<string, (client: MonitoredClient) => number>> = {
   uptime: ({ facts }) => -facts.acceptedMs,
   last: ({ facts }) => -facts.heardMs,
   idle: ({ facts }) => facts.heardMs,
-  subs: ({ session }) => -session.subscriptionCount,
+  subs: ({ conversation }) => -conversation.subscriptionCount,
   pending: ({ facts }) => -facts.backlogBytes,
-  msgs_to: ({ session }) => -session.traffic.messagesOut,
-  msgs_from: ({ session }) => -session.traffic.messagesIn,
-  bytes_to: ({ session }) => -session.traffic.bytesOut,
-  bytes_from: ({ session }) => -session.traffic.bytesIn,
+  msgs_to: ({ conversation }) => -conversation.traffic.messagesOut,
+  msgs_from: ({ conversation }) => -conversation.traffic.messagesIn,
+  bytes_to: ({ conversation }) => -conversation.traffic.bytesOut,
+  bytes_from: ({ conversation }) => -conversation.traffic.bytesIn,
 }
 
 function sortOf(name: string): (client: MonitoredClient) => number {

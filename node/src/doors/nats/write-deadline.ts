@@ -1,5 +1,5 @@
 // Tells whether a client takes what it is sent: what waits for it at one look must have left within
-// the deadline, however much has come behind it. Pure; who looks is the session.
+// the deadline, however much has come behind it. Pure; who looks is the conversation.
 export class WriteDeadline {
   readonly #deadlineMs: number
   #writtenBytes = 0

@@ -15,7 +15,7 @@ import {
 } from './handshake.ts'
 import type { ByteLink } from './network.ts'
 
-export interface SessionOptions {
+export interface OpeningOptions {
   readonly self: MeshSelf
   readonly node: string
   readonly registeredIncarnation: string
@@ -32,7 +32,7 @@ export interface PeerDoor {
   readonly takesCore: boolean
 }
 
-export interface SessionEvents {
+export interface OpeningEvents {
   proven(answer: MeshAnswer, door: PeerDoor): void
   /** The connection is of no use any more. */
   failed(error: QuorateError): void
@@ -41,10 +41,10 @@ export interface SessionEvents {
 /** The peer's door sends nothing but control lines here. INFO is the longest. */
 const parserLimits = { maxPayloadBytes: 1024, maxControlLineBytes: 16 * 1024 }
 
-export class LinkSession {
+export class LinkOpening {
   readonly #link: ByteLink
-  readonly #options: SessionOptions
-  readonly #events: SessionEvents
+  readonly #options: OpeningOptions
+  readonly #events: OpeningEvents
   readonly #parser: NatsParser
   #doorNonce: string | undefined
   #hello: MeshHello | undefined
@@ -52,7 +52,7 @@ export class LinkSession {
   #proven = false
   #ended = false
 
-  constructor(link: ByteLink, options: SessionOptions, events: SessionEvents) {
+  constructor(link: ByteLink, options: OpeningOptions, events: OpeningEvents) {
     this.#link = link
     this.#options = options
     this.#events = events

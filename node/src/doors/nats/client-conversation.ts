@@ -35,8 +35,8 @@ export interface Traffic {
   bytesOut: number
 }
 
-/** What a session needs of its connection. */
-export interface SessionEvents {
+/** What a conversation needs of its connection. */
+export interface ConversationEvents {
   /** The client does not take what it is sent. */
   tooSlow(): void
   /** A message of the client found no room, and may be published again. */
@@ -48,13 +48,13 @@ const spaceOrControl = /[\s\p{Cc}]/u
 /** Nobody can want such a subject: an empty token, or what would break the line it stands in. */
 const unheard = /[\s\p{Cc}]|^\.|\.\.|\.$/u
 
-export class ClientSession {
+export class ClientConversation {
   readonly #context: DoorContext
   readonly #link: ByteLink
   readonly #clientId: number
   readonly #caller: ConnectedCaller
   readonly #requests: ClientRequests
-  readonly #events: SessionEvents
+  readonly #events: ConversationEvents
   readonly #subscriptions = new Map<string, ClientSubscription>()
   readonly #deadline: WriteDeadline
   readonly traffic: Traffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
@@ -73,7 +73,7 @@ export class ClientSession {
   /** One log line per client, however often it tries. */
   #violationLogged = false
 
-  constructor(context: DoorContext, link: ByteLink, clientId: number, events: SessionEvents) {
+  constructor(context: DoorContext, link: ByteLink, clientId: number, events: ConversationEvents) {
     this.#context = context
     this.#link = link
     this.#clientId = clientId
