@@ -30,7 +30,7 @@ export type InspectionRecord =
     })
 
 interface Origin {
-  /** Name of the system, which is the node's id in a broker. */
+  /** Name of the system, which is the node's id in the broker. */
   readonly system: string
   readonly path: string
   /** Which life of the actor; 0 before the first one began. */

@@ -14,7 +14,7 @@ import {
 } from './remote.ts'
 
 /**
- * `name` is the node's id in a broker. `turnMessages` (default 4096, 1 to 1,000,000) and
+ * `name` is the node's id in the broker. `turnMessages` (default 4096, 1 to 1,000,000) and
  * `turnMs` (default 10, 1 to 1,000) bound a turn, after which input and output get the loop; the
  * time is looked at every 64 messages. `inspect` sees every record; without it
  * none is built, which costs less than some messages do. `failed` is told of every failure, with

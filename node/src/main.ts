@@ -1,4 +1,4 @@
-// Runs one broker node in this process: the only file that hands real clocks, timers, turns, disk,
+// Runs one node in this process: the only file that hands real clocks, timers, turns, disk,
 // network and randomness to the node. Takes SIGTERM, SIGINT and SIGHUP as a clean stop, a second signal as
 // an immediate, crash-safe end. Knows nothing of messages.
 import { randomBytes } from 'node:crypto'

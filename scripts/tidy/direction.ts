@@ -1,6 +1,6 @@
 // Who may import whom. Arrows point from what users see to what decides, never back, and product
 // code never reaches for simulated parts. The laboratory is in the package because `quorate chaos` and
-// tests of users need it; a broker that runs loads nothing of it.
+// tests of users need it; a node that runs loads nothing of it.
 import { type Finding, finding } from './finding.ts'
 import { type Import, importsOf, targetOf } from './imports.ts'
 import { codeFiles, type Manifest, type Repository, type SourceFile } from './repository.ts'

@@ -4,9 +4,9 @@
 // refuses its links (mesh/handshake.ts). A folder grows only while it is accepted, so that one that was
 // put back never makes up for it. Nodes put back together to one moment know nothing else of each other.
 import type { ErrorCode } from '@quorate/protocol'
-import type { Broker } from '../handlers/broker.ts'
 import type { JsonBody } from '../handlers/json-body.ts'
 import type { AnswerReader } from '../handlers/node-answers.ts'
+import type { OwnNode } from '../handlers/own-node.ts'
 import { type FolderAges, putBack } from '../mesh/handshake.ts'
 import {
   agesIn,
@@ -31,7 +31,7 @@ export interface AgeSurroundings {
   readonly members: Pick<NodeMembers, 'get'>
   /** Peers that know the question; none while the cluster may hold older versions. */
   peers(): Iterable<string>
-  broker(): Pick<Broker, 'askNode'>
+  ownNode(): Pick<OwnNode, 'askNode'>
   save(ages: SavedAges, done: (error: Error | undefined) => void): void
   saveFailed(error: Error): void
   /** This node must not go on. */
@@ -42,7 +42,7 @@ export function ageOfNode(
   { disk, log, failed }: Pick<NodeEnvironment, 'disk' | 'log' | 'failed'>,
   { folder }: Pick<NodeOptions, 'folder'>,
   { nodeId, incarnation }: Identity,
-  around: Pick<AgeSurroundings, 'members' | 'peers' | 'broker' | 'saveFailed'>,
+  around: Pick<AgeSurroundings, 'members' | 'peers' | 'ownNode' | 'saveFailed'>,
 ): NodeAge {
   return new NodeAge({
     ...around,
@@ -97,10 +97,10 @@ export class NodeAge implements FolderAges {
   }
 
   #tell(others: readonly string[]): void {
-    const { self, broker } = this.#around
+    const { self, ownNode } = this.#around
     const body = { ages: [{ ...self, age: this.#own }, ...this.#seen.values()] }
     for (const node of others) {
-      broker().askNode(node, ageQuestion, body, ageAnswer, (outcome) => {
+      ownNode().askNode(node, ageQuestion, body, ageAnswer, (outcome) => {
         if ('value' in outcome) this.#compare(outcome.value)
       })
     }

@@ -1,4 +1,4 @@
-// What a broker node needs from the world around it. main.ts gives it the real disk, network, clock
+// What a node needs from the world around it. main.ts gives it the real disk, network, clock
 // and randomness; the simulator gives its own. Options are what differs between nodes.
 import type { Clock, Host, Probe, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'

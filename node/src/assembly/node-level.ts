@@ -4,9 +4,9 @@
 // the metadata. The node of the metadata leader drives it. A node that comes late marks its folder
 // before it takes anything from a peer that has marked its own.
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
-import type { Broker } from '../handlers/broker.ts'
 import { indexAnswer } from '../handlers/node-answers.ts'
 import { raiseQuestion } from '../handlers/node-requests.ts'
+import type { OwnNode } from '../handlers/own-node.ts'
 import { type ClusterLevel, firstLevel, latestLevel } from '../level.ts'
 import { limits } from '../limits.ts'
 import type { MeshLevels } from '../mesh/handshake.ts'
@@ -26,7 +26,7 @@ export interface LevelSurroundings {
   metadata(): MetadataMachine
   leadsMetadata(): boolean
   mesh(): Pick<Mesh, 'peerLevel' | 'requireLevel'>
-  broker(): Pick<Broker, 'after' | 'askNode' | 'monotonicMs' | 'propose' | 'requestId'>
+  ownNode(): Pick<OwnNode, 'after' | 'askNode' | 'monotonicMs' | 'propose' | 'requestId'>
   /** Marks the data folder, both copies. */
   save(level: number, done: (error: Error | undefined) => void): void
   event(name: string, fields: Readonly<Record<string, unknown>>): void
@@ -57,7 +57,7 @@ export function levelOfNode(
   { disk, log, failed }: Pick<NodeEnvironment, 'disk' | 'log' | 'failed'>,
   { folder, levelMax }: Pick<NodeOptions, 'folder' | 'levelMax'>,
   identity: Identity,
-  around: Pick<LevelSurroundings, 'metadata' | 'leadsMetadata' | 'mesh' | 'broker'>,
+  around: Pick<LevelSurroundings, 'metadata' | 'leadsMetadata' | 'mesh' | 'ownNode'>,
 ): NodeLevel {
   return new NodeLevel({
     ...around,
@@ -101,14 +101,14 @@ export class NodeLevel implements ClusterLevel {
   }
 
   await(level: number, done: Raised): void {
-    const broker = this.#around.broker()
+    const ownNode = this.#around.ownNode()
     if (this.has(level)) {
-      broker.after(0, () => done(undefined))
+      ownNode.after(0, () => done(undefined))
       return
     }
     const waiting: Waiting = { level, done }
     this.#waiting.push(waiting)
-    broker.after(limits.levelWaitMs, () => {
+    ownNode.after(limits.levelWaitMs, () => {
       if (!this.#waiting.includes(waiting)) return
       this.#waiting = this.#waiting.filter((each) => each !== waiting)
       const lacking = this.lacking(level).map(({ nodeId, reason }) => `${nodeId} ${reason}`)
@@ -197,7 +197,7 @@ export class NodeLevel implements ClusterLevel {
     const reached = this.#waiting.filter(({ level }) => this.has(level))
     if (reached.length === 0) return
     this.#waiting = this.#waiting.filter((each) => !reached.includes(each))
-    for (const { done } of reached) this.#around.broker().after(0, () => done(undefined))
+    for (const { done } of reached) this.#around.ownNode().after(0, () => done(undefined))
   }
 
   // ── the cluster ────────────────────────────────────────────────────────────────────────────
@@ -219,7 +219,7 @@ export class NodeLevel implements ClusterLevel {
   }
 
   #prepare(nodes: readonly NodeRecord[], level: number, done: (isPrepared: boolean) => void): void {
-    const { self, broker } = this.#around
+    const { self, ownNode } = this.#around
     let open = nodes.length
     let isPrepared = true
     const settle = (isRaised: boolean): void => {
@@ -230,7 +230,7 @@ export class NodeLevel implements ClusterLevel {
     for (const { nodeId } of nodes) {
       if (nodeId === self) this.raise(level, (error) => settle(error === undefined))
       else {
-        broker().askNode(nodeId, raiseQuestion, { level }, indexAnswer, (outcome) =>
+        ownNode().askNode(nodeId, raiseQuestion, { level }, indexAnswer, (outcome) =>
           settle('value' in outcome && outcome.value >= level),
         )
       }
@@ -238,10 +238,10 @@ export class NodeLevel implements ClusterLevel {
   }
 
   #commit(nodes: readonly NodeRecord[], level: number): void {
-    const broker = this.#around.broker()
+    const ownNode = this.#around.ownNode()
     const prepared = nodes.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
-    const request = { kind: 'set-level', requestId: broker.requestId(), level, prepared } as const
-    broker.propose(request, broker.monotonicMs() + limits.adminTimeoutMs, () => {
+    const request = { kind: 'set-level', requestId: ownNode.requestId(), level, prepared } as const
+    ownNode.propose(request, ownNode.monotonicMs() + limits.adminTimeoutMs, () => {
       this.#raising = false
     })
   }

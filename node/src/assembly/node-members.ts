@@ -4,8 +4,9 @@
 // them from a peer it does know. Each source names the metadata index it stands for; a lower one
 // never replaces a higher one. Links to peers follow it, and so does a file: after a power cut the
 // metadata applied so far may be old, and no more can be applied before the members find each other.
-import type { Broker } from '../handlers/broker.ts'
+
 import { membersAnswer, membersQuestion } from '../handlers/members.ts'
+import type { OwnNode } from '../handlers/own-node.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import { placesOf } from '../metadata/views.ts'
@@ -104,14 +105,14 @@ export class NodeMembers {
   }
 
   /** Somebody tries to link whom this node does not know: the answer of a peer may have been lost. */
-  askAgain(broker: Broker, nodeIds: Iterable<string>): void {
-    for (const nodeId of nodeIds) if (!this.#asked.has(nodeId)) this.ask(broker, nodeId)
+  askAgain(ownNode: OwnNode, nodeIds: Iterable<string>): void {
+    for (const nodeId of nodeIds) if (!this.#asked.has(nodeId)) this.ask(ownNode, nodeId)
   }
 
   /** A peer came up: its metadata may be ahead. */
-  ask(broker: Broker, nodeId: string): void {
+  ask(ownNode: OwnNode, nodeId: string): void {
     this.#asked.add(nodeId)
-    broker.askNode(nodeId, membersQuestion, {}, membersAnswer, (outcome) => {
+    ownNode.askNode(nodeId, membersQuestion, {}, membersAnswer, (outcome) => {
       this.#asked.delete(nodeId)
       if ('value' in outcome) this.learn(outcome.value)
     })

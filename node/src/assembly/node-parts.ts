@@ -22,8 +22,8 @@ import type { LogHole, OpenedStorage, Storage } from '../storage/storage.ts'
 import { guardedHost } from './guarded-host.ts'
 import { Later, type LaterMessage } from './later.ts'
 import { ageOfNode, type NodeAge } from './node-age.ts'
-import type { NodeBroker } from './node-broker.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
+import type { NodeFacade } from './node-facade.ts'
 import { type GivenUpNodes, givenUpByNode } from './node-given-up.ts'
 import { NodeHealth } from './node-health.ts'
 import { NodeJournal } from './node-journal.ts'
@@ -36,7 +36,7 @@ import { systemOfNode } from './node-system.ts'
 export interface OpenNode {
   door(): NatsDoor
   mesh(): Mesh
-  broker(): NodeBroker
+  ownNode(): NodeFacade
   metadataActor(): ActorRef<MetadataMessage>
   address(): string
   stopping(): boolean
@@ -106,7 +106,7 @@ export class NodeParts {
     this.age = ageOfNode(environment, options, opened.identity, {
       members: this.members,
       peers: () => (this.level.has(2) ? this.leadership.peersUp : []),
-      broker: this.#open.broker,
+      ownNode: this.#open.ownNode,
       saveFailed: (error) => background.failed({ work: 'gossip', error }),
     })
     this.topicIds = new TopicIds(plan.clusterId, plan.formatVersion > firstLevel)
@@ -166,7 +166,7 @@ export class NodeParts {
       metadata: () => this.machine,
       leadsMetadata: () => this.health.metadataLeader.node === this.nodeId,
       mesh: this.#open.mesh,
-      broker: this.#open.broker,
+      ownNode: this.#open.ownNode,
     })
   }
 

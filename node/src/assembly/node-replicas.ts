@@ -2,7 +2,7 @@
 // partitions, and wires what they tell (roles, health, topics) to who wants to know. Decides nothing.
 import type { ActorRef, ActorSystem, Host } from '@quorate/actors'
 import type { BackgroundWork } from '../background-work.ts'
-import type { Broker } from '../handlers/broker.ts'
+import type { OwnNode } from '../handlers/own-node.ts'
 import type { ClusterLevel } from '../level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import { initialMetadata } from '../metadata/initial.ts'
@@ -51,7 +51,7 @@ export interface ReplicaWiring {
   metadata(): MetadataMachine
   /** The metadata moved. `topicsChanged`: who acts on topics has to look. */
   metadataApplied(machine: MetadataMachine, topicsChanged: boolean): void
-  broker(): Broker
+  ownNode(): OwnNode
   addressOf(node: string): string | undefined
   /** Built after the replicas. */
   tell(): Registrar
@@ -90,14 +90,14 @@ export function spawnMetadata(wiring: ReplicaWiring): ActorRef<MetadataMessage> 
       nodes,
       history,
       initial: () => initialMetadata(plan),
-      forwarder: meshForwarder(() => wiring.broker()),
+      forwarder: meshForwarder(() => wiring.ownNode()),
       lost: () => lost,
       replaced: () => {
         lost = undefined
       },
       peers: () =>
         wiring
-          .broker()
+          .ownNode()
           .nodeIds()
           .filter((node) => node !== nodeId),
       isUp: (node) => node === nodeId || mesh.peerState(node) === 'up',

@@ -1,4 +1,4 @@
-// Composition root of one broker node: it opens the door, joins mesh, replicas and handlers to the parts of
+// Composition root of one node: it opens the door, joins mesh, replicas and handlers to the parts of
 // node-parts.ts, and stops them. Nothing here decides anything about messages. Disk, network, clock and
 // randomness come in through NodeEnvironment, so the same node runs in a process (main.ts) and in
 // the simulator.
@@ -14,9 +14,9 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import { type OpenedStorage, openStorage } from '../storage/storage.ts'
-import { NodeBroker } from './node-broker.ts'
 import { openDoorOfNode } from './node-door.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
+import { NodeFacade } from './node-facade.ts'
 import { checkLevelMax } from './node-level.ts'
 import { createNodeMesh } from './node-mesh.ts'
 import { registerNodeMetrics } from './node-metrics.ts'
@@ -32,7 +32,7 @@ export class BrokerNode {
   readonly #parts: NodeParts
   #door!: NatsDoor
   #mesh!: Mesh
-  #broker!: NodeBroker
+  #ownNode!: NodeFacade
   #registrar!: Registrar
   #metadataActor!: ActorRef<MetadataMessage>
   #supervisor: ActorRef<SupervisorMessage> | undefined
@@ -45,7 +45,7 @@ export class BrokerNode {
     this.#parts = new NodeParts(environment, options, opened, {
       door: () => this.#door,
       mesh: () => this.#mesh,
-      broker: () => this.#broker,
+      ownNode: () => this.#ownNode,
       metadataActor: () => this.#metadataActor,
       address: () => this.#address,
       stopping: () => this.#stopping,
@@ -119,7 +119,7 @@ export class BrokerNode {
       monotonicMs: () => host.monotonicMs(),
       partitions: () => parts.directory.running(),
       leading: () => this.#leads(),
-      after: (delayMs, run) => this.#broker.after(delayMs, run),
+      after: (delayMs, run) => this.#ownNode.after(delayMs, run),
       dismissClients: (dismissed) => {
         this.#door.dismissClients(() => {
           this.#deserted = true
@@ -193,12 +193,12 @@ export class BrokerNode {
       handler,
       entries: { storage: parts.storage, admits: (bytes) => parts.pacer.admits(bytes) },
       metadata: () => this.#metadataActor,
-      broker: () => this.#broker,
+      ownNode: () => this.#ownNode,
     })
     const wiring = this.#replicaWiring()
     this.#metadataActor = spawnMetadata(wiring)
-    this.#broker = this.#createBroker()
-    handle = apiHandlers(this.#broker, () => parts.leadership.clocks.wallMs())
+    this.#ownNode = this.#createFacade()
+    handle = apiHandlers(this.#ownNode, () => parts.leadership.clocks.wallMs())
     this.#registrar = this.#createRegistrar()
     this.#supervisor = spawnSupervisor(wiring)
     this.#spawnWatch()
@@ -238,16 +238,16 @@ export class BrokerNode {
         parts.leadership.topicsChanged()
         this.#supervisor?.reply({ type: 'reconcile' })
       },
-      broker: () => this.#broker,
+      ownNode: () => this.#ownNode,
       addressOf: (node) => parts.addressOf(node),
       tell: () => this.#registrar,
     }
   }
 
-  #createBroker(): NodeBroker {
+  #createFacade(): NodeFacade {
     const parts = this.#parts
     const { host, random, session: bootId } = parts.environment
-    return new NodeBroker({
+    return new NodeFacade({
       ...parts,
       node: this.nodeId,
       bootId,
@@ -271,7 +271,7 @@ export class BrokerNode {
     const parts = this.#parts
     const { nodeId, incarnation } = parts.opened.identity
     return {
-      broker: this.#broker,
+      ownNode: this.#ownNode,
       node: { nodeId, incarnation },
       address: this.#address,
       httpAddress: parts.options.httpAddress ?? '',

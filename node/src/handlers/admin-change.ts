@@ -6,18 +6,18 @@ import type { CommandReply } from '../metadata/machine.ts'
 import type { Outcome, ProposalResult } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import { answering } from './answering.ts'
-import type { Broker } from './broker.ts'
+import type { OwnNode } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
 
 export function adminChange(
-  broker: Broker,
+  ownNode: OwnNode,
   request: ApiRequest,
   command: MetadataRequest,
   answer: (reply: CommandReply, index: number) => unknown,
   explained: (error: QuorateError) => QuorateError = (error) => error,
 ): void {
-  const deadlineMs = adminDeadlineMs(broker, request)
-  const done = answering(broker, request, (outcome: Outcome<ProposalResult>) => {
+  const deadlineMs = adminDeadlineMs(ownNode, request)
+  const done = answering(ownNode, request, (outcome: Outcome<ProposalResult>) => {
     if ('error' in outcome) throw explained(outcome.error)
     const { index, reply } = outcome.value
     if (reply.error !== undefined) {
@@ -25,7 +25,7 @@ export function adminChange(
     }
     // The change is done, whatever becomes of the read.
     const respond = () => request.respond(jsonReply(answer(reply, index)))
-    broker.synchronize(deadlineMs, answering(broker, request, respond))
+    ownNode.synchronize(deadlineMs, answering(ownNode, request, respond))
   })
-  broker.propose(command, deadlineMs, done)
+  ownNode.propose(command, deadlineMs, done)
 }

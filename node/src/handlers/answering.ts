@@ -2,10 +2,10 @@
 // answered to the one who asked and never reaches that actor, which has nothing to do with it.
 import { QuorateError } from '@quorate/protocol'
 import { type ApiRequest, errorReply } from '../api.ts'
-import type { Broker } from './broker.ts'
+import type { OwnNode } from './own-node.ts'
 
 export function answering<Args extends readonly unknown[]>(
-  broker: Broker,
+  ownNode: OwnNode,
   request: ApiRequest,
   call: (...args: Args) => void,
 ): (...args: Args) => void {
@@ -17,7 +17,7 @@ export function answering<Args extends readonly unknown[]>(
       else {
         // The request may have been passed on before: nobody knows what became of it.
         request.respond(errorReply(new QuorateError('QUORATE_INTERNAL')))
-        broker.defect(request.subject, error)
+        ownNode.defect(request.subject, error)
       }
     }
   }

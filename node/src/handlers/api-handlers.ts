@@ -2,7 +2,6 @@
 // throws a QuorateError is answered by the door with that error.
 import { QuorateError, topicNameRule, type Verb, validTopicName } from '@quorate/protocol'
 import type { ApiHandler, ApiRequest } from '../api.ts'
-import type { Broker } from './broker.ts'
 import { handleDescribe } from './describe.ts'
 import { handleFetch } from './fetch.ts'
 import { handleGiveUp } from './give-up.ts'
@@ -15,6 +14,7 @@ import {
   handleRebalance,
 } from './membership.ts'
 import { handleOffsets } from './offsets.ts'
+import type { OwnNode } from './own-node.ts'
 import { Patience } from './patience.ts'
 import { handleProduce } from './produce.ts'
 import { ProducerIds } from './producer.ts'
@@ -23,29 +23,29 @@ import { handleStatus } from './status.ts'
 import { handleCreate, handleDelete, handleList } from './topics.ts'
 import { handleWrite } from './write.ts'
 
-export function apiHandlers(broker: Broker, wallMs: () => number): ApiHandler {
+export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler {
   const producerIds = new ProducerIds()
-  const patience = new Patience(broker)
+  const patience = new Patience(ownNode)
   const handlers: Readonly<Record<Verb, (request: ApiRequest) => void>> = {
-    produce: (request) => handleProduce(broker, request, wallMs),
-    write: (request) => handleWrite(broker, request),
-    fetch: (request) => handleFetch(broker, request),
-    route: (request) => handleRoute(broker, request),
-    offsets: (request) => handleOffsets(broker, request),
-    create: (request) => handleCreate(broker, request),
-    delete: (request) => handleDelete(broker, request),
-    list: (request) => handleList(broker, request),
-    describe: (request) => handleDescribe(broker, request),
-    status: (request) => handleStatus(broker, request),
-    producer: (request) => producerIds.handle(broker, request),
-    leader: (request) => handleLeader(broker, request),
-    'node-add': (request) => handleNodeAdd(broker, request),
-    'node-replace': (request) => handleNodeReplace(broker, request),
-    'node-remove': (request) => handleNodeRemove(broker, request),
-    move: (request) => handleMove(broker, request),
-    rebalance: (request) => handleRebalance(broker, request),
-    'can-stop': (request) => handleCanStop(broker, request),
-    'node-give-up': (request) => handleGiveUp(broker, request),
+    produce: (request) => handleProduce(ownNode, request, wallMs),
+    write: (request) => handleWrite(ownNode, request),
+    fetch: (request) => handleFetch(ownNode, request),
+    route: (request) => handleRoute(ownNode, request),
+    offsets: (request) => handleOffsets(ownNode, request),
+    create: (request) => handleCreate(ownNode, request),
+    delete: (request) => handleDelete(ownNode, request),
+    list: (request) => handleList(ownNode, request),
+    describe: (request) => handleDescribe(ownNode, request),
+    status: (request) => handleStatus(ownNode, request),
+    producer: (request) => producerIds.handle(ownNode, request),
+    leader: (request) => handleLeader(ownNode, request),
+    'node-add': (request) => handleNodeAdd(ownNode, request),
+    'node-replace': (request) => handleNodeReplace(ownNode, request),
+    'node-remove': (request) => handleNodeRemove(ownNode, request),
+    move: (request) => handleMove(ownNode, request),
+    rebalance: (request) => handleRebalance(ownNode, request),
+    'can-stop': (request) => handleCanStop(ownNode, request),
+    'node-give-up': (request) => handleGiveUp(ownNode, request),
   }
   return (request) => {
     if (request.topic !== undefined && !validTopicName(request.topic)) {

@@ -8,7 +8,7 @@ import { limits } from '../limits.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import { answering } from './answering.ts'
-import type { Broker } from './broker.ts'
+import type { OwnNode } from './own-node.ts'
 
 export type LocalOutcome<Answer> =
   | { readonly answer: Answer }
@@ -42,32 +42,32 @@ const ofOneNode: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_CONNECTION_FAILED',
 ])
 
-export function atLeader<Answer>(broker: Broker, attempt: LeaderAttempt<Answer>): void {
-  new LeaderRequest(broker, attempt).tryOnce()
+export function atLeader<Answer>(ownNode: OwnNode, attempt: LeaderAttempt<Answer>): void {
+  new LeaderRequest(ownNode, attempt).tryOnce()
 }
 
 /** One request, until the leader has answered it or its time is over. */
 class LeaderRequest<Answer> {
-  readonly #broker: Broker
+  readonly #ownNode: OwnNode
   readonly #attempt: LeaderAttempt<Answer>
   readonly #untilMs: number
 
-  constructor(broker: Broker, attempt: LeaderAttempt<Answer>) {
-    this.#broker = broker
+  constructor(ownNode: OwnNode, attempt: LeaderAttempt<Answer>) {
+    this.#ownNode = ownNode
     this.#attempt = attempt
-    const longestMs = broker.monotonicMs() + limits.plainRequestTimeoutMs
+    const longestMs = ownNode.monotonicMs() + limits.plainRequestTimeoutMs
     this.#untilMs = Math.min(attempt.request.deadlineMs ?? longestMs, longestMs)
   }
 
   tryOnce(): void {
     const { shard, request } = this.#attempt
-    const broker = this.#broker
-    const leader = broker.leaders.get(shard)?.node
-    const partition = broker.partition(shard)
-    if (broker.metadata().topicById(shard.topicId) === undefined) {
+    const ownNode = this.#ownNode
+    const leader = ownNode.leaders.get(shard)?.node
+    const partition = ownNode.partition(shard)
+    if (ownNode.metadata().topicById(shard.topicId) === undefined) {
       this.#attempt.failed(new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted'))
-    } else if (leader === broker.node && partition !== undefined) this.#serve(partition)
-    else if (leader === undefined || leader === broker.node) this.#again('QUORATE_NO_LEADER')
+    } else if (leader === ownNode.node && partition !== undefined) this.#serve(partition)
+    else if (leader === undefined || leader === ownNode.node) this.#again('QUORATE_NO_LEADER')
     else if (request.caller.door === 'mesh') this.#again('QUORATE_NOT_LEADER')
     else this.#forward(leader)
   }
@@ -82,7 +82,7 @@ class LeaderRequest<Answer> {
 
   #forward(leader: string): void {
     const { request, repeatable } = this.#attempt
-    const leftMs = Math.max(1, this.#untilMs - this.#broker.monotonicMs())
+    const leftMs = Math.max(1, this.#untilMs - this.#ownNode.monotonicMs())
     const done = (error: QuorateError | undefined, reply: ApiReply | undefined): void => {
       if (error !== undefined) {
         const isSafe = repeatable || error.outcome === 'not-applied'
@@ -94,20 +94,20 @@ class LeaderRequest<Answer> {
       if (code !== undefined && elsewhere.has(code)) this.#again(code as ErrorCode)
       else this.#attempt.forwarded(reply!)
     }
-    this.#broker.forward(leader, request, leftMs, answering(this.#broker, request, done))
+    this.#ownNode.forward(leader, request, leftMs, answering(this.#ownNode, request, done))
   }
 
   /** A peer asked on somebody's behalf, who will try again himself. */
   #again(code: ErrorCode): void {
     const { request } = this.#attempt
-    const isLate = this.#broker.monotonicMs() + retryMs >= this.#untilMs
+    const isLate = this.#ownNode.monotonicMs() + retryMs >= this.#untilMs
     if (request.caller.door === 'mesh') this.#attempt.failed(new QuorateError(code))
     else if (isLate) {
       this.#attempt.failed(new QuorateError(ofOneNode.has(code) ? 'QUORATE_NO_LEADER' : code))
     } else
-      this.#broker.after(
+      this.#ownNode.after(
         retryMs,
-        answering(this.#broker, request, () => this.tryOnce()),
+        answering(this.#ownNode, request, () => this.tryOnce()),
       )
   }
 }

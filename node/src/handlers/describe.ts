@@ -5,14 +5,14 @@ import type { Topic, TopicPartition } from '../metadata/machine.ts'
 import type { ReplicaDescription } from '../partition/replica-description.ts'
 import type { ReplicaPlace } from '../replication/places.ts'
 import { answering } from './answering.ts'
-import type { Broker, TopicResolution } from './broker.ts'
 import { describeAnswer } from './node-answers.ts'
+import type { OwnNode, TopicResolution } from './own-node.ts'
 import { resolveTopic } from './resolve-topic.ts'
 import { summaryOf } from './topics.ts'
 
 export const describeQuestion = 'describe'
 
-export function handleDescribe(broker: Broker, request: ApiRequest): void {
+export function handleDescribe(ownNode: OwnNode, request: ApiRequest): void {
   const described = (resolution: TopicResolution) => {
     if ('error' in resolution) {
       request.respond(errorReply(resolution.error))
@@ -24,17 +24,17 @@ export function handleDescribe(broker: Broker, request: ApiRequest): void {
         topic.partitions.flatMap((places) => membersOf(places).map(({ nodeId }) => nodeId)),
       ),
     ]
-    gather(broker, nodes, topic, (known) => {
-      request.respond(jsonReply(descriptionOf(broker, topic, known)))
+    gather(ownNode, nodes, topic, (known) => {
+      request.respond(jsonReply(descriptionOf(ownNode, topic, known)))
     })
   }
-  const done = answering(broker, request, described)
-  resolveTopic(broker, request.topic!, { forProduce: false, deadlineMs: request.deadlineMs }, done)
+  const done = answering(ownNode, request, described)
+  resolveTopic(ownNode, request.topic!, { forProduce: false, deadlineMs: request.deadlineMs }, done)
 }
 
 /** States of this node's replicas of a topic. */
 export function describeHere(
-  broker: Broker,
+  ownNode: OwnNode,
   topicId: number,
   partitions: number,
   done: (replicas: ReplicaDescription[]) => void,
@@ -46,7 +46,7 @@ export function describeHere(
     if (open === 0) done(found)
   }
   for (let partition = 0; partition < partitions; partition++) {
-    const replica = broker.partition({ topicId, partition })
+    const replica = ownNode.partition({ topicId, partition })
     if (replica === undefined) continue
     open += 1
     const sent = replica.send({
@@ -62,7 +62,7 @@ export function describeHere(
 }
 
 function gather(
-  broker: Broker,
+  ownNode: OwnNode,
   nodes: readonly string[],
   topic: Topic,
   done: (known: ReplicaDescription[]) => void,
@@ -76,21 +76,21 @@ function gather(
   }
   const body = { topicId: topic.id, partitions: topic.partitions.length }
   for (const node of nodes) {
-    if (node === broker.node) describeHere(broker, topic.id, topic.partitions.length, settle)
+    if (node === ownNode.node) describeHere(ownNode, topic.id, topic.partitions.length, settle)
     else {
-      broker.askNode(node, describeQuestion, body, describeAnswer(node), (outcome) => {
+      ownNode.askNode(node, describeQuestion, body, describeAnswer(node), (outcome) => {
         settle('error' in outcome ? [] : outcome.value)
       })
     }
   }
 }
 
-function descriptionOf(broker: Broker, topic: Topic, known: readonly ReplicaDescription[]) {
+function descriptionOf(ownNode: OwnNode, topic: Topic, known: readonly ReplicaDescription[]) {
   return {
-    ...summaryOf(broker, topic),
+    ...summaryOf(ownNode, topic),
     partitionStates: topic.partitions.map((places) => {
       const { partition, removing } = places
-      const hint = broker.leaders.get({ topicId: topic.id, partition })
+      const hint = ownNode.leaders.get({ topicId: topic.id, partition })
       return {
         partition,
         leader: hint?.node ?? null,

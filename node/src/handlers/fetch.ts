@@ -3,23 +3,23 @@
 import { decodeFetchRequest, encodeFetchReply, type FetchReply } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
 import { refusedFetch } from '../partition/refusal.ts'
-import type { Broker } from './broker.ts'
 import { isDeleted } from './is-deleted.ts'
 import { leaderHint } from './leader-hint.ts'
+import type { OwnNode } from './own-node.ts'
 
-export function handleFetch(broker: Broker, request: ApiRequest): void {
+export function handleFetch(ownNode: OwnNode, request: ApiRequest): void {
   const asked = decodeFetchRequest(request.payload)
   const respond = (reply: FetchReply) => request.respond({ payload: encodeFetchReply(reply) })
-  const topicId = broker.topicIds.fromClient(asked.topicId)
+  const topicId = ownNode.topicIds.fromClient(asked.topicId)
   if (topicId === undefined) {
     respond(refused('QUORATE_UNKNOWN_TOPIC'))
     return
   }
   const fetch = { ...asked, topicId }
-  const partition = broker.partition(fetch)
+  const partition = ownNode.partition(fetch)
   if (partition === undefined) {
-    const leader = leaderHint(broker, fetch)
-    const deleted = isDeleted(broker, fetch.topicId)
+    const leader = leaderHint(ownNode, fetch)
+    const deleted = isDeleted(ownNode, fetch.topicId)
     respond(deleted ? refused('QUORATE_UNKNOWN_TOPIC') : refusedFetch(leader))
   } else if (!partition.send({ type: 'fetch', request: fetch, caller: request.caller, respond })) {
     respond(refused('QUORATE_OVERLOADED'))

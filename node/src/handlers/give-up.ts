@@ -7,18 +7,18 @@ import { type ApiRequest, jsonReply } from '../api.ts'
 import type { Outcome } from '../metadata/metadata-message.ts'
 import { type GivenUpNode, isGivenUpNode } from '../storage/folder/given-up-file.ts'
 import { answering } from './answering.ts'
-import type { Broker } from './broker.ts'
 import { invalidRequest, type JsonBody } from './json-body.ts'
 import type { AnswerReader } from './node-answers.ts'
+import type { OwnNode } from './own-node.ts'
 import { requestBody } from './request-fields.ts'
 
 export const giveUpQuestion = 'give-up'
 
-export function handleGiveUp(broker: Broker, request: ApiRequest): void {
+export function handleGiveUp(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const nodeId = body['node']
   if (typeof nodeId !== 'string') throw invalidRequest('node is missing')
-  const member = broker.members().nodes.find((each) => each.nodeId === nodeId)
+  const member = ownNode.members().nodes.find((each) => each.nodeId === nodeId)
   if (member === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', nodeId)
   const { incarnation } = member
   const node = { nodeId, incarnation }
@@ -30,48 +30,48 @@ export function handleGiveUp(broker: Broker, request: ApiRequest): void {
       `${nodeId} is ${incarnation}, not ${String(meant)}`,
     )
   }
-  const problem = broker.givingUpProblem(node) ?? replaceable(broker, nodeId)
+  const problem = ownNode.givingUpProblem(node) ?? replaceable(ownNode, nodeId)
   if (problem !== undefined) throw problem
-  const all = broker.nodeIds()
-  const others = all.filter((each) => each !== broker.node && each !== nodeId)
-  const peers = others.filter((each) => broker.isUp(each))
+  const all = ownNode.nodeIds()
+  const others = all.filter((each) => each !== ownNode.node && each !== nodeId)
+  const peers = others.filter((each) => ownNode.isUp(each))
   if (2 * (peers.length + 1) <= all.length) {
-    const detail = `${broker.node} reaches ${peers.length + 1} of ${all.length} nodes, itself included`
+    const detail = `${ownNode.node} reaches ${peers.length + 1} of ${all.length} nodes, itself included`
     throw new QuorateError('QUORATE_NO_QUORUM', detail)
   }
-  const agreed = answering(broker, request, (error: QuorateError | undefined) => {
+  const agreed = answering(ownNode, request, (error: QuorateError | undefined) => {
     if (error !== undefined) throw error
     const reply: GiveUpReply = {
       node: nodeId,
       incarnation,
-      by: [broker.node, ...peers].sort(),
+      by: [ownNode.node, ...peers].sort(),
       unreached: others.filter((each) => !peers.includes(each)),
     }
     request.respond(jsonReply(reply))
   })
-  askAll(broker, peers, { ...node, only: 'ask' }, (refusal) => {
+  askAll(ownNode, peers, { ...node, only: 'ask' }, (refusal) => {
     if (refusal !== undefined) agreed(refusal)
     else {
-      broker.giveUp(node, (error) => {
+      ownNode.giveUp(node, (error) => {
         if (error !== undefined) agreed(error)
-        else askAll(broker, peers, { ...node, only: 'keep' }, agreed)
+        else askAll(ownNode, peers, { ...node, only: 'keep' }, agreed)
       })
     }
   })
 }
 
 /** With a leader of the metadata shard a node is replaced, and nobody waits for it then. */
-function replaceable(broker: Broker, nodeId: string): QuorateError | undefined {
-  const { node: leader } = broker.metadataLeader()
-  const isLeaving = broker.metadata().nodeById(nodeId)?.leaving === true
-  if (isLeaving || leader === undefined || !broker.isUp(leader)) return undefined
+function replaceable(ownNode: OwnNode, nodeId: string): QuorateError | undefined {
+  const { node: leader } = ownNode.metadataLeader()
+  const isLeaving = ownNode.metadata().nodeById(nodeId)?.leaving === true
+  if (isLeaving || leader === undefined || !ownNode.isUp(leader)) return undefined
   const detail = `the metadata has a leader, ${leader}: replace ${nodeId} instead`
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
 /** The first error, when all have answered. */
 function askAll(
-  broker: Broker,
+  ownNode: OwnNode,
   peers: readonly string[],
   body: GivenUpNode & { readonly only: 'ask' | 'keep' },
   done: (error: QuorateError | undefined) => void,
@@ -80,7 +80,7 @@ function askAll(
   let first: QuorateError | undefined
   if (open === 0) done(undefined)
   for (const peer of peers) {
-    broker.askNode(peer, giveUpQuestion, body, givenUpAnswer, (outcome) => {
+    ownNode.askNode(peer, giveUpQuestion, body, givenUpAnswer, (outcome) => {
       if ('error' in outcome) first ??= outcome.error
       open -= 1
       if (open === 0) done(first)
@@ -92,7 +92,7 @@ const givenUpAnswer: AnswerReader<true> = (answer) => (answer === true ? true : 
 
 /** A peer asks: whether this node could give it up, or that it does. */
 export function giveUpHere(
-  broker: Broker,
+  ownNode: OwnNode,
   body: JsonBody,
   answer: (outcome: Outcome<true>) => void,
 ): void {
@@ -103,6 +103,6 @@ export function giveUpHere(
   }
   const done = (error: QuorateError | undefined) =>
     answer(error === undefined ? { value: true } : { error })
-  if (only === 'ask') done(broker.givingUpProblem(node))
-  else broker.giveUp(node, done)
+  if (only === 'ask') done(ownNode.givingUpProblem(node))
+  else ownNode.giveUp(node, done)
 }

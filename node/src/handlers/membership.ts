@@ -25,43 +25,43 @@ import {
 } from '../storage/log/log-entry.ts'
 import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
-import type { Broker, TopicResolution } from './broker.ts'
 import { invalidRequest, type JsonBody, optionalFlag, wholeNumber } from './json-body.ts'
+import type { OwnNode, TopicResolution } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
 import { requestBody } from './request-fields.ts'
 import { resolveTopic, withoutAdvice } from './resolve-topic.ts'
 import { gatherShards } from './shards.ts'
 
-export function handleNodeAdd(broker: Broker, request: ApiRequest): void {
+export function handleNodeAdd(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const node = { nodeId: body['node'], incarnation: body['incarnation'], address: body['address'] }
   checkMember(node)
-  const command = { kind: 'add-node', requestId: broker.requestId(), ...node } as const
-  adminChange(broker, request, command, () => nodeAdded(broker, node))
+  const command = { kind: 'add-node', requestId: ownNode.requestId(), ...node } as const
+  adminChange(ownNode, request, command, () => nodeAdded(ownNode, node))
 }
 
-export function handleNodeReplace(broker: Broker, request: ApiRequest): void {
+export function handleNodeReplace(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const nodeId = nodeIn(body)
   const { incarnation, address = '' } = body
   // An address that is not given stays as it is.
   checkMember({ nodeId, incarnation, address: address === '' ? valid.address : address })
-  if (broker.isGivenUp({ nodeId, incarnation: incarnation as string })) {
+  if (ownNode.isGivenUp({ nodeId, incarnation: incarnation as string })) {
     // An earlier try may have been committed unheard, and was given up then: no node could run as it.
     const detail = `${nodeId} ${String(incarnation)} was given up: draw another incarnation`
     throw new QuorateError('QUORATE_WRONG_NODE', detail)
   }
   adminChange(
-    broker,
+    ownNode,
     request,
     {
       kind: 'replace-node',
-      requestId: broker.requestId(),
+      requestId: ownNode.requestId(),
       nodeId,
       incarnation: incarnation as string,
       address: address as string,
     },
-    () => nodeAdded(broker, { nodeId, incarnation: incarnation as string }),
+    () => nodeAdded(ownNode, { nodeId, incarnation: incarnation as string }),
   )
 }
 
@@ -70,10 +70,10 @@ export function handleNodeReplace(broker: Broker, request: ApiRequest): void {
  * applied the change does not know them; asked again, with the same words, another one answers.
  */
 function nodeAdded(
-  broker: Broker,
+  ownNode: OwnNode,
   { nodeId: node, incarnation }: Pick<NodeRecord, 'nodeId' | 'incarnation'>,
 ): NodeAddReply {
-  const machine = broker.metadata()
+  const machine = ownNode.metadata()
   if (machine.nodeById(node)?.incarnation !== incarnation) {
     throw new QuorateError('QUORATE_TIMEOUT', `${node} was not applied here; ask again`)
   }
@@ -91,38 +91,38 @@ function nodeAdded(
   }
 }
 
-export function handleNodeRemove(broker: Broker, request: ApiRequest): void {
+export function handleNodeRemove(ownNode: OwnNode, request: ApiRequest): void {
   const node = nodeIn(requestBody(request))
-  const command = { kind: 'remove-node', requestId: broker.requestId(), nodeId: node } as const
-  adminChange(broker, request, command, () => ({ node }))
+  const command = { kind: 'remove-node', requestId: ownNode.requestId(), nodeId: node } as const
+  adminChange(ownNode, request, command, () => ({ node }))
 }
 
-export function handleMove(broker: Broker, request: ApiRequest): void {
+export function handleMove(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const partition = wholeNumber(body, 'partition')
   const nodes = body['replicas']
   if (!Array.isArray(nodes) || !nodes.every((node) => typeof node === 'string')) {
     throw invalidRequest('replicas is not a list of node ids')
   }
-  const done = answering(broker, request, (resolution: TopicResolution) => {
+  const done = answering(ownNode, request, (resolution: TopicResolution) => {
     if ('error' in resolution) throw withoutAdvice(resolution.error, request.topic!)
     const { id: topicId, name: topic } = resolution.topic
-    const before = broker.metadata().membersOf({ topicId, partition }) ?? []
+    const before = ownNode.metadata().membersOf({ topicId, partition }) ?? []
     const from = before.map(({ nodeId }) => nodeId)
-    const requestId = broker.requestId()
+    const requestId = ownNode.requestId()
     const command = { kind: 'change-replicas', requestId, topicId, partition, nodes } as const
     const answer = (): MoveReply => ({ topic, partition, from, to: nodes })
-    adminChange(broker, request, command, answer)
+    adminChange(ownNode, request, command, answer)
   })
-  resolveTopic(broker, request.topic!, { forProduce: false, deadlineMs: request.deadlineMs }, done)
+  resolveTopic(ownNode, request.topic!, { forProduce: false, deadlineMs: request.deadlineMs }, done)
 }
 
-export function handleRebalance(broker: Broker, request: ApiRequest): void {
+export function handleRebalance(ownNode: OwnNode, request: ApiRequest): void {
   const dryRun = optionalFlag(requestBody(request), 'dryRun')
-  whenCurrent(broker, request, () => {
+  whenCurrent(ownNode, request, () => {
     const planned = rebalance(
-      broker.metadata().state,
-      (node) => broker.isUp(node),
+      ownNode.metadata().state,
+      (node) => ownNode.isUp(node),
       limits.listedGroupsMax,
     )
     const moves = [...planned.moves, ...planned.leaders]
@@ -131,22 +131,22 @@ export function handleRebalance(broker: Broker, request: ApiRequest): void {
     }
     if (dryRun) request.respond(jsonReply(reply))
     else {
-      const requestId = broker.requestId()
+      const requestId = ownNode.requestId()
       const command = { kind: 'set-rebalancing', requestId, on: true } as const
-      adminChange(broker, request, command, () => reply)
+      adminChange(ownNode, request, command, () => reply)
     }
   })
 }
 
-export function handleCanStop(broker: Broker, request: ApiRequest): void {
+export function handleCanStop(ownNode: OwnNode, request: ApiRequest): void {
   const node = nodeIn(requestBody(request))
-  whenCurrent(broker, request, () => {
-    const machine = broker.metadata()
+  whenCurrent(ownNode, request, () => {
+    const machine = ownNode.metadata()
     if (machine.nodeById(node) === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', node)
-    const done = answering(broker, request, (answer: Parameters<typeof stopReply>[2]) =>
+    const done = answering(ownNode, request, (answer: Parameters<typeof stopReply>[2]) =>
       request.respond(jsonReply(stopReply(machine, node, answer))),
     )
-    gatherShards(broker, node, done)
+    gatherShards(ownNode, node, done)
   })
 }
 
@@ -206,11 +206,11 @@ function nodeIn(body: JsonBody): string {
 }
 
 /** `then` sees everything committed before the request. */
-function whenCurrent(broker: Broker, request: ApiRequest, then: () => void): void {
-  const deadlineMs = adminDeadlineMs(broker, request)
-  const done = answering(broker, request, (outcome: Outcome<number>) => {
+function whenCurrent(ownNode: OwnNode, request: ApiRequest, then: () => void): void {
+  const deadlineMs = adminDeadlineMs(ownNode, request)
+  const done = answering(ownNode, request, (outcome: Outcome<number>) => {
     if ('error' in outcome) request.respond(errorReply(outcome.error))
     else then()
   })
-  broker.synchronize(deadlineMs, done)
+  ownNode.synchronize(deadlineMs, done)
 }

@@ -8,11 +8,11 @@ import { type ApiReply, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'
 import type { MetadataMessage, Outcome } from '../metadata/metadata-message.ts'
 import { parseMetadataRequest } from '../metadata/metadata-request.ts'
-import type { Broker } from './broker.ts'
 import { describeHere, describeQuestion } from './describe.ts'
 import { giveUpHere, giveUpQuestion } from './give-up.ts'
 import { invalidRequest, type JsonBody, wholeNumber } from './json-body.ts'
 import { membersQuestion } from './members.ts'
+import type { OwnNode } from './own-node.ts'
 import { shardsHere, shardsQuestion } from './shards.ts'
 import { statusQuestion } from './status.ts'
 
@@ -23,7 +23,7 @@ export const raiseQuestion = 'raise-level'
 
 /** Throws QUORATE_INVALID_REQUEST. `respond` is called once otherwise. */
 export function answerNode(
-  broker: Broker,
+  ownNode: OwnNode,
   metadata: ActorRef<MetadataMessage>,
   question: string,
   body: JsonBody,
@@ -33,30 +33,30 @@ export function answerNode(
   switch (question) {
     case describeQuestion: {
       const partitions = Math.min(wholeNumber(body, 'partitions'), limits.partitionsPerTopicMax)
-      describeHere(broker, wholeNumber(body, 'topicId'), partitions, (found) =>
+      describeHere(ownNode, wholeNumber(body, 'topicId'), partitions, (found) =>
         answer({ value: found }),
       )
       return
     }
     case statusQuestion:
-      answer({ value: broker.status() })
+      answer({ value: ownNode.status() })
       return
     case shardsQuestion: {
       const { without } = body
-      shardsHere(broker, typeof without === 'string' ? without : '', (found) =>
+      shardsHere(ownNode, typeof without === 'string' ? without : '', (found) =>
         answer({ value: found }),
       )
       return
     }
     case giveUpQuestion:
-      giveUpHere(broker, body, answer)
+      giveUpHere(ownNode, body, answer)
       return
     case membersQuestion:
-      answer({ value: broker.members() })
+      answer({ value: ownNode.members() })
       return
     case raiseQuestion: {
       const level = wholeNumber(body, 'level')
-      broker.raiseFolder(level, (error) =>
+      ownNode.raiseFolder(level, (error) =>
         answer(error === undefined ? { value: level } : { error }),
       )
       return

@@ -6,18 +6,18 @@ import type { OffsetPosition, OffsetsAnswer } from '../partition/partition-messa
 import type { ShardId } from '../storage/log/log-entry.ts'
 import { answering } from './answering.ts'
 import { atLeader, type LocalOutcome } from './at-leader.ts'
-import type { Broker, TopicResolution } from './broker.ts'
 import { invalidRequest, optionalWholeNumber, wholeNumber } from './json-body.ts'
+import type { OwnNode, TopicResolution } from './own-node.ts'
 import { requestBody } from './request-fields.ts'
 import { resolveTopic, unknownTopic } from './resolve-topic.ts'
 
-export function handleOffsets(broker: Broker, request: ApiRequest): void {
+export function handleOffsets(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const partition = wholeNumber(body, 'partition')
   const at = positionOf(body['at'])
   const clientId = optionalWholeNumber(body, 'topicId')
-  const topicId = clientId === undefined ? undefined : broker.topicIds.fromClient(clientId)
-  const done = answering(broker, request, (resolution: TopicResolution) => {
+  const topicId = clientId === undefined ? undefined : ownNode.topicIds.fromClient(clientId)
+  const done = answering(ownNode, request, (resolution: TopicResolution) => {
     if ('error' in resolution) throw resolution.error
     const { topic } = resolution
     // A name created again is another topic.
@@ -26,17 +26,22 @@ export function handleOffsets(broker: Broker, request: ApiRequest): void {
       const detail = `partition ${partition}; ${topic.name} has ${topic.partitions.length}`
       throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
     }
-    askLeader(broker, request, { topicId: topic.id, partition }, at)
+    askLeader(ownNode, request, { topicId: topic.id, partition }, at)
   })
   const options = { forProduce: false, topicId, deadlineMs: request.deadlineMs }
-  resolveTopic(broker, request.topic!, options, done)
+  resolveTopic(ownNode, request.topic!, options, done)
 }
 
 type Position = Extract<OffsetsAnswer, { offset: number }>
 
-function askLeader(broker: Broker, request: ApiRequest, shard: ShardId, at: OffsetPosition): void {
+function askLeader(
+  ownNode: OwnNode,
+  request: ApiRequest,
+  shard: ShardId,
+  at: OffsetPosition,
+): void {
   const { partition } = shard
-  atLeader<Position>(broker, {
+  atLeader<Position>(ownNode, {
     shard,
     request,
     repeatable: true,

@@ -5,7 +5,7 @@
 import { errorOfBody, headerNames, joinChunks, QuorateError, type Verb } from '@quorate/protocol'
 import { type ApiHandler, type ApiReply, type ApiRequest, errorReply } from '../api.ts'
 import { limits } from '../limits.ts'
-import type { Broker } from './broker.ts'
+import type { OwnNode } from './own-node.ts'
 
 /** Their answers are binary, and name their error there. */
 const binary: ReadonlySet<Verb> = new Set(['write', 'fetch'])
@@ -18,13 +18,13 @@ const vague: ReadonlySet<string | undefined> = new Set(['QUORATE_NO_LEADER', 'QU
 const decoder = new TextDecoder()
 
 export class Patience {
-  readonly #broker: Broker
+  readonly #ownNode: OwnNode
   /** Requests of stock clients that came while there was a quorum. */
   readonly #waiting = new Set<ApiRequest>()
   #looks = false
 
-  constructor(broker: Broker) {
-    this.#broker = broker
+  constructor(ownNode: OwnNode) {
+    this.#ownNode = ownNode
   }
 
   /** The handler gets the request with the deadline it has now; it is answered by then, whatever happens. */
@@ -44,15 +44,15 @@ export class Patience {
     if (isForwarded || request.deadlineMs !== undefined || binary.has(verb)) return request
     const reason = this.#whatIsMissing(request)
     if (reason === undefined) return impatient === true ? this.#watched(request) : request
-    const broker = this.#broker
+    const ownNode = this.#ownNode
     const respond = (reply: ApiReply) => request.respond(withReason(reply, reason))
     if (impatient !== true && !repeated.has(verb)) {
-      const deadlineMs = broker.monotonicMs() + limits.adminTimeoutMs - limits.noQuorumOwnAnswerMs
+      const deadlineMs = ownNode.monotonicMs() + limits.adminTimeoutMs - limits.noQuorumOwnAnswerMs
       return { ...request, respond, deadlineMs }
     }
     const answerMs = impatient ? limits.noQuorumAnswerMs : limits.noQuorumOwnAnswerMs
-    broker.after(answerMs, () => request.respond(noAnswer(reason)))
-    return { ...request, respond, deadlineMs: broker.monotonicMs() + answerMs - settleMs }
+    ownNode.after(answerMs, () => request.respond(noAnswer(reason)))
+    return { ...request, respond, deadlineMs: ownNode.monotonicMs() + answerMs - settleMs }
   }
 
   /** The quorum may go while the request is served. */
@@ -71,7 +71,7 @@ export class Patience {
   #lookLater(): void {
     if (this.#looks) return
     this.#looks = true
-    this.#broker.after(limits.noQuorumAnswerMs, () => {
+    this.#ownNode.after(limits.noQuorumAnswerMs, () => {
       this.#looks = false
       for (const request of this.#waiting) {
         const reason = this.#whatIsMissing(request)
@@ -83,9 +83,9 @@ export class Patience {
 
   /** Undefined while there is a quorum. */
   #whatIsMissing({ topic }: ApiRequest): string | undefined {
-    const broker = this.#broker
-    const missing = broker.nodeIds().filter((node) => !broker.isUp(node))
-    if (missing.length === 0 || hasQuorum(broker, topic)) return undefined
+    const ownNode = this.#ownNode
+    const missing = ownNode.nodeIds().filter((node) => !ownNode.isUp(node))
+    if (missing.length === 0 || hasQuorum(ownNode, topic)) return undefined
     return `there is no quorum: ${missing.join(', ')} cannot be reached`
   }
 }
@@ -103,18 +103,18 @@ function withReason(reply: ApiReply, reason: string): ApiReply {
 
 /** Until when a change or a linearizable read of the metadata shard is waited for. */
 export function adminDeadlineMs(
-  broker: Broker,
+  ownNode: OwnNode,
   asked: { readonly deadlineMs?: number | undefined },
 ): number {
-  const longestMs = broker.monotonicMs() + limits.adminTimeoutMs
+  const longestMs = ownNode.monotonicMs() + limits.adminTimeoutMs
   return Math.min(asked.deadlineMs ?? longestMs, longestMs)
 }
 
 /** Of the metadata shard, and of each partition of the topic. */
-function hasQuorum(broker: Broker, topicName: string | undefined): boolean {
-  const topic = topicName === undefined ? undefined : broker.metadata().topicByName(topicName)
+function hasQuorum(ownNode: OwnNode, topicName: string | undefined): boolean {
+  const topic = topicName === undefined ? undefined : ownNode.metadata().topicByName(topicName)
   const places = topic?.partitions.map(({ replicas }) => replicas.map(({ nodeId }) => nodeId)) ?? []
-  return [broker.nodeIds(), ...places].every((nodes) => {
-    return 2 * nodes.filter((node) => broker.isUp(node)).length > nodes.length
+  return [ownNode.nodeIds(), ...places].every((nodes) => {
+    return 2 * nodes.filter((node) => ownNode.isUp(node)).length > nodes.length
   })
 }

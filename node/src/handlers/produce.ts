@@ -15,24 +15,24 @@ import { type ApiRequest, errorReply, jsonReply, type ReadonlyHeaders } from '..
 import type { Topic } from '../metadata/machine.ts'
 import { answering } from './answering.ts'
 import { atLeader } from './at-leader.ts'
-import type { Broker, TopicResolution } from './broker.ts'
+import type { OwnNode, TopicResolution } from './own-node.ts'
 import { recordHeaders } from './record-headers.ts'
 import { resolveTopic } from './resolve-topic.ts'
 import { writeBatch } from './write.ts'
 
 const encoder = new TextEncoder()
 
-export function handleProduce(broker: Broker, request: ApiRequest, wallMs: () => number): void {
+export function handleProduce(ownNode: OwnNode, request: ApiRequest, wallMs: () => number): void {
   const headers = recordHeaders(request.headers)
-  const done = answering(broker, request, (resolution: TopicResolution) => {
+  const done = answering(ownNode, request, (resolution: TopicResolution) => {
     if ('error' in resolution) request.respond(errorReply(resolution.error))
-    else produceTo(broker, request, resolution.topic, { headers, timestampMs: wallMs() })
+    else produceTo(ownNode, request, resolution.topic, { headers, timestampMs: wallMs() })
   })
-  resolveTopic(broker, request.topic!, { forProduce: true, deadlineMs: request.deadlineMs }, done)
+  resolveTopic(ownNode, request.topic!, { forProduce: true, deadlineMs: request.deadlineMs }, done)
 }
 
 function produceTo(
-  broker: Broker,
+  ownNode: OwnNode,
   request: ApiRequest,
   topic: Topic,
   ofRecord: { readonly headers: readonly RecordHeader[]; readonly timestampMs: number },
@@ -47,16 +47,16 @@ function produceTo(
   if (batch.byteLength > maxBatchBytes) {
     throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${record.value.byteLength} bytes`)
   }
-  const partition = choosePartition(broker, request, topic, key)
+  const partition = choosePartition(ownNode, request, topic, key)
   const chunks = { pieces: [batch], byteLength: batch.byteLength }
   const item = { topicId: topic.id, partition, batch: chunks }
-  atLeader<WriteResult>(broker, {
+  atLeader<WriteResult>(ownNode, {
     shard: item,
     repeatable: false,
     // The leader's node chooses nothing: the partition travels with the forwarded request.
     request: { ...request, headers: withPartition(request.headers, partition) },
     local: (_partition, done) => {
-      writeBatch(broker, item, (result) => {
+      writeBatch(ownNode, item, (result) => {
         if (result.error === 'QUORATE_NOT_LEADER') done({ retry: result.error })
         else done({ answer: result })
       })
@@ -72,7 +72,7 @@ function produceTo(
 }
 
 function choosePartition(
-  broker: Broker,
+  ownNode: OwnNode,
   request: ApiRequest,
   topic: Topic,
   key: string | undefined,
@@ -90,7 +90,7 @@ function choosePartition(
     return partition
   }
   if (key !== undefined) return partitionForKey(key, count)
-  return broker.draw(`produce/${topic.id}`, count)
+  return ownNode.draw(`produce/${topic.id}`, count)
 }
 
 function withPartition(headers: ReadonlyHeaders | undefined, partition: number): ReadonlyHeaders {

@@ -4,20 +4,20 @@ import { QuorateError } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'
 import type { Outcome, ProposalResult } from '../metadata/metadata-message.ts'
-import type { Broker } from './broker.ts'
+import type { OwnNode } from './own-node.ts'
 
 export class ProducerIds {
   #next = 0
   #end = 0
   #waiting: ApiRequest[] = []
 
-  handle(broker: Broker, request: ApiRequest): void {
+  handle(ownNode: OwnNode, request: ApiRequest): void {
     if (this.#next < this.#end) {
       this.#give(request)
       return
     }
     this.#waiting.push(request)
-    if (this.#waiting.length === 1) this.#fetchBlock(broker)
+    if (this.#waiting.length === 1) this.#fetchBlock(ownNode)
   }
 
   #give(request: ApiRequest): void {
@@ -25,15 +25,15 @@ export class ProducerIds {
     this.#next += 1
   }
 
-  #fetchBlock(broker: Broker): void {
-    const deadlineMs = broker.monotonicMs() + limits.adminTimeoutMs
+  #fetchBlock(ownNode: OwnNode): void {
+    const deadlineMs = ownNode.monotonicMs() + limits.adminTimeoutMs
     const command = {
       kind: 'allocate-producer-ids' as const,
-      requestId: broker.requestId(),
-      nodeId: broker.node,
+      requestId: ownNode.requestId(),
+      nodeId: ownNode.node,
       count: limits.producerIdBlock,
     }
-    broker.propose(command, deadlineMs, (outcome) => {
+    ownNode.propose(command, deadlineMs, (outcome) => {
       const waiting = this.#waiting
       this.#waiting = []
       const block = blockOf(outcome)
@@ -43,7 +43,7 @@ export class ProducerIds {
       }
       this.#next = block.firstId
       this.#end = block.firstId + block.count
-      for (const request of waiting) this.handle(broker, request)
+      for (const request of waiting) this.handle(ownNode, request)
     })
   }
 }

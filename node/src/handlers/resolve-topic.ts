@@ -4,7 +4,7 @@
 // topic whose id this node has not reached: it was made again, and what is known here is the old one.
 import { QuorateError } from '@quorate/protocol'
 import { limits } from '../limits.ts'
-import type { Broker, TopicResolution } from './broker.ts'
+import type { OwnNode, TopicResolution } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
 
 export interface ResolveOptions {
@@ -17,27 +17,27 @@ export interface ResolveOptions {
 }
 
 export function resolveTopic(
-  broker: Broker,
+  ownNode: OwnNode,
   name: string,
   options: ResolveOptions,
   done: (resolution: TopicResolution) => void,
 ): void {
-  const machine = broker.metadata()
+  const machine = ownNode.metadata()
   const known = machine.topicByName(name)
   if (known !== undefined && (options.topicId ?? 0) <= machine.applied.index) {
     done({ topic: known })
     return
   }
-  const deadlineMs = adminDeadlineMs(broker, options)
-  broker.synchronize(deadlineMs, (outcome) => {
+  const deadlineMs = adminDeadlineMs(ownNode, options)
+  ownNode.synchronize(deadlineMs, (outcome) => {
     if ('error' in outcome) {
       done({ error: outcome.error })
       return
     }
-    const topic = broker.metadata().topicByName(name)
+    const topic = ownNode.metadata().topicByName(name)
     if (topic !== undefined) done({ topic })
-    else if (options.forProduce && broker.autoCreateTopics)
-      createOnProduce(broker, name, deadlineMs, done)
+    else if (options.forProduce && ownNode.autoCreateTopics)
+      createOnProduce(ownNode, name, deadlineMs, done)
     else done({ error: unknownTopic(name) })
   })
 }
@@ -55,10 +55,10 @@ export function withoutAdvice(error: QuorateError, name: string): QuorateError {
 }
 
 /** Three, or as many as there are nodes that stay. */
-export function defaultReplicas(broker: Broker): number {
+export function defaultReplicas(ownNode: OwnNode): number {
   return Math.min(
     3,
-    broker
+    ownNode
       .metadata()
       .nodes()
       .filter(({ leaving }) => !leaving).length,
@@ -66,23 +66,23 @@ export function defaultReplicas(broker: Broker): number {
 }
 
 function createOnProduce(
-  broker: Broker,
+  ownNode: OwnNode,
   name: string,
   deadlineMs: number,
   done: (resolution: TopicResolution) => void,
 ): void {
   const request = {
     kind: 'create-topic' as const,
-    requestId: broker.requestId(),
+    requestId: ownNode.requestId(),
     name,
     partitions: limits.autoCreatePartitions,
-    replicas: defaultReplicas(broker),
+    replicas: defaultReplicas(ownNode),
     config: {},
   }
-  broker.propose(request, deadlineMs, (outcome) => {
+  ownNode.propose(request, deadlineMs, (outcome) => {
     // Somebody else may have created it meanwhile: what counts is that it exists now.
-    broker.synchronize(deadlineMs, () => {
-      const topic = broker.metadata().topicByName(name)
+    ownNode.synchronize(deadlineMs, () => {
+      const topic = ownNode.metadata().topicByName(name)
       if (topic !== undefined) done({ topic })
       else done({ error: 'error' in outcome ? outcome.error : unknownTopic(name) })
     })

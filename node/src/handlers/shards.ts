@@ -10,8 +10,8 @@ import {
   withoutNodesDown,
 } from '../replication/shard-health.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
-import type { Broker } from './broker.ts'
 import type { AnswerReader } from './node-answers.ts'
+import type { OwnNode } from './own-node.ts'
 
 export const shardsQuestion = 'groups'
 
@@ -37,14 +37,14 @@ export interface ShardsAnswer {
 
 /** `without`: a node id, empty when nobody asks about a node. */
 export function shardsHere(
-  broker: Broker,
+  ownNode: OwnNode,
   without: string,
   done: (answer: ShardsAnswer) => void,
 ): void {
-  broker.ledShards((found) => {
+  ownNode.ledShards((found) => {
     const shards = found.map(({ shard, health }) => ({
       shard,
-      health: withoutNodesDown(health, (node) => broker.isUp(node)),
+      health: withoutNodesDown(health, (node) => ownNode.isUp(node)),
     }))
     const missing = shards.filter(({ health }) => missingNodes(health).length > 0)
     done({
@@ -64,12 +64,12 @@ export function shardsHere(
 
 /** From every node that answers. */
 export function gatherShards(
-  broker: Broker,
+  ownNode: OwnNode,
   without: string,
   done: (answer: ShardsAnswer) => void,
 ): void {
   const answers: ShardsAnswer[] = []
-  const nodes = broker.nodeIds()
+  const nodes = ownNode.nodeIds()
   let open = nodes.length
   const settle = (answer: ShardsAnswer | undefined) => {
     if (answer !== undefined) answers.push(answer)
@@ -83,9 +83,9 @@ export function gatherShards(
     })
   }
   for (const node of nodes) {
-    if (node === broker.node) shardsHere(broker, without, settle)
+    if (node === ownNode.node) shardsHere(ownNode, without, settle)
     else {
-      broker.askNode(node, shardsQuestion, { without }, shardsAnswer, (outcome) =>
+      ownNode.askNode(node, shardsQuestion, { without }, shardsAnswer, (outcome) =>
         settle('value' in outcome ? outcome.value : undefined),
       )
     }

@@ -7,9 +7,9 @@ import { limits } from '../limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import { isInFlight } from '../metadata/rebalance.ts'
 import { answering } from './answering.ts'
-import type { Broker } from './broker.ts'
 import { shardName } from './membership.ts'
 import { statusAnswer } from './node-answers.ts'
+import type { OwnNode } from './own-node.ts'
 import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 export const statusQuestion = 'status'
@@ -17,47 +17,47 @@ export const statusQuestion = 'status'
 /** What a node says of itself. */
 export type NodeStatus = Omit<NodeState, 'up'>
 
-export function handleStatus(broker: Broker, request: ApiRequest): void {
+export function handleStatus(ownNode: OwnNode, request: ApiRequest): void {
   const nodes: ReportedNode[] = []
   let shards: ShardsAnswer | undefined
-  const peers = broker.nodeIds().filter((node) => node !== broker.node)
+  const peers = ownNode.nodeIds().filter((node) => node !== ownNode.node)
   let open = peers.length + 2
-  const settle = answering(broker, request, () => {
+  const settle = answering(ownNode, request, () => {
     open -= 1
     if (open > 0) return
     nodes.sort((left, right) => (left.node < right.node ? -1 : 1))
-    request.respond(jsonReply(statusOf(broker, nodes, shards!)))
+    request.respond(jsonReply(statusOf(ownNode, nodes, shards!)))
   })
   for (const node of peers) {
-    broker.askNode(node, statusQuestion, {}, statusAnswer(node), (outcome) => {
-      nodes.push('error' in outcome ? unreachable(broker, node) : { ...outcome.value, up: true })
+    ownNode.askNode(node, statusQuestion, {}, statusAnswer(node), (outcome) => {
+      nodes.push('error' in outcome ? unreachable(ownNode, node) : { ...outcome.value, up: true })
       settle()
     })
   }
-  gatherShards(broker, '', (answer) => {
+  gatherShards(ownNode, '', (answer) => {
     shards = answer
     settle()
   })
-  nodes.push({ ...broker.status(), up: true })
+  nodes.push({ ...ownNode.status(), up: true })
   settle()
 }
 
-function unreachable(broker: Broker, node: string): ReportedNode {
-  const known = broker.members().nodes.find(({ nodeId }) => nodeId === node)
+function unreachable(ownNode: OwnNode, node: string): ReportedNode {
+  const known = ownNode.members().nodes.find(({ nodeId }) => nodeId === node)
   return { node, up: false, ...(known && { incarnation: known.incarnation }) }
 }
 
 function statusOf(
-  broker: Broker,
+  ownNode: OwnNode,
   nodes: readonly ReportedNode[],
   shards: ShardsAnswer,
 ): ClusterStatus {
-  const machine = broker.metadata()
-  const leader = broker.metadataLeader()
+  const machine = ownNode.metadata()
+  const leader = ownNode.metadataLeader()
   const moves = movesOf(machine)
   return {
     clusterId: machine.clusterId,
-    answeredBy: broker.node,
+    answeredBy: ownNode.node,
     metadataLeader: leader.node ?? null,
     metadataTerm: leader.term,
     metadataVoters: machine.state.metadataPlaces.voters.map(({ nodeId }) => nodeId),
@@ -77,7 +77,7 @@ function statusOf(
     underReplicatedCount: shards.missingCount,
     rebalancing: machine.state.rebalancing,
     level: machine.state.level,
-    levelHeldBy: broker.levelHeldBy(),
+    levelHeldBy: ownNode.levelHeldBy(),
   }
 }
 

@@ -8,13 +8,13 @@ import type { Outcome } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
-import type { Broker } from './broker.ts'
 import { optionalLimit, optionalWholeNumber } from './json-body.ts'
+import type { OwnNode } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
 import { requestBody } from './request-fields.ts'
 import { defaultReplicas, withoutAdvice } from './resolve-topic.ts'
 
-export function handleCreate(broker: Broker, request: ApiRequest): void {
+export function handleCreate(ownNode: OwnNode, request: ApiRequest): void {
   const name = request.topic!
   if (!validTopicName(name)) throw new QuorateError('QUORATE_INVALID_TOPIC', name)
   const body = requestBody(request)
@@ -25,46 +25,46 @@ export function handleCreate(broker: Broker, request: ApiRequest): void {
   }
   const command: MetadataRequest = {
     kind: 'create-topic',
-    requestId: broker.requestId(),
+    requestId: ownNode.requestId(),
     name,
     partitions: optionalWholeNumber(body, 'partitions') ?? limits.autoCreatePartitions,
-    replicas: optionalWholeNumber(body, 'replicas') ?? defaultReplicas(broker),
+    replicas: optionalWholeNumber(body, 'replicas') ?? defaultReplicas(ownNode),
     config,
   }
-  adminChange(broker, request, command, () => {
-    const topic = broker.metadata().topicByName(name)
+  adminChange(ownNode, request, command, () => {
+    const topic = ownNode.metadata().topicByName(name)
     // Deleted again before this answer: the creation itself was done.
-    return topic === undefined ? { topic: name } : summaryOf(broker, topic)
+    return topic === undefined ? { topic: name } : summaryOf(ownNode, topic)
   })
 }
 
-export function handleDelete(broker: Broker, request: ApiRequest): void {
+export function handleDelete(ownNode: OwnNode, request: ApiRequest): void {
   const name = request.topic!
   const command: MetadataRequest = {
     kind: 'delete-topic',
-    requestId: broker.requestId(),
+    requestId: ownNode.requestId(),
     name,
   }
   const answer = ({ topicId }: CommandReply) => ({
     topic: name,
-    ...(topicId === undefined ? {} : { topicId: broker.topicIds.toClient(topicId) }),
+    ...(topicId === undefined ? {} : { topicId: ownNode.topicIds.toClient(topicId) }),
   })
-  adminChange(broker, request, command, answer, (error) => withoutAdvice(error, name))
+  adminChange(ownNode, request, command, answer, (error) => withoutAdvice(error, name))
 }
 
-export function handleList(broker: Broker, request: ApiRequest): void {
-  const deadlineMs = adminDeadlineMs(broker, request)
-  const done = answering(broker, request, (outcome: Outcome<number>) => {
+export function handleList(ownNode: OwnNode, request: ApiRequest): void {
+  const deadlineMs = adminDeadlineMs(ownNode, request)
+  const done = answering(ownNode, request, (outcome: Outcome<number>) => {
     if ('error' in outcome) request.respond(errorReply(outcome.error))
     else {
-      const topics = broker.metadata().topics()
-      request.respond(jsonReply({ topics: topics.map((topic) => summaryOf(broker, topic)) }))
+      const topics = ownNode.metadata().topics()
+      request.respond(jsonReply({ topics: topics.map((topic) => summaryOf(ownNode, topic)) }))
     }
   })
-  broker.synchronize(deadlineMs, done)
+  ownNode.synchronize(deadlineMs, done)
 }
 
-export function summaryOf({ topicIds }: Broker, topic: Topic): Record<string, unknown> {
+export function summaryOf({ topicIds }: OwnNode, topic: Topic): Record<string, unknown> {
   return {
     topic: topic.name,
     topicId: topicIds.toClient(topic.id),

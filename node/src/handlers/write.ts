@@ -10,11 +10,11 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
-import type { Broker } from './broker.ts'
 import { isDeleted } from './is-deleted.ts'
 import { leaderHint } from './leader-hint.ts'
+import type { OwnNode } from './own-node.ts'
 
-export function handleWrite(broker: Broker, request: ApiRequest): void {
+export function handleWrite(ownNode: OwnNode, request: ApiRequest): void {
   const items = decodeWriteRequest(request.payload)
   const results: (WriteResult | undefined)[] = new Array(items.length)
   let open = items.length
@@ -27,10 +27,10 @@ export function handleWrite(broker: Broker, request: ApiRequest): void {
   }
   if (open === 0) request.respond({ payload: encodeWriteReply([]) })
   items.forEach((item, position) => {
-    const topicId = broker.topicIds.fromClient(item.topicId)
+    const topicId = ownNode.topicIds.fromClient(item.topicId)
     if (topicId === undefined) settle(position, failed(item, 'QUORATE_UNKNOWN_TOPIC'))
     else {
-      writeBatch(broker, { ...item, topicId }, (result) =>
+      writeBatch(ownNode, { ...item, topicId }, (result) =>
         settle(position, { ...result, topicId: item.topicId }),
       )
     }
@@ -39,13 +39,13 @@ export function handleWrite(broker: Broker, request: ApiRequest): void {
 
 /** Hands one batch to the leader on this node; `respond` is called exactly once. */
 export function writeBatch(
-  broker: Broker,
+  ownNode: OwnNode,
   item: WriteItem,
   respond: (result: WriteResult) => void,
 ): void {
-  const partition = broker.partition(item)
+  const partition = ownNode.partition(item)
   if (partition === undefined) {
-    respond(misplaced(broker, item))
+    respond(misplaced(ownNode, item))
     return
   }
   try {
@@ -59,9 +59,9 @@ export function writeBatch(
   }
 }
 
-function misplaced(broker: Broker, item: WriteItem): WriteResult {
-  if (isDeleted(broker, item.topicId)) return failed(item, 'QUORATE_UNKNOWN_TOPIC')
-  const leader = leaderHint(broker, item)
+function misplaced(ownNode: OwnNode, item: WriteItem): WriteResult {
+  if (isDeleted(ownNode, item.topicId)) return failed(item, 'QUORATE_UNKNOWN_TOPIC')
+  const leader = leaderHint(ownNode, item)
   return { ...failed(item, 'QUORATE_NOT_LEADER'), ...(leader === undefined ? {} : { leader }) }
 }
 

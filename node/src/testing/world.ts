@@ -70,7 +70,7 @@ export class World {
   form(): void {
     this.cluster.start()
     const formed = () =>
-      this.cluster.nodes.every(({ broker }) => broker !== undefined) &&
+      this.cluster.nodes.every(({ broker: started }) => started !== undefined) &&
       this.cluster.leaderOf('metadata') !== undefined
     if (this.cluster.waitUntil(formed, formMs)) return
     throw new TestClusterError('violated', `no leader after ${formMs} ms without faults`)

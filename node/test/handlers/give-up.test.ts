@@ -3,97 +3,97 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { errorReply } from '../../src/api.ts'
 import { apiHandlers } from '../../src/handlers/api-handlers.ts'
 import { giveUpHere } from '../../src/handlers/give-up.ts'
-import { FakeBroker, TestRequest } from './fake-broker.ts'
+import { FakeNode, TestRequest } from './fake-node.ts'
 
-let broker: FakeBroker
+let ownNode: FakeNode
 
 /** n3 is gone, and with it a leader of the metadata shard. */
 beforeEach(() => {
-  broker = new FakeBroker()
-  broker.leader = undefined
-  broker.down.add('n3')
+  ownNode = new FakeNode()
+  ownNode.leader = undefined
+  ownNode.down.add('n3')
 })
 
 afterEach(() => {
-  expect(broker.defects).toEqual([])
+  expect(ownNode.defects).toEqual([])
 })
 
 function ask(node: unknown = 'n3', meant: object = {}): TestRequest {
   const request = new TestRequest('node-give-up', undefined, { node, ...meant })
-  apiHandlers(broker, () => 1_700_000_000_000)(request)
+  apiHandlers(ownNode, () => 1_700_000_000_000)(request)
   return request
 }
 
-const { incarnation } = new FakeBroker().members().nodes[2]!
+const { incarnation } = new FakeNode().members().nodes[2]!
 const textOf = (payload: Chunks) => new TextDecoder().decode(joinChunks(payload))
 const refusal = new QuorateError('QUORATE_NODE_ALIVE', 'n2 is connected to n3')
 
 describe('giving up a node', () => {
   test('asks everybody first, and then everybody keeps it', () => {
     const request = ask()
-    expect(broker.questions).toMatchObject([{ node: 'n2', question: 'give-up' }])
-    expect(broker.givenUp).toEqual([])
-    broker.questions[0]!.answer({ answer: true })
-    expect(broker.givenUp).toEqual([{ nodeId: 'n3', incarnation }])
+    expect(ownNode.questions).toMatchObject([{ node: 'n2', question: 'give-up' }])
+    expect(ownNode.givenUp).toEqual([])
+    ownNode.questions[0]!.answer({ answer: true })
+    expect(ownNode.givenUp).toEqual([{ nodeId: 'n3', incarnation }])
     expect(request.replies).toEqual([])
-    broker.questions[1]!.answer({ answer: true })
+    ownNode.questions[1]!.answer({ answer: true })
     expect(request.json).toEqual({ node: 'n3', incarnation, by: ['n1', 'n2'], unreached: [] })
   })
 
   test('does nothing while anybody is connected to it', () => {
     const request = ask()
-    broker.questions[0]!.answer(JSON.parse(textOf(errorReply(refusal).payload)))
+    ownNode.questions[0]!.answer(JSON.parse(textOf(errorReply(refusal).payload)))
     expect(request.code).toBe('QUORATE_NODE_ALIVE')
-    expect(broker.givenUp).toEqual([])
-    expect(broker.questions).toHaveLength(1)
-    broker.givingUpRefusal = refusal
+    expect(ownNode.givenUp).toEqual([])
+    expect(ownNode.questions).toHaveLength(1)
+    ownNode.givingUpRefusal = refusal
     expect(() => ask()).toThrow('n2 is connected to n3')
   })
 
   test('is refused when a leader of the metadata shard could replace it, unless it is leaving', () => {
-    broker.leader = 'n2'
+    ownNode.leader = 'n2'
     expect(() => ask()).toThrow('replace n3 instead')
-    broker.builder.node('remove-node', 'n3')
+    ownNode.builder.node('remove-node', 'n3')
     ask()
-    expect(broker.questions).toHaveLength(1)
+    expect(ownNode.questions).toHaveLength(1)
     // The leader that this node remembers is the one that is gone.
-    broker = new FakeBroker()
-    broker.down.add('n3')
-    broker.leader = 'n3'
+    ownNode = new FakeNode()
+    ownNode.down.add('n3')
+    ownNode.leader = 'n3'
     ask()
-    expect(broker.questions).toHaveLength(1)
+    expect(ownNode.questions).toHaveLength(1)
   })
 
   test('takes more than half of the nodes, and one that is known', () => {
     expect(() => ask('n9')).toThrow('n9')
     expect(() => ask(7)).toThrow('node is missing')
-    broker.down.add('n2')
+    ownNode.down.add('n2')
     expect(() => ask()).toThrow('n1 reaches 1 of 3 nodes')
-    expect(broker.questions).toEqual([])
+    expect(ownNode.questions).toEqual([])
   })
 
   test('means one life of the node, and never the one that took its place', () => {
     expect(() => ask('n3', { incarnation: 'c'.repeat(16) })).toThrow(`n3 is ${incarnation}, not c`)
-    expect(broker.questions).toEqual([])
+    expect(ownNode.questions).toEqual([])
     ask('n3', { incarnation })
-    expect(broker.questions).toHaveLength(1)
+    expect(ownNode.questions).toHaveLength(1)
   })
 
   test('a life that was given up is refused as the next one, since no node could run as it', () => {
-    broker.givenUp.push({ nodeId: 'n3', incarnation: 'c'.repeat(16) })
+    ownNode.givenUp.push({ nodeId: 'n3', incarnation: 'c'.repeat(16) })
     const body = { node: 'n3', incarnation: 'c'.repeat(16) }
     const request = new TestRequest('node-replace', undefined, body)
-    expect(() => apiHandlers(broker, () => 0)(request)).toThrow('draw another incarnation')
-    expect(broker.proposals).toEqual([])
+    expect(() => apiHandlers(ownNode, () => 0)(request)).toThrow('draw another incarnation')
+    expect(ownNode.proposals).toEqual([])
   })
 
   test('names the nodes that do not know of it yet', () => {
-    broker.builder.addNode('n4')
-    broker.builder.addNode('n5')
-    broker.down.add('n4')
+    ownNode.builder.addNode('n4')
+    ownNode.builder.addNode('n5')
+    ownNode.down.add('n4')
     const request = ask()
-    for (const each of [0, 1]) broker.questions[each]!.answer({ answer: true })
-    for (const each of [2, 3]) broker.questions[each]!.answer({ answer: true })
+    for (const each of [0, 1]) ownNode.questions[each]!.answer({ answer: true })
+    for (const each of [2, 3]) ownNode.questions[each]!.answer({ answer: true })
     expect(request.json).toMatchObject({ by: ['n1', 'n2', 'n5'], unreached: ['n4'] })
   })
 })
@@ -101,16 +101,16 @@ describe('giving up a node', () => {
 describe('a node that is asked by another one', () => {
   function here(body: object): unknown[] {
     const outcomes: unknown[] = []
-    giveUpHere(broker, { nodeId: 'n3', incarnation, ...body }, (outcome) => outcomes.push(outcome))
+    giveUpHere(ownNode, { nodeId: 'n3', incarnation, ...body }, (outcome) => outcomes.push(outcome))
     return outcomes
   }
 
   test('tells whether it could, or does it', () => {
     expect(here({ only: 'ask' })).toEqual([{ value: true }])
-    expect(broker.givenUp).toEqual([])
+    expect(ownNode.givenUp).toEqual([])
     expect(here({ only: 'keep' })).toEqual([{ value: true }])
-    expect(broker.givenUp).toEqual([{ nodeId: 'n3', incarnation }])
-    broker.givingUpRefusal = refusal
+    expect(ownNode.givenUp).toEqual([{ nodeId: 'n3', incarnation }])
+    ownNode.givingUpRefusal = refusal
     expect(here({ only: 'ask' })).toEqual([{ error: refusal }])
   })
 

@@ -14,15 +14,15 @@ import {
 } from '../../src/handlers/node-answers.ts'
 import { answerNode } from '../../src/handlers/node-requests.ts'
 import type { MetadataMessage } from '../../src/metadata/metadata-message.ts'
-import { FakeBroker, jsonBytes } from './fake-broker.ts'
+import { FakeNode, jsonBytes } from './fake-node.ts'
 
-let broker: FakeBroker
+let ownNode: FakeNode
 let inbox: MetadataMessage[]
 let full: boolean
 let metadata: ActorRef<MetadataMessage>
 
 beforeEach(() => {
-  broker = new FakeBroker()
+  ownNode = new FakeNode()
   inbox = []
   full = false
   const take = (message: MetadataMessage) => {
@@ -34,7 +34,7 @@ beforeEach(() => {
 
 function ask(question: string, body: JsonBody = {}): ApiReply[] {
   const replies: ApiReply[] = []
-  answerNode(broker, metadata, question, body, (reply) => replies.push(reply))
+  answerNode(ownNode, metadata, question, body, (reply) => replies.push(reply))
   return replies
 }
 

@@ -13,7 +13,7 @@ import { describe, expect, test } from 'vitest'
 import { apiHandlers } from '../../src/handlers/api-handlers.ts'
 import { type JsonRequests, requestFields } from '../../src/handlers/request-fields.ts'
 import type { PartitionMessage, WriteCommand } from '../../src/partition/partition-message.ts'
-import { FakeBroker, TestRequest } from './fake-broker.ts'
+import { FakeNode, TestRequest } from './fake-node.ts'
 
 /** The request goes on, as if the field were absent. */
 const passed = ''
@@ -118,12 +118,12 @@ const aboutTopics = new Set<Verb>(['route', 'offsets', 'create', 'move'])
 function refusal(verb: Verb, body: unknown, payload?: Uint8Array): string | undefined {
   const topic = aboutTopics.has(verb) ? 'orders' : undefined
   const more = payload === undefined ? {} : { payload: chunksOf(payload) }
-  return refusalOf(new FakeBroker(), new TestRequest(verb, topic, body, more))
+  return refusalOf(new FakeNode(), new TestRequest(verb, topic, body, more))
 }
 
-function refusalOf(broker: FakeBroker, request: TestRequest): string | undefined {
+function refusalOf(ownNode: FakeNode, request: TestRequest): string | undefined {
   try {
-    apiHandlers(broker, () => 0)(request)
+    apiHandlers(ownNode, () => 0)(request)
     return undefined
   } catch (error) {
     if (error instanceof QuorateError) return error.detail
@@ -261,19 +261,19 @@ describe('a record produced with an odd header', () => {
   const rows = Object.values(headerTable).flat()
 
   test.each(rows)('%j gives %j', (lines, result) => {
-    const broker = new FakeBroker()
-    const topicId = broker.create('orders', 3)
+    const ownNode = new FakeNode()
+    const topicId = ownNode.create('orders', 3)
     const inboxes = [0, 1, 2].map((partition) => {
       const inbox: PartitionMessage[] = []
-      broker.leads({ topicId, partition }, 'n1')
-      broker.inboxes.set(`${topicId}-${partition}`, inbox)
+      ownNode.leads({ topicId, partition }, 'n1')
+      ownNode.inboxes.set(`${topicId}-${partition}`, inbox)
       return inbox
     })
     const block = `NATS/1.0\r\n${lines}${lines === '' ? '' : '\r\n'}\r\n`
     const decoded = decodeHeaders(Buffer.from(block, 'latin1'))
     const request = new TestRequest('produce', 'orders', {}, { decoded })
     const found =
-      refusalOf(broker, request) ?? request.replies.map(() => request.json.error.message)
+      refusalOf(ownNode, request) ?? request.replies.map(() => request.json.error.message)
     if (typeof result === 'string') {
       expect(String(found)).toContain(result)
       expect(inboxes.flat()).toEqual([])

@@ -5,19 +5,19 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import type { ApiHandler } from '../../src/api.ts'
 import { apiHandlers } from '../../src/handlers/api-handlers.ts'
 import { limits } from '../../src/limits.ts'
-import { FakeBroker, TestRequest } from './fake-broker.ts'
+import { FakeNode, TestRequest } from './fake-node.ts'
 
 const shortestTimeoutMs = 500
 
 describe('without a quorum', () => {
-  let broker: FakeBroker
+  let ownNode: FakeNode
   let handle: ApiHandler
 
   beforeEach(() => {
-    broker = new FakeBroker()
-    broker.create('orders')
-    handle = apiHandlers(broker, () => 0)
-    for (const node of ['n2', 'n3']) broker.down.add(node)
+    ownNode = new FakeNode()
+    ownNode.create('orders')
+    handle = apiHandlers(ownNode, () => 0)
+    for (const node of ['n2', 'n3']) ownNode.down.add(node)
   })
 
   const reason = 'there is no quorum: n2, n3 cannot be reached'
@@ -32,7 +32,7 @@ describe('without a quorum', () => {
 
   test('a stock client hears before it gives up that a record was not applied', () => {
     const request = ask('produce')
-    broker.pass(limits.noQuorumAnswerMs - 100)
+    ownNode.pass(limits.noQuorumAnswerMs - 100)
     expect(request.json.error).toMatchObject({
       code: 'QUORATE_NO_LEADER',
       outcome: 'not-applied',
@@ -42,9 +42,9 @@ describe('without a quorum', () => {
 
   test.each(['create', 'list'] as const)('%s names the nodes that are missing', (verb) => {
     const request = ask(verb)
-    broker.pass(limits.noQuorumAnswerMs - 100)
+    ownNode.pass(limits.noQuorumAnswerMs - 100)
     expect(request.replies).toEqual([])
-    broker.pass(shortestTimeoutMs - limits.noQuorumAnswerMs)
+    ownNode.pass(shortestTimeoutMs - limits.noQuorumAnswerMs)
     expect(request.json.error).toMatchObject({
       code: 'QUORATE_TIMEOUT',
       outcome: 'unknown',
@@ -62,33 +62,33 @@ describe('without a quorum', () => {
     expect(answerMs).toBeLessThan(
       Math.min(defaultLimits.routeAttemptMs, defaultLimits.callAttemptMs),
     )
-    broker.pass(answerMs - 1)
+    ownNode.pass(answerMs - 1)
     const message = expect.stringContaining(reason)
     expect(offsets.json.error).toMatchObject({ code: 'QUORATE_NO_LEADER', message })
-    broker.pass(1)
+    ownNode.pass(1)
     expect(list.json.error).toMatchObject({ code: 'QUORATE_TIMEOUT', message })
     expect(create.replies).toEqual([])
   })
 
   test('quorate’s own client waits on, and so does everybody while there is a quorum', () => {
     const patient = ask('produce', false)
-    broker.down.delete('n3')
+    ownNode.down.delete('n3')
     const early = ask('produce')
-    broker.pass(shortestTimeoutMs)
+    ownNode.pass(shortestTimeoutMs)
     expect([patient.replies, early.replies]).toEqual([[], []])
-    broker.pass(limits.plainRequestTimeoutMs)
+    ownNode.pass(limits.plainRequestTimeoutMs)
     expect([patient.replies.length, early.replies.length]).toEqual([1, 1])
   })
 
   test.each(['produce', 'list', 'create'] as const)(
     '%s is answered when the quorum goes while it waits',
     (verb) => {
-      broker.down.clear()
+      ownNode.down.clear()
       const request = ask(verb)
-      broker.pass(limits.noQuorumAnswerMs)
+      ownNode.pass(limits.noQuorumAnswerMs)
       expect(request.replies).toEqual([])
-      for (const node of ['n2', 'n3']) broker.down.add(node)
-      broker.pass(limits.noQuorumAnswerMs)
+      for (const node of ['n2', 'n3']) ownNode.down.add(node)
+      ownNode.pass(limits.noQuorumAnswerMs)
       const message = expect.stringContaining(reason)
       expect(request.json.error).toMatchObject({
         code: 'QUORATE_TIMEOUT',
@@ -100,10 +100,10 @@ describe('without a quorum', () => {
   )
 
   test('a request that is refused at once is not looked at again', () => {
-    broker.down.clear()
+    ownNode.down.clear()
     const request = new TestRequest('offsets', 'orders', { partition: 'none' })
     expect(() => handle(Object.assign(request, { impatient: true }))).toThrow()
-    broker.pass(limits.noQuorumAnswerMs)
-    expect(broker.later).toEqual([])
+    ownNode.pass(limits.noQuorumAnswerMs)
+    expect(ownNode.later).toEqual([])
   })
 })

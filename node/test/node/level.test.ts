@@ -5,7 +5,7 @@ import { NodeLevel } from '../../src/assembly/node-level.ts'
 import { latestLevel } from '../../src/level.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
-import { FakeBroker } from '../handlers/fake-broker.ts'
+import { FakeNode } from '../handlers/fake-node.ts'
 import { TestCluster } from './cluster.ts'
 
 let cluster: TestCluster
@@ -87,16 +87,16 @@ describe('a cluster', () => {
 })
 
 describe('who needs a level', () => {
-  const broker = new FakeBroker()
+  const ownNode = new FakeNode()
   const known: Record<string, number | undefined> = { n2: 2, n3: 1 }
   const level = new NodeLevel({
     self: 'n1',
     levelMax: undefined,
     folderLevel: 1,
-    metadata: () => broker.metadata(),
+    metadata: () => ownNode.metadata(),
     leadsMetadata: () => false,
     mesh: () => ({ peerLevel: (node) => known[node], requireLevel: () => {} }),
-    broker: () => broker,
+    ownNode: () => ownNode,
     save: (_level, done) => done(undefined),
     event: () => {},
     failed: () => {},
@@ -106,10 +106,10 @@ describe('who needs a level', () => {
 
   test('waits 10 s for it, and hears which nodes lack it, and why', () => {
     wait()
-    broker.pass(9_999)
+    ownNode.pass(9_999)
     expect(answers).toEqual([])
     known['n2'] = undefined
-    broker.pass(1)
+    ownNode.pass(1)
     expect(answers).toHaveLength(1)
     expect(answers[0]).toMatchObject({ code: 'QUORATE_UNSUPPORTED', outcome: 'not-applied' })
     const { detail } = answers[0]!
@@ -120,18 +120,18 @@ describe('who needs a level', () => {
 
   test('goes on as soon as the cluster has it, and this node may store what it allows', () => {
     wait()
-    const prepared = broker.builder.plan.nodes.map(({ id, incarnation }) => {
+    const prepared = ownNode.builder.plan.nodes.map(({ id, incarnation }) => {
       return { nodeId: id, incarnation }
     })
-    broker.builder.request({ kind: 'set-level', requestId: 'n1/x', level: 2, prepared })
+    ownNode.builder.request({ kind: 'set-level', requestId: 'n1/x', level: 2, prepared })
     expect(level.has(2)).toBe(false)
-    level.applied(broker.metadata())
-    broker.pass(0)
+    level.applied(ownNode.metadata())
+    ownNode.pass(0)
     expect([level.has(2), answers.length, answers[1]]).toEqual([true, 2, undefined])
-    broker.pass(20_000)
+    ownNode.pass(20_000)
     expect(answers).toHaveLength(2)
     // A replica that is built anew reads its metadata from the beginning.
-    level.applied(initialMetadata(broker.builder.plan))
+    level.applied(initialMetadata(ownNode.builder.plan))
     expect(level.has(2)).toBe(true)
   })
 })

@@ -3,7 +3,7 @@ import { NodeMembers } from '../../src/assembly/node-members.ts'
 import type { MeshPeer } from '../../src/mesh/peer-book.ts'
 import { type Members, newPlan } from '../../src/storage/folder/plan.ts'
 import { metadataShard } from '../../src/storage/log/log-entry.ts'
-import { FakeBroker } from '../handlers/fake-broker.ts'
+import { FakeNode } from '../handlers/fake-node.ts'
 
 const plan = newPlan(
   [1, 2, 3].map((n) => ({ id: `n${n}`, address: `h:${n}` })),
@@ -69,21 +69,21 @@ describe('the members a node knows', () => {
   })
 
   test('are asked of a peer that comes up; an answer that is none changes nothing', () => {
-    const broker = new FakeBroker()
+    const ownNode = new FakeNode()
     const { known } = members()
-    known.ask(broker, 'n2')
-    expect(broker.questions).toMatchObject([{ node: 'n2', question: 'members' }])
-    broker.questions[0]!.answer({ answer: { index: 4, nodes: [{ nodeId: 'n1' }] } })
-    broker.questions[0]!.answer({ answer: { index: 4, nodes: [] } })
-    broker.questions[0]!.answer({ answer: null })
+    known.ask(ownNode, 'n2')
+    expect(ownNode.questions).toMatchObject([{ node: 'n2', question: 'members' }])
+    ownNode.questions[0]!.answer({ answer: { index: 4, nodes: [{ nodeId: 'n1' }] } })
+    ownNode.questions[0]!.answer({ answer: { index: 4, nodes: [] } })
+    ownNode.questions[0]!.answer({ answer: null })
     expect(known.all().index).toBe(0)
-    broker.questions[0]!.answer({ answer: { index: 4, nodes: [member('n1', 'h:1')] } })
+    ownNode.questions[0]!.answer({ answer: { index: 4, nodes: [member('n1', 'h:1')] } })
     expect(known.all()).toEqual({ index: 4, nodes: [member('n1', 'h:1')] })
   })
 
   test('tell which replicas are gone, though the metadata applied here do not know it yet', () => {
     const { known } = members()
-    const { builder } = new FakeBroker()
+    const { builder } = new FakeNode()
     const { machine } = builder
     const gone = () => [1, 2, 3, 4].filter((id) => known.isOutlived(machine, metadataShard, id))
     const nodes = machine.nodes()

@@ -151,7 +151,7 @@ export class MachineStrikes {
     const transfers = (): number => probes.coverage['raft.elected-by-transfer'] ?? 0
     const before = transfers()
     const again = (): void => {
-      for (const { broker } of nodes) broker?.handOver()
+      for (const { broker: started } of nodes) started?.handOver()
       if (simulation.nowMs + transferAgainMs < untilMs) this.#after(transferAgainMs, again)
     }
     again()

@@ -29,13 +29,13 @@ const bytesMoreMax = 8 * 1024 * 1024
 /** Work that waits: none does when nothing happens. */
 const queues = ['quorate_mesh_queued_bytes', 'quorate_wal_pending_bytes', 'quorate_storage_holes']
 
-export function levelsOf({ disk, broker }: SimulatedNode): NodeLevels {
+export function levelsOf({ disk, broker: started }: SimulatedNode): NodeLevels {
   return {
     replicas: disk.tree.list(shardsFolder(dataFolder)) ?? [],
     trash: disk.tree.list(trashFolder(dataFolder)) ?? [],
     openWithoutName: disk.openWithoutName,
     usedBytes: disk.usedBytes(),
-    metrics: metricsOf(broker?.metrics.render() ?? ''),
+    metrics: metricsOf(started?.metrics.render() ?? ''),
   }
 }
 

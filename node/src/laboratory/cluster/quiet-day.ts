@@ -38,7 +38,7 @@ export class QuietDay {
   /** What is wrong at its end. */
   pass(): string[] {
     const { calendarSpeed = 1 } = this.#cluster.plan.settings
-    const nodes = this.#cluster.nodes.filter(({ broker }) => broker !== undefined)
+    const nodes = this.#cluster.nodes.filter(({ broker: started }) => started !== undefined)
     const before = new Map(nodes.map((node) => [node.name, levelsOf(node)]))
     const { probes } = this.#cluster
     const work = nodes.map(({ name: node }) => ({ node, before: probes.workOf(node) }))

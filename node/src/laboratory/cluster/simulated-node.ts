@@ -1,4 +1,4 @@
-// One broker node of a simulated cluster, across the lives of its process: the real BrokerNode on a
+// One node of a simulated cluster, across the lives of its process: the real BrokerNode on a
 // simulated host, disk and network. A crash ends a life; `start` begins the next over the same disk.
 // A node that ends by itself (a failed disk, a folder it cannot open) is started again a little
 // later, and later each time while it fails, as a supervisor would do it.
@@ -44,7 +44,7 @@ export class SimulatedNode {
   readonly #around: NodeSurroundings
   readonly #random: Random
   #host: SimulatedHost | undefined
-  #broker: BrokerNode | undefined
+  #started: BrokerNode | undefined
   #wallOffsetMs = 0
   #isWallFrozen = false
   #driftPpm = 0
@@ -69,7 +69,7 @@ export class SimulatedNode {
   }
 
   get broker(): BrokerNode | undefined {
-    return this.#broker
+    return this.#started
   }
 
   start(): void {
@@ -99,7 +99,7 @@ export class SimulatedNode {
     const host = this.#host
     if (host === undefined) return
     this.#host = undefined
-    this.#broker = undefined
+    this.#started = undefined
     host.crash()
     this.disk.crash(what)
     this.#around.network.crash(this.name, what === 'power' ? 'machine' : 'process')
@@ -123,10 +123,10 @@ export class SimulatedNode {
   /** A clean stop begins; it takes a while. */
   stop(): void {
     const host = this.#host
-    if (host === undefined || this.#broker === undefined) return
+    if (host === undefined || this.#started === undefined) return
     this.#stopping = true
     this.#startAfterStop = false
-    this.#broker.stop(() => {
+    this.#started.stop(() => {
       if (this.#host !== host) return
       this.#around.logged(this.name, 'info', 'node.stopped', {})
       this.crash('kill')
@@ -186,7 +186,7 @@ export class SimulatedNode {
   }
 
   #opened(node: BrokerNode): void {
-    this.#broker = node
+    this.#started = node
     this.#startAgainMs = startAgainMs
   }
 

@@ -1,10 +1,10 @@
-// What handlers can ask of the node they run on (`Broker`): its partitions, its links to other nodes and
+// What handlers can ask of the node they run on (`OwnNode`): its partitions, its links to other nodes and
 // its copy of the metadata. It passes questions on and decides nothing.
 import type { ActorRef, Clock, Random } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { type ApiReply, type ApiRequest, internalPrefix, jsonReply } from '../api.ts'
-import type { Broker } from '../handlers/broker.ts'
 import { type AnswerReader, readAnswer } from '../handlers/node-answers.ts'
+import type { OwnNode } from '../handlers/own-node.ts'
 import type { LedShard } from '../handlers/shards.ts'
 import type { NodeStatus } from '../handlers/status.ts'
 import type { TopicIds } from '../handlers/topic-ids.ts'
@@ -30,7 +30,7 @@ import type { LaterMessage } from './later.ts'
 import type { GivenUpNodes } from './node-given-up.ts'
 import type { NodeLevel } from './node-level.ts'
 
-export interface BrokerParts {
+export interface FacadeParts {
   readonly node: string
   readonly bootId: number
   readonly clock: Clock
@@ -53,11 +53,11 @@ export interface BrokerParts {
   defect(subject: string, error: unknown): void
 }
 
-export class NodeBroker implements Broker {
-  readonly #parts: BrokerParts
+export class NodeFacade implements OwnNode {
+  readonly #parts: FacadeParts
   #ids = 0
 
-  constructor(parts: BrokerParts) {
+  constructor(parts: FacadeParts) {
     this.#parts = parts
   }
 

@@ -17,7 +17,7 @@ import type { LedShard } from './shards.ts'
 import type { NodeStatus } from './status.ts'
 import type { TopicIds } from './topic-ids.ts'
 
-export interface Broker {
+export interface OwnNode {
   readonly node: string
   /** True when unknown topics are created on produce. */
   readonly autoCreateTopics: boolean

@@ -4,8 +4,8 @@ import type { ActorRef } from '@quorate/actors'
 import { type Chunks, chunksOf, joinChunks, type QuorateError, type Verb } from '@quorate/protocol'
 import type { ApiReply, ApiRequest, ReadonlyHeaders } from '../../src/api.ts'
 import { ConnectedCaller, type DoorKind } from '../../src/caller.ts'
-import type { Broker } from '../../src/handlers/broker.ts'
 import { type AnswerReader, readAnswer } from '../../src/handlers/node-answers.ts'
+import type { OwnNode } from '../../src/handlers/own-node.ts'
 import type { LedShard } from '../../src/handlers/shards.ts'
 import type { NodeStatus } from '../../src/handlers/status.ts'
 import { TopicIds } from '../../src/handlers/topic-ids.ts'
@@ -31,7 +31,7 @@ export interface Forwarded {
   readonly done: (error: QuorateError | undefined, reply: ApiReply | undefined) => void
 }
 
-export class FakeBroker implements Broker {
+export class FakeNode implements OwnNode {
   readonly node: string = 'n1'
   readonly builder = new MetadataBuilder(3)
   readonly leaders = new LeaderTable()
@@ -99,7 +99,7 @@ export class FakeBroker implements Broker {
   nodeIds(): readonly string[] {
     return this.builder.machine.nodes().map(({ nodeId }) => nodeId)
   }
-  forward(...[node, request, timeoutMs, done]: Parameters<Broker['forward']>): void {
+  forward(...[node, request, timeoutMs, done]: Parameters<OwnNode['forward']>): void {
     this.forwards.push({ node, request, timeoutMs, done })
   }
   askNode<Answer>(
