@@ -1,8 +1,9 @@
 // `chaosTest`: a chaos run as a test of the runner at hand. There is no dependency on any runner: it is
 // handed in, or it is the one of Node.
 import type { Duration } from '@quorate/client'
-import { durationMs } from '@quorate/client/testing'
-import { type ChaosOptions, runChaos, type Scenario } from './chaos.ts'
+import { checkOptions, durationMs } from '@quorate/client/testing'
+import { type ChaosOptions, chaosOptionNames, runChaos, type Scenario } from './chaos.ts'
+import { checkFunction } from './invalid.ts'
 import { nodeTestRunner } from './runner-node.ts'
 
 /** `test` of vitest, of node:test, and of others that take a name and a function. */
@@ -18,7 +19,9 @@ export interface ChaosTestOptions extends ChaosOptions {
 
 /** Registers a test that runs the scenario under drawn faults; see `runChaos`. */
 export function chaosTest(name: string, scenario: Scenario, options: ChaosTestOptions = {}): void {
+  checkOptions('chaosTest', options, { ...chaosOptionNames, test: true, timeout: true })
   const { test = nodeTestRunner(), timeout = '5m', ...chaos } = options
+  checkFunction('test', test)
   const run = async (): Promise<void> => {
     await runChaos(name, scenario, chaos)
   }

@@ -2,13 +2,13 @@
 // failure is made smaller by running it again with fewer and simpler faults, and is thrown with all
 // that is needed to understand it. The next stop is underFaults of test-cluster.ts.
 import type { Duration } from '@quorate/client'
-import { durationMs } from '@quorate/client/testing'
+import { checkOptions, durationMs } from '@quorate/client/testing'
 import { ChaosFailure, type ChaosFailureParts } from './chaos-failure.ts'
 import { failureKind } from './failure-kind.ts'
 import { type Fault, type FaultPlan, parseFaultPlan } from './fault.ts'
 import { type FaultOptions, planOfSeed } from './fault-arbitrary.ts'
 import { firstFaultCursor, simplerFaults } from './fault-shrink.ts'
-import { invalid } from './invalid.ts'
+import { checkFunction, checkWhole, invalid } from './invalid.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TimelineEntry } from './timeline.ts'
 import { drawSeed, nodeTurns } from './turns-node.ts'
@@ -55,17 +55,30 @@ interface Outcome {
 
 const runsDefault = 50
 
+export const chaosOptionNames = {
+  runs: true,
+  seed: true,
+  nodes: true,
+  faults: true,
+  plan: true,
+  shrinkFor: true,
+} as const
+
 /** Runs the scenario under chaos. Rejects with a ChaosFailure when a run fails. */
 export async function runChaos(
   name: string,
   scenario: Scenario,
   options: ChaosOptions = {},
 ): Promise<ChaosReport> {
+  checkFunction('scenario', scenario)
+  checkOptions('runChaos', options, chaosOptionNames)
   const { seed = drawSeed(), nodes = 3, faults = {}, shrinkFor = '30s' } = options
   const plan = options.plan === undefined ? undefined : parseFaultPlan(options.plan)
   const runs = plan === undefined ? (options.runs ?? runsDefault) : 1
-  if (!Number.isSafeInteger(runs) || runs < 1) throw invalid(`runs is ${runs}, below 1`)
-  if (!Number.isSafeInteger(seed) || seed < 0) throw invalid(`seed is ${seed}, below 0`)
+  checkWhole('runs', runs, 1)
+  checkWhole('seed', seed, 0)
+  if (Array.isArray(faults))
+    throw invalid('faults is a list: pass { kinds: […] }, or a plan as `plan`')
   const shrinkMs = durationMs('shrinkFor', shrinkFor)
   const where = { name, seed: plan?.seed ?? seed, runs }
   let virtualMs = 0

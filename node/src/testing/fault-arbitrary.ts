@@ -2,7 +2,7 @@
 // everything hides what needs a quiet cluster. Processes are hit most: their code is what is tested.
 // Times are coarse so that a small list reads well. Shrinking: fault-shrink.ts.
 import type { Duration } from '@quorate/client'
-import { durationMs } from '@quorate/client/testing'
+import { checkOptions, durationMs } from '@quorate/client/testing'
 import fc from 'fast-check'
 import {
   type Fault,
@@ -13,7 +13,7 @@ import {
   type TargetRole,
 } from './fault.ts'
 import { type FaultCursor, firstFaultCursor, simplerFaults } from './fault-shrink.ts'
-import { invalid } from './invalid.ts'
+import { checkNodes, checkWhole, invalid } from './invalid.ts'
 
 /** Options of `faults`. */
 export interface FaultOptions {
@@ -31,6 +31,7 @@ export interface FaultPlanOptions extends FaultOptions {
   readonly nodes?: 1 | 3 | 5
 }
 
+const optionNames = { kinds: true, within: true, most: true } as const
 const stepMs = 50
 const forMenuMs = [200, 50, 500, 1_000, 2_000] as const
 /** Mostly few: the windows between two calls of a handler follow soon. */
@@ -61,13 +62,16 @@ const roleWeights: Readonly<Record<TargetRole, number>> = {
 
 /** Lists of faults, as `underFaults` takes them. A failing list is made smaller by taking faults away. */
 export function faults(options: FaultOptions = {}): fc.Arbitrary<readonly Fault[]> {
+  checkOptions('faults', options, optionNames)
   const { kinds = faultKinds, within = '2s', most = 8 } = options
   const withinMs = durationMs('within', within)
-  const unknown = kinds.find((kind) => !faultKinds.includes(kind))
-  if (kinds.length === 0 || unknown !== undefined) {
-    throw invalid(`kinds ${JSON.stringify(kinds)}: one or more of ${faultKinds.join(', ')}`)
+  const areKnown = Array.isArray(kinds) && kinds.every((kind) => faultKinds.includes(kind))
+  if (!areKnown || kinds.length === 0) {
+    throw invalid(
+      `kinds ${JSON.stringify(kinds)}: a list with one or more of ${faultKinds.join(', ')}`,
+    )
   }
-  if (!Number.isInteger(most) || most < 1) throw invalid(`most is ${most}, below 1`)
+  checkWhole('most', most, 1)
   // Two of three lists hold crashes, if any do.
   const others = fc.shuffledSubarray([...kinds], { minLength: 1 })
   const swarms = kinds.includes('crash')
@@ -86,7 +90,9 @@ export function faults(options: FaultOptions = {}): fc.Arbitrary<readonly Fault[
 
 /** Whole plans: a seed for the cluster, and faults. Shrinks as `faults` does, and keeps the seed. */
 export function faultPlan(options: FaultPlanOptions = {}): fc.Arbitrary<FaultPlan> {
+  checkOptions('faultPlan', options, { ...optionNames, nodes: true })
   const { nodes = 3, ...rest } = options
+  checkNodes(nodes)
   return fc
     .tuple(fc.noShrink(fc.integer({ min: 0, max: 2 ** 32 - 1 })), faults(rest))
     .map(([seed, list]) => ({ version: 1, seed, nodes, faults: list }))
@@ -95,6 +101,7 @@ export function faultPlan(options: FaultPlanOptions = {}): fc.Arbitrary<FaultPla
 /** The plan that this seed draws. */
 export function planOfSeed(seed: number, options: FaultPlanOptions): FaultPlan {
   const { nodes = 3, ...rest } = options
+  checkNodes(nodes)
   const [list] = fc.sample(faults(rest), { seed, numRuns: 1 })
   return { version: 1, seed, nodes, faults: list! }
 }

@@ -1,6 +1,28 @@
-// The error for an argument that cannot be, as everywhere in quorate.
+// The error for an argument that cannot be, as everywhere in quorate, and checks that several calls
+// share. Names of options are checked as the client checks its own.
+import { inspect } from 'node:util'
 import { QuorateError } from '@quorate/protocol'
 
 export function invalid(detail: string): QuorateError {
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+}
+
+/** Text stands in quotes: `'3'` is not 3. */
+export function isNot(name: string, value: unknown, wanted: string): QuorateError {
+  const shown =
+    value instanceof Promise ? 'a Promise' : inspect(value, { depth: 0, maxStringLength: 60 })
+  return invalid(`${name} is ${shown}, not ${wanted}`)
+}
+
+export function checkWhole(name: string, value: number, from: number): void {
+  if (!Number.isSafeInteger(value) || value < from)
+    throw isNot(name, value, `a whole number from ${from}`)
+}
+
+export function checkNodes(nodes: number): void {
+  if (![1, 3, 5].includes(nodes)) throw isNot('nodes', nodes, '1, 3 or 5')
+}
+
+export function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== 'function') throw isNot(name, value, 'a function')
 }

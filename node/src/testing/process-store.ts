@@ -26,8 +26,9 @@ export interface StoreProcess {
 export class StoredValues {
   readonly #values = new Map<string, unknown>()
 
+  /** A number names the same value as when it is written. */
   get(key: string): unknown {
-    return structuredClone(this.#values.get(key))
+    return structuredClone(this.#values.get(String(key)))
   }
 
   write(changes: ReadonlyMap<string, unknown>): void {
@@ -57,7 +58,11 @@ export function processStore(values: StoredValues, around: StoreProcess): Proces
   }
   const write = (what: string, changes: Readonly<Record<string, unknown>>): Promise<void> => {
     // Copied now: what the caller changes afterwards is not written.
-    const copy = new Map(Object.entries(structuredClone(changes)))
+    const copy = new Map(
+      Object.entries(
+        structuredClone(changes instanceof Map ? Object.fromEntries(changes) : changes),
+      ),
+    )
     return later(what, () => values.write(copy))
   }
   return {

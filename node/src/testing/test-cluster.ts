@@ -3,11 +3,11 @@
 // in virtual time, and time passes only while the test waits (test-waits.ts).
 import type { Host, Random } from '@quorate/actors'
 import type { Client, Duration } from '@quorate/client'
-import { durationMs } from '@quorate/client/testing'
+import { checkOptions, durationMs } from '@quorate/client/testing'
 import { fileKinds } from '../laboratory/plan/fault-table.ts'
 import { type Fault, parseFault } from './fault.ts'
 import { FaultRunner } from './fault-runner.ts'
-import { invalid } from './invalid.ts'
+import { checkFunction, invalid, isNot } from './invalid.ts'
 import { watchRealIo } from './real-io-node.ts'
 import { simulatedClient } from './simulated-client.ts'
 import { TestClusterError } from './test-cluster-error.ts'
@@ -109,6 +109,8 @@ export class TestCluster implements AsyncDisposable {
    */
   process(name: string, run: ProcessFunction, options: ProcessOptions = {}): ProcessHandle {
     this.#waits.refuseClosed()
+    checkFunction('the program of a process', run)
+    checkOptions('process', options, { restartAfter: true })
     const added = this.#world.addProcess(name, run, options)
     const { values } = added
     return {
@@ -123,7 +125,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** The node that was elected last for the partition (default 0); waits for the first election. */
   async leader(topic: string | { readonly name: string }, partition = 0): Promise<string> {
-    const name = typeof topic === 'string' ? topic : topic.name
+    const name = typeof topic === 'string' ? topic : topic?.name
     const led = () => this.#world.leaderOf(name, partition)
     await this.until(() => led() !== undefined)
     return led()!
@@ -156,8 +158,12 @@ export class TestCluster implements AsyncDisposable {
 
   /** Kills a node or a process. What does not run is left as it is. */
   crash(name: string, options: CrashOptions = {}): Promise<void> {
-    const how = options.power === true ? 'power' : 'kill'
-    return this.#waits.act('crash', () => this.#world.noted(name).crash(how))
+    return this.#waits.act('crash', () => {
+      checkOptions('crash', options, { power: true })
+      const power = options.power ?? false
+      if (typeof power !== 'boolean') throw isNot('power', power, 'true or false')
+      this.#world.noted(name).crash(power ? 'power' : 'kill')
+    })
   }
 
   /**
@@ -180,6 +186,7 @@ export class TestCluster implements AsyncDisposable {
   /** A node or a process stands still, as under SIGSTOP, while all clocks go on. */
   pause(name: string, options: PauseOptions = {}): Promise<void> {
     return this.#waits.act('pause', () => {
+      checkOptions('pause', options, { for: true })
       const forMs = options.for === undefined ? undefined : durationMs('for', options.for)
       this.#world.noted(name).pause()
       if (forMs !== undefined) this.#world.after(forMs, () => this.#world.noted(name).resume())
@@ -197,6 +204,7 @@ export class TestCluster implements AsyncDisposable {
    */
   corrupt(node: string, options: CorruptOptions = {}): Promise<string> {
     return this.#waits.act('corrupt', () => {
+      checkOptions('corrupt', options, { file: true })
       const { file = 'any' } = options
       if (!fileKinds.includes(file)) throw invalid(`file ${String(file)}: ${fileKinds.join(', ')}`)
       this.#damages += 1
@@ -209,6 +217,7 @@ export class TestCluster implements AsyncDisposable {
   /** The disk of a node takes no more: whatever would make its files larger fails, until `freeDisk`. */
   fillDisk(node: string, options: FillDiskOptions = {}): Promise<void> {
     return this.#waits.act('fillDisk', () => {
+      checkOptions('fillDisk', options, { for: true })
       const forMs = options.for === undefined ? undefined : durationMs('for', options.for)
       this.#world.fillDisk(node)
       if (forMs !== undefined) this.#world.after(forMs, () => this.#world.freeDisk(node))
@@ -236,6 +245,8 @@ export class TestCluster implements AsyncDisposable {
     faults: readonly Fault[],
     work: () => Result | Promise<Result>,
   ): Promise<Result> {
+    if (!Array.isArray(faults)) throw isNot('faults', faults, 'a list of faults')
+    checkFunction('work', work)
     const checked = faults.map((fault, position) => parseFault(fault, `faults[${position}]`))
     this.#wasUnderFaults = true
     const runner = new FaultRunner(this.#world)
@@ -282,6 +293,8 @@ export class TestCluster implements AsyncDisposable {
     condition: () => unknown | Promise<unknown>,
     options: UntilOptions = {},
   ): Promise<void> {
+    checkFunction('condition', condition)
+    checkOptions('until', options, { within: true })
     const { within = untilDefault } = options
     const untilMs = this.#world.nowMs + durationMs('within', within)
     for (;;) {
