@@ -113,8 +113,11 @@ function checkRebuilt(
   const [path, other] = manifestPaths(folder)
   for (const { record, segments, folder: files } of candidates) {
     const replay = wal.replicas.get(replicaName(record))!
-    const hasState = disk.listSync(files).some((name) => (checkpointIndexOf(name) ?? 0) > 0)
-    if (segments.length === 0 && !replay.dropped && !replay.beginsKnown(hasState)) {
+    const stateIndex = Math.max(
+      0,
+      ...disk.listSync(files).map((name) => checkpointIndexOf(name) ?? 0),
+    )
+    if (segments.length === 0 && !replay.dropped && !replay.beginsKnown(stateIndex)) {
       const what = `nothing else tells where the log of ${shardKey(record.shard)} begins`
       const detail = `${path} and ${other}: neither is readable, and ${what}`
       throw new QuorateError('QUORATE_STORAGE_DAMAGED', `${detail}; replace the node`)

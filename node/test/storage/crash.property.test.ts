@@ -98,3 +98,16 @@ test(
   },
   Math.max(60_000, rebuildRuns * 1000),
 )
+
+test('without a manifest, old entries that were copied forward do not pass for a retired log', () => {
+  const operations: Operation[] = [
+    { kind: 'replace', shard: 0, size: 0, count: 0 },
+    { kind: 'close', shard: 0, size: 0, count: 0 },
+    { kind: 'crash-soon', shard: 0, size: 0, count: 0 },
+    { kind: 'run', shard: 0, size: 0, count: 1 },
+    { kind: 'kill', shard: 0, size: 0, count: 0 },
+    { kind: 'crash-soon', shard: 1, size: 7967, count: 1 },
+    { kind: 'trim', shard: 0, size: 0, count: 0 },
+  ]
+  expect(playedThrough('rebuilt-0', operations, 3, true).refusals).toBeGreaterThan(0)
+})

@@ -64,7 +64,9 @@ export function checkReplica(
   const limit = seen.holes + seen.checkpointsLost + 200
   for (let hole = log.holes()[0]; hole !== undefined; hole = log.holes()[0]) {
     if (seen.holes + seen.checkpointsLost > limit) throw new Error('repair does not end')
-    checkHole(node, replica, entries, hole, damaged)
+    // A retired segment that is there still may be without the state that it began with.
+    const isRetired = hole.where === 'checkpoint' && hole.lastIndex < replica.promisedStart
+    checkHole(node, replica, entries, hole, damaged || (rebuilt && isRetired))
     entries = settle(node, replica, log, entries, hole, seen)
   }
   if (isTailUnknown) {

@@ -59,9 +59,15 @@ export class ReplicaReplay {
     return this.#reset !== undefined || this.#entries.has(this.#settled.index + 1)
   }
 
-  /** Without segments: the WAL holds the log from its beginning. `hasState`: there was one. */
-  beginsKnown(hasState: boolean): boolean {
-    return this.continues || (this.#entries.size === 0 && !hasState)
+  /**
+   * Without segments: the WAL holds the log from its beginning. `stateIndex`: of the newest checkpoint,
+   * or 0. Up to there all may be retired, and what is left of it may be old entries copied forward.
+   */
+  beginsKnown(stateIndex: number): boolean {
+    for (let index = this.#settled.index + 1; index <= stateIndex; index += 1) {
+      if (!this.#entries.has(index)) return false
+    }
+    return this.continues || this.#entries.size === 0
   }
 
   /** Batches are lost here of which no directory is left. */
