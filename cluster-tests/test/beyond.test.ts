@@ -16,14 +16,19 @@ function plan(number: number, fault: FaultName): Plan {
   return { ...drawn, nodes: 3, workload, damage: 'beyond', steps }
 }
 
-test('an entry that is lost on all disks is named and served to nobody, and other shards go on', () => {
-  const stopped = numbers.map((number) => {
+describe('an entry that is lost on all disks is named and served to nobody, and other shards go on', () => {
+  const stopped: number[] = []
+
+  test.each(numbers)('in plan %i', (number) => {
     const result = runPlan(plan(number, 'spoil-all'))
-    expect(result.violations, `plan ${number}`).toEqual([])
+    expect(result.violations).toEqual([])
     expect(result.lost).toBe(1)
-    return result.stopped
+    stopped.push(result.stopped)
   })
-  expect(Math.max(...stopped)).toBe(1)
+
+  test('while its own one may stop', () => {
+    expect(Math.max(...stopped)).toBe(1)
+  })
 })
 
 // Retention deletes while the lost entry is asked for.
@@ -35,15 +40,20 @@ test('what retention deletes in a run that has lost an entry is not taken for lo
   expect(result.retired).toBeGreaterThan(0)
 })
 
-test('one whole copy is enough to get back what a majority lost', () => {
-  const repaired = numbers.map((number) => {
+describe('one whole copy is enough to get back what a majority lost', () => {
+  const repaired: number[] = []
+
+  test.each(numbers)('in plan %i', (number) => {
     const result = runPlan(plan(number, 'spoil-majority'))
-    expect(result.violations, `plan ${number}`).toEqual([])
+    expect(result.violations).toEqual([])
     expect(result).toMatchObject({ lost: 0, stopped: 0 })
     expect(result.beyond).toBeGreaterThan(0)
-    return result.recoveries['storage.repaired']
+    repaired.push(result.recoveries['storage.repaired'])
   })
-  expect(Math.max(...repaired)).toBeGreaterThan(0)
+
+  test('by a repair', () => {
+    expect(Math.max(...repaired)).toBeGreaterThan(0)
+  })
 })
 
 describe('of an entry that no disk holds any more', () => {

@@ -29,7 +29,7 @@ export const elsewhere: readonly Row[] = [
     pages: ['README.md', 'docs/clients.md'],
     runBy: 'cluster-tests/test/process/nats-interop.test.ts',
   },
-  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'cluster-tests/test/process/install.test.ts' },
+  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'node/test/process/install.test.ts' },
   { lines: /-w examples\/chaos-handlers$/, runBy: 'node/test/testing/example.test.ts' },
   { lines: /^npm (?:test|run check)$/, runBy: '.ci/run' },
   { lines: /\bnpx vitest run /, notRun: 'a part of the suite itself, some with many more runs' },
