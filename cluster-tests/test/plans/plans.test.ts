@@ -22,8 +22,9 @@ const plansOf = (kind: PlanKind) => {
 
 /** What plans of a kind must have met besides. */
 const met: Readonly<Partial<Record<PlanKind, (totals: Totals) => void>>> = {
-  sim: (totals) => {
-    expect(missed(totals)).toEqual([])
+  sim: ({ coverage }) => {
+    // Without damage it would be a false alarm.
+    expect(coverage['replicas.amnesiac']).toBe(0)
   },
   'sim-storage': (totals) => {
     const damages = ['flip', 'zero', 'truncate', 'delete', 'swap', 'stale']
@@ -55,6 +56,7 @@ describe('a cluster keeps its promises', () => {
     async (kind) => {
       const totals = await runPlans(kind, plansOf(kind))
       all.set(kind, totals)
+      expect(missed(kind, totals)).toEqual([])
       met[kind]?.(totals)
     },
   )

@@ -1,8 +1,10 @@
 // Branches and sites that 100 plans without damage may miss. All others must be met: a mix of plans
 // that no longer gets there proves less than it seems to. Long runs ask more, of every site.
-import { type ProbeName, probeNames, type Totals } from 'quorate/laboratory'
+import { type PlanKind, type ProbeName, probeNames, type Totals } from 'quorate/laboratory'
 
 const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
+  // Nobody asks for metrics under the faults of a plan: node/test/node/background.test.ts does.
+  'background.metrics',
   'client.redirected',
   'membership.hand-over-left-out',
   'partition.producer-fenced',
@@ -31,6 +33,7 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   'raft.voter-from-learner',
   'replica.apply-read-outdated',
   'replica.snapshot-instead',
+  'replicas.amnesiac',
   'storage.disk-full',
   'storage.record-lost',
   'storage.torn-batch-dropped',
@@ -38,9 +41,15 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   'storage.write-again',
 ])
 
-/** What every hundred plans must meet, and these did not. */
-export function missed({ coverage }: Totals): readonly ProbeName[] {
-  return probeNames.filter((name) => coverage[name] === 0 && !rare.has(name))
+/** What needs more time than an ordinary plan has. */
+const ofOtherKind: Readonly<Partial<Record<ProbeName, PlanKind>>> = {
+  'background.scrub': 'sim-life',
+}
+
+/** What the plans of a kind must meet, and these did not. */
+export function missed(kind: PlanKind, { coverage }: Totals): readonly ProbeName[] {
+  const due = probeNames.filter((name) => !rare.has(name) && (ofOtherKind[name] ?? 'sim') === kind)
+  return due.filter((name) => coverage[name] === 0)
 }
 
 /** One line: in how many plans the rare ones were met. */

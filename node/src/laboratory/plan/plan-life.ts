@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import type { FaultName } from './fault-table.ts'
 import type { Plan, PlanSettings, Step, Workload } from './plan.ts'
 import { disks, latencies } from './plan-menu.ts'
+import { provokeSites } from './probe-table.ts'
 
 const hourMs = 3_600_000
 const dayMs = 24 * hourMs
@@ -16,6 +17,13 @@ const calmTiming = { heartbeatMs: 300, electionTimeoutMinMs: 1_800, electionTime
 const dayOfRunMs = dayMs / calendarSpeed
 const daysMenu: readonly number[] = [3, 3, 3, 3, 8]
 const stepsMax = 10
+/**
+ * In every second life work in the background fails again and again: shorter plans never scrub. Not
+ * the metrics, which only the checks of the life read.
+ */
+const failingWork = provokeSites.filter(
+  (site) => site.startsWith('background.') && site !== 'background.metrics',
+)
 
 const yearMs = 365 * dayMs
 /** By how much calendars are wrong. */
@@ -114,6 +122,7 @@ export const lives: fc.Arbitrary<Plan> = fc
       version: 1,
       seed,
       nodes: 3,
+      provoke: seed % 2 === 0 ? 'none' : failingWork,
       ...rest,
       workload: { ...workload, durationMs },
       steps: dated.sort((one, other) => one.atMs - other.atMs),
