@@ -17,7 +17,9 @@ export async function largeState(rounds: number, folder: string): Promise<Outcom
     rows: [
       row('taking leadership', each('leadershipMs'), '50 ms'),
       row('writing a checkpoint', each('checkpointMs')),
-      row('… the event loop is held at most', each('longestTurnMs'), '10 ms'),
+      row('… the event loop is held at most', each('heldByCheckpointMs'), '10 ms'),
+      row('… while 10 rows are replaced each millisecond', each('heldByBothMs')),
+      row('… by that load without a checkpoint', each('heldByLoadMs')),
       row('a replica that was away is back', [away.backMs]),
       row('… no writes meanwhile, at most', [away.gapWhileBackMs]),
       row('no writes after SIGKILL of the leader', [away.gapAfterKillMs]),

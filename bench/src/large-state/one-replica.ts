@@ -1,8 +1,10 @@
 // One partition machine with a large state, in this process and on the real disk: what it costs to take
-// leadership, and how long the event loop is held while a checkpoint is written. Entries are applied
-// meanwhile, and replace rows that are still to be written.
+// leadership, and how long the event loop is held while a checkpoint is written. New rows make the garbage
+// collector pause by themselves, so a load that replaces rows is measured with and without a checkpoint.
 import { join } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as pass } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
 import { tuneGarbageCollection } from '../../../node/src/garbage-collection-node.ts'
 import type { ClusterLevel } from '../../../node/src/level.ts'
@@ -23,7 +25,10 @@ import { stateSize } from './size.ts'
 export interface ReplicaRun {
   readonly leadershipMs: number
   readonly checkpointMs: number
-  readonly longestTurnMs: number
+  /** The longest turn of the event loop. */
+  readonly heldByCheckpointMs: number
+  readonly heldByLoadMs: number
+  readonly heldByBothMs: number
   readonly stateBytes: number
 }
 
@@ -43,6 +48,7 @@ const batch = chunksOf(
 
 export async function oneReplica(rounds: number, folder: string): Promise<ReplicaRun[]> {
   tuneGarbageCollection()
+  setFlagsFromString('--expose-gc')
   const rule = { segmentBytes: defaultSegmentBytes, segmentMs: defaultSegmentMs }
   const machine = new PartitionMachine(rule, [...partKinds, ballast(stateSize)])
   while (machine.nextOffset < stateSize.rowsMax) {
@@ -79,22 +85,40 @@ async function checkpoint(
   path: string,
 ): Promise<Omit<ReplicaRun, 'leadershipMs'>> {
   const disk = createNodeDisk()
-  let longestTurnMs = 0
-  let busyMs = performance.eventLoopUtilization().active
-  // All that the loop did between two ticks, garbage collection too: at least its longest turn.
-  const ticks = setInterval(() => {
-    const { active } = performance.eventLoopUtilization()
-    longestTurnMs = Math.max(longestTurnMs, active - busyMs)
-    busyMs = active
-    machine.apply(nextEntries(machine, 1)[0]!)
-  }, 1)
-  const startMs = performance.now()
-  const taken = { ...machine.applied, state: machine.freeze(level) }
-  const error = await new Promise((done) => writeCheckpoint(disk, path, owner, taken, done))
-  const checkpointMs = performance.now() - startMs
-  clearInterval(ticks)
-  if (error !== undefined) throw error
+  const write = (): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const taken = { ...machine.applied, state: machine.freeze(level) }
+      writeCheckpoint(disk, path, owner, taken, (error) => (error ? reject(error) : resolve()))
+    })
+  const load = (): void => void machine.apply(nextEntries(machine, 1)[0]!)
+  const alone = await watch(write, () => {})
+  const heldByLoadMs = (await watch(() => pass(alone.tookMs), load)).heldMs
+  const heldByBothMs = (await watch(write, load)).heldMs
   const found = checkCheckpointSync(disk, path, owner)
   if (typeof found !== 'object') throw new Error('the checkpoint cannot be read back')
-  return { checkpointMs, longestTurnMs, stateBytes: found.stateBytes }
+  const held = { heldByCheckpointMs: alone.heldMs, heldByLoadMs, heldByBothMs }
+  return { checkpointMs: alone.tookMs, ...held, stateBytes: found.stateBytes }
+}
+
+/** `heldMs`: the most that the loop did between two ticks, garbage collection too. */
+async function watch(
+  work: () => Promise<void>,
+  eachMs: () => void,
+): Promise<{ readonly tookMs: number; readonly heldMs: number }> {
+  // What the step before has left is not charged to this one; it is swept in the background.
+  runInNewContext('gc()')
+  await pass(1000)
+  let heldMs = 0
+  let busyMs = performance.eventLoopUtilization().active
+  const tick = (): void => {
+    const { active } = performance.eventLoopUtilization()
+    heldMs = Math.max(heldMs, active - busyMs)
+    busyMs = active
+    eachMs()
+  }
+  const ticks = setInterval(tick, 1)
+  const startMs = performance.now()
+  await work().finally(() => clearInterval(ticks))
+  tick()
+  return { tookMs: performance.now() - startMs, heldMs }
 }
