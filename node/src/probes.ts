@@ -59,7 +59,7 @@ export const nodeProbes = {
     'storage.wal-file-early': 'a half full WAL file is taken for full',
     'storage.move-early': 'entries move to a segment although their WAL file is not full',
     'storage.cache-emptied': 'entries leave memory although there is room',
-    'background.checkpoint': 'taking the state for a checkpoint fails',
+    'background.checkpoint': 'looking after checkpoints fails',
     'background.clock': 'comparing the clocks of the nodes fails',
     'background.disk-space': 'looking for free space fails',
     'background.gossip': 'telling peers who leads and what time it is fails, or hearing it',

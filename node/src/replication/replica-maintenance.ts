@@ -224,15 +224,20 @@ export class ReplicaMaintenance {
     this.#hold({ kind: 'none' })
   }
 
+  /** Also while failed checkpoints pause: the state at a segment's end can be had only at this moment. */
   #takeCheckpoint(): void {
     const { index, term, chain } = this.#machine.applied
-    this.#options.work('checkpoint', () => {
+    try {
       this.#checkpointer.take(index, () => {
         const state = this.#options.freeze()
         this.#stateHas(state.byteLength)
         return { index, term, chain, state }
       })
-    })
+    } catch (error) {
+      this.#options.work('checkpoint', () => {
+        throw error
+      })
+    }
   }
 
   #stateHas(stateBytes: number): void {

@@ -64,6 +64,15 @@ afterEach(() => {
 })
 
 describe('work in the background', () => {
+  test('that fails while the last segments of a partition end lets retention take them later', () => {
+    fails = () => true
+    start('background-last')
+    serve(20)
+    fails = () => false
+    cluster.pass(40_000)
+    for (const offset of startOffsets()) expect(offset).toBeGreaterThan(8)
+  })
+
   test('that fails once is named with its cause, counted, and done a moment later', () => {
     fails = (count) => count === 1
     start('background-once')
