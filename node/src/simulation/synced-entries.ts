@@ -36,6 +36,8 @@ export class SyncedLog {
   readonly #chains = new Map<number, Chain>()
   /** No entry lies above it. */
   #last = 0
+  /** Of the last snapshot that took the place of the log; 0 without one. */
+  snapshotIndex = 0
 
   holds(index: number, chain: Chain): boolean {
     const held = this.#chains.get(index)
@@ -54,6 +56,7 @@ export class SyncedLog {
   clear(): void {
     this.#chains.clear()
     this.#last = 0
+    this.snapshotIndex = 0
   }
 }
 
@@ -127,6 +130,7 @@ export class SyncedEntries {
     if (record.kind === RecordKind.resetToSnapshot) {
       log.clear()
       log.set(record.index, record.chain)
+      log.snapshotIndex = record.index
     }
     if (record.kind !== RecordKind.append) return
     if (!record.copied) log.cutAfter(record.index - 1)

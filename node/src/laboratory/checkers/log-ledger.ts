@@ -112,6 +112,8 @@ export class LogLedger {
     const entries = this.#disks.get(node)
     if (acked === undefined || entries === undefined) return
     if (entries.holds(shard, acked.index, acked.chain)) return
+    // It was retired before this replica came to it.
+    for (const log of entries.replicas(shard).values()) if (log.snapshotIndex > acked.index) return
     const { index, term: ackedTerm } = acked
     this.violations.push(
       `${node} leads ${shard} in term ${term} without entry ${index} of term ${ackedTerm}, which was acked`,

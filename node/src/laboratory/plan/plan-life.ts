@@ -17,12 +17,11 @@ const calmTiming = { heartbeatMs: 300, electionTimeoutMinMs: 1_800, electionTime
 const dayOfRunMs = dayMs / calendarSpeed
 const daysMenu: readonly number[] = [3, 3, 3, 3, 8]
 const stepsMax = 10
-/**
- * In every second life work in the background fails again and again: shorter plans never scrub. Not
- * the metrics, which only the checks of the life read.
- */
+/** Only the checks read metrics; and when segments fail for days, the WAL fills and nobody writes. */
+const spared: readonly string[] = ['background.metrics', 'background.segments']
+/** In every second life work in the background fails again and again: shorter plans never scrub. */
 const failingWork = provokeSites.filter(
-  (site) => site.startsWith('background.') && site !== 'background.metrics',
+  (site) => site.startsWith('background.') && !spared.includes(site),
 )
 
 const yearMs = 365 * dayMs
