@@ -18,10 +18,13 @@ export const firstLevel = 1
  *   log-start entries; and partition states of version 2, with a tagged section for each part.
  * - 3: groups of consumers and changed topics: their metadata commands and state, and their entries and
  *   sections in partitions.
+ * - 4: held batches, idempotency keys and transactions: compound entries and their sections, topics of
+ *   dead letters, and topics that close before they go.
  */
-export const latestLevel = 3
+export const latestLevel = 4
 
 export const groupsLevel = 3
+export const heldLevel = 4
 
 /** A level that somebody claims, in a file or a handshake; undefined for what is none. */
 export function levelIn(value: unknown): number | undefined {

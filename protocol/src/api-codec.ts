@@ -4,10 +4,11 @@
 // (QUORATE_INVALID_REQUEST). What the fields mean to a partition is the node's business.
 //
 //   write-request = version:uint8(1) 0:uint8 count:uint16 *item *batch   ; batches in item order
-//   item          = kind:uint8(1 = batch) 0:uint24 partition:uint32 topic-id:uint64 length:uint32
+//   item          = kind:uint8(1 batch, 2 bundle) 0:uint24 partition:uint32 topic-id:uint64 length:uint32
 //   write-reply   = version:uint8(1) 0:uint8 count:uint16 *result        ; in request order
-//   result        = flags:uint8(1 duplicate, 2 leader, 4 detail) 0:uint8 error:uint16
-//                   partition:uint32 topic-id:uint64 offset:int64 [leader] [detail]
+//   result        = flags:uint8(1 duplicate, 2 leader, 4 detail, 8 receipts) 0:uint8 error:uint16
+//                   partition:uint32 topic-id:uint64 offset:int64 [leader] [detail] [receipts]
+//   receipts      = count:uint16 *receipt retention-ms:int64 window-ms:uint64   ; bundle-codec.ts
 //   fetch-request = version:uint8(1) 0:uint24 partition:uint32 topic-id:uint64 offset:uint64
 //                   max-bytes:uint32 wait-ms:uint32
 //   fetch-reply   = version:uint8(1) flags:uint8(2 leader, 4 detail) error:uint16
@@ -19,6 +20,7 @@
 //   error         = 0 for none, else the number of the error table
 
 import type { LeaderHint } from './api-types.ts'
+import { type Receipt, readReceipt, writeReceipt } from './bundle-codec.ts'
 import { ChunkCursor } from './chunk-cursor.ts'
 import type { Chunks } from './chunks.ts'
 import type { ErrorCode } from './error.ts'
@@ -31,6 +33,16 @@ export interface WriteItem {
   readonly partition: number
   /** One encoded record batch, not yet validated. */
   readonly batch: Chunks
+  /** `batch` is an encoded bundle. Only for a cluster that answers `clock`. */
+  readonly bundle?: true
+}
+
+export interface BundleResult {
+  /** One for each record; none for a resend whose first answer is forgotten. */
+  readonly receipts: readonly Receipt[]
+  /** Of the topic, for the texts of refusals. */
+  readonly retentionMs: number
+  readonly idempotencyWindowMs: number
 }
 
 export interface WriteResult {
@@ -44,6 +56,8 @@ export interface WriteResult {
   /** Where to send it instead. */
   readonly leader?: LeaderHint
   readonly detail?: string
+  /** Of a bundle without `error`. */
+  readonly bundle?: BundleResult
 }
 
 export interface FetchRequest {
@@ -69,13 +83,15 @@ export interface FetchReply {
 }
 
 const version = 1
-const kindBatch = 1
+const kindBatch = 0x100_0000
+const kindBundle = 0x200_0000
 const itemBytes = 20
 const fetchRequestBytes = 32
 const fetchReplyBytes = 24
 const flagDuplicate = 1
 const flagLeader = 2
 const flagDetail = 4
+const flagReceipts = 8
 
 export function encodeWriteRequest(items: readonly WriteItem[]): Chunks {
   if (items.length > maxWriteItems) {
@@ -90,8 +106,8 @@ export function encodeWriteRequest(items: readonly WriteItem[]): Chunks {
   head.uint16(items.length)
   const pieces: Uint8Array[] = []
   let byteLength = 0
-  for (const { topicId, partition, batch } of items) {
-    head.uint32(kindBatch * 0x100_0000)
+  for (const { topicId, partition, batch, bundle } of items) {
+    head.uint32(bundle ? kindBundle : kindBatch)
     head.uint32(partition)
     head.uint64(topicId)
     head.uint32(batch.byteLength)
@@ -107,24 +123,24 @@ export function decodeWriteRequest(bytes: Chunks | Uint8Array): WriteItem[] {
   const cursor = new ChunkCursor(bytes)
   const count = readCount(readerOf(cursor, 4))
   const fields = readerOf(cursor, count * itemBytes)
-  const heads: { topicId: number; partition: number; byteLength: number }[] = []
+  const heads: { kind: number; topicId: number; partition: number; byteLength: number }[] = []
   let batchBytes = 0
   for (let index = 0; index < count; index++) {
-    if (fields.uint32() !== kindBatch * 0x100_0000) throw invalid('unknown kind of item')
+    const kind = fields.uint32()
+    if (kind !== kindBatch && kind !== kindBundle) throw invalid('unknown kind of item')
     const partition = fields.uint32()
     const topicId = fields.uint64()
     const byteLength = fields.uint32()
     batchBytes += byteLength
-    heads.push({ topicId, partition, byteLength })
+    heads.push({ kind, topicId, partition, byteLength })
   }
   if (batchBytes !== cursor.remaining) {
     throw invalid(`${cursor.remaining} bytes of batches instead of ${batchBytes}`)
   }
-  return heads.map(({ topicId, partition, byteLength }) => ({
-    topicId,
-    partition,
-    batch: cursor.take(byteLength),
-  }))
+  return heads.map(({ kind, topicId, partition, byteLength }) => {
+    const item = { topicId, partition, batch: cursor.take(byteLength) }
+    return kind === kindBundle ? { ...item, bundle: true } : item
+  })
 }
 
 export function encodeWriteReply(results: readonly WriteResult[]): Chunks {
@@ -133,13 +149,18 @@ export function encodeWriteReply(results: readonly WriteResult[]): Chunks {
   fields.uint8(0)
   fields.uint16(results.length)
   for (const result of results) {
-    fields.uint8((result.duplicate ? flagDuplicate : 0) | optionalFlags(result))
+    const flags = (result.duplicate ? flagDuplicate : 0) | (result.bundle ? flagReceipts : 0)
+    fields.uint8(flags | optionalFlags(result))
     fields.uint8(0)
     fields.uint16(errorNumber(result.error))
     fields.uint32(result.partition)
     fields.uint64(result.topicId)
     fields.int64(result.offset)
     writeOptional(fields, result)
+    if (result.bundle === undefined) continue
+    fields.list(result.bundle.receipts, writeReceipt)
+    fields.int64(result.bundle.retentionMs)
+    fields.uint64(result.bundle.idempotencyWindowMs)
   }
   const only = fields.finish()
   return { pieces: [only], byteLength: only.byteLength }
@@ -158,11 +179,17 @@ export function decodeWriteReply(bytes: Chunks | Uint8Array): WriteResult[] {
     const topicId = fields.uint64()
     const offset = fields.int64()
     const duplicate = (flags & flagDuplicate) !== 0
-    const optional = readOptional(fields, flags & ~flagDuplicate, number)
-    results.push({ topicId, partition, offset, duplicate, ...optional })
+    const optional = readOptional(fields, flags & ~(flagDuplicate | flagReceipts), number)
+    const result = { topicId, partition, offset, duplicate, ...optional }
+    results.push(flags & flagReceipts ? { ...result, bundle: readBundleResult(fields) } : result)
   }
   if (fields.remaining !== 0) throw invalid('bytes after the last result')
   return results
+}
+
+function readBundleResult(fields: FieldReader): BundleResult {
+  const receipts = fields.list(readReceipt)
+  return { receipts, retentionMs: fields.int64(), idempotencyWindowMs: fields.uint64() }
 }
 
 export function encodeFetchRequest(request: FetchRequest): Chunks {

@@ -180,6 +180,41 @@ const rows = {
   QUORATE_HANDLER_TIMEOUT: [125, 'retriable', 'none', 'the handler has not ended in time'],
   QUORATE_EVENT_LOOP_BLOCKED: [126, 'final', 'none', 'the event loop stood still'],
   QUORATE_CONSUMER_STALLED: [127, 'final', 'none', 'a consumer cannot go on for now'],
+
+  // Delay, idempotency keys, transactions
+  QUORATE_IDEMPOTENCY_MISMATCH: [
+    140,
+    'final',
+    'not-applied',
+    'the idempotency key was used for something else',
+  ],
+  QUORATE_IDEMPOTENCY_WINDOW_FULL: [
+    141,
+    'retriable',
+    'not-applied',
+    'the partition remembers as many idempotency keys as it may',
+  ],
+  QUORATE_DELAY_TOO_LONG: [
+    142,
+    'final',
+    'not-applied',
+    'the delay is longer than the topic keeps records',
+  ],
+  QUORATE_HELD_FULL: [
+    143,
+    'retriable',
+    'not-applied',
+    'the partition holds back as much as it may',
+  ],
+  QUORATE_TRANSACTION_ABORTED: [144, 'retriable', 'not-applied', 'the transaction was aborted'],
+  QUORATE_UNDECIDED: [
+    145,
+    'final',
+    'unknown',
+    'the transaction is not decided yet, and the cluster finds out by itself',
+  ],
+  QUORATE_TRANSACTION_ENDED: [146, 'final', 'not-applied', 'the transaction has ended'],
+  QUORATE_ROLLED_BACK: [147, 'final', 'not-applied', 'the half message was rolled back before'],
 } as const
 
 export type ErrorCode = keyof typeof rows

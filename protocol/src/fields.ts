@@ -2,11 +2,14 @@
 // refuses every read past the end with QUORATE_INVALID_REQUEST. Which message has which fields is
 // written in api-codec.ts.
 
+import { Buffer } from 'node:buffer'
 import { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes.ts'
+import { type Chunks, joinChunks } from './chunks.ts'
 import { QuorateError } from './error.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
 
 const maxStringBytes = 0xffff
+const scratch = Buffer.alloc(16)
 
 export class FieldWriter {
   #bytes: Uint8Array
@@ -64,6 +67,25 @@ export class FieldWriter {
     this.#bytes.set(bytes, start)
   }
 
+  /** 32 hex digits, as 16 bytes. */
+  hex128(digits: string): void {
+    const start = this.#advance(16)
+    if (digits.length !== 32 || scratch.write(digits, 'hex') !== 16)
+      throw new RangeError(`no 32 hex digits: ${digits}`)
+    this.#bytes.set(scratch, start)
+  }
+
+  /** Behind their number, an uint16. */
+  list<Item>(items: readonly Item[], write: (fields: FieldWriter, item: Item) => void): void {
+    this.uint16(items.length)
+    for (const item of items) write(this, item)
+  }
+
+  /** So far. */
+  get byteLength(): number {
+    return this.#position
+  }
+
   /** What was written, by reference: the writer must not be used afterwards. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#position)
@@ -94,6 +116,10 @@ export class FieldReader {
     this.#view = viewOf(bytes)
   }
 
+  static of(chunks: Chunks): FieldReader {
+    return new FieldReader(joinChunks(chunks))
+  }
+
   get remaining(): number {
     return this.#bytes.byteLength - this.#position
   }
@@ -122,6 +148,27 @@ export class FieldReader {
     const byteLength = this.uint16()
     const start = this.#advance(byteLength)
     return readUtf8(this.#bytes, start, start + byteLength)
+  }
+
+  /** By reference. */
+  bytes(byteLength: number): Uint8Array {
+    const start = this.#advance(byteLength)
+    return this.#bytes.subarray(start, start + byteLength)
+  }
+
+  hex128(): string {
+    const start = this.#advance(16)
+    for (let at = 0; at < 16; at += 1) scratch[at] = this.#bytes[start + at]!
+    return scratch.toString('hex')
+  }
+
+  list<Item>(read: (fields: FieldReader) => Item, max = 0xffff): Item[] {
+    const count = this.uint16()
+    if (count > max)
+      throw new QuorateError('QUORATE_INVALID_REQUEST', `a list of ${count}, at most ${max}`)
+    const items: Item[] = []
+    while (items.length < count) items.push(read(this))
+    return items
   }
 
   #safe(read: (view: DataView, position: number) => number): number {

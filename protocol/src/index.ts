@@ -2,7 +2,7 @@
 // clock, no randomness. A produced record passes record-codec (producer) → record-batch (every
 // stop) → api-codec and nats-writer (wire) → nats-parser (door).
 
-export type { FetchReply, FetchRequest, WriteItem, WriteResult } from './api-codec.ts'
+export type { BundleResult, FetchReply, FetchRequest, WriteItem, WriteResult } from './api-codec.ts'
 export {
   decodeFetchReply,
   decodeFetchRequest,
@@ -63,6 +63,14 @@ export type {
   UnreachableReplica,
 } from './api-types.ts'
 export { errorBody, errorOfBody } from './api-types.ts'
+export type { Bundle, BundledRecord, IdempotencyHashes, Receipt } from './bundle-codec.ts'
+export {
+  decodeBundle,
+  encodeBundle,
+  readReceipt,
+  receiptBytes,
+  writeReceipt,
+} from './bundle-codec.ts'
 export { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes.ts'
 export { ChunkCursor } from './chunk-cursor.ts'
 export type { Chunks } from './chunks.ts'
@@ -106,6 +114,7 @@ export type {
   SessionReply,
   SessionRequest,
 } from './group-types.ts'
+export { heldLimits } from './held-limits.ts'
 export {
   maxBatchBytes,
   maxBatchRecords,
@@ -179,5 +188,29 @@ export {
   encodeTakeRequest,
   TakeReplyWriter,
 } from './take-codec.ts'
+export {
+  decodeTransactReply,
+  decodeTransactRequest,
+  encodeTransactReply,
+  encodeTransactRequest,
+  readHalfOwner,
+  readPartitionName,
+  writeHalfOwner,
+  writePartitionName,
+} from './transact-codec.ts'
+export type {
+  ClockReply,
+  CommitOperation,
+  HalfOwner,
+  HeldPart,
+  PartitionName,
+  TransactionAck,
+  TransactOperation,
+  TransactReply,
+  TransactRequest,
+  TransactResult,
+  Verdict,
+} from './transact-types.ts'
+export { deadlineOf, transactionId } from './transaction-id.ts'
 export type { Verb, VerbRow } from './verbs.ts'
 export { verbTable } from './verbs.ts'

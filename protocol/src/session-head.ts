@@ -3,6 +3,8 @@
 //
 //   head   = version:uint8(1) session:string sequence:uint64 count:uint16 *credit
 //   credit = member:uint32 records:uint32 bytes:uint32 run:uint32
+import type { ChunkCursor } from './chunk-cursor.ts'
+import type { Chunks } from './chunks.ts'
 import { QuorateError } from './error.ts'
 import type { FieldReader, FieldWriter } from './fields.ts'
 
@@ -58,6 +60,12 @@ export function readHead(fields: FieldReader): SessionHead {
     credits.push({ member, records: fields.uint32(), bytes: fields.uint32(), run: fields.uint32() })
   }
   return { session, sequence, credits }
+}
+
+/** As many bytes as the sender says that there are. */
+export function takeStated(cursor: ChunkCursor, byteLength: number): Chunks {
+  if (byteLength > cursor.remaining) throw invalid('message is cut off')
+  return cursor.take(byteLength)
 }
 
 export function invalid(detail: string): QuorateError {

@@ -76,5 +76,13 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_HANDLER_TIMEOUT: 'find what it waits for, or raise the option timeout',
   QUORATE_EVENT_LOOP_BLOCKED: 'move long computing to a worker thread',
   QUORATE_CONSUMER_STALLED: 'see what the group waits for: quorate group describe GROUP',
+  QUORATE_IDEMPOTENCY_MISMATCH: 'Give each event a key of its own.',
+  QUORATE_IDEMPOTENCY_WINDOW_FULL: 'Send slower, or shorten the window with `quorate topic alter`.',
+  QUORATE_DELAY_TOO_LONG: 'Raise the retention with `quorate topic alter`.',
+  QUORATE_HELD_FULL: 'Try again later; `quorate txn ls` shows what waits for a decision.',
+  QUORATE_TRANSACTION_ABORTED: 'Nothing of it is stored; run it again.',
+  QUORATE_UNDECIDED: 'Do not send it again; `quorate txn ls` shows it until it is decided.',
+  QUORATE_TRANSACTION_ENDED: 'Look for a missing `await`.',
+  QUORATE_ROLLED_BACK: 'Undo the work, or send the record again.',
   QUORATE_MOVE_IN_FLIGHT: `wait for earlier moves: ${status}`,
 }

@@ -1,0 +1,54 @@
+// The seams around the held batches of a partition at its leader: what other services of the leader and
+// handlers may ask of them, and what they ask of their node. Types only; held-service.ts is the one side,
+// handlers/other-partitions.ts the other.
+import type {
+  Chunks,
+  CommitOperation,
+  SettlementResult,
+  TransactOperation,
+  TransactResult,
+} from '@quorate/protocol'
+import type { ShardId } from '../../storage/log/log-entry.ts'
+import type { Leadership } from '../leader-service.ts'
+import type { BatchPlace, Checks, Hold } from './held-change.ts'
+
+/** Topic ids are those of the cluster's inside, and batches are validated. */
+export type HeldOperation =
+  | Exclude<TransactOperation, CommitOperation>
+  | (CommitOperation & {
+      /**
+       * Called when nothing else stands against the commit. With `done` it has given the cursor writer
+       * what is settled, at most 16 KiB, and that enters the commit's own entry.
+       */
+      readonly settle?: (() => SettlementResult) | undefined
+    })
+  /** `open`: it is stored. Else the half message was decided before. */
+  | { readonly kind: 'check'; readonly id: string; readonly checks: Checks }
+
+/** One result for each operation. Called once. */
+export type Transacted = (results: readonly TransactResult[]) => void
+
+export interface LedHolds {
+  readonly leadership: Leadership
+  /** Of any turn. */
+  transact(operations: readonly HeldOperation[], done: Transacted): void
+  /** At the log's end: a decision counts here before it is committed. */
+  hold(id: string): Hold | undefined
+  /** In the applied state, in no order. */
+  holds(): Iterable<Hold>
+  /** Undefined: it cannot be read at the moment. */
+  read(place: BatchPlace, done: (batch: Chunks | undefined) => void): void
+}
+
+export interface OtherPartitions {
+  /**
+   * One attempt at that partition's leader, on whatever node. QUORATE_UNKNOWN_TOPIC only when the topic is
+   * gone for good. `done` runs in any turn, also at once.
+   */
+  transact(shard: ShardId, operations: readonly TransactOperation[], done: Transacted): void
+  /**
+   * Whether the metadata know that partitions of this topic decide for others, so that it cannot go without
+   * closing. When not, they are told.
+   */
+  mayDecide(topicId: number): boolean
+}

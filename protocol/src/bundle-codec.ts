@@ -1,0 +1,124 @@
+// A bundle: records with a delay or an idempotency key, as one item of `write`. Each is a batch of its
+// own, since it is held, cancelled or left out alone. Together they take their place in the producer's
+// sequence as one batch would, so order and resending are those of batches. Big-endian:
+//
+//   bundle  = producer-id:uint64 epoch:uint16 base-sequence:uint32 length:uint32 count:uint16 *record *batch
+//   record  = flags:uint8(1 after, 2 at, 4 keyed) [time:uint64] [key-hash payload-hash] length:uint32
+//   receipt = error:uint16 duplicate:uint8 offset:int64 number:uint64 due:uint64   ; hashes: 16 bytes
+import { viewOf } from './bytes.ts'
+import { ChunkCursor } from './chunk-cursor.ts'
+import type { Chunks } from './chunks.ts'
+import { type ErrorCode, errorByCode, errorByNumber } from './error.ts'
+import { FieldReader, FieldWriter } from './fields.ts'
+import { heldLimits } from './held-limits.ts'
+import { invalid, takeStated } from './session-head.ts'
+
+export interface Bundle {
+  readonly producerId: number
+  readonly producerEpoch: number
+  /** Each record takes a sequence, also one that is refused. */
+  readonly baseSequence: number
+  /** Their batches together are no larger than one may be. */
+  readonly records: readonly BundledRecord[]
+}
+
+/** 32 hex digits each. */
+export interface IdempotencyHashes {
+  readonly key: string
+  readonly payload: string
+}
+
+export interface BundledRecord {
+  /** Of one record, without a producer. */
+  readonly batch: Chunks
+  readonly delay?: { readonly afterMs: number } | { readonly atMs: number } | undefined
+  readonly idempotency?: IdempotencyHashes | undefined
+}
+
+/** What became of one record of a bundle. A resend gets the same again. */
+export interface Receipt {
+  /** It was not stored, and will not be. */
+  readonly error: ErrorCode | undefined
+  /** An earlier send with its idempotency key is what the other fields tell of. */
+  readonly duplicate: boolean
+  /** -1 while it is held. */
+  readonly offset: number
+  /** Names a delayed record in its partition; 0 for one that never was held. */
+  readonly number: number
+  /** Of one that never was held: when it was stored. */
+  readonly dueMs: number
+}
+
+const [flagAfter, flagAt, flagKeyed] = [1, 2, 4]
+const headBytes = 18
+export const receiptBytes: number = 27
+
+export function encodeBundle(bundle: Bundle): Chunks {
+  const fields = new FieldWriter(headBytes + 2 + 45 * bundle.records.length)
+  fields.uint64(bundle.producerId)
+  fields.uint16(bundle.producerEpoch)
+  fields.uint32(bundle.baseSequence)
+  fields.uint32(0)
+  fields.list(bundle.records, writeRecord)
+  const head = fields.finish()
+  viewOf(head).setUint32(headBytes - 4, head.byteLength - headBytes)
+  const pieces = [head, ...bundle.records.flatMap(({ batch }) => batch.pieces)]
+  return { pieces, byteLength: pieces.reduce((sum, piece) => sum + piece.byteLength, 0) }
+}
+
+function writeRecord(fields: FieldWriter, { batch, delay, idempotency }: BundledRecord): void {
+  const ofDelay = delay && ('afterMs' in delay ? flagAfter : flagAt)
+  fields.uint8((ofDelay ?? 0) | (idempotency ? flagKeyed : 0))
+  if (delay !== undefined) fields.uint64('afterMs' in delay ? delay.afterMs : delay.atMs)
+  if (idempotency !== undefined) {
+    fields.hex128(idempotency.key)
+    fields.hex128(idempotency.payload)
+  }
+  fields.uint32(batch.byteLength)
+}
+
+/** Throws QUORATE_INVALID_REQUEST. Batches refer to the bytes given and are not validated. */
+export function decodeBundle(bytes: Chunks): Bundle {
+  const cursor = new ChunkCursor(bytes)
+  const head = FieldReader.of(takeStated(cursor, headBytes))
+  const [producerId, producerEpoch, baseSequence] = [head.uint64(), head.uint16(), head.uint32()]
+  if (producerEpoch > 0x7fff || baseSequence > 0x7fff_ffff)
+    throw invalid('epoch or sequence of a bundle')
+  const fields = FieldReader.of(takeStated(cursor, head.uint32()))
+  const records = fields.list(() => readRecord(fields, cursor), heldLimits.bundleRecords)
+  if (records.length === 0) throw invalid('a bundle without records')
+  if (fields.remaining + cursor.remaining > 0)
+    throw invalid('bytes after the last record of a bundle')
+  return { producerId, producerEpoch, baseSequence, records }
+}
+
+function readRecord(fields: FieldReader, batches: ChunkCursor): BundledRecord {
+  const flags = fields.uint8()
+  const ofDelay = flags & ~flagKeyed
+  if (ofDelay > flagAt) throw invalid(`flags ${flags}`)
+  let delay: BundledRecord['delay']
+  if (ofDelay === flagAfter) delay = { afterMs: fields.uint64() }
+  if (ofDelay === flagAt) delay = { atMs: fields.uint64() }
+  const idempotency =
+    flags & flagKeyed ? { key: fields.hex128(), payload: fields.hex128() } : undefined
+  return { delay, idempotency, batch: takeStated(batches, fields.uint32()) }
+}
+
+export function writeReceipt(fields: FieldWriter, receipt: Receipt): void {
+  fields.uint16(receipt.error === undefined ? 0 : errorByCode(receipt.error).number)
+  fields.uint8(receipt.duplicate ? 1 : 0)
+  fields.int64(receipt.offset)
+  fields.uint64(receipt.number)
+  fields.uint64(receipt.dueMs)
+}
+
+export function readReceipt(fields: FieldReader): Receipt {
+  const error = fields.uint16()
+  return {
+    error: error === 0 ? undefined : (errorByNumber(error) ?? 'QUORATE_INTERNAL'),
+    duplicate: fields.uint8() !== 0,
+    offset: fields.int64(),
+    number: fields.uint64(),
+    dueMs: fields.uint64(),
+  }
+}

@@ -1,0 +1,19 @@
+// The id of a transaction or half message: 32 hex digits, of which the first 12 are its deadline by the
+// cluster's clock and the rest random. So no two requests can disagree about the deadline.
+
+const digits = Array.from({ length: 256 }, (_none, byte) => byte.toString(16).padStart(2, '0'))
+
+/** `draw` gives 32 random bits. */
+export function transactionId(deadlineMs: number, draw: () => number): string {
+  const high = Math.floor(deadlineMs / 0x1_0000)
+  return hex(high) + hex((deadlineMs << 16) | (draw() & 0xffff)) + hex(draw()) + hex(draw())
+}
+
+export function deadlineOf(id: string): number {
+  return Number.parseInt(id.slice(0, 12), 16)
+}
+
+function hex(word: number): string {
+  const high = digits[word >>> 24]! + digits[(word >>> 16) & 0xff]!
+  return high + digits[(word >>> 8) & 0xff]! + digits[word & 0xff]!
+}
