@@ -7,7 +7,8 @@ import type { MetadataState } from './state.ts'
 import { alteredConfig, type TopicConfig, type TopicConfigInput } from './topic-config.ts'
 
 export interface AlterTopic {
-  readonly kind: 'alter-topic'
+  /** The second, from level 4 on: `config` has an idempotency window. */
+  readonly kind: 'alter-topic' | 'alter-windowed-topic'
   readonly requestId: string
   readonly topicId: number
   /** All of it, as it is to be. */
@@ -23,9 +24,12 @@ export interface ResizePartition extends Omit<ChangeReplicas, 'kind'> {
 
 /** What is absent stays. */
 export interface AlterTopicRequest extends Omit<AlterTopic, 'topicId' | 'config'> {
+  readonly kind: 'alter-topic'
   readonly name: string
   readonly config: TopicConfigInput
   readonly unsettled?: 'keep' | 'expire' | undefined
+  /** From level 4 on. */
+  readonly idempotencyWindowMs?: number | undefined
 }
 
 const whole = z.int().min(0)
@@ -39,10 +43,20 @@ const numbers = z.strictObject({
 })
 const alter = { kind: z.literal('alter-topic'), requestId, replicas: whole.optional() }
 
-export const topicConfigSchema = numbers.extend({ unsettled: z.exactOptional(unsettled) })
+const configWithoutWindow = numbers.extend({ unsettled: z.exactOptional(unsettled) })
+
+export const topicConfigSchema = configWithoutWindow.extend({
+  idempotencyWindowMs: z.exactOptional(z.int()),
+})
 
 export const alterSchemas = [
-  z.strictObject({ ...alter, topicId: whole, config: topicConfigSchema }),
+  z.strictObject({ ...alter, topicId: whole, config: configWithoutWindow }),
+  z.strictObject({
+    ...alter,
+    kind: z.literal('alter-windowed-topic'),
+    topicId: whole,
+    config: topicConfigSchema,
+  }),
   z.strictObject({
     kind: z.literal('resize-partition'),
     requestId,
@@ -57,6 +71,7 @@ export const alterRequestSchema = z.strictObject({
   name: z.string().max(300),
   config: numbers.partial(),
   unsettled: unsettled.optional(),
+  idempotencyWindowMs: z.int().optional(),
 })
 
 /** Throws QUORATE_UNKNOWN_TOPIC and QUORATE_INVALID_ARGUMENT. */
@@ -68,5 +83,8 @@ export function alterCommandFor(request: AlterTopicRequest, state: MetadataState
     ...alteredConfig(topic.config, request.config),
     unsettled: request.unsettled ?? topic.config.unsettled ?? 'keep',
   }
-  return { kind, requestId: request.requestId, topicId: topic.id, config, replicas }
+  const command = { kind, requestId: request.requestId, topicId: topic.id, config, replicas }
+  const idempotencyWindowMs = request.idempotencyWindowMs ?? topic.config.idempotencyWindowMs
+  if (idempotencyWindowMs === undefined) return command
+  return { ...command, kind: 'alter-windowed-topic', config: { ...config, idempotencyWindowMs } }
 }

@@ -8,7 +8,13 @@
 import { QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import type { ReplicaPlace } from '../replication/places.ts'
-import { type AlterTopic, alterSchemas, type ResizePartition } from './alter-commands.ts'
+import {
+  type AlterTopic,
+  alterSchemas,
+  type ResizePartition,
+  topicConfigSchema,
+} from './alter-commands.ts'
+import { type CloseTopic, closeSchema, type MarkDeciding, markSchema } from './closing-commands.ts'
 import { type GroupCommand, groupSchemas } from './group-commands.ts'
 import { type MembershipCommand, membershipSchemas } from './membership-commands.ts'
 import type { TopicConfig } from './topic-config.ts'
@@ -17,8 +23,11 @@ export type { ReplicaPlace } from '../replication/places.ts'
 export type { TopicConfig, TopicConfigInput } from './topic-config.ts'
 
 export interface CreateTopic {
-  /** The second, from level 3 on: the topic gets `unsettled: 'expire'`. */
-  readonly kind: 'create-topic' | 'create-expiring-topic'
+  /**
+   * The second, from level 3 on: the topic gets `unsettled: 'expire'`. The third, from level 4 on:
+   * `config` has an idempotency window, and says `unsettled` itself.
+   */
+  readonly kind: 'create-topic' | 'create-expiring-topic' | 'create-windowed-topic'
   readonly requestId: string
   readonly name: string
   readonly replicas: number
@@ -86,6 +95,8 @@ export type MetadataCommand =
   | AlterTopic
   | ResizePartition
   | DeleteTopic
+  | MarkDeciding
+  | CloseTopic
   | RegisterNode
   | SetAddress
   | AllocateProducerIds
@@ -105,19 +116,23 @@ const config = z.strictObject({
   segmentBytes: z.int(),
   segmentMs: z.int(),
 })
+const creation = z.strictObject({
+  kind: z.literal(['create-topic', 'create-expiring-topic']),
+  requestId,
+  name: z.string(),
+  replicas: count,
+  config,
+  placement: z.array(z.array(replicaPlace)),
+})
 
 const commandSchema: z.ZodType<MetadataCommand> = z.discriminatedUnion('kind', [
   ...alterSchemas,
   ...membershipSchemas,
   ...groupSchemas,
-  z.strictObject({
-    kind: z.literal(['create-topic', 'create-expiring-topic']),
-    requestId,
-    name: z.string(),
-    replicas: count,
-    config,
-    placement: z.array(z.array(replicaPlace)),
-  }),
+  creation,
+  creation.extend({ kind: z.literal('create-windowed-topic'), config: topicConfigSchema }),
+  markSchema,
+  closeSchema,
   z.strictObject({ kind: z.literal('delete-topic'), requestId, name: z.string(), topicId: count }),
   z.strictObject({
     kind: z.literal('register-node'),

@@ -9,7 +9,6 @@ import type {
   AllocateProducerIds,
   ConfirmDrop,
   CreateTopic,
-  DeleteTopic,
   MetadataCommand,
   SetLevel,
 } from './commands.ts'
@@ -30,10 +29,11 @@ import {
   replicasChanged,
   setMetadataVoters,
 } from './execute-places.ts'
+import { closeOrDelete, deleteTopic, markDeciding } from './execute-removal.ts'
 import { type EntryPlace, type Execution, inRange, refused, unchanged } from './execution.ts'
 import { isGroupCommand } from './group-commands.ts'
 import type { SetRebalancing } from './membership-commands.ts'
-import { isAlive, type MetadataState, type Tombstone, type Topic } from './state.ts'
+import type { MetadataState, Topic } from './state.ts'
 import { topicConfigProblem } from './topic-config.ts'
 import { nodeShortage, topicShapeProblem } from './topic-shape.ts'
 
@@ -46,15 +46,21 @@ export function execute(
   if (isGroupCommand(command)) return executeGroup(state, command, entry)
   switch (command.kind) {
     case 'create-topic':
+    case 'create-windowed-topic':
       return createTopic(state, command, entry)
     case 'create-expiring-topic': {
       const config = { ...command.config, unsettled: 'expire' } as const
       return createTopic(state, { ...command, config }, entry)
     }
     case 'alter-topic':
+    case 'alter-windowed-topic':
       return alterTopic(state, command, entry)
     case 'delete-topic':
       return deleteTopic(state, command, entry)
+    case 'mark-deciding':
+      return markDeciding(state, command.topicId)
+    case 'close-topic':
+      return closeOrDelete(state, command.topicId, entry)
     case 'register-node':
       return registerNode(state, command)
     case 'set-address':
@@ -131,36 +137,6 @@ function checkPlacement(state: MetadataState, command: CreateTopic, index: numbe
     }
   }
   return nextReplicaId
-}
-
-function deleteTopic(state: MetadataState, command: DeleteTopic, entry: EntryPlace): Execution {
-  const topicId = state.topicIds.get(command.name)
-  const topic = topicId === undefined ? undefined : state.topics.get(topicId)
-  if (topic === undefined || (command.topicId !== 0 && command.topicId !== topicId)) {
-    return refused('QUORATE_UNKNOWN_TOPIC', command.name)
-  }
-  if (state.tombstones.size >= limits.tombstonesMax) {
-    return refused(
-      'QUORATE_INVALID_ARGUMENT',
-      `${limits.tombstonesMax} deleted topics wait for a node to remove its files`,
-    )
-  }
-  const tombstone: Tombstone = {
-    topicId: topic.id,
-    name: topic.name,
-    deletedIndex: entry.index,
-    replicas: topic.partitions.flatMap(({ partition, replicas, removing }) =>
-      [...replicas, ...removing]
-        .filter((place) => isAlive(state, place, topic.id))
-        .map(({ nodeId, replicaId }) => ({ partition, nodeId, replicaId })),
-    ),
-  }
-  state.topics.delete(topic.id)
-  state.topicIds.delete(topic.name)
-  state.groups.removeTopic(topic.id)
-  state.tombstones.set(topic.id, tombstone)
-  state.partitionCount -= topic.partitions.length
-  return { reply: { topicId: topic.id }, change: { kind: 'topic-deleted', topic, tombstone } }
 }
 
 function allocateProducerIds(state: MetadataState, command: AllocateProducerIds): Execution {

@@ -8,6 +8,7 @@ import type { CommandReply, NodeRecord, Tombstone, Topic } from './state.ts'
 export type MetadataChange =
   | { readonly kind: 'topic-created'; readonly topic: Topic }
   | { readonly kind: 'topic-altered'; readonly topic: Topic }
+  | { readonly kind: 'topic-closing'; readonly topic: Topic }
   | { readonly kind: 'topic-deleted'; readonly topic: Topic; readonly tombstone: Tombstone }
   /** Where a node is. */
   | { readonly kind: 'node-changed'; readonly node: NodeRecord }

@@ -5,18 +5,21 @@
 // business; here only form is checked.
 import { isErrorCode, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
-import { firstLevel, groupsLevel } from '../level.ts'
+import { firstLevel, groupsLevel, heldLevel } from '../level.ts'
 import type { LogProgressState } from '../replication/log-progress.ts'
 import { topicConfigSchema } from './alter-commands.ts'
 import { settingsShape, startSchema } from './group-settings.ts'
 import type { GroupFields } from './group-table.ts'
 import { type CommandReply, type MetadataFields, MetadataState } from './state.ts'
 
-const version = 4
+const version = 5
+/** Below `heldLevel`. */
+const versionWithoutClosing = 4
 /** Below `groupsLevel`. */
 const versionWithoutGroups = 3
 /** Without a level: the cluster is at the first one. */
 const versionWithoutLevel = 2
+const versionSchema = z.literal([versionWithoutGroups, versionWithoutClosing, version])
 
 const chain = z.strictObject({ high: z.int(), low: z.int() })
 const roll = z.strictObject({
@@ -149,9 +152,11 @@ const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
   rebalancing: z.boolean(),
   level: z.int().min(firstLevel),
   groups: z.exactOptional(groups),
+  decidingTopics: z.exactOptional(z.array(z.int())),
+  closingTopics: z.exactOptional(z.array(z.int())),
 })
 const snapshotSchema = z.strictObject({
-  version: z.literal([versionWithoutGroups, version]),
+  version: versionSchema,
   log: logSchema,
   fields: fieldsSchema,
 })
@@ -165,8 +170,13 @@ export function encodeMetadata(state: MetadataState, log: LogProgressState): Uin
   const snapshot =
     level === firstLevel
       ? { version: versionWithoutLevel, log, fields: rest }
-      : { version: level < groupsLevel ? versionWithoutGroups : version, log, fields }
+      : { version: versionAt(level), log, fields }
   return encoder.encode(JSON.stringify(snapshot))
+}
+
+function versionAt(level: number): number {
+  if (level < groupsLevel) return versionWithoutGroups
+  return level < heldLevel ? versionWithoutClosing : version
 }
 
 export function decodeMetadata(bytes: Uint8Array): {
@@ -175,7 +185,7 @@ export function decodeMetadata(bytes: Uint8Array): {
 } {
   const snapshot = withLevel(withMembership(parse(bytes)))
   const found = (snapshot as { version?: unknown } | null)?.version
-  if (Number.isSafeInteger(found) && found !== version && found !== versionWithoutGroups) {
+  if (Number.isSafeInteger(found) && !versionSchema.safeParse(found).success) {
     throw new QuorateError('QUORATE_FORMAT_VERSION', `metadata state of version ${found}`)
   }
   const checked = snapshotSchema.safeParse(snapshot)

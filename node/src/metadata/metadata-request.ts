@@ -4,9 +4,10 @@
 // Previous stop: metadata-actor.ts of the leader; next: commands.ts and the log.
 import { QuorateError, validTopicName } from '@quorate/protocol'
 import { z } from 'zod'
-import { groupsLevel } from '../level.ts'
+import { groupsLevel, heldLevel } from '../level.ts'
 import { limits } from '../limits.ts'
 import { type AlterTopicRequest, alterCommandFor, alterRequestSchema } from './alter-commands.ts'
+import { type CloseTopic, type MarkDeciding, markSchema } from './closing-commands.ts'
 import type {
   AllocateProducerIds,
   ConfirmDrop,
@@ -18,6 +19,7 @@ import type {
   SetLevel,
 } from './commands.ts'
 import { stayingNodes } from './execute-nodes.ts'
+import { topicToDelete } from './execute-removal.ts'
 import { type GroupCommand, groupSchemas, isGroupCommand } from './group-commands.ts'
 import type { MetadataMachine } from './machine.ts'
 import {
@@ -32,24 +34,29 @@ import { nodeShortage, topicShapeProblem } from './topic-shape.ts'
 import { loadByNode } from './views.ts'
 
 export interface CreateTopicRequest {
-  readonly kind: CreateTopic['kind']
+  readonly kind: 'create-topic' | 'create-expiring-topic'
   /** `<node id>/<anything>`, the same for every attempt. */
   readonly requestId: string
   readonly name: string
   readonly partitions: number
   readonly replicas: number
   readonly config: TopicConfigInput
+  /** From level 4 on. */
+  readonly idempotencyWindowMs?: number | undefined
 }
 
 export interface DeleteTopicRequest extends Omit<DeleteTopic, 'topicId'> {
   /** Only this topic; absent: whichever has the name. */
   readonly topicId?: number | undefined
+  /** From level 4 on: it has closed, or a person has given up waiting for that. */
+  readonly atOnce?: true | undefined
 }
 
 export type MetadataRequest =
   | CreateTopicRequest
   | AlterTopicRequest
   | DeleteTopicRequest
+  | MarkDeciding
   | RegisterNode
   | SetAddress
   | AllocateProducerIds
@@ -65,6 +72,7 @@ const option = z.int().min(-1).optional()
 
 const requestSchema: z.ZodType<MetadataRequest> = z.discriminatedUnion('kind', [
   alterRequestSchema,
+  markSchema,
   ...membershipRequestSchemas,
   ...groupSchemas,
   z.strictObject({
@@ -79,12 +87,14 @@ const requestSchema: z.ZodType<MetadataRequest> = z.discriminatedUnion('kind', [
       segmentBytes: option,
       segmentMs: option,
     }),
+    idempotencyWindowMs: option,
   }),
   z.strictObject({
     kind: z.literal('delete-topic'),
     requestId,
     name: text,
     topicId: whole.optional(),
+    atOnce: z.literal(true).optional(),
   }),
   z.strictObject({
     kind: z.literal('register-node'),
@@ -141,16 +151,38 @@ export function commandFor(
   machine: MetadataMachine,
   isUp: (nodeId: string) => boolean = () => true,
 ): MetadataCommand {
-  if (isCreation(request)) return createTopic(request, machine, isUp)
-  if (request.kind === 'alter-topic') return alterCommandFor(request, machine.state)
-  if (request.kind === 'delete-topic') {
-    const { kind, requestId: id, name, topicId } = request
-    return { kind, requestId: id, name, topicId: topicId ?? 0 }
+  if (needsHeldLevel(request) && machine.state.level < heldLevel) {
+    throw new QuorateError('QUORATE_UNSUPPORTED', 'held records, until every node is upgraded')
   }
+  if (isCreation(request)) return withWindow(createTopic(request, machine, isUp), request)
+  if (request.kind === 'alter-topic') return alterCommandFor(request, machine.state)
+  if (request.kind === 'delete-topic') return removal(request, machine)
   if (isGroupCommand(request) && machine.state.level < groupsLevel) {
     throw new QuorateError('QUORATE_UNSUPPORTED', 'groups, until every node is upgraded')
   }
   return isMembershipRequest(request) ? membershipCommandFor(request, machine) : request
+}
+
+function needsHeldLevel(request: MetadataRequest): boolean {
+  if ('idempotencyWindowMs' in request) return request.idempotencyWindowMs !== undefined
+  return request.kind === 'mark-deciding'
+}
+
+/** No mark can come between this and its entry: the leader has one command in the log at a time. */
+function removal(request: DeleteTopicRequest, machine: MetadataMachine): DeleteTopic | CloseTopic {
+  const { kind, requestId: id, name, topicId = 0, atOnce } = request
+  const deletion = { kind, requestId: id, name, topicId }
+  const topic = topicToDelete(machine.state, deletion)
+  if (atOnce || topic === undefined || !machine.state.decidingTopics.has(topic.id)) return deletion
+  return { kind: 'close-topic', requestId: id, topicId: topic.id }
+}
+
+function withWindow(command: CreateTopic, request: CreateTopicRequest): CreateTopic {
+  const { kind, idempotencyWindowMs } = request
+  if (idempotencyWindowMs === undefined) return command
+  const unsettled = kind === 'create-expiring-topic' ? 'expire' : 'keep'
+  const config = { ...command.config, unsettled, idempotencyWindowMs } as const
+  return { ...command, kind: 'create-windowed-topic', config }
 }
 
 function isCreation(request: MetadataRequest): request is CreateTopicRequest {

@@ -3,7 +3,7 @@
 // a copy is cheap and two replicas can be compared byte for byte. execute.ts changes it, views.ts
 // reads it.
 import type { ErrorCode } from '@quorate/protocol'
-import { groupsLevel } from '../level.ts'
+import { groupsLevel, heldLevel } from '../level.ts'
 import type { MetadataPlaces, PartitionPlaces, ReplicaPlace } from '../replication/places.ts'
 import { type GroupFields, GroupTable } from './group-table.ts'
 import type { TopicConfig } from './topic-config.ts'
@@ -126,6 +126,10 @@ export class MetadataState {
   partitionCount: number
   /** Invariant: empty below `groupsLevel`. */
   readonly groups: GroupTable
+  /** Ids of topics that may have committed for others. Invariant: empty below `heldLevel`. */
+  readonly decidingTopics: Set<number>
+  /** Those of them that are to go. */
+  readonly closingTopics: Set<number>
 
   constructor(fields: MetadataFields) {
     this.clusterId = fields.clusterId
@@ -141,6 +145,8 @@ export class MetadataState {
     this.rebalancing = fields.rebalancing
     this.level = fields.level
     this.groups = new GroupTable(fields.groups)
+    this.decidingTopics = new Set(fields.decidingTopics)
+    this.closingTopics = new Set(fields.closingTopics)
     this.partitionCount = fields.topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
   }
 
@@ -163,6 +169,10 @@ export class MetadataState {
       rebalancing: this.rebalancing,
       level: this.level,
       ...(this.level < groupsLevel ? {} : { groups: this.groups.fields() }),
+      ...(this.level >= heldLevel && {
+        decidingTopics: [...this.decidingTopics].sort((a, b) => a - b),
+        closingTopics: [...this.closingTopics].sort((a, b) => a - b),
+      }),
     }
   }
 }
@@ -183,6 +193,8 @@ export interface MetadataFields {
   readonly rebalancing: boolean
   readonly level: number
   readonly groups?: GroupFields
+  readonly decidingTopics?: readonly number[]
+  readonly closingTopics?: readonly number[]
 }
 
 /** False for what lay on an earlier incarnation of its node, or on a node that has left. */

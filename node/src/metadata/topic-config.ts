@@ -15,6 +15,8 @@ export interface TopicConfig {
   readonly segmentMs: number
   /** Records that a group has not settled when their retention is over. Absent: `'keep'`. */
   readonly unsettled?: 'keep' | 'expire'
+  /** How long a new idempotency key is remembered. From level 4 on. Absent: an hour. */
+  readonly idempotencyWindowMs?: number
 }
 
 /** What a creator may say; the rest is derived. */
@@ -25,7 +27,7 @@ export interface TopicConfigInput {
   readonly segmentMs?: number | undefined
 }
 
-type NumberOption = Exclude<keyof TopicConfig, 'unsettled'>
+type NumberOption = Exclude<keyof TopicConfig, 'unsettled' | 'idempotencyWindowMs'>
 
 interface Range {
   readonly min: number
@@ -39,16 +41,23 @@ const kib = 1024
 const gib = 1024 ** 3
 
 /** Ranges, ends included. */
-export const topicConfigRanges: Readonly<Record<NumberOption, Range>> = {
+export const topicConfigRanges: Readonly<Record<NumberOption | 'idempotencyWindowMs', Range>> = {
   retentionMs: { min: 1000, max: 3650 * dayMs, unlimited: true },
   retentionBytes: { min: 64 * kib, max: 1024 * 1024 * gib, unlimited: true },
   segmentBytes: { min: 16 * kib, max: gib, unlimited: false },
   segmentMs: { min: 250, max: 30 * dayMs, unlimited: false },
+  idempotencyWindowMs: { min: 1000, max: dayMs, unlimited: false },
 }
 
 const defaultRetentionMs = 7 * dayMs
 export const defaultSegmentBytes = 64 * 1024 * kib
 export const defaultSegmentMs = dayMs
+/** Longer than the default retries of a handler. Part of the stored form: topics do not carry it. */
+const defaultIdempotencyWindowMs = 3_600_000
+
+export function idempotencyWindowOf(config: TopicConfig): number {
+  return config.idempotencyWindowMs ?? defaultIdempotencyWindowMs
+}
 
 /**
  * Fills in what is not said. Retention works on whole segments, so by default one is at most a
@@ -86,8 +95,9 @@ export function alteredConfig(before: TopicConfig, input: TopicConfigInput): Top
 
 /** What is wrong with a whole configuration, in words; `undefined` when nothing is. */
 export function topicConfigProblem(config: TopicConfig): string | undefined {
+  const filled = { ...config, idempotencyWindowMs: idempotencyWindowOf(config) }
   for (const [name, range] of Object.entries(topicConfigRanges)) {
-    const value = config[name as NumberOption]
+    const value = filled[name as keyof typeof topicConfigRanges]
     if (range.unlimited && value === -1) continue
     if (!Number.isSafeInteger(value) || value < range.min || value > range.max) {
       const unlimited = range.unlimited ? ', or -1 for unlimited' : ''
