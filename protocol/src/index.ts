@@ -81,6 +81,7 @@ export { crc32c } from './crc32c.ts'
 export { deadLetterContent } from './dead-letter.ts'
 export type { ErrorCode, ErrorRow, Outcome, QuorateErrorOptions } from './error.ts'
 export { errorByCode, errorByNumber, errorTable, isErrorCode, QuorateError } from './error.ts'
+export { expiryHeader, expiryHeaderBytes, expiryOf, neverMs, withExpiry } from './expiry.ts'
 export { FieldReader, FieldWriter } from './fields.ts'
 export type {
   DeadLetter,

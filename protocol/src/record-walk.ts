@@ -4,6 +4,7 @@
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
 import { decompress } from './compression.ts'
 import { QuorateError } from './error.ts'
+import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
 import { murmur2Between } from './partitioner.ts'
 import { batchHeaderBytes, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
@@ -26,6 +27,8 @@ export class WalkedBatch {
   /** Position and key hash of each record, then the end of the last one. */
   readonly #index: Int32Array
   readonly #reader: VarintReader
+  /** Some record has the header. */
+  #hasExpiry = false
 
   /** The CRC is the caller's business. Throws QUORATE_CORRUPT_BATCH or QUORATE_UNSUPPORTED. */
   constructor(batch: Chunks) {
@@ -56,6 +59,20 @@ export class WalkedBatch {
   recordAt(offset: number): DecodedRecord {
     this.#reader.position = this.positionOf(offset)
     return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs)
+  }
+
+  /** See expiry.ts. */
+  expiryOf(offset: number): number {
+    return this.#hasExpiry ? this.#readExpiry(offset) : neverMs
+  }
+
+  #readExpiry(offset: number): number {
+    let expiryMs = neverMs
+    this.hasHeader(offset, (bytes, nameFrom, nameTo, valueFrom, valueTo) => {
+      if (namesExpiry(bytes, nameFrom, nameTo)) expiryMs = expiryBetween(bytes, valueFrom, valueTo)
+      return false
+    })
+    return expiryMs
   }
 
   hasHeader(offset: number, test: HeaderTest): boolean {
@@ -90,7 +107,9 @@ export class WalkedBatch {
     const headers = reader.varint()
     if (headers < 0) throw corrupt(`${headers} headers`)
     for (let left = headers; left > 0; left -= 1) {
-      if (skipField(reader) < 0) throw corrupt('header without a name')
+      const nameFrom = skipField(reader)
+      if (nameFrom < 0) throw corrupt('header without a name')
+      this.#hasExpiry ||= namesExpiry(this.bytes, nameFrom, reader.position)
       skipField(reader)
     }
     if (reader.position !== end) throw corrupt(`record ${record} is not as long as it says`)

@@ -1,9 +1,14 @@
 // Records on their way: one record as the producer holds it, records gathering for a batch, and the
 // encoded batch with what is known about its attempts. Data only. Gathered in lane.ts, sent and
 // settled in delivery.ts.
-import type { QuorateError, RecordHeader, RecordInput } from '@quorate/protocol'
+import type { BundledRecord, QuorateError, RecordHeader, RecordInput } from '@quorate/protocol'
 import { batchHeaderBytes } from '@quorate/protocol'
 import type { Watched } from './silence-watch.ts'
+
+/** What a send asks for beside being stored. */
+export interface SendTerms extends Omit<BundledRecord, 'batch'> {
+  readonly ttlMs?: number | undefined
+}
 
 export interface PendingRecord extends RecordInput {
   readonly topic: string

@@ -87,4 +87,5 @@ function registerDeliveryMetrics(metrics: Metrics, { counts }: LocalGroups): voi
   gauge('batch_bytes', 'Batches that are kept ready for groups.', () => counts.batchBytes)
   counter('records', 'Records handed to members.', () => counts.delivered)
   counter('acknowledged_records', 'Records that members acknowledged.', () => counts.acknowledged)
+  counter('expired_records', 'Records settled because their ttl was over.', () => counts.expired)
 }

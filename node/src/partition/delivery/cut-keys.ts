@@ -64,6 +64,12 @@ export class CutKeys {
     this.endIfEmpty(cut)
   }
 
+  /** One of its records needs no place any more. */
+  passedOver(cut: CutKey): void {
+    cut.count = Math.max(1, cut.count - 1)
+    this.#changed(cut)
+  }
+
   endIfEmpty(cut: CutKey): void {
     if (cut.placed > 0 || cut.walked < cut.to) return
     cut.from = cut.to

@@ -4,7 +4,7 @@
 import { firstThat } from '../tables/first-that.ts'
 import type { GroupContext } from './group-context.ts'
 import { needsIsolation } from './retry.ts'
-import { none } from './window.ts'
+import { none, type Window } from './window.ts'
 
 export class KeyQueue {
   #keys: number[] = []
@@ -29,7 +29,8 @@ export class KeyQueue {
 interface Pause {
   readonly key: number
   readonly untilMs: number
-  readonly next: KeyQueue
+  /** Undefined: it ends early, when its record expires. */
+  readonly next: KeyQueue | undefined
 }
 
 export class FreeKeys {
@@ -38,11 +39,13 @@ export class FreeKeys {
   readonly urgent = new KeyQueue()
   readonly isolated = new KeyQueue()
   readonly #context: GroupContext
+  readonly #window: Window
   /** The one that ends first is last. */
   readonly #pauses: Pause[] = []
 
-  constructor(context: GroupContext) {
+  constructor(context: GroupContext, window: Window) {
     this.#context = context
+    this.#window = window
   }
 
   /** `offset`: of its first record. */
@@ -55,14 +58,15 @@ export class FreeKeys {
       return
     }
     const next = needsIsolation(context.group.retry, failure) ? this.isolated : this.urgent
-    const pauseMs = failure.timeMs - context.logTimeMs()
+    const expiryMs = this.#window.expiryAt(this.#window.firstOf(key))
+    const pauseMs = Math.min(failure.timeMs, expiryMs) - context.logTimeMs()
     if (pauseMs <= 0) {
       next.push(key)
       return
     }
     const untilMs = context.clock.monotonicMs() + pauseMs
     const at = firstThat(this.#pauses, (pause) => pause.untilMs <= untilMs)
-    this.#pauses.splice(at, 0, { key, untilMs, next })
+    this.#pauses.splice(at, 0, { key, untilMs, next: expiryMs < failure.timeMs ? undefined : next })
     context.wakeAt(untilMs)
   }
 
@@ -73,7 +77,10 @@ export class FreeKeys {
         return
       }
       this.#pauses.pop()
-      pause.next.push(pause.key)
+      const { key, next } = pause
+      // Log time decides: a moment before its expiry the record would be tried again.
+      if (next === undefined) this.add(key, this.#window.offsetAt(this.#window.firstOf(key)))
+      else next.push(key)
     }
   }
 }

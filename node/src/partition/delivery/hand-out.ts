@@ -6,6 +6,7 @@
 import type { DeliveryFields, WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import { CutKeys } from './cut-keys.ts'
+import { expireFirst, isExpired } from './expired-records.ts'
 import type { KeyQueue } from './free-keys.ts'
 import type { GroupContext } from './group-context.ts'
 import { HotKey } from './hot-key.ts'
@@ -134,6 +135,7 @@ export class HandOut {
   #giveIsolated(takers: Takers): void {
     const { isolated } = this.leases.free
     while (isolated.first !== none) {
+      if (expireFirst(this.#context, this, isolated)) continue
       const member = takers.emptyOrReserve()
       const records = member && this.#recordsAt(this.window.firstOf(isolated.first))
       if (member === undefined || records === undefined) return
@@ -149,6 +151,7 @@ export class HandOut {
   #giveFree(ready: KeyQueue, takers: Takers): boolean {
     const { window } = this
     for (let key = ready.first; key !== none; key = ready.first) {
+      if (expireFirst(this.#context, this, ready)) continue
       const place = window.firstOf(key)
       const member = preferred(takers.withRoom, window.hashOf(key) || window.offsetAt(place))
       const records = member && this.#recordsAt(place)
@@ -202,6 +205,7 @@ export class HandOut {
 
   #goesOn({ ended, next, leased, member }: Run): boolean {
     if (ended || next === none || leased >= member.credit.run) return false
+    if (isExpired(this.#context, this.window.expiryAt(next))) return false
     return this.#context.cursor.failures.at(this.window.offsetAt(next)) === undefined
   }
 

@@ -55,7 +55,7 @@ export class Leases {
     this.#context = context
     this.#window = window
     this.#cuts = cuts
-    this.free = new FreeKeys(context)
+    this.free = new FreeKeys(context, window)
   }
 
   /** Records that members have. */
@@ -71,11 +71,11 @@ export class Leases {
   }
 
   /** A record enters the window, behind those of its key. */
-  place(hash: number, offset: number, byteLength: number): void {
+  place(hash: number, offset: number, byteLength: number, expiryMs?: number): void {
     const window = this.#window
     const known = window.keyOf(hash)
     const key = known === none ? window.addKey(hash) : known
-    const place = window.append(key, offset, byteLength)
+    const place = window.append(key, offset, byteLength, expiryMs)
     while (this.#byKey.length <= key) this.#byKey.push(undefined)
     const run = this.#byKey[key]
     if (known === none) this.free.add(key, offset)

@@ -101,7 +101,8 @@ export interface DeliveryCounts {
   windowBytes: number
   /** Of batches that are kept ready to be handed out. */
   batchBytes: number
-  /** Since the start: records handed out, and acknowledged. */
+  /** Since the start: records handed out, acknowledged, and past their time to live. */
   delivered: number
   acknowledged: number
+  expired: number
 }

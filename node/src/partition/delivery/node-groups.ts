@@ -35,6 +35,7 @@ export class NodeGroups implements LocalGroups {
     batchBytes: 0,
     delivered: 0,
     acknowledged: 0,
+    expired: 0,
     token: 0,
     runs: 0,
   }

@@ -9,6 +9,7 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
 import type { CutKey, CutKeys } from './cut-keys.ts'
+import { isExpired, settleExpired } from './expired-records.ts'
 import type { GroupContext } from './group-context.ts'
 import { type RecordTest, recordTest } from './header-filter.ts'
 import type { Leases } from './leases.ts'
@@ -110,11 +111,20 @@ export class WindowFiller {
     else if (group.orderBy === 'key') {
       const hash = records.keyHashOf(offset)
       if (this.#isDeferred(hash, offset)) this.#cuts.defer(hash, offset)
-      else this.#leases.place(hash, offset, records.byteLengthOf(offset))
+      else this.#place(hash, records, offset)
     } else {
       const hash = group.orderBy === 'none' ? unordered : wholePartition
-      this.#leases.place(hash, offset, records.byteLengthOf(offset))
+      this.#place(hash, records, offset)
     }
+  }
+
+  /** False: it has expired. */
+  #place(hash: number, records: WalkedBatch, offset: number): boolean {
+    const expiryMs = records.expiryOf(offset)
+    const isLive = !isExpired(this.#context, expiryMs)
+    if (isLive) this.#leases.place(hash, offset, records.byteLengthOf(offset), expiryMs)
+    else settleExpired(this.#context, offset)
+    return isLive
   }
 
   /** A cut costs a second walk, so a key that flows is cut only in a flood, or when room gets short. */
@@ -173,8 +183,8 @@ export class WindowFiller {
       if (records?.keyHashOf(offset) !== cut.keyHash || !test(records, offset)) continue
       if (records.byteLengthOf(offset) > maxBatchBytes) continue
       if (this.#window.isFull || this.#window.placesOf(cut.keyHash) >= this.#keyRecordsMax) return
-      this.#leases.place(cut.keyHash, offset, records.byteLengthOf(offset))
-      cut.placed += 1
+      if (this.#place(cut.keyHash, records, offset)) cut.placed += 1
+      else this.#cuts.passedOver(cut)
     }
   }
 

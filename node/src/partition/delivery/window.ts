@@ -2,6 +2,7 @@
 // numbers into typed arrays, and a settled record frees its place at once: one that stays open keeps
 // nothing but its own. Holds no record bytes and knows nothing of members. Filled by window-filler.ts,
 // emptied by leases.ts.
+import { neverMs } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 
 /** No place, or no key. */
@@ -30,6 +31,8 @@ export class Window {
   #places = new Int32Array(0)
   /** Four for a key: its first place or the next free key, its last place, their count, its hash. */
   #keys = new Int32Array(0)
+  /** By place, from the first record on that has an expiry. */
+  #expiries: Float64Array | undefined
   #freePlace = none
   #freeKey = none
   #size = 0
@@ -88,6 +91,9 @@ export class Window {
   bytesAt(place: number): number {
     return this.#places[2 * place + 1]!
   }
+  expiryAt(place: number): number {
+    return this.#expiries === undefined ? neverMs : this.#expiries[place]!
+  }
   /** The next place of the same key. */
   after(place: number): number {
     return this.#places[2 * place]!
@@ -112,12 +118,15 @@ export class Window {
   }
 
   /** Not when it is full. Gives the place. */
-  append(key: number, offset: number, byteLength: number): number {
+  append(key: number, offset: number, byteLength: number, expiryMs: number = neverMs): number {
     if (this.#freePlace === none) this.#grow()
     const place = this.#freePlace
     const keys = this.#keys
     this.#freePlace = this.after(place)
     this.#offsets[place] = offset
+    if (expiryMs !== neverMs)
+      this.#expiries ??= new Float64Array(this.#offsets.length).fill(neverMs)
+    if (this.#expiries !== undefined) this.#expiries[place] = expiryMs
     this.#places[2 * place] = none
     this.#places[2 * place + 1] = byteLength
     if (this.countOf(key) === 0) {
@@ -158,6 +167,7 @@ export class Window {
     if (capacity === before) throw new Error('a full window was added to')
     this.#budget.windowBytes += (capacity - before) * slotBytes
     this.#offsets = filledFrom(this.#offsets, new Float64Array(capacity))
+    this.#expiries &&= filledFrom(this.#expiries, new Float64Array(capacity))
     this.#places = filledFrom(this.#places, new Int32Array(2 * capacity))
     this.#keys = filledFrom(this.#keys, new Int32Array(4 * capacity))
     for (let slot = capacity - 1; slot >= before; slot -= 1) {

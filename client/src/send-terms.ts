@@ -1,0 +1,64 @@
+// What a send asks for beside being stored: a delay, an idempotency key, a time to live. Checks these
+// options and makes the hashes. Previous stop: send.ts; next stop: core/bundle.ts.
+import { createHash, hash } from 'node:crypto'
+import { isDate } from 'node:util/types'
+import { type IdempotencyHashes, QuorateError, type RecordInput } from '@quorate/protocol'
+import { invalid, isGiven, lastTimeMs, shown, text } from './arguments.ts'
+import type { SendTerms } from './core/batch.ts'
+import { type Duration, durationMs } from './duration.ts'
+
+interface TermOptions {
+  readonly delay?: Duration | Date
+  readonly idempotencyKey?: string
+  readonly ttl?: Duration
+}
+
+type Payload = Pick<RecordInput, 'key' | 'value'>
+
+/** Leaves a due time that a Date can hold, also in a topic that keeps records for ever. */
+const delayMsMax = lastTimeMs / 2
+const hashDigits = 32
+
+/** Undefined for a plain send. */
+export function sendTerms(options: TermOptions, payload: Payload): SendTerms | undefined {
+  const { delay, idempotencyKey, ttl } = options
+  if (!isGiven(delay) && !isGiven(idempotencyKey) && !isGiven(ttl)) return undefined
+  return {
+    delay: isGiven(delay) ? delayOf(delay) : undefined,
+    idempotency: isGiven(idempotencyKey) ? idempotencyHashes(idempotencyKey, payload) : undefined,
+    ttlMs: ttlMsOf(ttl),
+  }
+}
+
+export function ttlMsOf(ttl: Duration | undefined): number | undefined {
+  if (!isGiven(ttl)) return undefined
+  const ttlMs = durationMs('ttl', ttl)
+  if (ttlMs > 0) return ttlMs
+  throw invalid('ttl is 0, so nobody would get the record; without ttl it never expires')
+}
+
+function delayOf(delay: Duration | Date): SendTerms['delay'] {
+  if (isDate(delay)) {
+    if (Number.isNaN(delay.getTime())) throw invalid('delay is an invalid Date')
+    return { atMs: Math.max(delay.getTime(), 0) }
+  }
+  const isHuge = Number.isFinite(delay) && Number(delay) > delayMsMax
+  const afterMs = isHuge ? Number(delay) : durationMs('delay', delay)
+  if (afterMs <= delayMsMax) return { afterMs }
+  throw new QuorateError('QUORATE_DELAY_TOO_LONG', `${shown(delay)} is more than 100,000 years`)
+}
+
+/** Partitions store these, and the first chooses the partition: never change them. */
+export function idempotencyHashes(name: string, { key, value }: Payload): IdempotencyHashes {
+  // In UTF-8 all halves of characters are the same, so two keys would become one.
+  if (/\p{Surrogate}/u.test(text('idempotencyKey', name))) {
+    throw invalid(`idempotencyKey ${shown(name)} has half a character`)
+  }
+  const payload = createHash('sha256').update(`${key?.length ?? -1} ${value?.length ?? -1} `)
+  if (key !== null) payload.update(key)
+  if (value !== null) payload.update(value)
+  return {
+    key: hash('sha256', name).slice(0, hashDigits),
+    payload: payload.digest('hex').slice(0, hashDigits),
+  }
+}
