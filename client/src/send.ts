@@ -44,13 +44,26 @@ const known: KnownOptions<SendOptions> = {
 }
 const noHeaders: readonly RecordHeader[] = []
 
-export class Send implements PendingRecord {
+export class EncodedRecord {
   readonly topic: string
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers: readonly RecordHeader[]
   readonly timestampMs: number
   readonly partition: number | undefined
+
+  constructor(topic: Topic<never, unknown>, value: unknown, options: SendOptions, nowMs: number) {
+    const { partition, timestamp, headers } = options
+    this.topic = topic.name
+    this.key = keyBytes(topic, value, options.key)
+    this.value = valueBytes(topic, value)
+    this.headers = isGiven(headers) ? headerList(headers) : noHeaders
+    this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
+    this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
+  }
+}
+
+export class Send extends EncodedRecord implements PendingRecord {
   readonly #resolve: (result: SendResult) => void
   readonly #reject: (error: unknown) => void
   readonly #signal: AbortSignal | undefined
@@ -66,16 +79,10 @@ export class Send implements PendingRecord {
     resolve: (result: SendResult) => void,
     reject: (error: unknown) => void,
   ) {
-    const { partition, timestamp, headers, signal } = options
-    this.topic = topic.name
-    this.key = keyBytes(topic, value, options.key)
-    this.value = valueBytes(topic, value)
-    this.headers = isGiven(headers) ? headerList(headers) : noHeaders
-    this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
-    this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
+    super(topic, value, options, nowMs)
     this.#resolve = resolve
     this.#reject = reject
-    this.#signal = signal ?? undefined
+    this.#signal = options.signal ?? undefined
     this.#signal?.addEventListener('abort', this.#onAbort, { once: true })
   }
 

@@ -27,6 +27,8 @@ export type Verb =
   | 'session'
   | 'take'
   | 'settle'
+  | 'transact'
+  | 'clock'
   | 'join'
   | 'group-describe'
   | 'group-list'
@@ -217,6 +219,15 @@ export const verbTable: readonly VerbRow[] = [
     'binary SettleReply',
     'acknowledge, fail or give back records, a result for each',
   ),
+  verb(
+    'transact',
+    false,
+    'leader',
+    'binary TransactRequest',
+    'binary TransactReply',
+    'hold, commit or drop batches of one partition, a result for each',
+  ),
+  verb('clock', false, 'any', 'JSON {}', 'JSON ClockReply', 'the time that the nodes agree on'),
   ofGroup(
     verb(
       'join',

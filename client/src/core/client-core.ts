@@ -16,9 +16,15 @@ import { ReaderCore } from './reader.ts'
 import type { ReaderListener, ReaderSettings } from './reader-settings.ts'
 import { Routing } from './routing.ts'
 import { SilenceWatch } from './silence-watch.ts'
+import { ClusterClock } from './transact/cluster-clock.ts'
+import { Placement } from './transact/placement.ts'
+import { TransactLine } from './transact/transact-line.ts'
 
 export class ClientCore {
   readonly environment: Environment
+  readonly clock: ClusterClock
+  readonly placement: Placement
+  readonly line: TransactLine
   readonly #connections: Connections
   readonly #routing: Routing
   readonly #silence: SilenceWatch
@@ -67,6 +73,9 @@ export class ClientCore {
       routing: this.#routing,
       silence: this.#silence,
     }
+    this.clock = new ClusterClock(this.#parts, this.#calls)
+    this.placement = new Placement(this.#parts, this.clock)
+    this.line = new TransactLine(this.#parts)
     this.#consumers = new Consumers(this.#parts, this.#calls)
   }
 
@@ -121,14 +130,16 @@ export class ClientCore {
     this.#consumers.close()
     for (const producer of [...this.#producers]) producer.destroy()
     for (const reader of [...this.#readers]) reader.close()
+    this.placement.close()
+    this.line.close()
     this.#calls.close()
     this.#silence.close()
     this.#routing.close()
     this.#connections.close()
   }
 
-  #users(): readonly (ProducerCore | ReaderCore | Consumers)[] {
-    return [...this.#producers, ...this.#readers, this.#consumers]
+  #users(): readonly (ProducerCore | ReaderCore | Consumers | Placement | TransactLine)[] {
+    return [...this.#producers, ...this.#readers, this.#consumers, this.placement, this.line]
   }
 
   #linksChanged(): void {

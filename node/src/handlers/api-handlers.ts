@@ -39,6 +39,10 @@ import { handleStatus } from './status.ts'
 import { handleAlter, handleCreate, handleDelete, handleList } from './topics.ts'
 import { handleWrite } from './write.ts'
 
+function unsupported({ verb }: ApiRequest): never {
+  throw new QuorateError('QUORATE_UNSUPPORTED', verb)
+}
+
 export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler {
   const producerIds = new ProducerIds()
   const patience = new Patience(ownNode)
@@ -51,6 +55,8 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     session: (request) => handleSession(ownNode, request),
     take: (request) => handleTake(ownNode, request),
     settle: (request) => handleSettle(ownNode, request),
+    transact: unsupported,
+    clock: unsupported,
     route: (request) => handleRoute(ownNode, request),
     offsets: (request) => handleOffsets(ownNode, request),
     create: (request) => handleCreate(ownNode, request),

@@ -1,0 +1,120 @@
+// Waits for all that the records of a transaction need before they can leave: the cluster's clock and the
+// routes of their topics, which a node may create for them. Previous stop: collector.ts; next: shares.ts.
+import { type Compression, QuorateError } from '@quorate/protocol'
+import type { CoreParts } from '../delivery.ts'
+import type { TopicRoute } from '../routing.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import { type Share, sharesOf, type TransactionRecord } from './shares.ts'
+import { Waiters } from './waiters.ts'
+
+export type Placed = (result: Share[] | QuorateError) => void
+
+interface Waiter {
+  readonly records: readonly TransactionRecord[]
+  readonly compression: Compression
+  readonly untilMs: number
+  readonly done: Placed
+  /** Topics whose route was read while it waited. */
+  readonly fresh: string[]
+  missing: readonly string[]
+}
+
+const notApplied = { outcome: 'not-applied' } as const
+
+export class Placement {
+  readonly #parts: CoreParts
+  readonly #clock: ClusterClock
+  readonly #waiters: Waiters<Waiter>
+  #closed: QuorateError | undefined
+
+  constructor(parts: CoreParts, clock: ClusterClock) {
+    this.#parts = parts
+    this.#clock = clock
+    this.#waiters = new Waiters(parts.environment.host, ({ done, missing }) => {
+      done(
+        new QuorateError('QUORATE_TIMEOUT', `no node gave the route of ${missing[0]}`, notApplied),
+      )
+    })
+  }
+
+  /** Calls `done` once: at once if all is known, at the monotonic time `untilMs` at the latest. */
+  place(
+    records: readonly TransactionRecord[],
+    compression: Compression,
+    untilMs: number,
+    done: Placed,
+  ): void {
+    this.#clock.whenKnown(untilMs, (error = this.#closed) => {
+      if (error !== undefined) done(error)
+      else this.#try({ records, compression, untilMs, done, fresh: [], missing: [] })
+    })
+  }
+
+  /** Partitions do not depend on who leads them. */
+  leaderChanged(): void {}
+
+  routeRead({ topic }: TopicRoute): void {
+    for (const waiter of this.#waitingFor(topic)) {
+      waiter.fresh.push(topic)
+      if (this.#waiters.delete(waiter)) this.#try(waiter)
+    }
+  }
+
+  wakeTopic(topic: string): void {
+    if (this.#waitingFor(topic).length > 0) this.#parts.routing.refresh(topic, 'produce')
+  }
+
+  wakeAll(): void {
+    for (const waiter of this.#waiters.list()) this.#ask(waiter)
+  }
+
+  topicFailed(topic: string, error: QuorateError): void {
+    this.#fail(this.#waitingFor(topic), error)
+  }
+
+  failed(error: QuorateError): void {
+    this.#fail(this.#waiters.list(), error)
+  }
+
+  close(): void {
+    this.#closed = new QuorateError('QUORATE_CLOSED', 'client')
+    this.failed(this.#closed)
+  }
+
+  #try(waiter: Waiter): void {
+    const missing: string[] = []
+    for (const { topic, partition = 0 } of waiter.records) {
+      const count = this.#parts.routing.route(topic)?.leaders.length ?? 0
+      // A topic that was made again may have more partitions than the one that is known.
+      const isKnown = partition < count || (count > 0 && waiter.fresh.includes(topic))
+      if (!isKnown && !missing.includes(topic)) missing.push(topic)
+    }
+    waiter.missing = missing
+    this.#ask(waiter)
+    if (missing.length > 0) this.#waiters.add(waiter)
+    else waiter.done(this.#shares(waiter))
+  }
+
+  #shares({ records, compression }: Waiter): Share[] | QuorateError {
+    try {
+      return sharesOf(records, compression, this.#parts)
+    } catch (cause) {
+      if (cause instanceof QuorateError) return cause
+      return new QuorateError('QUORATE_INTERNAL', String(cause), { cause, ...notApplied })
+    }
+  }
+
+  #ask({ missing }: Waiter): void {
+    for (const topic of missing) this.#parts.routing.refresh(topic, 'produce')
+  }
+
+  #waitingFor(topic: string): Waiter[] {
+    return this.#waiters.list().filter(({ missing }) => missing.includes(topic))
+  }
+
+  #fail(waiters: readonly Waiter[], { code, detail }: QuorateError): void {
+    for (const waiter of waiters) {
+      if (this.#waiters.delete(waiter)) waiter.done(new QuorateError(code, detail, notApplied))
+    }
+  }
+}

@@ -1,0 +1,112 @@
+// The records of a transaction, divided among their partitions and encoded. Keys find their partitions as
+// with `send`; records without one stay together, since each further partition costs two more writes.
+// Previous stop: placement.ts.
+import {
+  batchHeaderBytes,
+  type Chunks,
+  type Compression,
+  chunksOf,
+  encodeBatch,
+  heldLimits,
+  maxBatchBytes,
+  murmur2,
+  partitionForKey,
+  QuorateError,
+  recordByteLength,
+} from '@quorate/protocol'
+import type { PendingRecord } from '../batch.ts'
+import type { CoreParts } from '../delivery.ts'
+import type { TopicRoute } from '../routing.ts'
+import type { Target } from './submission.ts'
+
+export type TransactionRecord = Pick<
+  PendingRecord,
+  'topic' | 'key' | 'value' | 'headers' | 'timestampMs' | 'partition'
+>
+
+/** What one partition gets. */
+export interface Share extends Target {
+  readonly records: TransactionRecord[]
+  /** Its parts, in order. */
+  readonly batches: Chunks[]
+  sizeBytes: number
+}
+
+/** Needs the routes of all their topics. Throws QuorateError. */
+export function sharesOf(
+  records: readonly TransactionRecord[],
+  compression: Compression,
+  parts: CoreParts,
+): Share[] {
+  const shares: Share[] = []
+  const byTopic = new Map<string, Map<number, Share>>()
+  for (const record of records) {
+    const { topic, key } = record
+    const route = parts.routing.route(topic)!
+    const ofTopic = byTopic.get(topic) ?? new Map<number, Share>()
+    const partition =
+      record.partition ??
+      (key === null
+        ? (ofTopic.keys().next().value ?? anyPartition(route, parts))
+        : partitionForKey(key, route.leaders.length))
+    let share = ofTopic.get(partition)
+    if (share === undefined) {
+      if (partition >= route.leaders.length) throw invalid(`${topic} has no partition ${partition}`)
+      share = { topic, topicId: route.topicId, partition, records: [], batches: [], sizeBytes: 0 }
+      byTopic.set(topic, ofTopic.set(partition, share))
+      shares.push(share)
+    }
+    share.records.push(record)
+  }
+  if (shares.length > heldLimits.partitions) {
+    throw invalid(`a transaction takes ${heldLimits.partitions} partitions, not ${shares.length}`)
+  }
+  for (const share of shares) encode(share, compression)
+  return shares
+}
+
+/** For the order of half messages. Throws QuorateError. */
+export function keyHashesOf({ topic, partition, records }: Share): number[] {
+  const hashes = new Set<number>()
+  for (const { key } of records) if (key !== null) hashes.add(murmur2(key) >>> 0)
+  if (hashes.size <= heldLimits.orderedKeys) return [...hashes]
+  const bound = `${heldLimits.orderedKeys} keys in one partition`
+  throw invalid(`a transaction takes ${bound}, not ${hashes.size} in ${topic}/${partition}`)
+}
+
+/** One that has a leader, if possible. */
+function anyPartition({ leaders }: TopicRoute, { environment }: CoreParts): number {
+  const start = environment.random.integer('client/sticky', leaders.length)
+  for (let step = 0; step < leaders.length; step += 1) {
+    const partition = (start + step) % leaders.length
+    if (leaders[partition]!.address !== undefined) return partition
+  }
+  return start
+}
+
+function encode(share: Share, compression: Compression): void {
+  const { records } = share
+  for (let from = 0, to = 0; from < records.length; from = to) {
+    for (let sizeBytes = batchHeaderBytes; to < records.length; to += 1) {
+      sizeBytes += recordByteLength(records[to]!)
+      if (sizeBytes > maxBatchBytes && to > from) break
+    }
+    const bytes = encodePart(records.slice(from, to), compression)
+    share.batches.push(chunksOf(bytes))
+    share.sizeBytes += bytes.byteLength
+  }
+}
+
+function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
+  try {
+    return encodeBatch(records, { producerId: -1, producerEpoch: -1, baseSequence: -1, compression })
+  } catch (error) {
+    // Bytes that do not compress can grow beyond the bound; plain they are within it.
+    if (compression === 'none') throw error
+    return encodePart(records, 'none')
+  }
+}
+
+function invalid(detail: string): QuorateError {
+  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+}
