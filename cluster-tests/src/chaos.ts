@@ -1,9 +1,10 @@
 // `npm run chaos -- …`: the commands `quorate chaos …` of this working tree, and long runs of its own,
 // each with a word: storage, membership, life and processes (real processes), mutants (bugs put in on purpose),
-// group-model (every order of events for one key).
+// group-model and held-model (every order of events for one key, and for a few transactions).
 import { pathToFileURL } from 'node:url'
 import { quorateScript } from 'quorate/laboratory'
 import { modelChaos, modelUsage } from './group-model/model-chaos.ts'
+import { heldModelChaos, heldModelUsage } from './held-model/model-chaos.ts'
 import { mutantsChaos, mutantsUsage } from './mutants/mutants-chaos.ts'
 import { lifeChaos, lifeUsage } from './process/life-chaos.ts'
 import { membershipChaos, membershipUsage } from './process/membership-chaos.ts'
@@ -16,6 +17,7 @@ const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promi
   life: lifeChaos,
   mutants: mutantsChaos,
   'group-model': modelChaos,
+  'held-model': heldModelChaos,
   processes: processesChaos,
 }
 
@@ -36,6 +38,7 @@ if (run === undefined) {
       processesUsage,
       mutantsUsage,
       modelUsage,
+      heldModelUsage,
     ]
     process.stderr.write(`${[text, ...usages].join('\n\n')}\n`)
     return 2

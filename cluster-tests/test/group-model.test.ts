@@ -2,8 +2,9 @@
 // bounds: npm run chaos -- group-model.
 import { describe, expect, test } from 'vitest'
 import { type Clause, clauses } from '../src/group-model/clauses.ts'
-import { inCircle, search } from '../src/group-model/search.ts'
+import { groupModel } from '../src/group-model/model.ts'
 import { faults } from '../src/group-model/world.ts'
+import { inCircle, search } from '../src/model/search.ts'
 
 describe('a key is handled in order, and from every state all of it gets settled', () => {
   test.each([
@@ -12,7 +13,7 @@ describe('a key is handled in order, and from every state all of it gets settled
     { records: 3, members: 3, attempts: 2, faults: 1 },
     { records: 3, members: 2, attempts: 2, faults: 1, killer: 1 },
   ])('within %j', (bounds) => {
-    const { states, ...found } = search({ ...bounds, kinds: faults })
+    const { states, ...found } = search(groupModel({ ...bounds, kinds: faults }))
     expect(found).toEqual({})
     expect(states).toBeGreaterThan(1000)
   })
@@ -22,8 +23,8 @@ describe('each clause is needed', () => {
   const rows = Object.entries(clauses).map(([name, row]) => [row.rule, name as Clause] as const)
   test.each(rows)('%s', (_, without) => {
     const { bounds, harm } = clauses[without]
-    expect(search(bounds).violation).toBeUndefined()
-    expect(search({ ...bounds, without }).violation).toMatch(harm)
+    expect(search(groupModel(bounds)).violation).toBeUndefined()
+    expect(search(groupModel({ ...bounds, without })).violation).toMatch(harm)
   })
 })
 

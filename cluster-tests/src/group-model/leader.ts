@@ -1,14 +1,8 @@
 // The rules of a partition's leader in the model, and what is judged when it writes to its log. Each
 // clause that can be left out (clauses.ts) is asked for where it acts. The product's counterpart is
 // node/src/partition/delivery/leases.ts.
-import {
-  type Bounds,
-  type Cursor,
-  logEnd,
-  type Settlement,
-  Violation,
-  type World,
-} from './world.ts'
+import { Violation } from '../model/search.ts'
+import { type Bounds, type Cursor, logEnd, type Settlement, type World } from './world.ts'
 
 export function mayHandOut(world: World, bounds: Bounds, member: number): boolean {
   const { run, committed } = world

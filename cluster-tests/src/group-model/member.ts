@@ -1,14 +1,7 @@
 // The rules of the client library in the model, and what is judged when a handler starts. A handler takes
 // no time here: one that runs for long is one whose settlement arrives late.
-import {
-  type Answer,
-  type Bounds,
-  type Lease,
-  type Member,
-  type Settlement,
-  Violation,
-  type World,
-} from './world.ts'
+import { Violation } from '../model/search.ts'
+import type { Answer, Bounds, Lease, Member, Settlement, World } from './world.ts'
 
 /** The next answer of the present leader. */
 export function receiveNext(member: Member, bounds: Bounds): void {

@@ -1,9 +1,10 @@
 // `npm run chaos -- group-model`: the exhaustive model of groups within larger bounds than the tests give it,
 // or without one of its clauses, to see the shortest way to the harm.
 import { parseArgs } from 'node:util'
+import { search, textOf } from '../model/search.ts'
 import { wholeNumber } from '../process/whole-number.ts'
 import { type Clause, clauses } from './clauses.ts'
-import { search } from './search.ts'
+import { groupModel } from './model.ts'
 import { type Bounds, faults } from './world.ts'
 
 export const modelUsage = `usage: npm run chaos -- group-model [--records N] [--members N] [--attempts N] [--faults N] [--without CLAUSE]
@@ -15,11 +16,9 @@ export const modelUsage = `usage: npm run chaos -- group-model [--records N] [--
 const tokensMax = 30
 
 export async function modelChaos(commandLine: readonly string[]): Promise<number> {
-  const { states, violation, trace = [] } = search(boundsOf(commandLine))
-  const steps = trace.map((text, number) => `${number + 1}. ${text}`)
-  const verdict = `${states} states: ${violation ?? 'all visited, and everything holds'}`
-  process.stdout.write(`${[...steps, verdict].join('\n')}\n`)
-  return violation === undefined ? 0 : 1
+  const searched = search(groupModel(boundsOf(commandLine)))
+  process.stdout.write(textOf(searched))
+  return searched.violation === undefined ? 0 : 1
 }
 
 function boundsOf(commandLine: readonly string[]): Bounds {

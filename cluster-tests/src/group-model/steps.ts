@@ -1,5 +1,6 @@
 // All that can happen next in a state of the model: what leader, members and network do by themselves, and
 // faults while the bounds allow one more. Nothing has a time, so every order is tried.
+import type { Step } from '../model/search.ts'
 import {
   commit,
   endSession,
@@ -22,23 +23,20 @@ import {
 } from './member.ts'
 import type { Bounds, Fault, Member, World } from './world.ts'
 
-export interface Step {
-  readonly text: string
-  readonly fault: Fault | undefined
-  /** Changes a copy of the state. Throws a Violation. */
-  act(world: World): void
-}
-
 type Add = (text: string, act: (world: World, member: Member) => void, fault?: Fault) => void
 
-export function stepsOf(now: World, bounds: Bounds): readonly Step[] {
-  const steps: Step[] = []
+export function stepsOf(now: World, bounds: Bounds): readonly Step<World>[] {
+  const steps: Step<World>[] = []
   const allowed = now.faults < bounds.faults ? bounds.kinds : []
   const adder =
     (who: string, number: number): Add =>
     (text, act, fault) => {
       if (fault !== undefined && !allowed.includes(fault)) return
-      steps.push({ text: who + text, fault, act: (world) => act(world, world.members[number]!) })
+      const counted = (world: World): void => {
+        if (fault !== undefined) world.faults += 1
+        act(world, world.members[number]!)
+      }
+      steps.push({ text: who + text, isCertain: fault === undefined, act: counted })
     }
   addOfLeader(now, bounds, adder('the leader ', 0))
   for (const [number, member] of now.members.entries()) {

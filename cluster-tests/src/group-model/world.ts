@@ -1,6 +1,6 @@
 // A state of the model of groups: one key, a log whose uncommitted end may be lost, its leader, and
 // members with what is on its way to and from them. Fields marked "judge" are read by no rule. What
-// happens to a state stands in leader.ts, member.ts and steps.ts; search.ts visits all of them.
+// happens to a state stands in leader.ts, member.ts and steps.ts; model.ts joins them.
 import type { Clause } from './clauses.ts'
 
 export const faults = [
@@ -94,9 +94,6 @@ export interface World {
   starts: readonly number[]
   excuses: number
 }
-
-/** A promise is broken. */
-export class Violation extends Error {}
 
 export function firstWorld(bounds: Bounds): World {
   const empty = { answers: [], stale: [], hand: [], said: [], ending: [], term: 1, heard: 0 }

@@ -1,0 +1,19 @@
+// The model of groups within given bounds, as model/search.ts takes it. Where nothing happens any more
+// without a further fault, every record must be settled and committed.
+import type { Model } from '../model/search.ts'
+import { freeIfOver } from './leader.ts'
+import { stepsOf } from './steps.ts'
+import { type Bounds, copyOf, firstWorld, type World } from './world.ts'
+import { keyOf } from './world-key.ts'
+
+export function groupModel(bounds: Bounds): Model<World> {
+  return {
+    first: firstWorld(bounds),
+    copyOf,
+    stepsOf: (world) => stepsOf(world, bounds),
+    keyOf: (world) => keyOf(world, bounds),
+    conclude: (world) => freeIfOver(world, bounds),
+    undone: ({ committed: { first } }) =>
+      first < bounds.records ? `${first} is never settled` : undefined,
+  }
+}

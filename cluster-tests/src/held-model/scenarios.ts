@@ -1,0 +1,69 @@
+// The scenarios in which the models of transactions and half messages are searched, by name: small ones for
+// every run of the tests, and large ones for model-chaos.ts.
+import { type Searched, search } from '../model/search.ts'
+import { type HalfClause, halfClauses } from './half-clauses.ts'
+import { halfModel } from './half-model.ts'
+import type { HalfScenario } from './half-world.ts'
+import { type TransactionClause, transactionClauses } from './transaction-clauses.ts'
+import { transactionModel } from './transaction-model.ts'
+import type { Scenario, Shape } from './transaction-world.ts'
+
+export type ClauseRow = readonly [rule: string, scenario: string, harm: RegExp]
+type Scenarios = Readonly<Record<string, Scenario | HalfScenario>>
+
+const over = (home: number, ...others: number[]): Shape => ({ home, others, deadline: 1 })
+const later = (shape: Shape): Shape => ({ ...shape, deadline: 2 })
+
+const one = { partitions: 3, transactions: [over(0, 1, 2)] }
+const race: Scenario = {
+  partitions: 2,
+  transactions: [over(0, 1), later(over(0, 1))],
+  consumes: true,
+}
+const crossing = { partitions: 2, transactions: [over(0, 1), over(1, 0)], deleted: [0, 1] }
+const store = { messages: 1, checks: 2, tail: 3, fenced: true, silence: true }
+
+export const smallScenarios: Scenarios = {
+  one,
+  deleted: { ...one, deleted: [0, 1, 2] },
+  race,
+  crossing,
+  store,
+  checker: { ...store, fenced: false, silence: false },
+  silent: { ...store, fenced: false },
+  ordered: { ...store, messages: 2, checks: 1, tail: 1 },
+}
+
+export const largeScenarios: Scenarios = {
+  'wide-race': {
+    ...race,
+    partitions: 3,
+    transactions: [over(0, 1, 2), later(over(0, 1, 2))],
+    deleted: [2],
+  },
+  'race-of-three': { ...race, transactions: [...race.transactions, over(0, 1)] },
+  'wide-crossing': {
+    partitions: 3,
+    transactions: [over(0, 1, 2), later(over(1, 0, 2))],
+    deleted: [0],
+  },
+  ring: { partitions: 3, transactions: [over(0, 1), over(1, 2), over(2, 0)], deleted: [0] },
+  'long-ordered': { ...store, messages: 2 },
+}
+
+export const clauses: Readonly<Record<string, ClauseRow>> = {
+  ...transactionClauses,
+  ...halfClauses,
+}
+
+export function searchScenario(scenario: Scenario | HalfScenario): Searched {
+  return 'messages' in scenario ? search(halfModel(scenario)) : search(transactionModel(scenario))
+}
+
+/** In the scenario that its row names. */
+export function searchWithout(clause: string): Searched {
+  const scenario = smallScenarios[clauses[clause]![1]]!
+  return 'messages' in scenario
+    ? searchScenario({ ...scenario, without: clause as HalfClause })
+    : searchScenario({ ...scenario, without: clause as TransactionClause })
+}

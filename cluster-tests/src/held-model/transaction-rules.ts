@@ -1,0 +1,107 @@
+// What home and holders of the model do with a request, and what they forget. Each `has` is a clause of
+// transaction-clauses.ts. When any of it happens is up to transaction-steps.ts.
+import type { TransactionClause } from './transaction-clauses.ts'
+import type { Holder, Scenario, Transaction, World } from './transaction-world.ts'
+
+/** Enough to show that a batch is held twice. */
+const batchesMax = 2
+
+export class Rules {
+  readonly scenario: Scenario
+
+  constructor(scenario: Scenario) {
+    this.scenario = scenario
+  }
+
+  has(clause: TransactionClause): boolean {
+    return this.scenario.without !== clause
+  }
+
+  hold(world: World, { shape }: Transaction, holder: Holder): void {
+    const { time, topic } = world.partitions[holder.partition]!
+    if (topic !== 'open' || holder.isDecided) return
+    if (time >= shape.deadline && this.has('deadline-at-holder')) return
+    holder.batches = this.has('part-known-by-id') ? 1 : Math.min(holder.batches + 1, batchesMax)
+    holder.saidHeld = true
+  }
+
+  release(holder: Holder): void {
+    holder.readable += holder.batches
+    holder.saidReleased = true
+    this.drop(holder)
+  }
+
+  drop(holder: Holder): void {
+    if (holder.batches > 0) holder.isDecided = this.has('holder-remembers')
+    holder.batches = 0
+  }
+
+  commit(world: World, own: Transaction): void {
+    const { time, topic } = world.partitions[own.shape.home]!
+    const late = time - own.shape.deadline
+    if (own.row !== 'none' || topic === 'gone') return
+    if (late >= 0 && this.has('deadline-at-home')) {
+      own.saidAborted ||= late === 0 || !this.has('unknown-when-forgotten')
+    } else if (topic === 'open' || !this.has('closed-commits-nothing')) this.#decide(world, own)
+  }
+
+  #decide(world: World, own: Transaction): void {
+    if (own.lease === 'lost' && this.has('lease-checked')) {
+      if (this.has('refusal-logged')) own.row = 'refused'
+      own.saidAborted = true
+      return
+    }
+    own.row = 'committed'
+    own.commits += 1
+    if (this.scenario.consumes && this.has('ack-in-commit')) world.isSettled = true
+  }
+
+  /** At a leader that has been deposed and does not know it: no entry of it commits. */
+  commitInVain(own: Transaction): void {
+    // The lease is of a later term.
+    if (this.scenario.consumes) own.saidAborted ||= !this.has('refusal-logged')
+    else own.saidRelease ||= !this.has('told-when-committed')
+  }
+
+  mayFinish({ partitions }: World, { row, holders }: Transaction): boolean {
+    const isDone = ({ partition, saidReleased }: Holder): boolean =>
+      saidReleased || (partitions[partition]!.topic === 'gone' && this.has('gone-has-released'))
+    return row === 'committed' && holders.every(isDone)
+  }
+
+  /** Whether the client's call may resolve. */
+  isResolved({ row }: Transaction): boolean {
+    return row === 'finished' || (row === 'committed' && !this.has('resolved-when-released'))
+  }
+
+  /**
+   * Any replica may be asked at any time, and may be behind. So whatever follows from one state of the
+   * home's log can reach a holder from then on.
+   */
+  speak(world: World, own: Transaction): void {
+    const { time, topic } = world.partitions[own.shape.home]!
+    const isOver = time >= own.shape.deadline || !this.has('aborted-by-log-time')
+    if (own.row === 'committed') own.saidRelease = true
+    else if (topic === 'gone') own.saidDrop ||= this.has('gone-home-has-aborted')
+    else if (own.row === 'refused' || (own.row === 'none' && isOver)) {
+      own.saidDrop ||= this.has('holder-asks')
+    }
+  }
+
+  forget({ partitions }: World, own: Transaction): void {
+    const { home, deadline } = own.shape
+    const { time, topic } = partitions[home]!
+    const isKept = {
+      none: true,
+      refused: time < deadline,
+      committed: time <= deadline || this.has('kept-until-released'),
+      finished: time <= deadline && this.has('kept-beyond-deadline'),
+    }
+    if (topic === 'gone' || !isKept[own.row]) own.row = 'none'
+    for (const holder of own.holders) {
+      const partition = partitions[holder.partition]!
+      if (partition.topic === 'gone') holder.batches = 0
+      if (partition.topic === 'gone' || partition.time >= deadline) holder.isDecided = false
+    }
+  }
+}

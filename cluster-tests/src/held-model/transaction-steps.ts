@@ -1,0 +1,93 @@
+// All that can happen next in the model of transactions. Only what nodes do again and again is certain: a
+// client may die at any step, and a log's time stands still while nothing is written. What the steps do
+// stands in transaction-rules.ts.
+import type { Step } from '../model/search.ts'
+import type { Rules } from './transaction-rules.ts'
+import type { Partition, Transaction, World } from './transaction-world.ts'
+
+type Act = (world: World, own: Transaction) => void
+type Add = (text: string, act: Act, isCertain?: boolean) => void
+
+const set =
+  (change: Partial<Transaction>): Act =>
+  (_, own) =>
+    Object.assign(own, change)
+
+export function stepsOf(now: World, rules: Rules): readonly Step<World>[] {
+  const steps = now.partitions.flatMap((_, number) => stepsOfPartition(now, number, rules))
+  for (const [number, transaction] of now.transactions.entries()) {
+    const add: Add = (text, act, isCertain = false) => {
+      const onCopy = (world: World): void => act(world, world.transactions[number]!)
+      steps.push({ text: `T${number}: ${text}`, isCertain, act: onCopy })
+    }
+    if (rules.scenario.consumes && transaction.lease === 'none') {
+      const isFree = !now.isSettled && now.transactions.every(({ lease }) => lease !== 'held')
+      if (isFree) add('its client gets the message', set({ lease: 'held' }))
+      continue
+    }
+    addOfClient(transaction, rules, add)
+    addOfHolders(now, transaction, rules, add)
+    if (rules.mayFinish(now, transaction)) {
+      add('the home hears that all have released', set({ row: 'finished' }), true)
+    }
+  }
+  return steps
+}
+
+function addOfClient(transaction: Transaction, rules: Rules, add: Add): void {
+  const { holders, lease, sentCommit, saidDrop, saidAborted } = transaction
+  const areHeld = holders.every(({ saidHeld }) => saidHeld) || !rules.has('commit-after-holds')
+  if (lease === 'held') add('its lease ends', set({ lease: 'lost' }))
+  if (sentCommit) {
+    add('the commit reaches the home', (world, own) => rules.commit(world, own))
+    add('the commit reaches a deposed leader', (_, own) => rules.commitInVain(own))
+    if (!saidDrop && (saidAborted || !rules.has('no-drop-after-commit'))) {
+      add('the client sends drops', set({ saidDrop: true }))
+    }
+  } else if (!saidAborted) {
+    if (areHeld) add('the client sends the commit', set({ sentCommit: true }))
+    add('the client gives up, and sends drops', set({ saidDrop: true, saidAborted: true }))
+  }
+}
+
+function addOfHolders(now: World, transaction: Transaction, rules: Rules, add: Add): void {
+  const { holders, row, saidRelease, saidDrop } = transaction
+  for (const [at, { partition, batches }] of holders.entries()) {
+    if (now.partitions[partition]!.topic === 'gone') continue
+    add(`the hold reaches P${partition}`, (world, own) => rules.hold(world, own, own.holders[at]!))
+    if (saidRelease) {
+      const isTold = row === 'committed' && rules.has('told-again')
+      add(`P${partition} hears: committed`, (_, own) => rules.release(own.holders[at]!), isTold)
+    }
+    if (saidDrop && batches > 0) {
+      // A client's drop may be lost. Certain is only what the home answers whenever it is asked.
+      const asked = { ...transaction, saidDrop: false }
+      rules.speak(now, asked)
+      add(`P${partition} hears: aborted`, (_, own) => rules.drop(own.holders[at]!), asked.saidDrop)
+    }
+  }
+}
+
+function stepsOfPartition(now: World, number: number, rules: Rules): Step<World>[] {
+  const steps: Step<World>[] = []
+  const add = (text: string, change: Partial<Partition>, isCertain: boolean): void => {
+    const act = (world: World): void => void Object.assign(world.partitions[number]!, change)
+    steps.push({ text: `P${number} ${text}`, isCertain, act })
+  }
+  const { time, topic } = now.partitions[number]!
+  if (topic === 'gone') return steps
+  const homed = now.transactions.filter(({ shape }) => shape.home === number)
+  const ends = now.transactions.map(({ shape }) => shape.deadline + Number(shape.home === number))
+  const isAsked = homed.some(
+    ({ shape, holders }) => time < shape.deadline && holders.some(({ batches }) => batches > 0),
+  )
+  if (time < Math.max(...ends)) {
+    add(`writes at time ${time + 1}`, { time: time + 1 }, isAsked && rules.has('empty-entry'))
+  }
+  if (!rules.scenario.deleted?.includes(number)) return steps
+  const isDone = homed.every(({ row }) => row !== 'committed') || !rules.has('topic-waits')
+  if (topic === 'open') add('is closed', { topic: 'closed' }, false)
+  if (topic === 'closed' && isDone) add('reports that it may go', { topic: 'reported' }, true)
+  if (topic === 'reported') add('is gone', { topic: 'gone' }, true)
+  return steps
+}
