@@ -1,10 +1,12 @@
 // The `send` of a callback: checks and encodes each value when it is called, and keeps the records until
 // the callback has ended. One refused record fails all of them, also when the program catches its error.
 // Knows nothing of how they are committed. Next stop: core/transact/placement.ts.
+
 import type { Host } from '@quorate/actors'
-import { batchHeaderBytes, maxBatchBytes, QuorateError, recordByteLength } from '@quorate/protocol'
+import { batchHeaderBytes, maxBatchBytes, QuorateError } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven } from './arguments.ts'
+import { sizeOf } from './core/record-size.ts'
 import type { TransactionRecord } from './core/transact/shares.ts'
 import { transactLimits } from './core/transact/transact-limits.ts'
 import { checkOptions, type KnownOptions } from './options.ts'
@@ -20,7 +22,7 @@ export type TransactionalSend = <Input>(
 
 export type TransactionalSendOptions = Pick<
   SendOptions,
-  'key' | 'partition' | 'timestamp' | 'headers'
+  'key' | 'partition' | 'timestamp' | 'headers' | 'ttl'
 >
 
 const known: KnownOptions<TransactionalSendOptions> = {
@@ -28,6 +30,7 @@ const known: KnownOptions<TransactionalSendOptions> = {
   partition: true,
   timestamp: true,
   headers: true,
+  ttl: true,
 }
 const noOptions: TransactionalSendOptions = {}
 
@@ -84,7 +87,7 @@ export class Collector {
     if (isLater(validation)) this.#checkLater(topic.name, validation)
     else checkValid(topic.name, validation)
     const record = new EncodedRecord(topic, value, options, this.#host.wallMs())
-    const sizeBytes = recordByteLength(record)
+    const sizeBytes = sizeOf(record)
     const most = maxBatchBytes - batchHeaderBytes
     if (sizeBytes > most) {
       throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${sizeBytes} of ${most} bytes`)

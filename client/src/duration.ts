@@ -22,6 +22,13 @@ export function durationMs(name: string, duration: Duration): number {
   )
 }
 
+/** In the largest unit that needs no fraction. */
+export function durationText(ms: number): string {
+  const whole = Object.entries(unitsMs).findLast(([, unitMs]) => ms % unitMs === 0)
+  const [unit, unitMs] = whole ?? ['ms', 1]
+  return `${ms / unitMs}${unit}`
+}
+
 function parse(text: unknown): number {
   if (typeof text !== 'string') return Number.NaN
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text)

@@ -1,6 +1,7 @@
 // The producer a program holds: values in, promises out. Checks and encodes a value when `send` is
 // called (send.ts), then gives the record to core/producer-core.ts, which batches, sends and retries
 // it. Order is that of the calls, also when a schema checks asynchronously.
+
 import type { Compression } from '@quorate/protocol'
 import {
   checkCompression,
@@ -9,13 +10,15 @@ import {
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { abortable } from './abort.ts'
+import type { CallSettings } from './admin-call.ts'
 import { invalid, shown, wholeNumber } from './arguments.ts'
+import { cancelDelayed } from './cancel.ts'
 import type { ProducerCore, ProducerSettings } from './core/producer-core.ts'
 import type { Duration } from './duration.ts'
 import { durationMs } from './duration.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions, endingSignal } from './options.ts'
-import type { SendOptions, SendResult } from './send.ts'
+import type { DelayedSendOptions, DelayedSendResult, SendOptions, SendResult } from './send.ts'
 import { abortReason, checkSendOptions, Send } from './send.ts'
 import type { Topic } from './topic.ts'
 import { checkOneTopic, isLater, issuesText } from './topic.ts'
@@ -76,17 +79,30 @@ export class Producer implements AsyncDisposable {
     return this.#core.bufferedBytes
   }
 
+  // The plain form stands last, where `ReturnType` looks. `Result` lets a stand-in for that form alone pass
+  // for both: the compiler does not compare type parameters of overloads.
+  /** With `delay`: resolves when the record is on the disks of a quorum, where it waits for its time. */
+  send<Input, Result extends DelayedSendResult = DelayedSendResult>(
+    topic: Topic<Input, unknown>,
+    value: NoInfer<Input>,
+    options: DelayedSendOptions,
+  ): Promise<NoInfer<Result>>
   /**
    * Resolves when the record is on the disks of a quorum. Rejects with a QuorateError whose
    * `outcome` says whether the record may be in the log all the same: retrying after `unknown` may
-   * store it twice.
+   * store it twice, unless it has an `idempotencyKey`.
    */
   send<Input>(
     topic: Topic<Input, unknown>,
     value: NoInfer<Input>,
+    options?: SendOptions,
+  ): Promise<SendResult>
+  send<Input>(
+    topic: Topic<Input, unknown>,
+    value: Input,
     options: SendOptions = {},
-  ): Promise<SendResult> {
-    return new Promise<SendResult>((resolve, reject) => {
+  ): Promise<SendResult | DelayedSendResult> {
+    return new Promise((resolve, reject) => {
       if (topic !== this.#checked) checkOneTopic('send', topic)
       this.#checked = topic
       checkSendOptions(options)
@@ -100,6 +116,14 @@ export class Producer implements AsyncDisposable {
       if (later || this.#admission !== undefined) this.#admitLater(send, validation)
       else send.start(this.#core)
     })
+  }
+
+  /**
+   * True: nobody will ever see the delayed record. False: it has been delivered, or there is none. May be
+   * repeated, from any process; a partition remembers its last 100,000 for an hour, then it says false.
+   */
+  cancel(id: string, options: CallSettings = {}): Promise<boolean> {
+    return cancelDelayed(this.#core.cancellations, id, options)
   }
 
   /** Resolves when every record sent so far is settled, well or badly. */

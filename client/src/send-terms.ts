@@ -26,12 +26,11 @@ export function sendTerms(options: TermOptions, payload: Payload): SendTerms | u
   return {
     delay: isGiven(delay) ? delayOf(delay) : undefined,
     idempotency: isGiven(idempotencyKey) ? idempotencyHashes(idempotencyKey, payload) : undefined,
-    ttlMs: ttlMsOf(ttl),
+    ttlMs: isGiven(ttl) ? ttlMsOf(ttl) : undefined,
   }
 }
 
-export function ttlMsOf(ttl: Duration | undefined): number | undefined {
-  if (!isGiven(ttl)) return undefined
+function ttlMsOf(ttl: Duration): number {
   const ttlMs = durationMs('ttl', ttl)
   if (ttlMs > 0) return ttlMs
   throw invalid('ttl is 0, so nobody would get the record; without ttl it never expires')

@@ -1,14 +1,18 @@
 // One call of `send`: the encoded record, and the way back to the promise. Its bytes are taken when
 // the call is made, so that changing the value afterwards changes nothing. Made in producer.ts,
 // held by core/producer-core.ts until it is settled.
+
 import type { QuorateError, RecordHeader } from '@quorate/protocol'
 import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'
 import { takeBytes } from './bytes.ts'
 import { givesNewMemory } from './codec.ts'
-import type { Entry, PendingRecord } from './core/batch.ts'
+import type { Entry, PendingRecord, SendTerms, TopicReceipt } from './core/batch.ts'
 import type { ProducerCore } from './core/producer-core.ts'
+import { delayedId } from './delayed-id.ts'
+import type { Duration } from './duration.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions } from './options.ts'
+import { sendTerms } from './send-terms.ts'
 import type { Key, Topic } from './topic.ts'
 
 export interface SendOptions {
@@ -20,6 +24,18 @@ export interface SendOptions {
   readonly timestamp?: Date | number
   readonly headers?: Readonly<Record<string, string | Uint8Array>>
   /**
+   * Stored once for each key, whichever process sends it: a repetition resolves with the first place and
+   * `duplicate: true`, another value is QUORATE_IDEMPOTENCY_MISMATCH. The record's partition remembers it
+   * for the topic's `idempotencyWindow`, from the first send or the end of its delay; repetitions do not
+   * extend that.
+   */
+  readonly idempotencyKey?: string
+  /**
+   * Not delivered when it is older, counted from the send or the end of its delay. Default: it never
+   * expires.
+   */
+  readonly ttl?: Duration
+  /**
    * Gives the call up: it rejects with the signal's reason. If that is an object, its `outcome` says
    * what became of the record: `'not-applied'` when it was taken back, `'unknown'` when it is in a
    * batch that may still be stored.
@@ -29,18 +45,37 @@ export interface SendOptions {
 
 export interface SendResult {
   readonly partition: number
-  /** -1 if the record is in the log and its offset is not known any more. */
+  /** -1 if the record is in the log and its offset is not known any more, or it repeats a delayed one. */
   readonly offset: number
   /** An earlier `send` with the same idempotency key had stored the record. */
   readonly duplicate: boolean
 }
 
-const known: KnownOptions<SendOptions> = {
+export interface DelayedSendOptions extends SendOptions {
+  /**
+   * For how long, or until when by the cluster's clock, nobody sees the record. At most the topic's
+   * retention; a Date that has passed means now.
+   */
+  readonly delay: Duration | Date
+}
+
+export interface DelayedSendResult {
+  /** For `producer.cancel`. Never looks like the `id` of a message. */
+  readonly id: string
+  readonly deliverAt: Date
+  /** An earlier `send` with the same idempotency key had stored the record. */
+  readonly duplicate: boolean
+}
+
+const known: KnownOptions<DelayedSendOptions> = {
   key: true,
   partition: true,
   timestamp: true,
   headers: true,
   signal: true,
+  delay: true,
+  idempotencyKey: true,
+  ttl: true,
 }
 const noHeaders: readonly RecordHeader[] = []
 
@@ -51,6 +86,7 @@ export class EncodedRecord {
   readonly headers: readonly RecordHeader[]
   readonly timestampMs: number
   readonly partition: number | undefined
+  readonly terms: SendTerms | undefined
 
   constructor(topic: Topic<never, unknown>, value: unknown, options: SendOptions, nowMs: number) {
     const { partition, timestamp, headers } = options
@@ -60,11 +96,12 @@ export class EncodedRecord {
     this.headers = isGiven(headers) ? headerList(headers) : noHeaders
     this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
     this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
+    this.terms = sendTerms(options, this)
   }
 }
 
 export class Send extends EncodedRecord implements PendingRecord {
-  readonly #resolve: (result: SendResult) => void
+  readonly #resolve: (result: SendResult | DelayedSendResult) => void
   readonly #reject: (error: unknown) => void
   readonly #signal: AbortSignal | undefined
   #core: ProducerCore | undefined
@@ -76,7 +113,7 @@ export class Send extends EncodedRecord implements PendingRecord {
     value: unknown,
     options: SendOptions,
     nowMs: number,
-    resolve: (result: SendResult) => void,
+    resolve: (result: SendResult | DelayedSendResult) => void,
     reject: (error: unknown) => void,
   ) {
     super(topic, value, options, nowMs)
@@ -92,9 +129,26 @@ export class Send extends EncodedRecord implements PendingRecord {
     this.#entry = core.send(this)
   }
 
-  settled(error: QuorateError | undefined, partition: number, offset: number): void {
+  settled(
+    error: QuorateError | undefined,
+    partition: number,
+    offset: number,
+    receipt?: TopicReceipt,
+  ): void {
     if (error !== undefined) this.fail(error)
-    else if (this.#end()) this.#resolve({ partition, offset, duplicate: false })
+    else if (this.#end()) this.#resolve(this.#result(partition, offset, receipt))
+  }
+
+  #result(
+    partition: number,
+    offset: number,
+    receipt: TopicReceipt | undefined,
+  ): SendResult | DelayedSendResult {
+    if (receipt === undefined) return { partition, offset, duplicate: false }
+    const { topicId, number, dueMs, duplicate } = receipt
+    if (this.terms?.delay === undefined) return { partition, offset, duplicate }
+    const id = delayedId({ topic: this.topic, topicId, partition, number })
+    return { id, deliverAt: new Date(dueMs), duplicate }
   }
 
   fail(error: unknown): void {

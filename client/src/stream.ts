@@ -1,5 +1,6 @@
 // Records of a topic as an AsyncIterable, without a group. Takes batches from core/reader.ts when
 // the loop asks for a record, decodes and checks them one by one, and ends with the first error.
+
 import { isMap } from 'node:util/types'
 import type { DecodedRecord } from '@quorate/protocol'
 import { decodeBatch, QuorateError } from '@quorate/protocol'
@@ -7,6 +8,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'
 import { takeBytes } from './bytes.ts'
 import type { ClientCore } from './core/client-core.ts'
+import { ExpiryFilter } from './core/expiry-filter.ts'
 import type { FetchedBatch } from './core/partition-reader.ts'
 import { PatternReader } from './core/pattern-reader.ts'
 import type { BatchSource, ReaderListener, ReaderSettings } from './core/reader-settings.ts'
@@ -68,6 +70,7 @@ export class RecordStream<Value>
   readonly #topic: Topic<never, Value>
   readonly #reader: BatchSource
   readonly #key: Uint8Array | undefined
+  readonly #expiry: ExpiryFilter
   readonly #signal: AbortSignal | undefined
   readonly #gone: () => void
   readonly #waiters: Waiter<Value>[] = []
@@ -94,6 +97,7 @@ export class RecordStream<Value>
     this.#signal = signal
     this.#gone = () => gone(this)
     this.#key = settings.key
+    this.#expiry = new ExpiryFilter(core, () => this.#pump())
     const listener: ReaderListener = {
       started: () => this.#start(),
       ready: () => this.#pump(),
@@ -181,6 +185,7 @@ export class RecordStream<Value>
         continue
       }
       const record = this.#take()
+      if (record === 'later') return
       if (record !== undefined) this.#give(record)
       else if (this.#reader.ended && !this.#ended) this.#end()
       else return
@@ -194,12 +199,15 @@ export class RecordStream<Value>
     else waiter.reject(error.thrown)
   }
 
-  #take(): DecodedRecord | undefined {
+  #take(): DecodedRecord | 'later' | undefined {
     for (;;) {
       const record = this.#records[this.#next]
       if (record !== undefined) {
+        const passes =
+          this.#isWanted(record) && this.#expiry.passes(this.#batch!.topic, record.headers)
+        if (passes === undefined) return 'later'
         this.#next += 1
-        if (this.#isWanted(record)) return record
+        if (passes) return record
         continue
       }
       const batch = this.#reader.take()

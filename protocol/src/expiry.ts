@@ -12,7 +12,7 @@ export const neverMs: number = Number.POSITIVE_INFINITY
 const encoder = new TextEncoder()
 
 /** In place of one that was passed on from another record. */
-export function withExpiry(record: RecordInput, expiryMs: number): RecordInput {
+export function withExpiry(record: RecordInput, expiryMs: number): Required<RecordInput> {
   const { key, value, timestampMs } = record
   const digits = String(Math.min(Math.ceil(expiryMs), Number.MAX_SAFE_INTEGER))
   const headers = (record.headers ?? []).filter((header) => header.key !== expiryHeader)

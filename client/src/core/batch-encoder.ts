@@ -3,23 +3,26 @@
 import type { Compression } from '@quorate/protocol'
 import { encodeBatch, QuorateError } from '@quorate/protocol'
 import type { Batch, Gathering } from './batch.ts'
+import { bundleBytes, needsBundle } from './bundle.ts'
 import type { Lane, Numbering } from './lane.ts'
+import { type Moment, timed } from './timed-record.ts'
 
-/** Throws QuorateError when the records make no valid batch. */
+/** Throws QuorateError when the records make no valid batch. `moment`: if any of them has terms. */
 export function formBatch(
   lane: Lane,
   numbering: Numbering,
   gathering: Gathering,
   compression: Compression,
+  moment: Moment | undefined,
 ): Batch {
   const { entries } = gathering
-  const records = entries.map((entry) => entry.record)
   const fields = {
     producerId: numbering.producerId,
     producerEpoch: numbering.epoch,
     baseSequence: numbering.nextSequence,
   }
   const encode = (): Uint8Array => {
+    const records = entries.map((entry) => (moment ? timed(entry, moment) : entry).record)
     try {
       return encodeBatch(records, { ...fields, compression })
     } catch (error) {
@@ -28,13 +31,15 @@ export function formBatch(
       return encodeBatch(records, fields)
     }
   }
-  const bytes = encode()
+  const isBundle = moment !== undefined && entries.some(needsBundle)
+  const bytes = isBundle ? bundleBytes(entries, { ...fields, compression }, moment) : encode()
   for (const entry of entries) entry.state = 'sent'
   return {
     topicId: lane.topicId,
     partition: lane.partition,
     entries,
     bytes,
+    bundledMs: isBundle ? moment.clusterMs : undefined,
     deadlineMs: entries[0]!.deadlineMs,
     firstSentMs: Number.POSITIVE_INFINITY,
     attempts: 0,

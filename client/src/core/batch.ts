@@ -1,13 +1,18 @@
 // Records on their way: one record as the producer holds it, records gathering for a batch, and the
 // encoded batch with what is known about its attempts. Data only. Gathered in lane.ts, sent and
 // settled in delivery.ts.
-import type { BundledRecord, QuorateError, RecordHeader, RecordInput } from '@quorate/protocol'
+import type { BundledRecord, QuorateError, Receipt, RecordHeader, RecordInput } from '@quorate/protocol'
 import { batchHeaderBytes } from '@quorate/protocol'
 import type { Watched } from './silence-watch.ts'
 
 /** What a send asks for beside being stored. */
 export interface SendTerms extends Omit<BundledRecord, 'batch'> {
   readonly ttlMs?: number | undefined
+}
+
+/** Of a record that travelled in a bundle. */
+export interface TopicReceipt extends Receipt {
+  readonly topicId: number
 }
 
 export interface PendingRecord extends RecordInput {
@@ -18,8 +23,9 @@ export interface PendingRecord extends RecordInput {
   readonly timestampMs: number
   /** Given by the caller; overrides the key. */
   readonly partition: number | undefined
+  readonly terms?: SendTerms | undefined
   /** Called exactly once, unless the record is cancelled. `offset` is -1 when nobody knows it. */
-  settled(error: QuorateError | undefined, partition: number, offset: number): void
+  settled(error: QuorateError | undefined, partition: number, offset: number, receipt?: TopicReceipt): void
 }
 
 /** A record inside the producer. */
@@ -27,6 +33,8 @@ export interface Entry {
   readonly record: PendingRecord
   /** Upper bound of its bytes in a batch; what the buffer is charged. */
   readonly sizeBytes: number
+  /** When a record with a time to live was sent; 0 for others. */
+  readonly calledMs: number
   deadlineMs: number
   /** `queued` records can be taken back; `sent` ones are in an encoded batch. */
   state: 'waiting' | 'queued' | 'sent' | 'settled'
@@ -48,12 +56,14 @@ export interface Gathering {
   readonly sinceMs: number
   /** Flushed: does not wait for linger. */
   due: boolean
+  /** What may join it while it is open; `delayed` is a bundle with a delayed record. */
+  kind: 'batch' | 'bundle' | 'delayed'
 }
 
 export function newGathering(nowMs: number, entries: Entry[] = []): Gathering {
   let sizeBytes = batchHeaderBytes
   for (const entry of entries) sizeBytes += entry.sizeBytes
-  return { entries, sizeBytes, sinceMs: nowMs, due: false }
+  return { entries, sizeBytes, sinceMs: nowMs, due: false, kind: 'batch' }
 }
 
 /** A write request that is out. */
@@ -67,6 +77,8 @@ export interface Batch {
   readonly entries: readonly Entry[]
   /** Sent as they are with every attempt. */
   readonly bytes: Uint8Array
+  /** Of a bundle: when it was made, by the cluster's clock. */
+  readonly bundledMs?: number | undefined
   readonly deadlineMs: number
   /** Infinite before. */
   firstSentMs: number

@@ -93,7 +93,8 @@ export class ClientCore {
   }
 
   producer(settings: ProducerSettings): ProducerCore {
-    const producer: ProducerCore = new ProducerCore(this.#parts, this.#calls, settings, () => {
+    const parts = { ...this.#parts, clock: this.clock, line: this.line }
+    const producer: ProducerCore = new ProducerCore(parts, this.#calls, settings, () => {
       this.#producers.delete(producer)
     })
     this.#producers.add(producer)

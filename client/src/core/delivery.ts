@@ -12,13 +12,15 @@ import {
   QuorateError,
 } from '@quorate/protocol'
 import type { LinkMessage, RequestFailure } from '../link.ts'
-import type { Attempt, Batch, Entry, Gathering } from './batch.ts'
-import { formBatch } from './batch-encoder.ts'
+import type { Attempt, Batch, Entry } from './batch.ts'
+import { type FormerParts, formNext } from './batch-former.ts'
+import type { ClockGate } from './clock-gate.ts'
 import type { Connections } from './connections.ts'
 import type { Environment } from './environment.ts'
 import type { Identity } from './identity.ts'
 import type { Lane } from './lane.ts'
 import { Outbox } from './outbox.ts'
+import type { BundleAnswer } from './receipts.ts'
 import { RequestGate } from './request-gate.ts'
 import type { Routing } from './routing.ts'
 import type { SilenceWatch } from './silence-watch.ts'
@@ -40,6 +42,8 @@ export interface DeliveryListener {
     partition: number,
     offset: number,
   ): void
+  /** These were a bundle, and the leader has taken it. */
+  answered(entries: readonly Entry[], answer: BundleAnswer): void
 }
 
 /** What the core gives to its producers and readers. */
@@ -56,12 +60,14 @@ export class Delivery {
   readonly #options: DeliveryOptions
   readonly #listener: DeliveryListener
   readonly #lanes = new Map<Batch, Lane>()
+  readonly #former: FormerParts
   readonly #gate: RequestGate
   #closed = false
 
   constructor(
     parts: CoreParts,
     identity: Identity,
+    clock: ClockGate,
     options: DeliveryOptions,
     listener: DeliveryListener,
   ) {
@@ -69,7 +75,9 @@ export class Delivery {
     this.#identity = identity
     this.#options = options
     this.#listener = listener
-    this.#gate = new RequestGate(parts.environment.limits.requestsPerNode)
+    const { environment } = parts
+    this.#former = { environment, identity, clock, compression: options.compression, listener }
+    this.#gate = new RequestGate(environment.limits.requestsPerNode)
   }
 
   /** Sends what these lanes may send now; asks for whatever the others lack. */
@@ -131,9 +139,11 @@ export class Delivery {
     if (this.#giveUpOld(lane, batches, nowMs)) return
     const { batchesInFlight } = this.#parts.environment.limits
     while (lane.inFlight.length < batchesInFlight && this.#mayForm(lane, address, nowMs)) {
-      const batch = this.#form(lane)
+      const batch = formNext(this.#former, lane, nowMs)
       if (batch === undefined) break
-      if (batch !== 'nothing') batches.push(batch)
+      if (batch === 'nothing') continue
+      this.#lanes.set(batch, lane)
+      batches.push(batch)
     }
     outbox.add(address, batches)
   }
@@ -182,46 +192,6 @@ export class Delivery {
     return this.#gate.admits(address, lane)
   }
 
-  /** `undefined`: no producer id yet, or the lane has to renumber first. */
-  #form(lane: Lane): Batch | 'nothing' | undefined {
-    if (lane.numbering === undefined) {
-      const producerId = this.#identity.get()
-      lane.lastError = this.#identity.lastError
-      if (producerId === undefined) return undefined
-      lane.numbering = { producerId, epoch: 0, nextSequence: 0 }
-    }
-    const gathering = lane.takeNext()!
-    const { lastSequence } = this.#parts.environment.limits
-    if (lane.needsEpochFor(gathering.entries.length, lastSequence)) {
-      lane.queue.unshift(gathering)
-      // Once nothing is in flight the next epoch starts at 0 again.
-      lane.renumbering = lane.inFlight.length === 0
-      if (lane.renumbering) this.#listener.wake(lane)
-      return undefined
-    }
-    this.#listener.formed(lane)
-    return this.#encode(lane, gathering)
-  }
-
-  #encode(lane: Lane, gathering: Gathering): Batch | 'nothing' {
-    const { numbering } = lane
-    try {
-      const batch = formBatch(lane, numbering!, gathering, this.#options.compression)
-      numbering!.nextSequence += gathering.entries.length
-      lane.inFlight.push(batch)
-      this.#lanes.set(batch, lane)
-      return batch
-    } catch (error) {
-      const outcome = 'not-applied' as const
-      const refused =
-        error instanceof QuorateError
-          ? error
-          : new QuorateError('QUORATE_INTERNAL', String(error), { cause: error, outcome })
-      this.#listener.settled(gathering.entries, refused, lane.partition, -1)
-      return 'nothing'
-    }
-  }
-
   /** False while attempts are out that decide what may be sent again. */
   #renumber(lane: Lane, nowMs: number): boolean {
     const spent = lane.numbering
@@ -259,8 +229,9 @@ export class Delivery {
     this.#gate.begin(address)
     silence.watch(attempt)
     const payload = encodeWriteRequest(
-      batches.map(({ topicId, partition, bytes }) => {
-        return { topicId, partition, batch: chunksOf(bytes) }
+      batches.map(({ topicId, partition, bytes, bundledMs }) => {
+        const item = { topicId, partition, batch: chunksOf(bytes) }
+        return bundledMs === undefined ? item : { ...item, bundle: true }
       }),
     )
     const subject = apiSubject('write')
@@ -320,7 +291,9 @@ export class Delivery {
       this.#remove(lane, batch)
       lane.backoff.reset()
       lane.lastError = undefined
-      this.#listener.settled(batch.entries, undefined, batch.partition, result.offset)
+      const { entries, partition, bundledMs: madeMs } = batch
+      if (madeMs === undefined) this.#listener.settled(entries, undefined, partition, result.offset)
+      else this.#listener.answered(entries, { lane, result: result.bundle, madeMs })
       return
     }
     if (errorByCode(result.error).outcome !== 'not-applied') batch.uncertain = true

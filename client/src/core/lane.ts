@@ -5,6 +5,7 @@ import type { TimerHandle } from '@quorate/actors'
 import type { Backoff } from './backoff.ts'
 import type { Batch, Entry, Gathering } from './batch.ts'
 import { newGathering } from './batch.ts'
+import { fitsBundle, isDelayed, needsBundle } from './bundle.ts'
 
 export interface Numbering {
   readonly producerId: number
@@ -55,16 +56,18 @@ export class Lane {
     return this.inFlight.length === 0 && this.queue.length === 0 && this.open === undefined
   }
 
-  /** Whether a record of this size would have to wait for the next batch. */
-  isFullFor(sizeBytes: number, maxBatchBytes: number): boolean {
-    return this.open !== undefined && this.open.sizeBytes + sizeBytes > maxBatchBytes
+  /** Whether the record would have to wait for the next batch. */
+  isFullFor(entry: Entry, maxBatchBytes: number): boolean {
+    const { open } = this
+    if (open === undefined) return false
+    if (open.kind !== 'batch') return !fitsBundle(open, entry, maxBatchBytes)
+    return open.sizeBytes + entry.sizeBytes > maxBatchBytes || needsBundle(entry)
   }
 
   append(entry: Entry, nowMs: number, maxBatchBytes: number, gatherMs: number): void {
     let { open } = this
     if (open !== undefined) {
-      const full = open.sizeBytes + entry.sizeBytes > maxBatchBytes
-      if (full || nowMs - open.sinceMs >= gatherMs) {
+      if (this.isFullFor(entry, maxBatchBytes) || nowMs - open.sinceMs >= gatherMs) {
         this.queue.push(open)
         open = undefined
       }
@@ -75,6 +78,9 @@ export class Lane {
     }
     open.entries.push(entry)
     open.sizeBytes += entry.sizeBytes
+    if (needsBundle(entry) && open.kind !== 'delayed') {
+ open.kind = isDelayed(entry) ? 'delayed' : 'bundle'
+}
   }
 
   /** True when the open gathering is large enough to go beside batches in flight. */

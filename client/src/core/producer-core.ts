@@ -3,34 +3,30 @@
 // per turn all woken lanes go to delivery.ts. Watches the delivery deadline. The call before it is
 // producer.ts.
 import type { TimerHandle } from '@quorate/actors'
-import type { Compression } from '@quorate/protocol'
-import { batchHeaderBytes, maxBatchBytes, QuorateError, recordByteLength } from '@quorate/protocol'
+import { QuorateError } from '@quorate/protocol'
 import { Backoff } from './backoff.ts'
 import type { Entry, PendingRecord } from './batch.ts'
 import { BufferSpace } from './buffer-space.ts'
 import type { Calls } from './calls.ts'
-import type { CoreParts } from './delivery.ts'
+import { Cancellations } from './cancellations.ts'
+import { ClockGate } from './clock-gate.ts'
 import { Delivery } from './delivery.ts'
 import { FlushSpans } from './flush-spans.ts'
 import { Identity } from './identity.ts'
 import { Lane } from './lane.ts'
 import { missedDeadline, obstacleOf } from './missed-deadline.ts'
+import type { ProducerParts, ProducerSettings } from './producer-settings.ts'
 import { ProducerTopic } from './producer-topic.ts'
+import { settleByReceipts } from './receipts.ts'
+import { sendRefusal, sizeOf } from './record-size.ts'
 import type { TopicRoute } from './routing.ts'
 import { WaitingSends } from './waiting-sends.ts'
 
-export interface ProducerSettings {
-  readonly lingerMs: number
-  readonly deliveryTimeoutMs: number
-  readonly compression: Compression
-  readonly maxBatchBytes: number
-  readonly maxBufferedBytes: number
-  /** How long a send may wait for its place in the buffer. Default: without end. */
-  readonly bufferTimeoutMs?: number
-}
+export type { ProducerSettings }
 
 export class ProducerCore {
-  readonly #parts: CoreParts
+  readonly cancellations: Cancellations
+  readonly #parts: ProducerParts
   readonly #settings: ProducerSettings
   readonly #identity: Identity
   readonly #delivery: Delivery
@@ -48,7 +44,7 @@ export class ProducerCore {
   readonly #gone: () => void
 
   /** `gone` is called once, when the producer has ended. */
-  constructor(parts: CoreParts, calls: Calls, settings: ProducerSettings, gone: () => void) {
+  constructor(parts: ProducerParts, calls: Calls, settings: ProducerSettings, gone: () => void) {
     this.#parts = parts
     this.#settings = settings
     this.#gone = gone
@@ -60,12 +56,20 @@ export class ProducerCore {
       this.#settle(late, error, -1, -1)
     })
     this.#identity = new Identity(parts.environment, calls, () => this.wakeAll())
-    this.#delivery = new Delivery(parts, this.#identity, settings, {
+    this.cancellations = new Cancellations(parts, this.#spans)
+    const clock = new ClockGate(parts.environment, parts.clock, () => this.wakeAll())
+    this.#delivery = new Delivery(parts, this.#identity, clock, settings, {
       wake: (lane) => this.#wake(lane),
       formed: (lane) => this.#topics.get(lane.topic)?.leave(lane),
       settled: (entries, error, partition, offset) => {
         if (error === undefined) this.#acknowledgedMs = parts.environment.host.monotonicMs()
         this.#settle(entries, error, partition, offset)
+      },
+      answered: (entries, answer) => {
+        this.#acknowledgedMs = parts.environment.host.monotonicMs()
+        this.#release(entries)
+        settleByReceipts(entries, answer)
+        this.#afterRelease()
       },
     })
   }
@@ -84,15 +88,17 @@ export class ProducerCore {
    * handle for `cancel`; a refused record has none.
    */
   send(record: PendingRecord): Entry | undefined {
-    const sizeBytes = recordByteLength(record)
-    const refused = this.#closed ?? this.#refusal(sizeBytes)
+    const { host, limits } = this.#parts.environment
+    const sizeBytes = sizeOf(record)
+    const refused = this.#closed ?? sendRefusal(sizeBytes, this.#waiting.length, limits)
     if (refused !== undefined) {
       record.settled(refused, -1, -1)
       return undefined
     }
-    const span = this.#spans.current
-    span.unsettled += 1
-    const entry: Entry = { record, sizeBytes, deadlineMs: 0, state: 'waiting', group: span }
+    const group = this.#spans.current
+    group.unsettled += 1
+    const calledMs = record.terms?.ttlMs === undefined ? 0 : host.monotonicMs()
+    const entry: Entry = { record, sizeBytes, calledMs, deadlineMs: 0, state: 'waiting', group }
     if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#waiting.push(entry)
     else this.#admit(entry)
     return entry
@@ -121,6 +127,7 @@ export class ProducerCore {
   /** Takes no more records, settles those it has, then ends. */
   close(done: () => void): void {
     this.#closed ??= new QuorateError('QUORATE_CLOSED', 'producer')
+    this.cancellations.close()
     this.flush(() => {
       this.destroy()
       done()
@@ -142,6 +149,7 @@ export class ProducerCore {
     const waiting = this.#waiting.clear()
     for (const name of [...this.#topics.keys()]) this.topicFailed(name, error)
     this.#settle(waiting, error, -1, -1)
+    this.cancellations.destroy()
     this.#gone()
   }
 
@@ -189,16 +197,6 @@ export class ProducerCore {
       this.#endLane(lane, error, true)
     }
     this.#settle([...topic.parked], error, -1, -1)
-  }
-
-  #refusal(sizeBytes: number): QuorateError | undefined {
-    const most = maxBatchBytes - batchHeaderBytes
-    if (sizeBytes > most) {
-      return new QuorateError('QUORATE_RECORD_TOO_LARGE', `${sizeBytes} of ${most} bytes`)
-    }
-    const { waitingSends } = this.#parts.environment.limits
-    if (this.#waiting.length < waitingSends) return undefined
-    return new QuorateError('QUORATE_OVERLOADED', `${waitingSends} sends wait for buffer space`)
   }
 
   #admit(entry: Entry): void {

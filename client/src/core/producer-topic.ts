@@ -44,11 +44,14 @@ export class ProducerTopic {
   /** `undefined` for a partition that does not exist. Only with lanes. */
   laneFor(entry: Entry, maxBatchBytes: number): Lane | undefined {
     const lanes = this.#lanes!
-    const { partition, key } = entry.record
+    const { partition, key, terms } = entry.record
     if (partition !== undefined) return lanes[partition]
     if (key !== null) return lanes[partitionForKey(key, lanes.length)]
+    // Every sender of an idempotency key must come to the partition that remembers it.
+    const hash = terms?.idempotency?.key
+    if (hash !== undefined) return lanes[Number.parseInt(hash.slice(-8), 16) % lanes.length]
     const lane = lanes[this.#sticky]!
-    if (!lane.isFullFor(entry.sizeBytes, maxBatchBytes)) return lane
+    if (!lane.isFullFor(entry, maxBatchBytes)) return lane
     this.leave(lane)
     return lanes[this.#sticky]
   }

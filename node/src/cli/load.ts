@@ -21,6 +21,10 @@ export interface LoadSettings {
   readonly consumeOptions: string | undefined
   /** When the load began. */
   readonly startedMs: number
+  /** Its records cannot be looked up before they are due. */
+  readonly isDelayed?: boolean
+  /** Each line has an idempotency key, by its number. */
+  readonly isKeyed?: boolean
 }
 
 export class Load {
@@ -70,6 +74,9 @@ export class Load {
     if (this.#lastStored < first && unsure.length === 0) {
       return first === firstLine || (this.#ended && open.length === 0) ? [] : rest(first)
     }
+    if (this.#settings.isKeyed) {
+      return ["the same command within the topic's idempotency window: no line is stored twice"]
+    }
     return [
       ...(missing.length === 0 ? [] : [this.#withFile(keep(folder, `unsent-${topic}`, missing))]),
       ...(unsure.length === 0 ? [] : this.#lookUp(keep(folder, `unsure-${topic}`, unsure))),
@@ -80,6 +87,9 @@ export class Load {
   /** Lines that may be stored are compared with the topic. */
   #lookUp(file: string): string[] {
     const { topic, consumeOptions, startedMs } = this.#settings
+    if (this.#settings.isDelayed) {
+      return [`when they are due, look in the topic for the lines of ${file}, which may be stored`]
+    }
     if (consumeOptions === undefined) {
       return [
         `look in the topic for the lines of ${file}, which may be stored, and send what is missing`,

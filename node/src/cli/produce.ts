@@ -2,6 +2,7 @@
 // are on their way, within a bound. What is printed per record comes in the order of the lines. The
 // first line that fails ends it; what is stored then, and how to go on, is said. What a line means:
 // record-line.ts; next stop: sending.ts.
+import { lineTerms, type SendFlags } from './send-flags.ts'
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
@@ -20,7 +21,7 @@ import { shellWord } from './shell.ts'
 import { UsageError } from './usage-error.ts'
 import { type ClientOptions, interruption, withClient } from './with-client.ts'
 
-interface ProduceOptions extends ClientOptions, LineOptions {
+interface ProduceOptions extends ClientOptions, LineOptions, SendFlags {
   readonly file?: string
   readonly fromLine?: string
   readonly partition?: string
@@ -40,6 +41,9 @@ export async function runProduce(name: string, options: ProduceOptions): Promise
   const firstLine =
     optionalWholeNumber('--from-line', options.fromLine, 1, Number.MAX_SAFE_INTEGER) ?? 1
   const read = lineReader(options)
+  const terms = lineTerms(options)
+  const isDelayed = options.delay !== undefined
+  const isKeyed = options.idempotencyKey !== undefined
   const target = topic(name, { codec: 'bytes' })
   const input = await openInput(options.file)
   failWithoutReader()
@@ -55,7 +59,8 @@ export async function runProduce(name: string, options: ProduceOptions): Promise
       const { typed } = input
       const sending = new Sending(client.producer(), target, {
         ...{ topic: name, firstLine, consumeOptions, startedMs, perRecord, partition, typed },
-        progress: progressOf(input, perRecord),
+        ...{ terms, isDelayed, isKeyed },
+        progress: progressOf(input, perRecord || isDelayed),
       })
       sending.failed = () => input.stream.destroy()
       signal.addEventListener('abort', () => sending.interrupted())

@@ -35,6 +35,7 @@ export function createProgram(
   addServer(program)
   addTopic(program, server)
   addProduce(program, server)
+  addCancel(program, server)
   addConsume(program, server)
   addGroup(program, server)
   addDeadLetters(program, server)
@@ -167,8 +168,18 @@ function addProduce(program: Command, server: string): void {
     .option('--key-field <field>', 'lines are JSON objects, and this field is the key')
     .option('-H, --header <name=value>', 'a header of every record; may be given again', collect)
     .option('--partition <number>', 'send everything to this partition')
+    .option('--delay <duration>', 'deliver after e.g. 24h, or at 2026-12-18T09:00:00Z; prints ids')
+    .option('--idempotency-key <key>', 'names this input: sent again, no line is stored twice')
+    .option('--ttl <duration>', 'deliver no record that has been due for longer')
     .action(async (name, options) => (await import('./produce.ts')).runProduce(name, options))
   example(produce, "echo 'hello' | quorate produce orders -o json")
+}
+
+function addCancel(program: Command, server: string): void {
+  const cancel = client(program.command('cancel <id>'), server)
+    .description('take a delayed record back; fails when it is too late')
+    .action(async (id, options) => (await import('./cancel.ts')).runCancel(id, options))
+  example(cancel, 'quorate cancel reminders/2/h8841-1x9k2')
 }
 
 function addConsume(program: Command, server: string): void {

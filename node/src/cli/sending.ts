@@ -1,6 +1,7 @@
 // The records of `quorate produce` on their way: bounded in number and bytes, printed in the order of
 // their lines, and what is said at the end. Previous stop: produce.ts.
-import { type Producer, QuorateError, type SendResult, type Topic } from '@quorate/client'
+import type { LineTerms } from './send-flags.ts'
+import { type DelayedSendResult, type Producer, QuorateError, type SendResult, type Topic } from '@quorate/client'
 import { GuidedError } from './guided-error.ts'
 import { Load, type LoadSettings } from './load.ts'
 import { Output } from './output.ts'
@@ -15,6 +16,7 @@ export interface SendingSettings extends LoadSettings {
   /** Print a line per record. */
   readonly perRecord: boolean
   readonly partition: number | undefined
+  readonly terms?: ((line: number) => LineTerms) | undefined
   readonly progress: Progress
   /** Somebody types the lines: there is nothing to go on with. */
   readonly typed: boolean
@@ -32,6 +34,7 @@ export class Sending {
   readonly #output = new Output()
   #sent = 0
   #acknowledged = 0
+  #duplicates = 0
   #failed = 0
   #bytesInFlight = 0
   /** Settles when every line so far has been settled and printed. */
@@ -61,10 +64,12 @@ export class Sending {
     this.#load.passed(number)
     const bytes = line.byteLength
     this.#bytesInFlight += bytes
-    const { partition, perRecord, progress } = this.#settings
+    const { partition, perRecord, progress, terms, isDelayed } = this.#settings
     const place = partition === undefined ? options : { ...options, partition }
-    const result = this.#producer.send(this.#topic, value, place).then(
-      (stored) => {
+    const all = terms === undefined ? place : { ...place, ...terms(number) }
+    const result = this.#producer.send(this.#topic, value, all).then(
+      (stored: SendResult | DelayedSendResult) => {
+        if (stored.duplicate) this.#duplicates += 1
         this.#acknowledged += 1
         this.#load.stored(number)
         progress.add(bytes + 1)
@@ -83,7 +88,7 @@ export class Sending {
         return undefined
       },
     )
-    if (perRecord) this.#printed = this.#printed.then(async () => this.#print(await result))
+    if (perRecord || isDelayed) this.#printed = this.#printed.then(async () => this.#print(await result))
     else this.#printed = Promise.all([this.#printed, result]).then(() => {})
   }
 
@@ -107,13 +112,16 @@ export class Sending {
     await this.#printed
     await this.#output.flush()
     await this.#producer.close()
-    const { progress, perRecord, typed } = this.#settings
+    const { progress, perRecord, typed, isDelayed } = this.#settings
     progress.end()
     const count = `${this.#acknowledged} of ${this.#sent} records acknowledged`
     if (this.failure === undefined && !signal.aborted) {
       if (perRecord) return
       const records = this.#sent === 1 ? 'record' : 'records'
-      process.stdout.write(`${this.#sent} ${records} to ${this.#topic.name}\n`)
+      const known = this.#duplicates === 0 ? '' : `, ${this.#duplicates} stored before`
+      // Ids stand alone, for `id=$(quorate produce …)`.
+      const stream = isDelayed ? process.stderr : process.stdout
+      stream.write(`${this.#sent} ${records} to ${this.#topic.name}${known}\n`)
       return
     }
     const later = typed ? [] : this.#load.stepsToGoOn()
@@ -141,11 +149,14 @@ export class Sending {
     this.#wake = undefined
   }
 
-  #print(place: SendResult | undefined): Promise<void> | undefined {
-    if (place === undefined) return undefined
-    const { partition, offset } = place
-    const line = JSON.stringify({ topic: this.#topic.name, partition, offset })
-    return this.#output.add(Buffer.from(`${line}\n`))
+  #print(stored: SendResult | DelayedSendResult | undefined): Promise<void> | undefined {
+    return stored && this.#output.add(Buffer.from(`${this.#lineOf(stored)}\n`))
+  }
+
+  #lineOf(stored: SendResult | DelayedSendResult): string {
+    const { topic, perRecord, isKeyed } = this.#settings
+    if ('id' in stored && !perRecord) return stored.id
+    return JSON.stringify({ topic, ...stored, duplicate: isKeyed ? stored.duplicate : undefined })
   }
 }
 

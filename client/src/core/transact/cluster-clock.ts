@@ -69,6 +69,12 @@ export class ClusterClock {
     this.#isDoubted = true
   }
 
+  /** For uses in which nobody would refuse a wrong time. A clock that is in use never gets so old. */
+  doubtIfOld(): void {
+    const ageMs = this.#parts.environment.host.monotonicMs() - this.#readMs
+    if (ageMs >= 2 * transactLimits.clockAgeMs) this.doubt()
+  }
+
   readonly #draw = (): number =>
     this.#parts.environment.random.integer('client/transaction-id', 2 ** 32)
 
@@ -120,7 +126,7 @@ function refusal(cause: QuorateError | undefined): QuorateError {
   if (cause.code !== 'QUORATE_UNKNOWN_SUBJECT' && cause.code !== 'QUORATE_UNSUPPORTED') {
     return new QuorateError(cause.code, cause.detail, options)
   }
-  const what = 'transactions, half messages, delays and idempotency keys'
+  const what = 'transactions, half messages, delays, ttl and idempotency keys'
   return new QuorateError(
     'QUORATE_UNSUPPORTED',
     `${what} need a newer version on every node`,

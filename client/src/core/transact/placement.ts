@@ -1,6 +1,6 @@
 // Waits for all that the records of a transaction need before they can leave: the cluster's clock and the
 // routes of their topics, which a node may create for them. Previous stop: collector.ts; next: shares.ts.
-import { type Compression, QuorateError } from '@quorate/protocol'
+import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
 import type { CoreParts } from '../delivery.ts'
 import type { TopicRoute } from '../routing.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -97,11 +97,18 @@ export class Placement {
 
   #shares({ records, compression }: Waiter): Share[] | QuorateError {
     try {
-      return sharesOf(records, compression, this.#parts)
+      return sharesOf(records.map(this.#timed), compression, this.#parts)
     } catch (cause) {
       if (cause instanceof QuorateError) return cause
       return new QuorateError('QUORATE_INTERNAL', String(cause), { cause, ...notApplied })
     }
+  }
+
+  /** A time to live counts from when the transaction leaves. */
+  readonly #timed = (record: TransactionRecord): TransactionRecord => {
+    const ttlMs = record.terms?.ttlMs
+    if (ttlMs === undefined) return record
+    return { ...record, ...withExpiry(record, this.#clock.nowMs() + ttlMs) }
   }
 
   #ask({ missing }: Waiter): void {

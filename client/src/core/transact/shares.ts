@@ -21,7 +21,7 @@ import type { Target } from './submission.ts'
 
 export type TransactionRecord = Pick<
   PendingRecord,
-  'topic' | 'key' | 'value' | 'headers' | 'timestampMs' | 'partition'
+  'topic' | 'key' | 'value' | 'headers' | 'timestampMs' | 'partition' | 'terms'
 >
 
 /** What one partition gets. */
@@ -99,7 +99,12 @@ function encode(share: Share, compression: Compression): void {
 
 function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
   try {
-    return encodeBatch(records, { producerId: -1, producerEpoch: -1, baseSequence: -1, compression })
+    return encodeBatch(records, {
+      producerId: -1,
+      producerEpoch: -1,
+      baseSequence: -1,
+      compression,
+    })
   } catch (error) {
     // Bytes that do not compress can grow beyond the bound; plain they are within it.
     if (compression === 'none') throw error

@@ -14,9 +14,9 @@ interface OpenRecords {
   readonly leases: Leases
 }
 
-/** Reads no clock for a record without an expiry. */
+/** By the clock that clients are told, since log time may be far ahead of it. */
 export function isExpired(context: GroupContext, expiryMs: number): boolean {
-  return expiryMs !== neverMs && expiryMs <= context.logTimeMs()
+  return expiryMs !== neverMs && expiryMs <= context.calendarMs()
 }
 
 export function settleExpired({ writer, group, counts }: GroupContext, offset: number): void {

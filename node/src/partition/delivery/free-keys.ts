@@ -59,14 +59,15 @@ export class FreeKeys {
     }
     const next = needsIsolation(context.group.retry, failure) ? this.isolated : this.urgent
     const expiryMs = this.#window.expiryAt(this.#window.firstOf(key))
-    const pauseMs = Math.min(failure.timeMs, expiryMs) - context.logTimeMs()
+    const leftMs = expiryMs - context.calendarMs()
+    const pauseMs = Math.min(failure.timeMs - context.logTimeMs(), leftMs)
     if (pauseMs <= 0) {
       next.push(key)
       return
     }
     const untilMs = context.clock.monotonicMs() + pauseMs
     const at = firstThat(this.#pauses, (pause) => pause.untilMs <= untilMs)
-    this.#pauses.splice(at, 0, { key, untilMs, next: expiryMs < failure.timeMs ? undefined : next })
+    this.#pauses.splice(at, 0, { key, untilMs, next: pauseMs === leftMs ? undefined : next })
     context.wakeAt(untilMs)
   }
 
@@ -78,7 +79,7 @@ export class FreeKeys {
       }
       this.#pauses.pop()
       const { key, next } = pause
-      // Log time decides: a moment before its expiry the record would be tried again.
+      // The calendar decides: a moment before its expiry the record would be tried again.
       if (next === undefined) this.add(key, this.#window.offsetAt(this.#window.firstOf(key)))
       else next.push(key)
     }

@@ -31,6 +31,8 @@ export interface GroupContext {
   readonly clock: Clock
   readonly probe: NodeProbe
   logTimeMs(): number
+  /** The time that the nodes agree on. */
+  calendarMs(): number
   /** There may be something to hand out. */
   wake(): void
   wakeAt(monotonicMs: number): void

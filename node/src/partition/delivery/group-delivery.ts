@@ -104,6 +104,10 @@ export class GroupDelivery implements GroupContext, LedGroup {
     return this.#led.leadership.host.logTimeMs()
   }
 
+  calendarMs(): number {
+    return this.#led.leadership.host.calendarMs()
+  }
+
   wake(): void {
     if (!this.#closed) this.#roster.offer(this)
   }

@@ -1,0 +1,92 @@
+// Makes the next batch or bundle of a lane, once it has all that this takes: a producer id, sequences, and
+// for records with terms the cluster's clock, which older nodes do not tell. Until then everything behind
+// them waits too, so order is kept. Called by delivery.ts; next stop: batch-encoder.ts.
+import { type Compression, QuorateError } from '@quorate/protocol'
+import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
+import { formBatch } from './batch-encoder.ts'
+import type { ClockGate } from './clock-gate.ts'
+import type { DeliveryListener } from './delivery.ts'
+import type { Environment } from './environment.ts'
+import type { Identity } from './identity.ts'
+import type { Lane } from './lane.ts'
+import type { Moment } from './timed-record.ts'
+
+export interface FormerParts {
+  readonly environment: Environment
+  readonly identity: Identity
+  readonly clock: ClockGate
+  readonly compression: Compression
+  readonly listener: DeliveryListener
+}
+
+const hasTerms = ({ record }: Entry): boolean => record.terms !== undefined
+const expires = ({ record }: Entry): boolean => record.terms?.ttlMs !== undefined
+
+/** `undefined`: something is missing, and the lane is woken for it. `nothing`: records were refused. */
+export function formNext(
+  parts: FormerParts,
+  lane: Lane,
+  nowMs: number,
+): Batch | 'nothing' | undefined {
+  const { environment, identity, clock, listener } = parts
+  if (lane.numbering === undefined) {
+    const producerId = identity.get()
+    lane.lastError = identity.lastError
+    if (producerId === undefined) return undefined
+    lane.numbering = { producerId, epoch: 0, nextSequence: 0 }
+  }
+  const { entries } = lane.queue[0] ?? lane.open!
+  let moment: Moment | undefined
+  if (entries.some(hasTerms)) {
+    const clusterMs = entries.some(expires) ? clock.nowMs() : clock.roughMs()
+    if (clusterMs instanceof QuorateError) return refuseTerms(listener, lane, clusterMs)
+    if (clusterMs === undefined) {
+      lane.lastError = new Error('no node has told the time of the cluster')
+      return undefined
+    }
+    moment = { monotonicMs: nowMs, clusterMs }
+    if (lane.inFlight.length === 0) lane.lastError = undefined
+  }
+  const gathering = lane.takeNext()!
+  if (lane.needsEpochFor(entries.length, environment.limits.lastSequence)) {
+    lane.queue.unshift(gathering)
+    // Once nothing is in flight the next epoch starts at 0 again.
+    lane.renumbering = lane.inFlight.length === 0
+    if (lane.renumbering) listener.wake(lane)
+    return undefined
+  }
+  listener.formed(lane)
+  return encode(parts, lane, gathering, moment)
+}
+
+/** Plain records among them go on. */
+function refuseTerms(listener: DeliveryListener, lane: Lane, error: QuorateError): 'nothing' {
+  const { entries, sinceMs } = lane.takeNext()!
+  const plain = entries.filter((entry) => !hasTerms(entry))
+  if (plain.length > 0) lane.queue.unshift(newGathering(sinceMs, plain))
+  listener.settled(entries.filter(hasTerms), error, lane.partition, -1)
+  return 'nothing'
+}
+
+function encode(
+  { compression, listener }: FormerParts,
+  lane: Lane,
+  gathering: Gathering,
+  moment: Moment | undefined,
+): Batch | 'nothing' {
+  const numbering = lane.numbering!
+  try {
+    const batch = formBatch(lane, numbering, gathering, compression, moment)
+    numbering.nextSequence += gathering.entries.length
+    lane.inFlight.push(batch)
+    return batch
+  } catch (error) {
+    const outcome = 'not-applied' as const
+    const refused =
+      error instanceof QuorateError
+        ? error
+        : new QuorateError('QUORATE_INTERNAL', String(error), { cause: error, outcome })
+    listener.settled(gathering.entries, refused, lane.partition, -1)
+    return 'nothing'
+  }
+}

@@ -1,0 +1,70 @@
+// The calls of `cancel` of one producer, from the wait for the cluster's clock to the verdict. They count
+// among what a flush waits for, so closing does not cut one off. Previous stop: cancel.ts; next stop:
+// transact/transact-line.ts.
+import { QuorateError } from '@quorate/protocol'
+import type { DelayedName } from '../delayed-id.ts'
+import type { FlushSpans } from './flush-spans.ts'
+import type { ProducerParts } from './producer-settings.ts'
+import type { Submission } from './transact/submission.ts'
+
+/** True: nobody will see the record. */
+export type Cancelled = (result: boolean | QuorateError) => void
+
+export class Cancellations {
+  readonly #parts: ProducerParts
+  readonly #spans: FlushSpans
+  /** What ends each open call. */
+  readonly #open = new Set<() => void>()
+  #closed = false
+
+  constructor(parts: ProducerParts, spans: FlushSpans) {
+    this.#parts = parts
+    this.#spans = spans
+  }
+
+  /** Gives the function that gives the call up without calling `done`. */
+  add(
+    { number, ...target }: DelayedName,
+    timeoutMs: number | undefined,
+    done: Cancelled,
+  ): () => void {
+    const { clock, line, environment } = this.#parts
+    const untilMs =
+      environment.host.monotonicMs() + (timeoutMs ?? environment.limits.callDeadlineMs)
+    const span = this.#spans.current
+    let submission: Submission | undefined
+    const end = (result?: boolean | QuorateError): void => {
+      if (!this.#open.delete(cutOff)) return
+      if (submission !== undefined) line.withdraw(submission)
+      span.unsettled -= 1
+      if (result !== undefined) done(result)
+      this.#spans.release()
+    }
+    const cutOff = (): void => {
+      const outcome = submission && line.withdraw(submission) ? 'unknown' : 'not-applied'
+      end(new QuorateError('QUORATE_CLOSED', 'producer', { outcome }))
+    }
+    const submit = (): void => {
+      if (!this.#open.has(cutOff)) return
+      submission = line.submit(target, { kind: 'cancel', number }, untilMs, (result) => {
+        if (typeof result === 'string') end(result === 'aborted')
+        else end(result.code === 'QUORATE_UNKNOWN_TOPIC' ? false : result)
+      })
+    }
+    span.unsettled += 1
+    this.#open.add(cutOff)
+    if (this.#closed) cutOff()
+    else clock.whenKnown(untilMs, (error) => (error === undefined ? submit() : end(error)))
+    return () => end()
+  }
+
+  /** Takes no more. */
+  close(): void {
+    this.#closed = true
+  }
+
+  destroy(): void {
+    this.close()
+    for (const cutOff of this.#open) cutOff()
+  }
+}
