@@ -11,10 +11,13 @@ import { assemble } from './assemble.ts'
 
 const { values: options } = parseArgs({
   options: {
+    // Nodes, separated by commas.
     server: { type: 'string', default: 'nats://127.0.0.1:4222' },
+    // Where the lines come from, how many to send at least, and where they are gathered.
     folder: { type: 'string', default: join(import.meta.dirname, '../../node_modules') },
     lines: { type: 'string', default: '200000' },
     file: { type: 'string', default: join(mkdtempSync(join(tmpdir(), 'lines-')), 'lines.txt') },
+    // It must not be there yet.
     topic: { type: 'string', default: `log-lines-${Date.now()}` },
   },
 })

@@ -1,4 +1,4 @@
-// Public names of the Raft core. README.md holds the host's duties.
+// Public names of the Raft core. README.md and types.ts hold the host's duties.
 export type { ProgressInspection, RaftInspection, SnapshotInspection } from './inspect.ts'
 export { inspectRaft } from './inspect.ts'
 export { checkInvariants } from './invariants.ts'

@@ -1,5 +1,5 @@
 // Vocabulary of the Raft core: what goes into `step` and what comes out of it. The core is pure:
-// it holds no clock, no randomness and no IO of its own; README.md numbers the host's duties.
+// it holds no clock, no randomness and no IO of its own; the host's duties stand at each of them.
 // Paper: Ongaro & Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended);
 // thesis sections are cited where a rule comes from there.
 
@@ -24,7 +24,11 @@ export interface RaftEntry {
   readonly chain: Chain
   /** Bytes this entry takes in a message; counts against the in-flight limit. */
   readonly sizeBytes: number
-  /** In force as soon as the entry is in a log, and until the entry is truncated or followed by another. */
+  /**
+   * In force as soon as the entry is in a log, and until the entry is truncated or followed by
+   * another. The chain must cover it. Propose one only if `configurationProblem` finds none;
+   * `nextConfiguration` gives the next legal step. Make a learner voter when it has the whole log.
+   */
   readonly configuration?: Configuration
   /**
    * Damaged on this replica's disk and not repaired yet: only index and term are known, and of the
@@ -50,7 +54,10 @@ export interface Configuration {
   readonly learners?: readonly ReplicaId[]
 }
 
-/** State of the machine at a point of the log, with the configuration in force there. */
+/**
+ * State of the machine at a point of the log, with the configuration in force there. That of the
+ * log start is durable before the entries up to there go.
+ */
 export interface SnapshotPoint extends LogPoint {
   readonly configuration: Configuration
 }
@@ -79,7 +86,7 @@ export interface RaftOptions {
   readonly appendBytesMax: number
   /** Bytes of a snapshot in one message. Default 256 KiB. */
   readonly snapshotChunkBytes: number
-  /** A larger snapshot is not taken from a leader. Default 64 MiB. */
+  /** A larger snapshot is not taken from a leader, and named in `refusedSnapshot`. Default 64 MiB. */
   readonly snapshotBytesMax: number
   /** The host takes each chunk of a snapshot as it comes, and the core keeps none. Default false. */
   readonly streamSnapshots?: boolean
@@ -269,31 +276,54 @@ export interface Quarantine {
 }
 
 export type RaftInput<Entry extends RaftEntry> =
-  /** Time has passed; due when `deadlineMs(raft)` is reached. Earlier or more often is harmless. */
+  /**
+   * Time has passed; due when `deadlineMs(raft)` is reached. Earlier or more often is harmless. Ask
+   * for the deadline after each step. Give messages that are due first: a process that was paused
+   * would else judge its peers silent.
+   */
   | { readonly type: 'tick' }
+  /** For the replica it names, whoever sent it. Verify payload and chain of its entries first. */
   | { readonly type: 'message'; readonly from: ReplicaId; readonly message: RaftMessage<Entry> }
-  /** Leader only: consecutive entries from `lastIndex + 1` in the current term. */
+  /**
+   * Consecutive entries from `raft.log.lastIndex + 1` in `raft.term`. Only as leader, else `step`
+   * throws, and while nothing is `transferring`; the host bounds what is not committed. A proposal
+   * ends with `commit` at or above its index in the same leadership, else its outcome is unknown.
+   */
   | { readonly type: 'propose'; readonly entries: readonly Entry[] }
-  /** The persist request with this id, and all before it, are on disk (synced). */
+  /** The persist request with this id, and all before it, are on disk (synced). On a later turn. */
   | { readonly type: 'stored'; readonly id: number }
   /** Asks for a linearizable read position; answered by read-ready or read-refused. */
   | { readonly type: 'read'; readonly readId: number }
-  /** Hand leadership to this voter, or (0) to the most advanced one. */
+  /**
+   * Hand leadership to this voter, or (0) to the most advanced one. Given up after
+   * `electionTimeoutMaxMs`.
+   */
   | { readonly type: 'transfer'; readonly to: ReplicaId }
   /** The control connection to the node of the leader is gone and a reconnect was refused. */
   | { readonly type: 'leader-connection-lost'; readonly leader: ReplicaId }
-  /** No leader is known and this replica should be one: ask for pre-votes now. Else ignored. */
+  /**
+   * Asks a replica that knows no leader to try at once, and a candidate to repeat its requests;
+   * else ignored. Give the other replicas `patienceMs`.
+   */
   | { readonly type: 'campaign' }
-  /** Answer to read-entries: entries from `previous.index + 1` on, as stored. */
+  /**
+   * Answer to read-entries: at least one verified entry from `previous.index + 1` on; none on
+   * failure.
+   */
   | {
       readonly type: 'entries-read'
       readonly to: ReplicaId
       readonly previous: LogPoint
       readonly entries: readonly Entry[]
     }
-  /** Answer to read-entries: they are below this replica's log start, so a snapshot is needed. */
+  /**
+   * Answer to read-entries: the point before them is below the log start, so a snapshot is needed.
+   */
   | { readonly type: 'entries-gone'; readonly to: ReplicaId }
-  /** Answer to read-snapshot: bytes of the snapshot at log start, from `offset` on. */
+  /**
+   * Answer to read-snapshot: bytes of the snapshot at log start, from `offset` on. The same ones
+   * for the same point; those of the new snapshot if the log start has moved.
+   */
   | {
       readonly type: 'snapshot-read'
       readonly to: ReplicaId
@@ -304,17 +334,29 @@ export type RaftInput<Entry extends RaftEntry> =
     }
   /** The snapshot of a snapshot-received is sound: the log starts from there. */
   | { readonly type: 'install'; readonly snapshot: SnapshotPoint }
-  /** Entries at or below this index may leave the core's memory (they are readable by the host). */
+  /**
+   * Entries at or below this index may leave the core's memory (they are readable by the host).
+   * Give it every few hundred entries that machine and disk have taken over, and leave a tail for
+   * peers.
+   */
   | { readonly type: 'release'; readonly index: number }
-  /** The list of holes has changed: damage was found, or repaired. See RaftRestore. */
+  /**
+   * The list of holes has changed: damage was found, or repaired. See RaftRestore. Fetch missing
+   * entries from any peer; the first ones of a hole alone when nobody has the others. Watch
+   * `waitsFor`: the voters without whom a hole cannot be decided.
+   */
   | {
       readonly type: 'holes'
       readonly cleanThrough: number
       readonly undecided: readonly number[]
     }
-  /** Missing entries that are readable again, verified against term and chain. */
+  /** Missing entries that are readable again, verified against term and chain. Before `holes`. */
   | { readonly type: 'repaired'; readonly entries: readonly Entry[] }
-  /** Gone for good: nobody will ever speak for them again. Adds to those named before (duty 41). */
+  /**
+   * Gone for good: whoever claims to be one is refused for ever, or it lost its vote and another
+   * has its place. Never one that is only away. Adds to those named before; give it after each
+   * start too.
+   */
   | { readonly type: 'lost'; readonly replicas: readonly ReplicaId[] }
 
 export interface Outgoing<Entry extends RaftEntry> {
@@ -325,7 +367,7 @@ export interface Outgoing<Entry extends RaftEntry> {
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
 export type RaftEffect<Entry extends RaftEntry> =
-  /** May be sent at once; may be lost, repeated or reordered on the way. */
+  /** Send at once, in the order of the effects; may be lost, repeated or reordered on the way. */
   | ({ readonly type: 'send' } & Outgoing<Entry>)
   /**
    * Make durable in this order: hard state, then truncation or snapshot, then entries; then give
@@ -343,7 +385,11 @@ export type RaftEffect<Entry extends RaftEntry> =
       readonly snapshot?: SnapshotPoint
       readonly entries: readonly Entry[]
     }
-  /** Entries up to here are committed; each index is reported in order, never again. */
+  /**
+   * Entries up to here are committed; each index is reported in order, never again. Apply each
+   * once, and wait at a hole. It may run ahead of the own disk: no file may claim such an index
+   * before its `stored`.
+   */
   | { readonly type: 'commit'; readonly index: number }
   /**
    * Role, term or known leader changed. On becoming leader the host proposes one entry of its own
@@ -356,6 +402,7 @@ export type RaftEffect<Entry extends RaftEntry> =
       /** 0 when unknown. */
       readonly leader: ReplicaId
     }
+  /** Answer when the machine has applied through `index`. The host bounds how many wait. */
   | { readonly type: 'read-ready'; readonly readId: number; readonly index: number }
   | { readonly type: 'read-refused'; readonly readId: number }
   /** Leader needs entries that left memory: answer with `entries-read`, or not at all on error. */
@@ -373,7 +420,9 @@ export type RaftEffect<Entry extends RaftEntry> =
       readonly offset: number
       readonly bytesMax: number
     }
-  /** A leader's snapshot is complete: verify it and give `install`, or nothing at all. */
+  /**
+   * A leader's snapshot: verify it and give `install` on a later turn, or nothing: it comes again.
+   */
   | {
       readonly type: 'snapshot-received'
       readonly snapshot: SnapshotPoint
@@ -381,7 +430,11 @@ export type RaftEffect<Entry extends RaftEntry> =
       /** With `streamSnapshots` it is one chunk, the next in order; at offset 0 all begins anew. */
       readonly chunk?: { readonly offset: number; readonly isLast: boolean }
     }
-  /** Another configuration is in force, or the one in force has become committed. */
+  /**
+   * Another configuration is in force, or the one in force has become committed. Keep it durable
+   * when its entry is deleted. A removed replica may not hear of it: stop it when its removal is
+   * committed.
+   */
   | {
       readonly type: 'configuration'
       readonly configuration: Configuration
@@ -393,12 +446,18 @@ export type RaftEffect<Entry extends RaftEntry> =
   | { readonly type: 'propose-configuration'; readonly configuration: Configuration }
   /** The fence is passed: the tail is known again. Make it durable. */
   | { readonly type: 'recovered' }
-  /** This replica has lost entries it had acked: its tail is unknown. Make it durable. */
+  /**
+   * This replica has lost entries it had acked: its tail is unknown. Make it durable. Raise an
+   * alarm.
+   */
   | { readonly type: 'tail-unknown'; readonly reason: string }
   /** A round decided that the entries from `index` on never were committed; `persist` cuts them. */
   | { readonly type: 'dropped'; readonly index: number }
-  /** The log disagrees where it must not (equal index and term, other chain). Stop this replica. */
+  /**
+   * The log disagrees where it must not (equal index and term, other chain). Stop this replica.
+   * That is final: keep its files and raise an alarm.
+   */
   | { readonly type: 'halt'; readonly reason: string; readonly index: number }
 
-/** Random number in [0, bound) for a named purpose; the host's keyed randomness. */
+/** Random number in [0, bound) for a named purpose; whole, and independent between replicas. */
 export type Draw = (purpose: string, bound: number) => number

@@ -36,7 +36,7 @@ export const knownBugs: Readonly<Record<number, KnownBug>> = {
   17: { about: 'a late completion of storage marks a newer suffix stable' },
   18: {
     about: 'an applied index ahead of the written log',
-    elsewhere: 'the host, by duty 15, and storage',
+    elsewhere: 'the host, as the effect `commit` demands, and storage',
   },
   19: { about: 'a WAL replayed twice; a segment deleted while in use', elsewhere: 'storage' },
   20: { about: 'a configuration reverted with a truncated log, its flag kept' },

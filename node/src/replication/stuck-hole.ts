@@ -1,6 +1,8 @@
 // Finds the hole in a log that stays for ever: the other replicas have retired its entries, and retention
 // here cannot take it away. Once all that was ever confirmed here is retired too, nobody has counted on
-// what the replica still holds, and another one may take its place. Asked by replica-shell.ts.
+// what the replica still holds, and another one may take its place. Until then it takes no part in new
+// acknowledgements. Retention takes a hole away with whole segments, up to a checkpoint of this replica,
+// so it is stuck only without one. Asked by replica-shell.ts.
 import type { ShardLog } from '../storage/log/log-view.ts'
 
 type Log = Pick<ShardLog, 'holes' | 'lastIndex'>

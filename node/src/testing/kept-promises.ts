@@ -2,7 +2,8 @@
 // record is on a quorum of them at its offset; no value is stored more often than it was sent, and none
 // whose every send was refused for certain. Records are known by the places that acks name, and counted
 // by content, so values may repeat. Only what is committed counts: an offset up to one that a client was
-// told of, with a content that a quorum of disks holds.
+// told of, with a content that a quorum of disks holds. Each node that was corrupted makes that quorum
+// smaller by one, down to one disk.
 import { shardKey } from '../storage/log/log-entry.ts'
 import type { StoredPartition } from './stored-records.ts'
 

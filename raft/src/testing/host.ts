@@ -1,4 +1,4 @@
-// The smallest host that keeps all the duties of README.md: boots replicas of a shard from their
+// The smallest host that keeps all the duties of types.ts: boots replicas of a shard from their
 // disks, steps them under the checker, and carries out their effects in memory. It has no idea of
 // time passing; cluster.ts moves the clock and has the verbs for what can go wrong.
 import { defaultRaftOptions, type RaftTuning } from '../options.ts'

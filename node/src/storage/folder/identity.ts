@@ -2,6 +2,7 @@
 // formatted and never changed, and the level of what is in it, which only rises. One copy makes the
 // other again; two that disagree are no identity. Read first at start-up, before anything else in the
 // folder is trusted. Writers: format.ts, and node-level.ts before the node stores what is new.
+// Of two copies that differ in the level alone, the higher one holds.
 import { QuorateError } from '@quorate/protocol'
 import { firstLevel, latestLevel, levelIn } from '../../level.ts'
 import type { Disk, Done } from '../disk/disk.ts'

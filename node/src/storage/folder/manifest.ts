@@ -35,6 +35,10 @@ export interface ManifestShard {
   readonly segments: readonly ManifestSegment[]
 }
 
+/**
+ * A file that is not named holds nothing that was promised, and a start removes it. Without both
+ * copies the manifest is made again from the files.
+ */
 export interface Manifest {
   /** Rises with each change; the copy with the higher one is newer. */
   readonly sequence: number

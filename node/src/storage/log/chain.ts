@@ -1,7 +1,7 @@
 // The chain hash: 64 bits over the whole log up to an entry, kept as two uint32 lanes. It covers
 // index, term, type, append time, length and payload CRC of every entry, and nothing that differs
 // between replicas, so equal chains mean equal logs. A guard against faults, not against malice.
-// Its definition stands in docs/reference/storage-format.md; golden vectors stand in the test.
+// It is part of the stored format: golden vectors in the test hold it fixed.
 import type { Chain, LogPoint } from '@quorate/raft'
 
 export const emptyChain: Chain = { high: 0, low: 0 }

@@ -88,7 +88,12 @@ export function decodeSegmentHeader(block: Uint8Array): SegmentHeader | 'version
   }
 }
 
-/** The block for `position`, ending on a block boundary; `last` is the entry before it. */
+/**
+ * The block for `position`, ending on a block boundary; `last` is the entry before it. It has the
+ * index, term and chain of that entry. Its payload: magic `QSIX`, number of rows, position of the
+ * index block before (8 bytes, 0 for none), then a row for about each 128 KiB: index, position,
+ * append time, and offset, term and chain before the entry (8 bytes each).
+ */
 export function encodeIndexBlock(position: number, last: LogPoint, block: IndexBlock): Uint8Array {
   const used = entryHeaderBytes + indexPreludeBytes + block.rows.length * indexRowBytes
   const end = Math.ceil((position + used) / blockBytes) * blockBytes

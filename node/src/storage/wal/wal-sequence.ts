@@ -2,6 +2,11 @@
 // a copy of the directory is left, and places where something is known to be lost and nothing is
 // known of it. Decides by batch numbers and directory CRCs alone; what it means for a replica is
 // decided in wal-replay.ts.
+//
+// Batches have dense numbers, and each holds the directory of the one before; those without a directory
+// anywhere are lost. When a file begins with number n, batches of older files from n on are void. Entries
+// of a synced batch that cannot be read are missing; in a last batch that is only begun they are
+// undecided. A last directory that is not whole is a torn write, and dropped.
 import { sameChain } from '../log/chain.ts'
 import { replicaName } from '../replica-files.ts'
 import {
