@@ -3,23 +3,22 @@
 // stops: consumer.ts, message-stream.ts; next stop: core/group/consumer-core.ts.
 import type { Clock } from '@quorate/actors'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { Collector } from './collector.ts'
 import type { ConsumerCore } from './core/group/consumer-core.ts'
 import type { ConsumerSettings } from './core/group/consumer-settings.ts'
-import { idsOf, type Lease, type Verdict, type Work } from './core/group/lease.ts'
+import { idsOf, type Lease, type Settled, type Verdict, type Work } from './core/group/lease.ts'
 import { DecodeFailedError } from './errors.ts'
 import type { ConsumeOptions } from './group-options.ts'
 import { errorText, verdictOf } from './handler-errors.ts'
-import type { GivenMessage } from './message.ts'
+import { GivenMessage } from './message.ts'
 import { isLater, issuesText, type Topic } from './topic.ts'
 import { printError } from './warning-node.ts'
-
-type Done = (committed: boolean) => void
 
 const acknowledged: Verdict = { kind: 'ack' }
 
 export class Attempts<Value> {
   readonly #core: ConsumerCore
-  readonly #clock: Clock
+  readonly clock: Clock
   readonly #topic: Topic<never, Value>
   readonly #settings: ConsumerSettings
   readonly #onError: ConsumeOptions<Value>['onError']
@@ -32,7 +31,7 @@ export class Attempts<Value> {
     onError?: ConsumeOptions<Value>['onError'],
   ) {
     this.#core = core
-    this.#clock = clock
+    this.clock = clock
     this.#topic = topic
     this.#settings = settings
     this.#onError = onError ?? undefined
@@ -52,13 +51,17 @@ export class Attempts<Value> {
     return undefined
   }
 
-  ack(lease: Lease, done?: Done): boolean {
-    return this.#core.settle(lease, acknowledged, done)
+  ack(lease: Lease, done?: Settled): boolean {
+    const collector = GivenMessage.collectorOf(lease)
+    if (collector === undefined) return this.#core.settle(lease, acknowledged, done)
+    if (!this.#core.settle(lease, { kind: 'ack', records: 'later' }, done)) return false
+    void this.#supply(lease, collector)
+    return true
   }
 
   /** Returns those for which it counts. */
-  fail(leases: readonly Lease[], thrown: unknown, done?: Done): readonly Lease[] {
-    const verdict = verdictOf(thrown, this.#clock.wallMs())
+  fail(leases: readonly Lease[], thrown: unknown, done?: Settled): readonly Lease[] {
+    const verdict = verdictOf(thrown, this.clock.wallMs())
     // Nobody knows which one of several it means: each shows that when it comes alone.
     const isShared = leases.filter(({ state }) => state === 'started').length > 1
     const used: Verdict = isShared ? { ...verdict, kind: 'fail' } : verdict
@@ -88,6 +91,16 @@ export class Attempts<Value> {
   tellTooLate(work: Work, thrown: unknown): void {
     const what = `the handler threw after it had settled ${idsOf([work])}; that changes nothing`
     printError(`${this.#settings.group}: ${what}`, errorText(thrown))
+  }
+
+  async #supply(lease: Lease, collector: Collector): Promise<void> {
+    const { commits } = this.#core
+    try {
+      const records = collector.end()
+      commits.supply(lease, isLater(records) ? await records : records)
+    } catch (thrown) {
+      commits.fail(lease, verdictOf(thrown, this.clock.wallMs()), thrown)
+    }
   }
 
   async #callOnError(lease: Lease, thrown: unknown): Promise<void> {

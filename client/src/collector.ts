@@ -1,8 +1,7 @@
 // The `send` of a callback: checks and encodes each value when it is called, and keeps the records until
 // the callback has ended. One refused record fails all of them, also when the program catches its error.
 // Knows nothing of how they are committed. Next stop: core/transact/placement.ts.
-
-import type { Host } from '@quorate/actors'
+import type { Clock } from '@quorate/actors'
 import { batchHeaderBytes, maxBatchBytes, QuorateError } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven } from './arguments.ts'
@@ -35,7 +34,7 @@ const known: KnownOptions<TransactionalSendOptions> = {
 const noOptions: TransactionalSendOptions = {}
 
 export class Collector {
-  readonly #host: Host
+  readonly #clock: Clock
   readonly #records: TransactionRecord[] = []
   #sizeBytes = 0
   /** Of asynchronous schemas. Invariant: none rejects. */
@@ -46,8 +45,8 @@ export class Collector {
   /** The topic of the last send, so that its name is not checked again. */
   #checked: Topic<never, unknown> | undefined
 
-  constructor(host: Host) {
-    this.#host = host
+  constructor(clock: Clock) {
+    this.#clock = clock
   }
 
   readonly send: TransactionalSend = (topic, value, options = noOptions) => {
@@ -86,7 +85,7 @@ export class Collector {
     const validation = topic.schema?.['~standard'].validate(value)
     if (isLater(validation)) this.#checkLater(topic.name, validation)
     else checkValid(topic.name, validation)
-    const record = new EncodedRecord(topic, value, options, this.#host.wallMs())
+    const record = new EncodedRecord(topic, value, options, this.#clock.wallMs())
     const sizeBytes = sizeOf(record)
     const most = maxBatchBytes - batchHeaderBytes
     if (sizeBytes > most) {

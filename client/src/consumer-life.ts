@@ -12,7 +12,8 @@ export interface ConsumerHome {
   readonly lives: Set<ConsumerLife>
 }
 
-export interface LifeListener extends Pick<ConsumerListener, 'ready' | 'timedOut'> {
+export interface LifeListener
+  extends Pick<ConsumerListener, 'ready' | 'timedOut' | 'notCommitted'> {
   /** No further message will come. May be called more than once. */
   closing?(error?: QuorateError): void
 }
@@ -39,6 +40,7 @@ export class ConsumerLife {
       },
       ready: listener.ready,
       timedOut: listener.timedOut,
+      notCommitted: (lease, thrown) => listener.notCommitted?.(lease, thrown),
       aborted: GivenMessage.abort,
       draining: () => listener.closing?.(),
       ended: (error) => {

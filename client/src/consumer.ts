@@ -52,6 +52,7 @@ export class HandlerRunner<Value> {
     this.#isBatch = isGiven(options.batch)
     this.#life = new ConsumerLife(home, settings, {
       ready: () => this.#pump(),
+      notCommitted: (lease, thrown) => this.#attempts.tell([lease], thrown),
       timedOut: (leases, error) => this.#attempts.tell(leases, error),
     })
     const { core } = this.#life
@@ -107,8 +108,8 @@ export class HandlerRunner<Value> {
     // All have their message first: one that fails aborts those behind it.
     const messages = leases.map((lease) =>
       this.#isBatch
-        ? new GivenManualMessage<Value>(lease, this.#settle)
-        : new GivenMessage<Value>(lease),
+        ? new GivenManualMessage<Value>(lease, this.#attempts.clock, this.#settle)
+        : new GivenMessage<Value>(lease, this.#attempts.clock),
     )
     let checks: Promise<void>[] | undefined
     for (let position = 0; position < leases.length; position += 1) {

@@ -43,6 +43,7 @@ export type {
 export { Admin } from './admin.ts'
 export { Client } from './client.ts'
 export type { Codec, CodecName } from './codec.ts'
+export type { TransactionalSend, TransactionalSendOptions } from './collector.ts'
 export type { ConnectOptions } from './connect.ts'
 export { connect } from './connect.ts'
 export type { Consumer } from './consumer.ts'

@@ -46,6 +46,7 @@ export class GroupStream<Value> implements MessageStream<Value> {
   ) {
     this.#life = new ConsumerLife(home, settings, {
       ready: () => this.#pump(),
+      notCommitted: (lease, thrown) => this.#attempts.tell([lease], thrown),
       timedOut: (leases, error) => {
         this.#attempts.tell(leases, error)
         for (const lease of leases) this.#checked(lease)
@@ -104,7 +105,8 @@ export class GroupStream<Value> implements MessageStream<Value> {
       }
       const lease = this.#life.core.start()?.leases[0]
       if (lease === undefined) return
-      const check = this.#attempts.decode(lease, new GivenManualMessage(lease, this.#settle))
+      const message = new GivenManualMessage<Value>(lease, this.#attempts.clock, this.#settle)
+      const check = this.#attempts.decode(lease, message)
       if (check === undefined) this.#give(lease)
       else this.#checking.add(lease)
       void check?.then(() => this.#checked(lease))

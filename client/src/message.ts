@@ -1,9 +1,11 @@
-// A record that a group was given, as a program sees it. Its signal, `ack` and `fail` are made at their
+// A record that a group was given, as a program sees it. Its signal, `send`, `ack` and `fail` are made at their
 // first use, so that they cost nothing else, and work when they are taken out of it. Previous stop:
 // attempts.ts.
+import type { Clock } from '@quorate/actors'
 import { QuorateError, type RecordHeader } from '@quorate/protocol'
 import { invalid } from './arguments.ts'
-import type { Lease } from './core/group/lease.ts'
+import { Collector, type TransactionalSend } from './collector.ts'
+import type { Lease, Settled } from './core/group/lease.ts'
 import { streamRecord, type TopicRecord } from './stream-record.ts'
 
 /** A record that a group was given. */
@@ -17,6 +19,12 @@ export interface Message<Value> extends TopicRecord<Value> {
    * longer. In a loop call `ack` or `fail` all the same: else its key and place stay taken for 30 s.
    */
   readonly signal: AbortSignal
+  /**
+   * Sends a record together with the ack of this message, in one transaction: exactly once. Nothing
+   * to await: it leaves when the handler has returned, and is forgotten when it throws. May be taken
+   * out of the message: `async ({ value, send }) => …`.
+   */
+  readonly send: TransactionalSend
 }
 
 /** A message that the program settles itself: in a `for await` loop, and in a batch. */
@@ -25,7 +33,8 @@ export interface ManualMessage<Value> extends Message<Value> {
    * What returning is for a handler. Resolves when it is committed; calling it again is fine. Rejects
    * with QUORATE_LEASE_LOST or QUORATE_HANDLER_TIMEOUT when the message may come again, as after a
    * fail-over: catch that, or leave out the `await`, of which no process ends. In a batch with
-   * `orderBy: 'partition'` it waits until the messages before it are settled.
+   * `orderBy: 'partition'` it waits until the messages before it are settled. When what it has sent
+   * cannot be stored, it rejects with the cause, and the attempt has failed.
    */
   readonly ack: () => Promise<void>
   /**
@@ -48,10 +57,12 @@ export class GivenMessage<Value> implements Message<Value> {
   readonly timestamp: Date
   readonly attempt: number
   readonly #lease: Lease
+  readonly #clock: Clock
+  #collector: Collector | undefined
   #controller: AbortController | undefined
 
   /** Its value follows when it is decoded. */
-  constructor(lease: Lease) {
+  constructor(lease: Lease, clock: Clock) {
     const record = streamRecord(lease.taken.record, lease.topic, lease.partition, undefined)
     this.id = lease.id
     this.value = undefined as Value
@@ -65,6 +76,7 @@ export class GivenMessage<Value> implements Message<Value> {
     this.timestamp = record.timestamp
     this.attempt = lease.taken.attempt
     this.#lease = lease
+    this.#clock = clock
     lease.message = this
   }
 
@@ -72,6 +84,25 @@ export class GivenMessage<Value> implements Message<Value> {
   static abort(lease: Lease): void {
     const controller = (lease.message as GivenMessage<unknown>).#controller
     if (controller !== undefined) queueMicrotask(() => controller.abort(lease.abortReason))
+  }
+
+  /** Absent unless it has sent something. */
+  static collectorOf(lease: Lease): Collector | undefined {
+    return (lease.message as GivenMessage<unknown>).#collector
+  }
+
+  get send(): TransactionalSend {
+    return (topic, value, options) => {
+      const { state, abortReason } = this.#lease
+      // An attempt that was aborted sends in vain, but a fail-over must not throw a program out of its loop.
+      if (state !== 'started' && abortReason === undefined) {
+        const after = `the handler of ${this.id} returned, or its ack() or fail()`
+        const detail = `send was called after ${after}: is an \`await\` missing?`
+        throw new QuorateError('QUORATE_TRANSACTION_ENDED', detail)
+      }
+      this.#collector ??= new Collector(this.#clock)
+      this.#collector.send(topic, value, options)
+    }
   }
 
   get signal(): AbortSignal {
@@ -86,7 +117,7 @@ export class GivenMessage<Value> implements Message<Value> {
 export type Settle = (
   lease: Lease,
   failure: { readonly thrown: unknown } | undefined,
-  done: (committed: boolean) => void,
+  done: Settled,
 ) => boolean
 
 export class GivenManualMessage<Value> extends GivenMessage<Value> implements ManualMessage<Value> {
@@ -95,8 +126,8 @@ export class GivenManualMessage<Value> extends GivenMessage<Value> implements Ma
   #call: 'ack' | 'fail' | undefined
   #outcome: Promise<void> | undefined
 
-  constructor(lease: Lease, settle: Settle) {
-    super(lease)
+  constructor(lease: Lease, clock: Clock, settle: Settle) {
+    super(lease, clock)
     this.#lease = lease
     this.#settle = settle
   }
@@ -118,8 +149,10 @@ export class GivenManualMessage<Value> extends GivenMessage<Value> implements Ma
     }
     this.#outcome ??= handled(
       new Promise((resolve, reject) => {
-        const done = (committed: boolean): void =>
-          committed ? resolve() : reject(new QuorateError('QUORATE_LEASE_LOST', this.id))
+        const done: Settled = (committed, refusal) => {
+          if (committed) resolve()
+          else reject(refusal?.thrown ?? new QuorateError('QUORATE_LEASE_LOST', this.id))
+        }
         if (this.#settle(lease, failure, done)) return
         const late = `${call}() of ${this.id} was called after its handler ended: is an \`await\` missing?`
         reject(lease.abortReason ?? invalid(late))

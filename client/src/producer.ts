@@ -13,11 +13,13 @@ import { abortable } from './abort.ts'
 import type { CallSettings } from './admin-call.ts'
 import { invalid, shown, wholeNumber } from './arguments.ts'
 import { cancelDelayed } from './cancel.ts'
+import type { TransactionalSend } from './collector.ts'
 import type { ProducerCore, ProducerSettings } from './core/producer-core.ts'
 import type { Duration } from './duration.ts'
 import { durationMs } from './duration.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions, endingSignal } from './options.ts'
+import { ProducerTransactions } from './producer-transactions.ts'
 import type { DelayedSendOptions, DelayedSendResult, SendOptions, SendResult } from './send.ts'
 import { abortReason, checkSendOptions, Send } from './send.ts'
 import type { Topic } from './topic.ts'
@@ -60,6 +62,7 @@ type Validation = StandardSchemaV1.Result<unknown>
 /** Always idempotent: a record is stored once, however often its batch has to be sent. */
 export class Producer implements AsyncDisposable {
   readonly #core: ProducerCore
+  readonly #transactions: ProducerTransactions
   readonly #now: () => number
   readonly #gone: (producer: Producer) => void
   /** Present while an asynchronous schema checks a value: later sends wait, order is kept. */
@@ -70,6 +73,7 @@ export class Producer implements AsyncDisposable {
 
   constructor(core: ProducerCore, now: () => number, gone: (producer: Producer) => void) {
     this.#core = core
+    this.#transactions = new ProducerTransactions(core.transactions, () => this.#admission)
     this.#now = now
     this.#gone = gone
   }
@@ -126,12 +130,26 @@ export class Producer implements AsyncDisposable {
     return cancelDelayed(this.#core.cancellations, id, options)
   }
 
-  /** Resolves when every record sent so far is settled, well or badly. */
+  /**
+   * Stores all records that the callback sends, in whatever topics, or none of them. Readers see them
+   * when it resolves; those of a partition without a leader follow later. The callback is called
+   * once, and `timeout` (at most `'5m'`) counts from its return. QUORATE_UNDECIDED: the commit got no
+   * answer, and doing it again may store all twice.
+   */
+  transaction<Result>(
+    collect: (send: TransactionalSend) => Result | Promise<Result>,
+    options: CallSettings = {},
+  ): Promise<Result> {
+    return this.#transactions.run(collect, options) as Promise<Result>
+  }
+
+  /** Resolves when every record and transaction so far is settled, well or badly. */
   async flush(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = endingSignal('flush', options)
+    const transactions = this.#transactions.flush()
     await this.#admission
     await abortable<void>(signal, (resolve) => {
-      this.#core.flush(resolve)
+      this.#core.flush(() => void transactions.then(resolve))
       return () => {}
     })
   }
@@ -142,13 +160,15 @@ export class Producer implements AsyncDisposable {
    */
   async close(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = endingSignal('close', options)
+    const transactions = this.#transactions.close()
     try {
       await this.#admission
       await abortable<void>(signal, (resolve) => {
-        this.#core.close(resolve)
+        this.#core.close(() => void transactions.then(resolve))
         return () => {}
       })
     } finally {
+      this.#transactions.destroy()
       this.#core.destroy()
       this.#gone(this)
     }

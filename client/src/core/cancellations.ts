@@ -4,20 +4,20 @@
 import { QuorateError } from '@quorate/protocol'
 import type { DelayedName } from '../delayed-id.ts'
 import type { FlushSpans } from './flush-spans.ts'
-import type { ProducerParts } from './producer-settings.ts'
+import type { TransactionParts } from './transact/transaction.ts'
 import type { Submission } from './transact/submission.ts'
 
 /** True: nobody will see the record. */
 export type Cancelled = (result: boolean | QuorateError) => void
 
 export class Cancellations {
-  readonly #parts: ProducerParts
+  readonly #parts: TransactionParts
   readonly #spans: FlushSpans
   /** What ends each open call. */
   readonly #open = new Set<() => void>()
   #closed = false
 
-  constructor(parts: ProducerParts, spans: FlushSpans) {
+  constructor(parts: TransactionParts, spans: FlushSpans) {
     this.#parts = parts
     this.#spans = spans
   }

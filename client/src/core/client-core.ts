@@ -19,6 +19,12 @@ import { SilenceWatch } from './silence-watch.ts'
 import { ClusterClock } from './transact/cluster-clock.ts'
 import { Placement } from './transact/placement.ts'
 import { TransactLine } from './transact/transact-line.ts'
+import {
+  Transaction,
+  type TransactionDone,
+  type TransactionParts,
+  type TransactionRequest,
+} from './transact/transaction.ts'
 
 export class ClientCore {
   readonly environment: Environment
@@ -29,7 +35,7 @@ export class ClientCore {
   readonly #routing: Routing
   readonly #silence: SilenceWatch
   readonly #calls: Calls
-  readonly #parts: CoreParts
+  readonly #parts: TransactionParts
   readonly #consumers: Consumers
   readonly #producers = new Set<ProducerCore>()
   readonly #readers = new Set<ReaderCore>()
@@ -67,15 +73,16 @@ export class ClientCore {
     })
     this.#silence = new SilenceWatch(environment, this.#connections, this.#routing)
     this.#calls = new Calls(environment, this.#connections)
-    this.#parts = {
+    const parts: CoreParts = {
       environment,
       connections: this.#connections,
       routing: this.#routing,
       silence: this.#silence,
     }
-    this.clock = new ClusterClock(this.#parts, this.#calls)
-    this.placement = new Placement(this.#parts, this.clock)
-    this.line = new TransactLine(this.#parts)
+    this.clock = new ClusterClock(parts, this.#calls)
+    this.placement = new Placement(parts, this.clock)
+    this.line = new TransactLine(parts)
+    this.#parts = { ...parts, clock: this.clock, placement: this.placement, line: this.line }
     this.#consumers = new Consumers(this.#parts, this.#calls)
   }
 
@@ -93,12 +100,18 @@ export class ClientCore {
   }
 
   producer(settings: ProducerSettings): ProducerCore {
-    const parts = { ...this.#parts, clock: this.clock, line: this.line }
-    const producer: ProducerCore = new ProducerCore(parts, this.#calls, settings, () => {
+    const producer: ProducerCore = new ProducerCore(this.#parts, this.#calls, settings, () => {
       this.#producers.delete(producer)
     })
     this.#producers.add(producer)
     return producer
+  }
+
+  /** One that waits for no producer. `done` is called once, possibly before this returns. */
+  transaction(request: TransactionRequest, done: TransactionDone): Transaction {
+    const transaction = new Transaction(this.#parts, request, done)
+    transaction.begin()
+    return transaction
   }
 
   reader(settings: ReaderSettings, listener: ReaderListener): ReaderCore {

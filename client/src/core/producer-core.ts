@@ -15,18 +15,21 @@ import { FlushSpans } from './flush-spans.ts'
 import { Identity } from './identity.ts'
 import { Lane } from './lane.ts'
 import { missedDeadline, obstacleOf } from './missed-deadline.ts'
-import type { ProducerParts, ProducerSettings } from './producer-settings.ts'
+import type { ProducerSettings } from './producer-settings.ts'
 import { ProducerTopic } from './producer-topic.ts'
 import { settleByReceipts } from './receipts.ts'
 import { sendRefusal, sizeOf } from './record-size.ts'
 import type { TopicRoute } from './routing.ts'
+import type { TransactionParts } from './transact/transaction.ts'
+import { TransactionQueue } from './transact/transaction-queue.ts'
 import { WaitingSends } from './waiting-sends.ts'
 
 export type { ProducerSettings }
 
 export class ProducerCore {
   readonly cancellations: Cancellations
-  readonly #parts: ProducerParts
+  readonly transactions: TransactionQueue
+  readonly #parts: TransactionParts
   readonly #settings: ProducerSettings
   readonly #identity: Identity
   readonly #delivery: Delivery
@@ -44,7 +47,7 @@ export class ProducerCore {
   readonly #gone: () => void
 
   /** `gone` is called once, when the producer has ended. */
-  constructor(parts: ProducerParts, calls: Calls, settings: ProducerSettings, gone: () => void) {
+  constructor(parts: TransactionParts, calls: Calls, settings: ProducerSettings, gone: () => void) {
     this.#parts = parts
     this.#settings = settings
     this.#gone = gone
@@ -54,6 +57,11 @@ export class ProducerCore {
     this.#waiting = new WaitingSends(parts.environment.host, waitMs, (late) => {
       const error = new QuorateError('QUORATE_OVERLOADED', `no buffer space for ${waitMs} ms`)
       this.#settle(late, error, -1, -1)
+    })
+    this.transactions = new TransactionQueue(parts, settings, {
+      isSendingTo: (to) =>
+        this.#waiting.length > 0 || this.#topics.get(to.topic)?.mayHaveFor(to) === true,
+      flush: (done) => this.flush(done),
     })
     this.#identity = new Identity(parts.environment, calls, () => this.wakeAll())
     this.cancellations = new Cancellations(parts, this.#spans)

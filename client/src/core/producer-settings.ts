@@ -1,9 +1,6 @@
-// What a producer is made with. Types only: producer.ts checks the options, client-core.ts gives the parts,
-// and producer-core.ts works with both.
+// What a producer is made with. Types only: producer.ts checks the options, and producer-core.ts
+// works with them.
 import type { Compression } from '@quorate/protocol'
-import type { CoreParts } from './delivery.ts'
-import type { ClusterClock } from './transact/cluster-clock.ts'
-import type { TransactLine } from './transact/transact-line.ts'
 
 export interface ProducerSettings {
   readonly lingerMs: number
@@ -13,9 +10,4 @@ export interface ProducerSettings {
   readonly maxBufferedBytes: number
   /** How long a send may wait for its place in the buffer. Default: without end. */
   readonly bufferTimeoutMs?: number
-}
-
-export interface ProducerParts extends CoreParts {
-  readonly clock: ClusterClock
-  readonly line: TransactLine
 }

@@ -1,7 +1,7 @@
 // One topic as a producer sees it: its lanes once the route is known, the records that wait for the
 // route before, and the choice of partition. Used by producer-core.ts alone.
 import type { Random } from '@quorate/actors'
-import { partitionForKey } from '@quorate/protocol'
+import { type PartitionName, partitionForKey } from '@quorate/protocol'
 import type { Batch, Entry, Gathering } from './batch.ts'
 import type { Lane } from './lane.ts'
 import { Queue } from './queue.ts'
@@ -69,6 +69,12 @@ export class ProducerTopic {
       this.#sticky = at(step)
       return
     }
+  }
+
+  /** Whether a record that is not settled may go to this partition. */
+  mayHaveFor({ topicId, partition }: PartitionName): boolean {
+    const lane = this.#lanes?.[partition]
+    return this.parked.length > 0 || lane?.topicId !== topicId || !lane.idle
   }
 
   /** Takes a record back that is in no batch yet. */

@@ -3,12 +3,13 @@
 // Previous stop: member.ts; next stops: consumer.ts and message-stream.ts.
 import type { QuorateError } from '@quorate/protocol'
 import { Alarm } from './alarm.ts'
+import { Commits } from './commits.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import type { Demand } from './credit-plan.ts'
 import { EndWatch } from './end-watch.ts'
 import { groupLimits } from './group-limits.ts'
 import { Hand } from './hand.ts'
-import type { Lease, Verdict, Work } from './lease.ts'
+import type { Lease, Settled, Verdict, Work } from './lease.ts'
 import type { MemberOwner } from './member.ts'
 import { type ConsumerParts, Membership } from './membership.ts'
 import { randomName } from './shared-parts.ts'
@@ -18,6 +19,7 @@ import { WorkWatch } from './work-watch.ts'
 const nothing: Demand = { room: 0, ahead: 0, run: 1, standing: 0 }
 
 export class ConsumerCore {
+  readonly commits: Commits
   readonly #parts: ConsumerParts
   readonly #settings: ConsumerSettings
   readonly #listener: ConsumerListener
@@ -55,6 +57,7 @@ export class ConsumerCore {
     this.#gone = gone
     this.#alarm = new Alarm(environment.host, wake)
     this.#hand = new Hand(settings, stragglers, (lease, reason) => this.#abort(lease, reason))
+    this.commits = new Commits(parts, settings.timeoutMs, this.#hand, listener)
     this.#tempo = new Tempo(settings.concurrency * settings.batch)
     this.#watch = new WorkWatch(environment, settings, {
       timedOut: (work, error) => this.#timedOut(work, error),
@@ -98,11 +101,15 @@ export class ConsumerCore {
    * False, without a call of `done`: the record is settled or void already. For a failure behind an
    * undecided record of its run `done` is called at once, as their handler would else wait for itself.
    */
-  settle(lease: Lease, verdict: Verdict, done?: (committed: boolean) => void): boolean {
+  settle(lease: Lease, verdict: Verdict, done?: Settled): boolean {
     if (lease.state !== 'started') return false
     if (lease.run.first === lease || verdict.kind === 'ack') lease.done = done
     else done?.(true)
-    this.#hand.decide(lease, verdict)
+    const { kind, records } = verdict
+    if (kind === 'ack' && records !== undefined && records.length > 0)
+      this.commits.add(lease, records)
+    else this.#hand.decide(lease, verdict)
+    this.commits.look(lease.run.first)
     this.#wake()
     return true
   }
@@ -112,6 +119,7 @@ export class ConsumerCore {
     if (work.isOver) return
     const nowMs = this.#parts.nowMs()
     for (const lease of work.leases) if (lease.state === 'started') this.#hand.giveBack(lease)
+    if (this.commits.keeps(work)) return
     work.isOver = true
     this.#watch.delete(work, nowMs)
     this.#tempo.busy(this.#isBusy(), nowMs)
@@ -144,6 +152,7 @@ export class ConsumerCore {
     if (this.#state === 'ended') return
     this.#state = 'ended'
     this.#membership.leave(error?.message ?? 'its consumer was closed')
+    for (const work of this.commits.takeEnded()) this.finish(work)
     this.#end?.reset()
     this.#watch.close()
     this.#alarm.clear()
@@ -153,6 +162,10 @@ export class ConsumerCore {
 
   /** Once after all that happened in a turn of the event loop. */
   turn(nowMs: number): void {
+    this.commits.beginDue()
+    const ended = this.commits.takeEnded()
+    for (const work of ended) this.finish(work)
+    if (ended.length > 0) this.#readySoon()
     this.#isWoken = false
     this.#sliceMs = undefined
     this.#advance(nowMs)
@@ -308,6 +321,7 @@ export class ConsumerCore {
   }
 
   #abort(lease: Lease, reason: Error): void {
+    this.commits.cancel(lease)
     if (lease.abortReason !== undefined) return
     lease.abortReason = reason
     lease.work!.abortedMs = this.#parts.environment.host.monotonicMs()

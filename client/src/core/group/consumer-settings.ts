@@ -27,6 +27,8 @@ export interface ConsumerListener {
   aborted(lease: Lease): void
   /** These attempts have failed, although their handler goes on. */
   timedOut(leases: readonly Lease[], error: QuorateError): void
+  /** The transaction of its ack was aborted, so the attempt has failed. */
+  notCommitted?(lease: Lease, thrown: unknown): void
   /** Nothing more will be started. */
   draining?(): void
   /** Called once; with an error when trying again cannot help. */

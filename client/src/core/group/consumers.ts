@@ -3,8 +3,8 @@
 // it has no timer. Previous stop: client-core.ts; next stops: consumer-core.ts, session.ts.
 import type { JoinedTopic, QuorateError } from '@quorate/protocol'
 import type { Calls } from '../calls.ts'
-import type { CoreParts } from '../delivery.ts'
 import type { TopicRoute } from '../routing.ts'
+import type { TransactionParts } from '../transact/transaction.ts'
 import { Alarm } from './alarm.ts'
 import { ByteBudget } from './byte-budget.ts'
 import { ConsumedTopic } from './consumed-topic.ts'
@@ -30,7 +30,7 @@ export class Consumers {
   /** The last look at the clock. */
   #seenMs = 0
 
-  constructor(parts: CoreParts, calls: Calls) {
+  constructor(parts: TransactionParts, calls: Calls) {
     this.#alarm = new Alarm(parts.environment.host, () => this.#beat())
     this.#parts = {
       ...parts,

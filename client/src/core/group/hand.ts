@@ -107,8 +107,22 @@ export class Hand {
       lease.error = error
       this.#endBehind(lease)
     }
-    if (run.first !== lease) return
-    for (let first: Lease | undefined = lease; first?.state === 'decided'; first = run.first) {
+    if (run.first === lease) this.#moveOn(lease)
+  }
+
+  /** Of the first record of its run, which a transaction has settled. */
+  committed(lease: Lease): void {
+    lease.state = 'decided'
+    lease.kind = 'ack'
+    lease.run.first = lease.next
+    this.#release(lease)
+    this.#moveOn(lease)
+    lease.done?.(true)
+  }
+
+  #moveOn(lease: Lease): void {
+    const { run } = lease
+    for (let { first } = run; first?.state === 'decided'; first = run.first) {
       run.first = first.next
       this.#release(first)
       run.member.session.settle(first)
@@ -118,8 +132,8 @@ export class Hand {
   }
 
   /** With all behind it in its run. */
-  giveBack(lease: Lease): void {
-    this.#cut(lease, 'it was given back')
+  giveBack(lease: Lease, why = 'it was given back'): void {
+    this.#cut(lease, why)
     lease.kind = 'give-back'
     lease.run.member.session.settle(lease)
   }
@@ -211,7 +225,7 @@ export class Hand {
       this.#release(lease)
       lease.state = 'void'
       lease.done?.(false)
-      if (state === 'started')
+      if (state === 'started' || state === 'committing')
         this.#abort(lease, new QuorateError('QUORATE_LEASE_LOST', `${lease.id}: ${why}`))
       lease = next
     }

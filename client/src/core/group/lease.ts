@@ -1,9 +1,16 @@
 // One record in the hand of a consumer, the run that it belongs to, and the call of a handler that works
 // on it. Made and changed by hand.ts; a lease that is decided is its own settlement (settlements.ts).
 import type { Settlement, SettlementKind, TakenRecord } from '@quorate/protocol'
+import type { TransactionRecord } from '../transact/shares.ts'
 import type { Member } from './member.ts'
 
-export type Verdict = Pick<Settlement, 'kind' | 'afterMs' | 'error'>
+export type Verdict = Pick<Settlement, 'kind' | 'afterMs' | 'error'> & {
+  /** Of an ack: stored together with it. `'later'`: they follow, by `commits.supply`. */
+  readonly records?: readonly TransactionRecord[] | 'later'
+}
+
+/** `failure`: why the transaction of an ack was aborted. */
+export type Settled = (committed: boolean, failure?: { readonly thrown: unknown }) => void
 
 /** What a member has of one key, in order. */
 export interface Run {
@@ -34,7 +41,8 @@ export class Lease implements Settlement {
   readonly term: number
   readonly token: number
   readonly offset: number
-  state: 'waiting' | 'started' | 'decided' | 'void' = 'waiting'
+  /** `committing`: acked with records, and in hand until their transaction has ended. */
+  state: 'waiting' | 'started' | 'committing' | 'decided' | 'void' = 'waiting'
   sinceMs: number
   next: Lease | undefined
   work: Work | undefined
@@ -46,7 +54,7 @@ export class Lease implements Settlement {
   error: string | undefined
   /** Its place among the settlements of its session. */
   serial = 0
-  done: ((committed: boolean) => void) | undefined
+  done: Settled | undefined
 
   constructor(run: Run, taken: TakenRecord, nowMs: number) {
     this.run = run
@@ -66,6 +74,10 @@ export class Lease implements Settlement {
   get id(): string {
     return `${this.topic}/${this.partition}/${this.offset}`
   }
+}
+
+export function isCommitting({ leases }: Work): boolean {
+  return leases.some(({ state }) => state === 'committing')
 }
 
 const namedMax = 8

@@ -69,6 +69,10 @@ export class Session {
     this.#backoff = new Backoff(random, 'client/session', limits.reopenMs)
   }
 
+  get id(): string {
+    return this.#id
+  }
+
   /** It has said goodbye, or is about to, and gets no members any more. */
   get isEmpty(): boolean {
     return this.#members.size === 0

@@ -1,7 +1,7 @@
 // What the consumers and sessions of one client have in common. consumers.ts provides it.
 import type { Random } from '@quorate/actors'
 import type { Calls } from '../calls.ts'
-import type { CoreParts } from '../delivery.ts'
+import type { TransactionParts } from '../transact/transaction.ts'
 import type { ByteBudget } from './byte-budget.ts'
 import type { Stragglers } from './stragglers.ts'
 
@@ -13,7 +13,7 @@ export interface Planned {
   turn(nowMs: number): void
 }
 
-export interface SharedParts extends CoreParts {
+export interface SharedParts extends TransactionParts {
   readonly calls: Calls
   readonly budget: ByteBudget
   readonly stragglers: Stragglers

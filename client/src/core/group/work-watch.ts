@@ -5,7 +5,7 @@ import type { Environment } from '../environment.ts'
 import { Alarm } from './alarm.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
-import { idsOf, type Lease, type Work } from './lease.ts'
+import { idsOf, isCommitting, type Lease, type Work } from './lease.ts'
 
 export interface WorkListener {
   timedOut(work: Work, error: QuorateError): void
@@ -63,7 +63,7 @@ export class WorkWatch {
           `${idsOf([oldest])} has used half of its ${timeoutMs} ms; if it needs more, raise the option \`timeout\``,
       )
     }
-    if (nowMs - (closingSinceMs ?? nowMs) >= groupLimits.warningMs) {
+    if (nowMs - (closingSinceMs ?? nowMs) >= groupLimits.warningMs && !isCommitting(oldest)) {
       const what = isLoop ? '`ack()` or `fail()`' : 'the handler'
       this.#warnOnce(
         'close',
@@ -74,7 +74,12 @@ export class WorkWatch {
       const rule = 'an `ack()` waits for the messages before it; awaited, it waits for itself'
       this.#warnOnce('order', () => `in the batch of ${idsOf([oldest])} ${rule}`)
     }
-    if (isLoop && isAsking && nowMs - this.#changedMs >= groupLimits.warningMs) {
+    if (
+      isLoop &&
+      isAsking &&
+      !isCommitting(oldest) &&
+      nowMs - this.#changedMs >= groupLimits.warningMs
+    ) {
       const count = running.size === 1 ? '1 message is' : `${running.size} messages are`
       this.#warnOnce(
         'loop',
@@ -95,6 +100,7 @@ export class WorkWatch {
 
   #abandonIfLate(work: Work, nowMs: number): void {
     if (nowMs - (work.abortedMs ?? nowMs) < groupLimits.abortedMs || isOpen(work)) return
+    if (isCommitting(work)) return
     const open = this.#settings.isLoop ? 'is neither acked nor failed' : 'has not ended'
     const late = `${open} ${groupLimits.abortedMs} ms after its signal was aborted`
     this.#warn(timeout, `${idsOf([work])} ${late}; its key goes on beside it`)
@@ -131,7 +137,8 @@ export class WorkWatch {
 const timeout: ErrorCode = 'QUORATE_HANDLER_TIMEOUT'
 
 function isHeldBack({ run, state, done, offset }: Lease): boolean {
-  return state === 'decided' && done !== undefined && (run.first?.offset ?? offset) < offset
+  const isAcked = (state === 'decided' || state === 'committing') && done !== undefined
+  return isAcked && run.first?.state === 'started' && run.first.offset < offset
 }
 
 function isOpen({ leases }: Work): boolean {

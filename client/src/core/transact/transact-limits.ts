@@ -11,4 +11,7 @@ export const transactLimits = {
   waitingRequests: 16,
   /** Of the records of one transaction: QUORATE_BATCH_TOO_LARGE above it. */
   transactionBytes: 33_554_432,
+  /** A callback that has not returned after so long is warned of; after the second time it has failed. */
+  slowCallbackMs: 30_000,
+  callbackMs: 300_000,
 } as const

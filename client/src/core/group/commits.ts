@@ -1,0 +1,139 @@
+// The acks of one consumer that come with records, each a transaction whose home is the partition of its
+// message. One begins when its record is the first of its run, and the next record of that run is started
+// after it, so the outputs of a key keep their order. Previous stop: hand.ts; next: transact/transaction.ts.
+import { keptError, QuorateError } from '@quorate/protocol'
+import type { TransactionRecord } from '../transact/shares.ts'
+import { Transaction, type TransactionParts } from '../transact/transaction.ts'
+import { Waiters } from '../transact/waiters.ts'
+import type { ConsumerListener } from './consumer-settings.ts'
+import type { Hand } from './hand.ts'
+import { isCommitting, type Lease, type Verdict, type Work } from './lease.ts'
+
+interface Commit {
+  readonly lease: Lease
+  /** For its records to come. */
+  readonly untilMs: number
+  records: readonly TransactionRecord[] | undefined
+  transaction: Transaction | undefined
+}
+
+export class Commits {
+  readonly #parts: TransactionParts
+  readonly #timeoutMs: number
+  readonly #hand: Hand
+  readonly #listener: ConsumerListener
+  /** Invariant: those whose state is `committing`. */
+  readonly #open = new Map<Lease, Commit>()
+  readonly #withoutRecords: Waiters<Commit>
+  readonly #due = new Set<Lease>()
+  /** Their handlers have ended. They keep their places, so `concurrency` bounds the transactions. */
+  readonly #returned = new Set<Work>()
+
+  /** `timeoutMs` is that of an attempt. */
+  constructor(parts: TransactionParts, timeoutMs: number, hand: Hand, listener: ConsumerListener) {
+    this.#hand = hand
+    this.#parts = parts
+    this.#timeoutMs = timeoutMs
+    this.#listener = listener
+    this.#withoutRecords = new Waiters(parts.environment.host, ({ lease }) => {
+      const detail = `a schema has not answered for what it sent after ${timeoutMs} ms`
+      this.#ended(lease, new QuorateError('QUORATE_HANDLER_TIMEOUT', detail))
+    })
+  }
+
+  add(lease: Lease, records: readonly TransactionRecord[] | 'later'): void {
+    const untilMs = lease.work!.startedMs + this.#timeoutMs
+    const commit: Commit = { lease, untilMs, records: undefined, transaction: undefined }
+    lease.state = 'committing'
+    this.#open.set(lease, commit)
+    if (records === 'later') this.#withoutRecords.add(commit)
+    else this.supply(lease, records)
+  }
+
+  supply(lease: Lease, records: readonly TransactionRecord[]): void {
+    const commit = this.#open.get(lease)
+    if (commit === undefined) return
+    this.#withoutRecords.delete(commit)
+    commit.records = records
+    this.look(lease)
+  }
+
+  /** Nothing of it is stored, and the attempt has failed. */
+  fail(lease: Lease, verdict: Verdict, thrown: unknown): void {
+    if (!this.#remove(lease)) return
+    const { done } = lease
+    lease.done = undefined
+    this.#hand.decide(lease, verdict)
+    done?.(false, { thrown })
+    this.#listener.notCommitted?.(lease, thrown)
+  }
+
+  /** Of a handler that has ended. True: `takeEnded` gives it back after its transactions. */
+  keeps(work: Work): boolean {
+    if (this.#open.size === 0 || !isCommitting(work)) return false
+    this.#returned.add(work)
+    return true
+  }
+
+  takeEnded(): Work[] {
+    return [...this.#returned].filter((work) => !isCommitting(work) && this.#returned.delete(work))
+  }
+
+  /** It may have become the first of its run. */
+  look(lease: Lease | undefined): void {
+    if (lease?.state !== 'committing') return
+    this.#due.add(lease)
+    lease.run.member.owner.wake()
+  }
+
+  /** In the consumer's turn, in which the acks before them leave first. */
+  beginDue(): void {
+    for (const lease of this.#due) {
+      this.#due.delete(lease)
+      const commit = this.#open.get(lease)
+      if (commit?.records === undefined || commit.transaction !== undefined) continue
+      if (lease.run.first === lease) this.#begin(commit, commit.records)
+    }
+  }
+
+  /** Its lease is void. */
+  cancel(lease: Lease): void {
+    this.#open.get(lease)?.transaction?.abandon()
+    this.#remove(lease)
+  }
+
+  #begin(commit: Commit, records: readonly TransactionRecord[]): void {
+    const { lease } = commit
+    const { member, partition, term, token, offset } = lease
+    const { session, joined } = lease.run.member
+    const { host, limits } = this.#parts.environment
+    const message = {
+      home: { topic: joined.topic, topicId: joined.topicId, partition },
+      ack: { session: session.id, member, term, token, offset },
+    }
+    const untilMs = host.monotonicMs() + limits.callDeadlineMs
+    const request = { records, compression: 'none', untilMs, message } as const
+    commit.transaction = new Transaction(this.#parts, request, (error) => this.#ended(lease, error))
+    commit.transaction.begin()
+  }
+
+  #ended(lease: Lease, error: QuorateError | undefined): void {
+    if (error === undefined) {
+      this.#remove(lease)
+      this.#hand.committed(lease)
+      this.look(lease.run.first)
+    } else if (error.code === 'QUORATE_LEASE_LOST' || error.outcome === 'unknown') {
+      // Unlike a failure, this ends the run at its leader also if the record is settled there.
+      this.#hand.giveBack(lease, error.detail ?? 'its leader does not know it any more')
+    } else
+      this.fail(lease, { kind: 'fail', error: keptError(`${error.code}: ${error.message}`) }, error)
+  }
+
+  #remove(lease: Lease): boolean {
+    const commit = this.#open.get(lease)
+    if (commit === undefined) return false
+    this.#withoutRecords.delete(commit)
+    lease.run.member.owner.wake()
+    return this.#open.delete(lease)
+  }
+}

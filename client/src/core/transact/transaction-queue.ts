@@ -1,0 +1,120 @@
+// The transactions of one producer, without promises. Each begins when there is room for its bytes, and
+// leaves behind what the producer has sent to the same partitions. Previous stop:
+// producer-transactions.ts; next stop: transaction.ts.
+import { type Compression, QuorateError, recordByteLength } from '@quorate/protocol'
+import { BufferSpace } from '../buffer-space.ts'
+import type { Environment } from '../environment.ts'
+import { Queue } from '../queue.ts'
+import type { Share, TransactionRecord } from './shares.ts'
+import type { Target } from './submission.ts'
+import { Transaction, type TransactionDone, type TransactionParts } from './transaction.ts'
+import { aborted } from './transaction-errors.ts'
+import { Waiters } from './waiters.ts'
+
+/** The producer, as its transactions see it. */
+export interface EarlierSends {
+  isSendingTo(target: Target): boolean
+  flush(done: () => void): void
+}
+
+export interface Queued {
+  readonly transaction: Transaction
+  readonly untilMs: number
+  readonly sizeBytes: number
+  readonly done: TransactionDone
+  state: 'waiting' | 'begun' | 'ended'
+}
+
+export class TransactionQueue {
+  readonly environment: Environment
+  readonly #parts: TransactionParts
+  readonly #sends: EarlierSends
+  readonly #compression: Compression
+  readonly #space: BufferSpace
+  readonly #withoutRoom = new Queue<Queued>()
+  /** For room or for earlier sends. The others end at their deadline by themselves. */
+  readonly #waiting: Waiters<Queued>
+  #isAdmitting = false
+
+  constructor(
+    parts: TransactionParts,
+    settings: { readonly compression: Compression; readonly maxBufferedBytes: number },
+    sends: EarlierSends,
+  ) {
+    this.environment = parts.environment
+    this.#parts = parts
+    this.#sends = sends
+    this.#compression = settings.compression
+    this.#space = new BufferSpace(settings.maxBufferedBytes, 0)
+    this.#waiting = new Waiters(parts.environment.host, (late) => {
+      const error =
+        late.state === 'waiting'
+          ? new QuorateError('QUORATE_OVERLOADED', 'earlier transactions fill `maxBufferedBytes`')
+          : aborted('its time is over, and earlier sends of its producer are not acknowledged')
+      this.abandon(late)
+      late.done(error)
+    })
+  }
+
+  /** `done` is called once, possibly before this returns. */
+  add(records: readonly TransactionRecord[], timeoutMs: number, done: TransactionDone): Queued {
+    const { host, limits } = this.environment
+    const untilMs = host.monotonicMs() + timeoutMs
+    let sizeBytes = 0
+    for (const record of records) sizeBytes += recordByteLength(record) + limits.recordOverheadBytes
+    const behind = (shares: readonly Share[], go: () => void): void =>
+      this.#behind(queued, shares, go)
+    const request = { records, compression: this.#compression, untilMs, behind }
+    const transaction = new Transaction(this.#parts, request, (error, readable) => {
+      this.#remove(queued)
+      done(error, readable)
+    })
+    const queued: Queued = { transaction, untilMs, sizeBytes, done, state: 'waiting' }
+    this.#withoutRoom.push(queued)
+    this.#admit()
+    if (queued.state === 'waiting') this.#waiting.add(queued)
+    return queued
+  }
+
+  /** Ends it without a call of `done`, and tells what is known. */
+  abandon(queued: Queued): ReturnType<Transaction['abandon']> {
+    const outcome = queued.transaction.abandon()
+    this.#remove(queued)
+    return outcome
+  }
+
+  #behind(queued: Queued, shares: readonly Share[], go: () => void): void {
+    if (queued.state === 'ended') return
+    if (!shares.some((share) => this.#sends.isSendingTo(share))) {
+      go()
+      return
+    }
+    this.#waiting.add(queued)
+    this.#sends.flush(() => {
+      if (this.#waiting.delete(queued)) go()
+    })
+  }
+
+  #remove(queued: Queued): void {
+    if (queued.state === 'begun') this.#space.release(queued.sizeBytes)
+    queued.state = 'ended'
+    this.#waiting.delete(queued)
+    this.#admit()
+  }
+
+  #admit(): void {
+    // One that fails as it begins comes back here.
+    if (this.#isAdmitting) return
+    this.#isAdmitting = true
+    for (let next = this.#withoutRoom.peek(); next !== undefined; next = this.#withoutRoom.peek()) {
+      if (next.state === 'waiting' && !this.#space.fits(next.sizeBytes)) break
+      this.#withoutRoom.take()
+      if (next.state === 'ended') continue
+      next.state = 'begun'
+      this.#space.take(next.sizeBytes)
+      this.#waiting.delete(next)
+      next.transaction.begin()
+    }
+    this.#isAdmitting = false
+  }
+}

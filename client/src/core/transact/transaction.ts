@@ -1,0 +1,202 @@
+// One transaction from its records to its end, without promises: the other partitions hold, then the home
+// commits, and is asked until all is readable. Once a commit was sent, only the home's word makes it drop
+// anything. Previous stops: transaction-queue.ts, group/commits.ts; next stop: transact-line.ts.
+import {
+  type CommitOperation,
+  type Compression,
+  type ErrorCode,
+  emptyChunks,
+  QuorateError,
+  type TransactionAck,
+  type TransactOperation,
+  type Verdict,
+} from '@quorate/protocol'
+import type { CoreParts } from '../delivery.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import type { Placement } from './placement.ts'
+import type { Share, TransactionRecord } from './shares.ts'
+import type { Submission, Submitted, Target } from './submission.ts'
+import { transactLimits } from './transact-limits.ts'
+import type { TransactLine } from './transact-line.ts'
+import { notCommitted, refusedDeadline, undecided } from './transaction-errors.ts'
+
+export interface TransactionParts extends CoreParts {
+  readonly clock: ClusterClock
+  readonly placement: Placement
+  readonly line: TransactLine
+}
+
+export interface TransactionRequest {
+  /** At least one. */
+  readonly records: readonly TransactionRecord[]
+  readonly compression: Compression
+  /** Its deadline, by the monotonic clock. */
+  readonly untilMs: number
+  /** The message that it acknowledges. */
+  readonly message?: { readonly home: Target; readonly ack: TransactionAck }
+  /** Calls `go` when nothing is under way that these partitions must get first. */
+  readonly behind?: (shares: readonly Share[], go: () => void) => void
+}
+
+/** Without an error it is committed; `readable`: all partitions are known to have released. */
+export type TransactionDone = (error?: QuorateError, readable?: boolean) => void
+
+/** What a client is told whose topic was made again, or whose reading of the clock is far ahead. */
+const ofOldKnowledge: readonly ErrorCode[] = ['QUORATE_UNKNOWN_TOPIC', 'QUORATE_INVALID_ARGUMENT']
+
+export class Transaction {
+  /** Empty until its records have their partitions; another one if it begins again. */
+  id = ''
+  readonly #parts: TransactionParts
+  readonly #request: TransactionRequest
+  /** Absent when it has ended. */
+  #done: TransactionDone | undefined
+  #step: 'placing' | 'holding' | 'committing' | 'releasing' = 'placing'
+  #holders: Share[] = []
+  /** Those of the present step. */
+  #submissions: Submission[] = []
+  /** A commit whose answer is not known may have been applied. */
+  #uncertain = false
+  #hasBegunAgain = false
+
+  constructor(parts: TransactionParts, request: TransactionRequest, done: TransactionDone) {
+    this.#parts = parts
+    this.#request = request
+    this.#done = done
+  }
+
+  /** `done` is called once, possibly before this returns. */
+  begin(): void {
+    const { records, compression, untilMs, behind } = this.#request
+    this.#parts.placement.place(records, compression, untilMs, (shares) => {
+      if (shares instanceof QuorateError) this.#end(notCommitted(shares))
+      else if (behind === undefined) this.#hold(shares)
+      else behind(shares, () => this.#hold(shares))
+    })
+  }
+
+  /** Ends it without a call of `done`, and tells what is known. */
+  abandon(): 'applied' | 'not-applied' | 'unknown' {
+    this.#done = undefined
+    const isOut = this.#withdraw()
+    if (this.#step === 'releasing') return 'applied'
+    if (this.#step === 'committing') return isOut || this.#uncertain ? 'unknown' : 'not-applied'
+    this.#drop()
+    return 'not-applied'
+  }
+
+  #hold(shares: readonly Share[]): void {
+    if (this.#done === undefined) return
+    const { untilMs, message } = this.#request
+    const home = message?.home ?? shares.reduce(larger)
+    const own = shares.find(
+      (each) => each.topicId === home.topicId && each.partition === home.partition,
+    )
+    // The home's first batch is readable with the commit, so its others come after it.
+    const batch = own?.batches.shift() ?? emptyChunks
+    const id = this.#parts.clock.newId(untilMs)
+    const others = shares.filter(({ batches }) => batches.length > 0)
+    const commit: CommitOperation = { kind: 'commit', id, others, ack: message?.ack, batch }
+    this.id = id
+    this.#step = 'holding'
+    this.#holders = others
+    let held = 0
+    for (const share of others) {
+      const parts = share.batches.length
+      for (const [part, bytes] of share.batches.entries()) {
+        this.#submit(share, { kind: 'hold', id, home, part, parts, batch: bytes }, (result) => {
+          held += 1
+          if (result !== 'open') this.#abort(share, result)
+          else if (held === this.#submissions.length) this.#commit(home, commit, false)
+        })
+      }
+    }
+    if (others.length === 0) this.#commit(home, commit, false)
+  }
+
+  #commit(home: Target, commit: CommitOperation, pauses: boolean): void {
+    const answered: Submitted = (result, uncertain) => {
+      this.#uncertain ||= uncertain
+      if (result === 'open') this.#commit(home, commit, true)
+      else if (result === 'committed') this.#end(undefined, true)
+      else if (result === 'releasing') this.#ask(home)
+      else if (result === 'aborted' || result === 'lease-lost') this.#abort(home, result)
+      else if (this.#uncertain) this.#end(undecided(this.id, home, result))
+      else this.#failed(home, result)
+    }
+    this.#step = 'committing'
+    this.#submissions = []
+    this.#submit(home, commit, answered, pauses)
+  }
+
+  #ask(home: Target): void {
+    const answered: Submitted = (result) => {
+      if (result === 'releasing') this.#ask(home)
+      else this.#end(undefined, result === 'committed')
+    }
+    this.#step = 'releasing'
+    this.#submissions = []
+    this.#submit(home, { kind: 'ask', id: this.id }, answered, true)
+  }
+
+  /** No commit was sent, or the home has said that none will count. */
+  #abort(at: Target, result: Verdict | QuorateError): void {
+    this.#withdraw()
+    this.#drop()
+    this.#failed(at, result)
+  }
+
+  /** It is certain that nothing is committed under this id. */
+  #failed(at: Target, result: Verdict | QuorateError): void {
+    const { clock, environment } = this.#parts
+    const leftMs = this.#request.untilMs - environment.host.monotonicMs()
+    if (result === 'lease-lost') {
+      this.#end(new QuorateError('QUORATE_LEASE_LOST', undefined, { outcome: 'not-applied' }))
+      return
+    }
+    const isVerdict = typeof result === 'string'
+    const isEarly = isVerdict && leftMs > transactLimits.clockErrorMs
+    if (isVerdict || result.code === 'QUORATE_INVALID_ARGUMENT') clock.doubt()
+    const wasMisled = isVerdict ? isEarly : ofOldKnowledge.includes(result.code) && leftMs > 0
+    if (wasMisled && !this.#hasBegunAgain) this.#beginAgain()
+    else this.#end(isVerdict ? refusedDeadline(at, isEarly) : notCommitted(result))
+  }
+
+  #beginAgain(): void {
+    this.#hasBegunAgain = true
+    this.#step = 'placing'
+    this.#uncertain = false
+    this.#holders = []
+    this.#submissions = []
+    this.begin()
+  }
+
+  /** Nobody waits for it: what is not dropped goes at the deadline. */
+  #drop(): void {
+    const { line, environment } = this.#parts
+    const untilMs = environment.host.monotonicMs() + environment.limits.callAttemptMs
+    for (const holder of this.#holders) {
+      line.submit(holder, { kind: 'drop', id: this.id }, untilMs, () => {})
+    }
+    this.#holders = []
+  }
+
+  #submit(target: Target, operation: TransactOperation, done: Submitted, pauses = false): void {
+    const { untilMs } = this.#request
+    this.#submissions.push(this.#parts.line.submit(target, operation, untilMs, done, pauses))
+  }
+
+  #withdraw(): boolean {
+    return this.#submissions.filter((each) => this.#parts.line.withdraw(each)).length > 0
+  }
+
+  #end(error: QuorateError | undefined, readable = false): void {
+    const done = this.#done
+    this.#done = undefined
+    done?.(error, readable)
+  }
+}
+
+function larger(one: Share, other: Share): Share {
+  return other.sizeBytes > one.sizeBytes ? other : one
+}
