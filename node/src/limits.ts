@@ -6,6 +6,7 @@
 
 import { type ErrorCode, maxPayloadBytes } from '@quorate/protocol'
 import { groupLimitTable } from './group-limits.ts'
+import { heldLimitTable } from './held-limits.ts'
 
 export interface Limit {
   readonly value: number
@@ -69,6 +70,7 @@ export const limitTable = {
 
   // Consuming
   ...groupLimitTable,
+  ...heldLimitTable,
 
   // Producers
   producersMax: {

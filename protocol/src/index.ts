@@ -148,6 +148,7 @@ export {
   readBatchHeader,
   splitBatches,
   stampBatch,
+  stampInPlace,
   validateBatch,
 } from './record-batch.ts'
 export type { BatchFields, DecodedRecord, RecordHeader, RecordInput } from './record-codec.ts'

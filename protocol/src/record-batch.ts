@@ -180,11 +180,20 @@ export function stampBatch(bytes: Chunks, baseOffset: number, leaderEpoch: numbe
     header.set(piece, position)
     position += piece.byteLength
   }
-  const view = viewOf(header)
-  writeInt64(view, at.baseOffset, baseOffset)
-  view.setInt32(at.leaderEpoch, leaderEpoch)
+  stampInPlace(viewOf(header), 0, baseOffset, leaderEpoch)
   const rest = cursor.take(cursor.remaining)
   return { pieces: [header, ...rest.pieces], byteLength: bytes.byteLength }
+}
+
+/** The same for a batch at this position, in bytes that nobody else has. */
+export function stampInPlace(
+  view: DataView,
+  position: number,
+  baseOffset: number,
+  leaderEpoch: number,
+): void {
+  writeInt64(view, position + at.baseOffset, baseOffset)
+  view.setInt32(position + at.leaderEpoch, leaderEpoch)
 }
 
 export interface SplitBatch {

@@ -21,6 +21,7 @@ import type {
 } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import type { LocalGroups } from '../partition/delivery/local-groups.ts'
+import type { NodeHolds } from '../partition/held/node-holds.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
 import type { LeaderTable } from '../replication/leader-table.ts'
@@ -46,6 +47,7 @@ export interface FacadeParts {
   readonly givenUp: GivenUpNodes
   readonly level: NodeLevel
   readonly groups: LocalGroups
+  readonly held: NodeHolds
   readonly topicIds: TopicIds
   metadata(): MetadataMachine
   addressOf(node: string): string | undefined
@@ -79,6 +81,9 @@ export class NodeFacade implements OwnNode {
   }
   get groups(): LocalGroups {
     return this.#parts.groups
+  }
+  get held(): NodeHolds {
+    return this.#parts.held
   }
   get level(): ClusterLevel {
     return this.#parts.level

@@ -7,6 +7,7 @@ import { leaderEventSubject } from '@quorate/protocol'
 import { BackgroundWork } from '../background-work.ts'
 import { CoreRouter } from '../core-messaging/router.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
+import { otherPartitions } from '../handlers/other-partitions.ts'
 import { TopicIds } from '../handlers/topic-ids.ts'
 import { firstLevel } from '../level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -15,6 +16,7 @@ import type { MetadataMachine } from '../metadata/machine.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { Metrics } from '../observe/metrics.ts'
 import { NodeGroups } from '../partition/delivery/node-groups.ts'
+import type { NodeHolds } from '../partition/held/node-holds.ts'
 import { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { LeaderHint } from '../replication/leader-table.ts'
@@ -65,6 +67,7 @@ export class NodeParts {
   readonly health: NodeHealth
   readonly later: ActorRef<LaterMessage>
   readonly groups: NodeGroups
+  readonly held: NodeHolds
   readonly router: CoreRouter
   readonly pacer: SnapshotPacer
   /** This node's copy of the cluster metadata, as far as it has applied them. */
@@ -131,6 +134,8 @@ export class NodeParts {
     )
     this.router = this.#createRouter()
     this.groups = this.#createGroups()
+    const calendarMs = (): number => this.leadership.clocks.wallMs()
+    this.held = { led: new Map(), others: otherPartitions(open.ownNode), calendarMs }
   }
 
   #createGroups(): NodeGroups {

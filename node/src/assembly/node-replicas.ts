@@ -11,6 +11,7 @@ import type { MetadataMachine } from '../metadata/machine.ts'
 import { MetadataActor, type MetadataEvents } from '../metadata/metadata-actor.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { NodeGroups } from '../partition/delivery/node-groups.ts'
+import type { NodeHolds } from '../partition/held/node-holds.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeProbe } from '../probes.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
@@ -47,6 +48,7 @@ export interface ReplicaWiring {
   readonly health: NodeHealth
   readonly level: ClusterLevel
   readonly groups: NodeGroups
+  readonly held: NodeHolds
   readonly entryApplied: Witness['applied'] | undefined
   readonly timing: RaftTiming
   /** Boot id of the process. */
@@ -167,6 +169,7 @@ export function spawnSupervisor(wiring: ReplicaWiring): ActorRef<SupervisorMessa
         metadata: () => wiring.metadata(),
         level: wiring.level,
         groups: wiring.groups,
+        held: wiring.held,
         entryApplied: wiring.entryApplied,
         addressOf: (node) => wiring.addressOf(node),
         trustedWallMs: () => leadership.clocks.trustedWallMs(),

@@ -37,11 +37,8 @@ import { handleLeader, handleRoute } from './route.ts'
 import { handleSession, handleSettle, handleTake } from './session.ts'
 import { handleStatus } from './status.ts'
 import { handleAlter, handleCreate, handleDelete, handleList } from './topics.ts'
+import { handleClock, handleTransact } from './transact.ts'
 import { handleWrite } from './write.ts'
-
-function unsupported({ verb }: ApiRequest): never {
-  throw new QuorateError('QUORATE_UNSUPPORTED', verb)
-}
 
 export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler {
   const producerIds = new ProducerIds()
@@ -55,8 +52,8 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     session: (request) => handleSession(ownNode, request),
     take: (request) => handleTake(ownNode, request),
     settle: (request) => handleSettle(ownNode, request),
-    transact: unsupported,
-    clock: unsupported,
+    transact: (request) => handleTransact(ownNode, request),
+    clock: (request) => handleClock(ownNode, request),
     route: (request) => handleRoute(ownNode, request),
     offsets: (request) => handleOffsets(ownNode, request),
     create: (request) => handleCreate(ownNode, request),

@@ -9,6 +9,7 @@ import type { MetadataMachine, Topic } from '../metadata/machine.ts'
 import type { Outcome, ProposalResult } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import type { LocalGroups } from '../partition/delivery/local-groups.ts'
+import type { NodeHolds } from '../partition/held/node-holds.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
 import type { LeaderTable } from '../replication/leader-table.ts'
 import type { GivenUpNode } from '../storage/folder/given-up-file.ts'
@@ -28,6 +29,7 @@ export interface OwnNode {
   /** Whether something new may be written. */
   readonly level: ClusterLevel
   readonly groups: LocalGroups
+  readonly held: NodeHolds
   monotonicMs(): number
   wallMs(): number
   /** Names one request of this node to the metadata shard for ever. */

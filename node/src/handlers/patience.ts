@@ -8,7 +8,7 @@ import { limits } from '../limits.ts'
 import type { OwnNode } from './own-node.ts'
 
 /** Their answers are binary, and come from this node's own partitions. */
-const binary: ReadonlySet<Verb> = new Set(['write', 'fetch', 'take', 'settle'])
+const binary: ReadonlySet<Verb> = new Set(['write', 'fetch', 'take', 'settle', 'transact'])
 /** Asked again by quorate's own client; other requests it sends once, and waits for `adminTimeoutMs`. */
 const repeated: ReadonlySet<Verb> = new Set([
   'route',

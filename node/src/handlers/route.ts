@@ -1,6 +1,6 @@
 // `route` and `leader`: where a client finds the partitions of a topic. Leaders are hints with their
 // terms; the client follows the highest it has seen.
-import type { Route } from '@quorate/protocol'
+import type { NodeAddress, Route } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import type { Topic } from '../metadata/machine.ts'
 import { answering } from './answering.ts'
@@ -33,11 +33,15 @@ function routeOf(ownNode: OwnNode, topic: Topic): Route {
         ...(hint?.node === undefined ? {} : { leader: hint.node }),
       }
     }),
-    nodes: ownNode.nodeIds().flatMap((id) => {
-      const address = ownNode.addressOf(id)
-      return address === undefined ? [] : [{ id, address }]
-    }),
+    nodes: nodeAddresses(ownNode),
   }
+}
+
+export function nodeAddresses(ownNode: OwnNode): NodeAddress[] {
+  return ownNode.nodeIds().flatMap((id) => {
+    const address = ownNode.addressOf(id)
+    return address === undefined ? [] : [{ id, address }]
+  })
 }
 
 export function handleLeader(ownNode: OwnNode, request: ApiRequest): void {

@@ -1,16 +1,22 @@
 // `write`: record batches of the client library for partitions this node leads. Each batch gets its
 // own result in the order of the request; the payload CRC is checked here, once in this process.
 // Previous stop: a door's connection; next stop: the partition actor.
+
 import {
+  decodeBundle,
   decodeWriteRequest,
   encodeWriteReply,
+  maxBatchBytes,
   QuorateError,
   validateBatch,
   type WriteItem,
   type WriteResult,
 } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
+import { heldLevel } from '../level.ts'
+import type { WriteCommand } from '../partition/partition-message.ts'
 import { isDeleted } from './is-deleted.ts'
+import { invalidRequest } from './json-body.ts'
 import { leaderHint } from './leader-hint.ts'
 import type { OwnNode } from './own-node.ts'
 
@@ -49,14 +55,35 @@ export function writeBatch(
     return
   }
   try {
-    const header = validateBatch(item.batch)
-    if (!partition.send({ type: 'write', header, batch: item.batch, respond })) {
+    const { batch } = item
+    const command: WriteCommand = item.bundle
+      ? { type: 'write', ...checkedBundle(ownNode, item), batch, respond }
+      : { type: 'write', header: validateBatch(batch), batch, respond }
+    if (!partition.send(command)) {
       respond(failed(item, 'QUORATE_OVERLOADED'))
     }
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     respond({ ...failed(item, error.code), ...(error.detail ? { detail: error.detail } : {}) })
   }
+}
+
+function checkedBundle(
+  { level }: OwnNode,
+  item: WriteItem,
+): Pick<WriteCommand, 'header' | 'bundle'> {
+  // The node that answered `clock` may have heard of the level a moment earlier.
+  if (!level.has(heldLevel))
+    throw new QuorateError('QUORATE_OVERLOADED', 'this node does not take bundles yet')
+  const bundle = decodeBundle(item.batch)
+  const { records, ...sequence } = bundle
+  const headers = records.map(({ batch }) => validateBatch(batch))
+  if (headers.some(({ recordCount }) => recordCount > 1))
+    throw invalidRequest('a batch in a bundle has one record')
+  const byteLength = headers.reduce((sum, header) => sum + header.byteLength, 0)
+  if (byteLength > maxBatchBytes)
+    throw new QuorateError('QUORATE_BATCH_TOO_LARGE', `${byteLength} of ${maxBatchBytes} bytes`)
+  return { bundle, header: { ...headers[0]!, ...sequence, lastOffsetDelta: records.length - 1 } }
 }
 
 function misplaced(ownNode: OwnNode, item: WriteItem): WriteResult {

@@ -7,6 +7,7 @@
 import { type BatchHeader, QuorateError } from '@quorate/protocol'
 import type { ClusterLevel } from '../level.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
+import type { HeldChange } from './held/held-change.ts'
 import type { PartitionMachine } from './machine.ts'
 import type { Part, PartKind } from './parts/part.ts'
 import { producers, tableFull } from './parts/producers.ts'
@@ -73,6 +74,11 @@ export class Admission {
    */
   appended(entry: LogEntry): void {
     this.#end.apply(entry)
+  }
+
+  /** The same for one change of the compound entry that is being made. */
+  changed(change: HeldChange, appendTimeMs: number): void {
+    this.#end.change(change, appendTimeMs)
   }
 
   /** Entries up to here are committed and applied. */

@@ -1,9 +1,11 @@
 // Serves readers of a partition at its leader: at once what is committed, else a long poll in
 // fetch-queue.ts until there is something. Answers are stored bytes: whole record batches, none of them
 // decoded. Part of partition-leader.ts.
-import type { ErrorCode, FetchReply, FetchRequest } from '@quorate/protocol'
+
+import type { Chunks, ErrorCode, FetchReply, FetchRequest } from '@quorate/protocol'
 import { limits } from '../limits.ts'
-import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
+import { batchesOf, readableOf } from '../storage/log/compound-entry.ts'
+import type { LogEntry } from '../storage/log/log-entry.ts'
 import { decideFetch } from './fetch-decision.ts'
 import { FetchQueue } from './fetch-queue.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
@@ -107,16 +109,15 @@ export class FetchService implements LeaderService {
     } else command.respond(this.#emptyReply(readFailure(error, host), error.message))
   }
 
-  #recordsReply(entries: readonly LogEntry[], { maxBytes }: FetchRequest): FetchReply {
+  #recordsReply(entries: readonly LogEntry[], { offset, maxBytes }: FetchRequest): FetchReply {
     const isShort = this.#leadership.probe.provoke('partition.fetch-short')
     const bytesMax = isShort ? 1 : Math.min(maxBytes, limits.fetchReplyBytesMax)
     const pieces: Uint8Array[] = []
     let byteLength = 0
-    for (const entry of entries) {
-      if (entry.type !== EntryType.records) continue
-      if (byteLength > 0 && byteLength + entry.payload.byteLength > bytesMax) break
-      for (const piece of entry.payload.pieces) pieces.push(piece)
-      byteLength += entry.payload.byteLength
+    for (const batches of entries.flatMap((entry) => readableFrom(entry, offset))) {
+      if (byteLength > 0 && byteLength + batches.byteLength > bytesMax) break
+      for (const piece of batches.pieces) pieces.push(piece)
+      byteLength += batches.byteLength
     }
     return { ...this.#emptyReply(), batches: { pieces, byteLength } }
   }
@@ -131,4 +132,12 @@ export class FetchService implements LeaderService {
       batches: { pieces: [], byteLength: 0 },
     }
   }
+}
+
+/** An answer begins with the batch that has the offset, also where an entry has many. */
+function readableFrom(entry: LogEntry, offset: number): Chunks[] {
+  if (entry.baseOffset >= offset) return [readableOf(entry)]
+  return batchesOf(entry).flatMap(({ nextOffset, payload }) =>
+    nextOffset > offset ? [payload] : [],
+  )
 }

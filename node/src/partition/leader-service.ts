@@ -1,7 +1,9 @@
 // The seam between a partition's leader and what it does for others: each such service keeps what is
 // volatile (who waits, until when) and ends with the leadership. partition-leader.ts tells the services
 // of each step; a new service is a new file and a line there.
+
 import type { Clock } from '@quorate/actors'
+import type { TopicConfig } from '../metadata/topic-config.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
@@ -35,6 +37,10 @@ export interface Leadership {
   readonly admission: Admission | undefined
   /** Nothing may enter the log meanwhile. */
   readonly handingOver: boolean
+  /** Undefined while this node knows less of the topic than the log does. */
+  config(): TopicConfig | undefined
+  /** The time that the nodes agree on. */
+  calendarMs(): number
   /** Asks for `propose`, behind everything that is ready in this turn. */
   proposeSoon(): void
   /** Asks for `woken`. */

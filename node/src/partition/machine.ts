@@ -2,6 +2,7 @@
 // entries. It holds the next offset, the log's begin and segment ends, and its parts (part.ts). What
 // may enter the log was decided by admission.ts at append; `apply` recomputes all of it and must
 // agree. Knows no clock, no files and no Raft. Previous stop: the actor's `apply`; next: its reply.
+
 import { type BatchHeader, QuorateError, readBatchHeader } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { ClusterLevel } from '../level.ts'
@@ -13,6 +14,8 @@ import { decodeLogStart, type LogStart } from '../replication/log-start.ts'
 import type { StateReader } from '../replication/state-intake.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
+import { CompoundStep } from './compound-step.ts'
+import type { HeldChange } from './held/held-change.ts'
 import { encodeMachine, MachineDecoder, type MachineState } from './machine-codec.ts'
 import { type Alteration, alteration } from './parts/alteration.ts'
 import type { Part, PartKind, Step } from './parts/part.ts'
@@ -45,6 +48,8 @@ export class PartitionMachine {
   readonly #log: LogProgress
   /** One of each kind, in their order. */
   readonly #parts: readonly Part[]
+  /** Of the compound entry whose changes have begun. */
+  #compound: CompoundStep | undefined
 
   /** Without a state: before the first entry. Rule and kinds must be the same on every replica. */
   constructor(rule: SegmentRule, kinds: readonly PartKind[] = partKinds, state?: MachineState) {
@@ -99,7 +104,7 @@ export class PartitionMachine {
   }
   /** Offset of the next record; of a machine fed with committed entries, the high watermark. */
   get nextOffset(): number {
-    return this.#log.nextOffset
+    return this.#compound?.offset ?? this.#log.nextOffset
   }
   /** Append time of the last entry applied: this partition's log time. */
   get lastAppendTimeMs(): number {
@@ -125,7 +130,13 @@ export class PartitionMachine {
     return this.#log.logBytes
   }
 
-  /** Throws MachineDisagreement, and then has changed nothing. */
+  /** At the log's end: one more change of the compound entry that is applied next. Throws alike. */
+  change(change: HeldChange, appendTimeMs: number): void {
+    this.#compound ??= new CompoundStep(this.#log, this.#parts, appendTimeMs)
+    this.#compound.obey(change)
+  }
+
+  /** Throws MachineDisagreement, and then has changed nothing; after a compound entry it is of no use. */
   apply(entry: LogEntry): ApplyResult {
     const log = this.#log
     log.check(entry)
@@ -138,19 +149,28 @@ export class PartitionMachine {
       calendarJumpMs: logStart?.calendarJumpMs ?? 0,
       startOffset: Math.max(log.logStart.offset, logStart?.offset ?? 0),
       endOffset: log.nextOffset,
+      retiredIndex: logStart && logStart.index > log.logStart.index ? logStart.index : undefined,
     }
     const objection = this.#objection(step)
     if (objection !== undefined) throw new MachineDisagreement(entry.index, objection)
 
+    if (entry.type === EntryType.compound) this.#applyChanges(entry)
     if (step.calendarJumpMs !== 0) log.jump(step.calendarJumpMs)
     const moved = logStart !== undefined && log.begin(logStart)
     const ofParts = this.#parts.map((part) => part.apply(step))
     if (entry.type === EntryType.alteration) log.rule = this.altered ?? this.#rule
-    const nextOffset = log.nextOffset + (header === undefined ? 0 : header.lastOffsetDelta + 1)
+    const nextOffset = Math.max(log.nextOffset, entry.nextOffset)
     const roll = log.advance(entry, nextOffset, logStart?.roll === true, this.#segmentBytesMin())
-    const baseOffset = header?.baseOffset ?? -1
-    const { index } = entry
+    const { index, baseOffset } = entry
     return { index, baseOffset, nextOffset, roll, logStart: moved ? logStart : undefined, ofParts }
+  }
+
+  #applyChanges(entry: LogEntry): void {
+    const compound =
+      this.#compound ?? new CompoundStep(this.#log, this.#parts, entry.appendTimeMs).obeyAll(entry)
+    this.#compound = undefined
+    // Else a segment of held batches would be old at once, and they would be carried without end.
+    if (compound.position > 0) this.#log.lastRecordsTimeMs = entry.appendTimeMs
   }
 
   #objection(step: Step): string | undefined {

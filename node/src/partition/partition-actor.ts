@@ -15,6 +15,7 @@ import type { ShellOwner } from '../replication/shell-owner.ts'
 import type { StateReader } from '../replication/state-intake.ts'
 import { type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
+import { heldBytesOf } from './held/held-bytes.ts'
 import { awaitsResize, unlessOutdated } from './known-topic.ts'
 import { type ApplyResult, PartitionMachine } from './machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
@@ -50,7 +51,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   get rule(): { readonly retentionMs: number; readonly retentionBytes: number } {
     const topic = unlessOutdated(this.#options.topic(), this.#shell.machine)
-    return topic?.config ?? { retentionMs: -1, retentionBytes: -1 }
+    const rule = topic?.config ?? { retentionMs: -1, retentionBytes: -1 }
+    if (rule.retentionBytes < 0) return rule
+    return { ...rule, retentionBytes: rule.retentionBytes + heldBytesOf(this.#shell.machine!) }
   }
 
   started(context: ActorContext<PartitionMessage>): void {
@@ -230,6 +233,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       clock,
       level: this.#options.level,
       groups: this.#options.groups,
+      held: this.#options.held,
+      config: () => unlessOutdated(this.#options.topic(), machine)?.config,
       event: this.#shell.event,
       proposeSoon: () => self.reply({ type: 'propose' }),
       runLater: (run) => {
@@ -330,7 +335,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   maintained(maintenance: ReplicaMaintenance): void {
-    if (this.leading) this.#leader!.delivery.look()
+    if (this.leading) this.#leader!.look()
     this.#lead(maintenance)
   }
 

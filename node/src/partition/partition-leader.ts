@@ -1,6 +1,6 @@
 // The leading half of a partition actor. It exists from the moment this replica becomes leader until it
-// stops being one, and tells its services (writes, reads, positions, groups) of every step; they may
-// serve once an entry of the leader's own term has committed. What may enter the log is decided by
+// stops being one, and tells its services (writes, reads, groups, held batches) of every step; they
+// may serve once an entry of the leader's own term has committed. What may enter the log is decided by
 // admission.ts. Previous stop: partition-actor.ts; next: one of the services.
 
 import type { Clock } from '@quorate/actors'
@@ -16,6 +16,8 @@ import { Admission } from './admission.ts'
 import { DeliveryService } from './delivery/delivery-service.ts'
 import type { NodeGroups } from './delivery/node-groups.ts'
 import { FetchService } from './fetch-service.ts'
+import { HeldService } from './held/held-service.ts'
+import type { NodeHolds } from './held/node-holds.ts'
 import type { KnownTopic } from './known-topic.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
 import type { ApplyResult, PartitionMachine } from './machine.ts'
@@ -36,6 +38,8 @@ export interface LeaderSurroundings {
   readonly clock: Clock
   readonly level: ClusterLevel
   readonly groups: NodeGroups
+  readonly held: NodeHolds
+  readonly config: Leadership['config']
   readonly event: TellEvent
   /** Asks for a `propose` message behind everything that is ready in this turn. */
   proposeSoon(): void
@@ -51,7 +55,10 @@ export class PartitionLeader implements Leadership {
   readonly probe: NodeProbe
   readonly clock: Clock
   readonly runLater: (run: () => void) => void
+  readonly config: Leadership['config']
+  readonly calendarMs: () => number
   readonly delivery: DeliveryService
+  readonly held: HeldService
   readonly #around: LeaderSurroundings
   readonly #writes: WriteService
   readonly #fetches: FetchService
@@ -76,11 +83,14 @@ export class PartitionLeader implements Leadership {
     this.probe = around.probe
     this.clock = around.clock
     this.runLater = around.runLater
+    this.config = around.config
+    this.calendarMs = around.held.calendarMs
     this.#writes = new WriteService(this, around.groups.holds)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
     this.delivery = new DeliveryService(this, around.groups, around.event)
-    this.#services = [this.#writes, this.#fetches, this.#positions, this.delivery]
+    this.held = new HeldService(this, around.held, this.delivery.writer, around.event)
+    this.#services = [this.#writes, this.#fetches, this.#positions, this.delivery, this.held]
   }
 
   get admission(): Admission | undefined {
@@ -142,9 +152,10 @@ export class PartitionLeader implements Leadership {
   }
 
   /** Retention: the log begins later once this has committed. */
-  proposeLogStart(logStart: LogStart): void {
+  proposeLogStart(wanted: LogStart): void {
     const admission = this.#admission
-    if (admission === undefined) return
+    const logStart = admission && this.held.carrier.allowed(wanted, admission)
+    if (admission === undefined || logStart === undefined) return
     const run = this.#draft(admission)
     if (this.delivery.releaseBelow(logStart.offset, run, admission)) {
       admission.appended(run.add(EntryType.logStart, encodeLogStart(logStart)))
@@ -197,6 +208,13 @@ export class PartitionLeader implements Leadership {
   stay(): void {
     this.handingOver = false
     this.delivery.goOn()
+    this.held.woken()
+  }
+
+  /** Now and then, once it is ready. */
+  look(): void {
+    this.delivery.look()
+    this.held.look()
   }
 
   /** Leadership ended. */

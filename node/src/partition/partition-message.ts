@@ -4,6 +4,7 @@
 
 import type {
   BatchHeader,
+  Bundle,
   Chunks,
   ErrorCode,
   FetchReply,
@@ -21,6 +22,8 @@ export interface WriteCommand {
   /** Fields of the batch; its CRC has been checked. */
   readonly header: BatchHeader
   readonly batch: Chunks
+  /** What `batch` says, when it is a bundle; `header` has its sequences then. */
+  readonly bundle?: Bundle
   respond(result: WriteResult): void
 }
 

@@ -10,6 +10,7 @@ import type { RaftHost } from '../replication/raft-host.ts'
 import type { ShellOptions } from '../replication/shell-owner.ts'
 import type { LogEntry, ShardId, ShardKey } from '../storage/log/log-entry.ts'
 import type { NodeGroups } from './delivery/node-groups.ts'
+import type { NodeHolds } from './held/node-holds.ts'
 import type { KnownTopic } from './known-topic.ts'
 
 export interface PartitionEvents {
@@ -33,6 +34,7 @@ export interface PartitionActorOptions extends ShellOptions {
   /** Whether a new kind of entry may be written. */
   readonly level: ClusterLevel
   readonly groups: NodeGroups
+  readonly held: NodeHolds
   /** For simulations that judge what is committed. */
   readonly entryApplied?: ((shard: ShardId, entry: LogEntry) => void) | undefined
   /** Undefined when the replica ends, or begins anew. */

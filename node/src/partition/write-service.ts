@@ -2,17 +2,21 @@
 // one run of entries, and answers each when its entry has committed. Previous stop:
 // partition-leader.ts; next: replication/raft-host.ts.
 
-import { type ErrorCode, stampBatch } from '@quorate/protocol'
+import { type Bundle, type ErrorCode, stampBatch, type WriteResult } from '@quorate/protocol'
 import { limits } from '../limits.ts'
+import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { Admission } from './admission.ts'
+import type { Admission, Admitted } from './admission.ts'
 import type { LogHolds } from './delivery/log-holds.ts'
+import { admitBundle } from './held/bundle-admission.ts'
+import { CompoundDraft } from './held/compound-draft.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
 import type { ApplyResult } from './machine.ts'
 import type { WriteCommand } from './partition-message.ts'
 import { producers } from './parts/producers.ts'
+import { receipts } from './parts/receipts.ts'
 import type { LeaderAddress } from './refusal.ts'
 import { WriteQueue } from './write-queue.ts'
 
@@ -75,7 +79,9 @@ export class WriteService implements LeaderService {
     const { host, probe } = this.#leadership
     const { header, batch } = write
     const decision = admission.admit(header, run.appendTimeMs)
-    if (decision.kind === 'append') {
+    if (write.bundle !== undefined && decision.kind !== 'refused') {
+      this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission))
+    } else if (decision.kind === 'append') {
       const { baseOffset } = decision
       const payload = stampBatch(batch, baseOffset, host.term)
       const entry = run.addRecords(payload, { ...header, baseOffset, leaderEpoch: host.term })
@@ -94,6 +100,33 @@ export class WriteService implements LeaderService {
       probe.reached('partition.duplicate-answered')
       this.#queue.succeed(write, decision.offset)
     }
+  }
+
+  #admitBundle(
+    write: WriteCommand,
+    bundle: Bundle,
+    decision: Admitted,
+    draft: CompoundDraft,
+  ): void {
+    const { host, calendarMs } = this.#leadership
+    const config = this.#leadership.config()
+    if (config === undefined) {
+      this.#queue.refuse(write, 'QUORATE_OVERLOADED')
+      return
+    }
+    const isResend = decision.kind === 'duplicate'
+    const index = isResend ? decision.index : draft.index
+    const result = {
+      receipts: isResend
+        ? draft.part(receipts).of(bundle)
+        : admitBundle(bundle, draft, config, calendarMs()),
+      retentionMs: config.retentionMs,
+      idempotencyWindowMs: idempotencyWindowOf(config),
+    }
+    const respond = (answer: WriteResult): void =>
+      write.respond(answer.error ? answer : { ...answer, bundle: result })
+    if (index > host.applied) this.#queue.await(index, { ...write, respond })
+    else this.#queue.succeed({ ...write, respond }, -1)
   }
 
   applied(_entries: readonly LogEntry[], results: readonly ApplyResult[]): void {

@@ -5,40 +5,52 @@ import type { BatchHeader, Chunks } from '@quorate/protocol'
 import type { Configuration, LogPoint } from '@quorate/raft'
 import { sameChain } from '../storage/log/chain.ts'
 import { encodeConfiguration, type NodeOf } from '../storage/log/configuration-entry.ts'
-import { makeEntry, verifyEntry } from '../storage/log/entry-format.ts'
+import { type EntryFields, makeEntry, verifyEntry } from '../storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/storage.ts'
 
 /** Entries on their way into the log: each is chained to the one before it as it is added. */
 export class EntryRun {
   readonly entries: LogEntry[] = []
-  readonly #term: number
+  readonly term: number
   /** Append time of every entry of the run: log time never goes back. */
   readonly appendTimeMs: number
   #previous: LogPoint
 
   constructor(previous: LogPoint, term: number, appendTimeMs: number) {
     this.#previous = previous
-    this.#term = term
+    this.term = term
     this.appendTimeMs = appendTimeMs
+  }
+
+  get nextIndex(): number {
+    return this.#previous.index + 1
   }
 
   add(type: Exclude<EntryType, typeof EntryType.records>, payload: Chunks): LogEntry {
     const { appendTimeMs } = this
-    return this.#push(makeEntry(this.#previous, { term: this.#term, type, appendTimeMs, payload }))
+    return this.#push(makeEntry(this.#previous, { term: this.term, type, appendTimeMs, payload }))
   }
 
   /** `payload` is stamped already, and `recordsHeader` says what it says. */
   addRecords(payload: Chunks, recordsHeader: BatchHeader): LogEntry {
     const { appendTimeMs } = this
     const fields = {
-      term: this.#term,
+      term: this.term,
       type: EntryType.records,
       appendTimeMs,
       payload,
       recordsHeader,
     }
     return this.#push(makeEntry(this.#previous, fields))
+  }
+
+  addCompound(payload: Chunks, recordsHeader: EntryFields['recordsHeader']): LogEntry {
+    const { term, appendTimeMs } = this
+    const type = EntryType.compound
+    return this.#push(
+      makeEntry(this.#previous, { term, type, appendTimeMs, payload, recordsHeader }),
+    )
   }
 
   /** Throws unless `nodeOf` knows the node of every replica named. */

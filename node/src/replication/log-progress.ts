@@ -29,7 +29,7 @@ export interface LogProgressState {
   readonly nextOffset: number
   /** Log time. Invariant: never falls. */
   readonly lastAppendTimeMs: number
-  /** Append time of the last entry that has records; 0 before the first. */
+  /** Append time of the last entry that has records, also held ones; 0 before the first. */
   readonly lastRecordsTimeMs: number
   /** Payload bytes of all entries ever applied. */
   readonly logBytes: number

@@ -1,9 +1,11 @@
 // What the disks of a test cluster would still hold after the worst loss of power now, record by record,
 // read with the product's own recovery. Says for each offset on how many disks which content lies; what
 // that is worth is judged in kept-promises.ts.
+
 import { crc32c, decodeBatch, QuorateError } from '@quorate/protocol'
 import type { SimulatedDisk } from '../simulation/simulated-disk.ts'
-import { EntryType, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
+import { batchesOf } from '../storage/log/compound-entry.ts'
+import { type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { type DumpedShard, dumpStorage } from '../storage/repair/dump.ts'
 
 /** Records of one partition, on all disks together. */
@@ -42,9 +44,10 @@ function add(partition: StoredPartition, { logStartIndex, entries }: DumpedShard
   const { copies } = partition
   let startOffset = logStartIndex > 0 ? Number.POSITIVE_INFINITY : 0
   try {
-    for (const { type, payload } of entries()) {
-      if (type !== EntryType.records) continue
-      for (const { offset, value } of decodeBatch(payload)) {
+    for (const entry of entries()) {
+      for (const { offset, value } of batchesOf(entry).flatMap(({ payload }) =>
+        decodeBatch(payload),
+      )) {
         startOffset = Math.min(startOffset, offset)
         const content = contentOf(value)
         const here = copies.get(offset)

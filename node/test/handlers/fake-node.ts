@@ -22,6 +22,7 @@ import { type ShardId, shardKey } from '../../src/storage/log/log-entry.ts'
 import { atLevel } from '../at-level.ts'
 import { MetadataBuilder } from '../metadata/metadata-builder.ts'
 import { noGroups } from '../partition/no-groups.ts'
+import { noOthers } from '../partition/no-others.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -35,6 +36,7 @@ export interface Forwarded {
 
 export class FakeNode implements OwnNode {
   groups: OwnNode['groups'] = noGroups()
+  held = noOthers()
   readonly node: string = 'n1'
   readonly builder = new MetadataBuilder(3)
   readonly leaders = new LeaderTable()

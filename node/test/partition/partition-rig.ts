@@ -21,6 +21,7 @@ import { FakeStorage } from '../replication/fake-storage.ts'
 import { nodesOf } from '../replication/places.ts'
 import { type BatchShape, batchOf, headerOf } from './log-builder.ts'
 import { noGroups } from './no-groups.ts'
+import { noOthers } from './no-others.ts'
 
 export const shard = { topicId: 9, partition: 0 }
 const timing = { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 }
@@ -76,6 +77,7 @@ export class Rig {
       isGone: (_shard, replica) => this.gone.has(replica),
       level: atLevel(),
       groups: noGroups(this.host),
+      held: noOthers(() => this.host.wallMs()),
       hosted: () => {},
       storage: this.fake.storage,
       timing,

@@ -69,15 +69,22 @@ export class CursorWriter {
 
   /** Proposes what is gathered, whatever is outstanding. */
   flush(run: EntryRun, admission: Admission): void {
+    this.flushInto((payload) => {
+      const entry = run.add(EntryType.cursor, chunksOf(payload))
+      admission.appended(entry)
+      return entry.index
+    })
+  }
+
+  /** The same by `append`, which gives the index of the entry that it has put the changes into. */
+  flushInto(append: (payload: Uint8Array) => number): void {
     const round = this.#gathering
     if (round === undefined) return
     this.#gathering = undefined
     this.#outstanding.push(round)
     const progress = [...round.progress].map(([groupId, gathered]) => gathered.asChange(groupId))
     for (const payload of inEntries(progress.concat(round.changes))) {
-      const entry = run.add(EntryType.cursor, chunksOf(payload))
-      admission.appended(entry)
-      round.index = entry.index
+      round.index = append(payload)
     }
   }
 

@@ -171,6 +171,13 @@ export class GroupDelivery implements GroupContext, LedGroup {
     }
   }
 
+  /** A repeated ack is `done`, but a second transaction for one record must not be. */
+  acknowledgeOnce(member: Member, ack: Settlement): SettlementResult {
+    const before = this.counts.acknowledged
+    const result = this.settle(member, ack)
+    return result === 'done' && this.counts.acknowledged === before ? 'lost' : result
+  }
+
   /** Ends all runs; the next window begins when what is gathered by now is applied. */
   beginAnew(): void {
     this.#endWindow()

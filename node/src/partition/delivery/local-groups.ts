@@ -22,7 +22,7 @@ export interface LocalGroups {
   allLed(): Iterable<LedGroup>
   /** Those with a session here. A member has one with every node that has a replica of its topic. */
   membersOf(groupId: number): readonly GroupMember[]
-  readonly sessions: Pick<Sessions, 'renew' | 'get' | 'has'>
+  readonly sessions: Pick<Sessions, 'renew' | 'get' | 'has' | 'acknowledge'>
   readonly plain: PlainConsumers
   readonly counts: Readonly<DeliveryCounts>
 }

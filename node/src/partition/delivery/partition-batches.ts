@@ -1,8 +1,10 @@
 // The committed batches of a partition as its groups need them: read, inflated and walked once for all
 // groups, and kept for a moment, since a record is handed out soon after it has entered a window. Nobody
 // waits here: what is not in memory is read, and asked for again. Used by window-filler.ts and hand-out.ts.
+
 import { maxDecompressedBytes, QuorateError, WalkedBatch } from '@quorate/protocol'
-import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
+import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
+import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Leadership } from '../leader-service.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { BatchBudget, Kept } from './batch-budget.ts'
@@ -23,8 +25,8 @@ export interface Asker {
 interface Stretch extends Kept {
   readonly from: number
   readonly to: number
-  readonly entries: readonly LogEntry[]
-  readonly batches: Map<LogEntry, ReadyBatch>
+  readonly entries: readonly ReadableBatch[]
+  readonly batches: Map<ReadableBatch, ReadyBatch>
   /** The part of `byteLength` that is theirs. */
   batchBytes: number
   /** Since the last `tidy`. */
@@ -37,7 +39,7 @@ const inflatedBytesMax = 8 * 1024 * 1024
 const overheadBytes = 512
 const retryMs = 200
 
-export function walked({ payload }: LogEntry): WalkedBatch | undefined {
+export function walked({ payload }: ReadableBatch): WalkedBatch | undefined {
   try {
     return new WalkedBatch(payload)
   } catch (error) {
@@ -102,7 +104,7 @@ export class PartitionBatches {
     return batch
   }
 
-  #walk(stretch: Stretch, entry: LogEntry): ReadyBatch {
+  #walk(stretch: Stretch, entry: ReadableBatch): ReadyBatch {
     if (stretch.batchBytes > inflatedBytesMax) {
       stretch.batches.clear()
       stretch.batchBytes = 0
@@ -156,9 +158,9 @@ export class PartitionBatches {
   #keep(offset: number, read: readonly LogEntry[]): void {
     const place = this.#placeOf(offset)
     const end = this.#stretches[place]?.from ?? Number.POSITIVE_INFINITY
-    const entries = read.filter(({ type, nextOffset }) => {
-      return type === EntryType.records && nextOffset > offset && nextOffset <= end
-    })
+    const entries = read
+      .filter(({ nextOffset }) => nextOffset > offset && nextOffset <= end)
+      .flatMap(batchesOf)
     if (entries.length === 0) return
     const [from, to] = [entries[0]!.baseOffset, entries.at(-1)!.nextOffset]
     const forget = (): void => {
@@ -178,13 +180,13 @@ export class PartitionBatches {
     this.#stretches.splice(place, 0, stretch)
     this.#budget.use(
       stretch,
-      entries.reduce((sum, { sizeBytes }) => sum + overheadBytes + sizeBytes, 0),
+      read.reduce((sum, { sizeBytes }) => sum + sizeBytes, overheadBytes * entries.length),
     )
   }
 }
 
 /** Its index, and its records where they had to be inflated or joined. */
-function ownBytesOf({ from, to, records }: ReadyBatch, { payload }: LogEntry): number {
+function ownBytesOf({ from, to, records }: ReadyBatch, { payload }: ReadableBatch): number {
   if (records === undefined) return 0
   const isShared = records.bytes.buffer === payload.pieces.at(-1)!.buffer
   return 8 * (to - from) + (isShared ? 0 : records.bytes.byteLength)

@@ -1,6 +1,8 @@
 // Single records of a leader's log, for people: dead letters, and the keys that stop a group. Keeps
 // nothing; what is handed out comes from partition-batches.ts.
+
 import { type DecodedRecord, QuorateError } from '@quorate/protocol'
+import { batchesOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Leadership } from '../leader-service.ts'
 import { readFailure } from '../read-failure.ts'
@@ -12,9 +14,10 @@ export function readRecord(
   offset: number,
   done: (error?: QuorateError, record?: DecodedRecord) => void,
 ): void {
-  readEntry(leadership, offset, (error, entry) =>
-    done(error, entry && walked(entry)?.recordAt(offset)),
-  )
+  readEntry(leadership, offset, (error, entry) => {
+    const batch = entry && batchesOf(entry).find(({ nextOffset }) => nextOffset > offset)
+    done(error, batch && walked(batch)?.recordAt(offset))
+  })
 }
 
 export function readEntry(

@@ -1,6 +1,7 @@
 // One client at one node: its members, its connection and its takes. Leases live as long as it does.
 // Whatever comes over an older connection, or late, changes nothing. Previous stop: sessions.ts; next
 // stops: the rosters of its members' groups.
+
 import type {
   DeliveryFields,
   RunName,
@@ -11,11 +12,13 @@ import type {
   SettleReply,
   SettleRequestReader,
   TakeRequest,
+  TransactionAck,
   WalkedBatch,
 } from '@quorate/protocol'
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../caller.ts'
 import { limits } from '../../limits.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
 import type { Run } from './leases.ts'
@@ -167,6 +170,17 @@ export class Session implements Recipient {
     }
     answered()
     this.#stir()
+  }
+
+  acknowledge({ topicId, partition }: ShardId, ack: TransactionAck): SettlementResult {
+    const member = this.#members.get(ack.member)
+    const roster = member && this.#dispatcher.rosterOf(member.groupId)
+    const delivery = roster?.led.get(partition)
+    if (delivery?.group.topicId !== topicId) return 'lost'
+    const result = delivery.acknowledgeOnce(member!, { ...ack, partition, kind: 'ack' })
+    delivery.wake()
+    roster!.stir()
+    return result
   }
 
   /** False when its time is over. */

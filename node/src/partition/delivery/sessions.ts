@@ -1,9 +1,16 @@
 // The sessions of a node: begins them, finds them for their requests, and ends those that said goodbye,
 // lost their connection or fell silent. Previous stop: handlers/session.ts; next stop: session.ts.
-import { QuorateError, type SessionRequest } from '@quorate/protocol'
+
+import {
+  QuorateError,
+  type SessionRequest,
+  type SettlementResult,
+  type TransactionAck,
+} from '@quorate/protocol'
 import type { Caller } from '../../caller.ts'
 import { limits } from '../../limits.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { DeliveryCounts } from './local-groups.ts'
 import { Session } from './session.ts'
@@ -30,6 +37,11 @@ export class Sessions {
 
   has(id: string): boolean {
     return this.#byId.has(id)
+  }
+
+  /** For a commit in this partition, whose entry takes the ack along. */
+  acknowledge(home: ShardId, ack: TransactionAck): SettlementResult {
+    return this.#byId.get(ack.session)?.acknowledge(home, ack) ?? 'lost'
   }
 
   /** Gives the number of its answers so far. Throws a QuorateError. */

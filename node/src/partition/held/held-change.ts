@@ -59,9 +59,10 @@ export type HeldChange =
   | {
       readonly kind: 'key'
       readonly hashes: IdempotencyHashes
-      readonly windowMs: number
       readonly receipt: Receipt
     }
+  /** For so long idempotency keys are remembered, also those that are there. */
+  | { readonly kind: 'window'; readonly windowMs: number }
   /** Behind its records. */
   | {
       readonly kind: 'bundle'

@@ -22,6 +22,7 @@ export type HeldOperation =
        */
       readonly settle?: (() => SettlementResult) | undefined
     })
+  | { readonly kind: 'release'; readonly id: string; readonly byHome: true }
   /** `open`: it is stored. Else the half message was decided before. */
   | { readonly kind: 'check'; readonly id: string; readonly checks: Checks }
 
@@ -34,6 +35,8 @@ export interface LedHolds {
   transact(operations: readonly HeldOperation[], done: Transacted): void
   /** At the log's end: a decision counts here before it is committed. */
   hold(id: string): Hold | undefined
+  /** In the applied state: true committed, false rolled back; undefined when open or not remembered. */
+  decision(id: string): boolean | undefined
   /** In the applied state, in no order. */
   holds(): Iterable<Hold>
   /** Undefined: it cannot be read at the moment. */

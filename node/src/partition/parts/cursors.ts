@@ -1,7 +1,8 @@
 // The part of the partition machine that remembers where each group is. It obeys cursor entries, and
 // objects to a log start that would take what a group needs without an entry that has said so. What a
 // change does stands in cursors/cursor.ts; who gets which record is the leader's business (delivery/).
-import { type FieldReader, QuorateError } from '@quorate/protocol'
+
+import { chunksOf, type FieldReader, QuorateError } from '@quorate/protocol'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import { type Cursor, cursorAt, firstNeeded, overtaken, progressed } from '../cursors/cursor.ts'
 import {
@@ -12,10 +13,11 @@ import {
   rowCountOf,
   rowsOf,
 } from '../cursors/cursor-rows.ts'
+import type { HeldChange } from '../held/held-change.ts'
 import { type Rows, Table } from '../tables/table.ts'
 import { TableLayer } from '../tables/table-layer.ts'
 import { type CursorChange, decodeCursorEntry } from './cursor-entry.ts'
-import type { Part, PartKind, Section, Step } from './part.ts'
+import type { ChangeStep, Part, PartKind, Section, Step } from './part.ts'
 
 export const cursors: PartKind<Cursors> = {
   tag: 2,
@@ -68,7 +70,15 @@ export class Cursors implements Part<void> {
     }
   }
 
-  #objectionTo(changes: readonly CursorChange[], step: Step): string | undefined {
+  change(change: HeldChange, step: ChangeStep): string | undefined {
+    if (change.kind !== 'cursor') return undefined
+    const changes = decodeCursorEntry(chunksOf(change.payload))
+    const objection = this.#objectionTo(changes, step)
+    if (objection === undefined) this.#obey(changes, step.appendTimeMs)
+    return objection
+  }
+
+  #objectionTo(changes: readonly CursorChange[], step: Step | ChangeStep): string | undefined {
     const exists = new Map<number, boolean>()
     for (const change of changes) {
       const { kind, groupId } = change
@@ -90,11 +100,15 @@ export class Cursors implements Part<void> {
       }
     }
     if (entry.type !== EntryType.cursor) return
-    for (const change of this.#changesOf(entry)) {
-      if (change.kind === 'drop') this.#rows.delete(change.groupId)
-      else this.#rows.set(change.groupId, this.#after(change, entry.appendTimeMs))
-    }
+    this.#obey(this.#changesOf(entry), entry.appendTimeMs)
     this.#read = undefined
+  }
+
+  #obey(changes: readonly CursorChange[], nowMs: number): void {
+    for (const change of changes) {
+      if (change.kind === 'drop') this.#rows.delete(change.groupId)
+      else this.#rows.set(change.groupId, this.#after(change, nowMs))
+    }
   }
 
   #after(change: CursorChange, nowMs: number): Cursor {

@@ -2,8 +2,10 @@
 // such as producers and their sequences: it is one file in parts/ with `apply`, a result for whoever
 // waits and its own section in the checkpoint, and a line in part-kinds.ts. Types only; machine.ts
 // calls the parts, and machine-codec.ts frames their sections.
+
 import type { BatchHeader, FieldReader, FieldWriter } from '@quorate/protocol'
 import type { EntryType, LogEntry } from '../../storage/log/log-entry.ts'
+import type { HeldChange } from '../held/held-change.ts'
 
 /** An entry, with what the machine has read of it. */
 export interface Step {
@@ -16,6 +18,18 @@ export interface Step {
   readonly startOffset: number
   /** Behind the records before it. */
   readonly endOffset: number
+  /** Where it moves the log's start: the last index that goes. */
+  readonly retiredIndex?: number | undefined
+}
+
+/** Where a change of a compound entry stands. Holds only during the call. */
+export interface ChangeStep extends Pick<Step, 'startOffset' | 'endOffset'> {
+  readonly index: number
+  readonly appendTimeMs: number
+  /** Of its batch, when that is readable. */
+  readonly offset: number
+  /** Of its batch, when that is held. */
+  readonly position: number
 }
 
 /** A part in the applied state, or at the log's end. */
@@ -24,6 +38,8 @@ export interface Part<Result = unknown> {
   readonly byteLength: number
   /** Why no leader can have admitted this entry. Changes nothing. */
   objection(step: Step): string | undefined
+  /** Each change of a compound entry, before `apply` of the entry. Gives an objection, if it has one. */
+  change?(change: HeldChange, step: ChangeStep): string | undefined
   /** Every entry to which no part objects. The leader's services are given the result. */
   apply(step: Step): Result
   /** The same part over layers of its tables. This one must go on with the same entries. */

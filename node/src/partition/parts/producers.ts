@@ -8,6 +8,7 @@
 //
 //   row   = id:uint64 epoch:uint16 accepted:uint64 last-append-time:uint64 count:uint8 *batch
 //   batch = first:uint64 count:uint32 base-offset:uint64 index:uint64
+
 import {
   type BatchHeader,
   type ErrorCode,
@@ -17,9 +18,16 @@ import {
 } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
+import type { HeldChange } from '../held/held-change.ts'
 import { type Row, type Rows, Table } from '../tables/table.ts'
 import { TableLayer } from '../tables/table-layer.ts'
-import type { Part, PartKind, Section, Step } from './part.ts'
+import type { ChangeStep, Part, PartKind, Section, Step } from './part.ts'
+
+/** Of a batch, or of a bundle as if it were one. */
+type Sequenced = Pick<
+  BatchHeader,
+  'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta'
+>
 
 /** A batch that can be recognised. */
 interface RememberedBatch {
@@ -102,7 +110,19 @@ export class ProducerTable implements Part<number> {
   }
 
   objection({ entry, header }: Step): string | undefined {
-    const verdict = header === undefined ? next : this.judge(header, entry.appendTimeMs)
+    return header && this.#objectionTo(header, entry.appendTimeMs)
+  }
+
+  change(change: HeldChange, { index, endOffset, appendTimeMs }: ChangeStep): string | undefined {
+    if (change.kind !== 'bundle') return undefined
+    const header = { ...change, lastOffsetDelta: change.receipts.length - 1 }
+    const objection = this.#objectionTo(header, appendTimeMs)
+    if (objection === undefined) this.record(header, index, endOffset, appendTimeMs)
+    return objection
+  }
+
+  #objectionTo(header: Sequenced, appendTimeMs: number): string | undefined {
+    const verdict = this.judge(header, appendTimeMs)
     if (verdict.kind === 'duplicate') return `duplicate of the entry at or before ${verdict.index}`
     return verdict.kind === 'refused' ? `${verdict.code}: ${verdict.detail}` : undefined
   }
@@ -138,7 +158,7 @@ export class ProducerTable implements Part<number> {
   }
 
   /** What the batch is if it were appended now. Changes nothing. */
-  judge(header: BatchHeader, appendTimeMs: number): SequenceVerdict {
+  judge(header: Sequenced, appendTimeMs: number): SequenceVerdict {
     const { producerId, producerEpoch, baseSequence } = header
     if (producerId < 0) return next
     if (producerEpoch < 0 || baseSequence < 0) {
@@ -165,7 +185,7 @@ export class ProducerTable implements Part<number> {
   }
 
   /** Remembers a batch that `judge` called next. */
-  record(header: BatchHeader, index: number, baseOffset: number, appendTimeMs: number): void {
+  record(header: Sequenced, index: number, baseOffset: number, appendTimeMs: number): void {
     const { producerId, producerEpoch } = header
     if (producerId < 0) return
     const known = this.#producers.get(producerId)
@@ -197,7 +217,7 @@ export class ProducerTable implements Part<number> {
     }
   }
 
-  #judgeNewcomer(header: BatchHeader, present: boolean, appendTimeMs: number): SequenceVerdict {
+  #judgeNewcomer(header: Sequenced, present: boolean, appendTimeMs: number): SequenceVerdict {
     const { producerId, baseSequence } = header
     if (baseSequence !== 0) {
       return refused(
@@ -235,7 +255,7 @@ export function tableFull(producers: number): SequenceVerdict & { readonly kind:
   return { kind: 'refused', code: 'QUORATE_PRODUCER_TABLE_FULL', detail }
 }
 
-function judgeSequence(header: BatchHeader, known: Producer): SequenceVerdict {
+function judgeSequence(header: Sequenced, known: Producer): SequenceVerdict {
   const { producerId, baseSequence } = header
   const { accepted } = known
   const expected = accepted % sequenceModulus

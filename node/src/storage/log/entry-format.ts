@@ -1,6 +1,7 @@
 // One entry in bytes: a header of 64 bytes with its own CRC, then the payload as it came. The same
 // bytes lie in the WAL, in segments and in mesh frames. Makes entries at the leader and verifies
 // them at followers and after reading. The layout stands in docs/reference/storage-format.md.
+
 import {
   type BatchHeader,
   batchCrcFrom,
@@ -15,6 +16,7 @@ import {
 } from '@quorate/protocol'
 import type { Chain, LogPoint } from '@quorate/raft'
 import { nextChain, sameChain } from './chain.ts'
+import { sectionsOf } from './compound-entry.ts'
 import { decodeConfiguration } from './configuration-entry.ts'
 import { EntryType, type LogEntry } from './log-entry.ts'
 
@@ -60,14 +62,17 @@ export interface EntryFields {
   readonly type: EntryType
   readonly appendTimeMs: number
   readonly payload: Chunks
-  /** Header of the stamped record batch; present for records only. */
-  readonly recordsHeader?: BatchHeader
+  /** Of its stamped batches, taken as one; present where there are some. */
+  readonly recordsHeader?: Pick<BatchHeader, 'baseOffset' | 'lastOffsetDelta'> | undefined
 }
 
 /** The entry that follows `previous`. The payload must be stamped already and never changes. */
 export function makeEntry(previous: LogPoint, fields: EntryFields): LogEntry {
   const { term, type, appendTimeMs, payload, recordsHeader } = fields
-  if ((type === EntryType.records) !== (recordsHeader !== undefined)) {
+  if (
+    type !== EntryType.compound &&
+    (type === EntryType.records) !== (recordsHeader !== undefined)
+  ) {
     throw new Error('a records header belongs to records and to nothing else')
   }
   const index = previous.index + 1
@@ -117,12 +122,22 @@ export function verifyPayload(entry: LogEntry): string | undefined {
   if (type === EntryType.configuration && entry.configuration === undefined) {
     return `configuration at index ${entry.index}`
   }
+  if (type === EntryType.compound) return verifyCompound(entry)
   if (type !== EntryType.records) {
     return entry.baseOffset === -1 && entry.nextOffset === -1
       ? undefined
       : `offsets at index ${entry.index}`
   }
   return verifyRecords(entry)
+}
+
+/** Whether the offsets are those of its batches is found when it is applied. */
+function verifyCompound({ index, payload, baseOffset }: LogEntry): string | undefined {
+  const readable = sectionsOf(payload)?.readable
+  if (readable === undefined) return `lengths at index ${index}`
+  return (readable.byteLength === 0) === (baseOffset === -1)
+    ? undefined
+    : `offsets at index ${index}`
 }
 
 function verifyRecords(entry: LogEntry): string | undefined {

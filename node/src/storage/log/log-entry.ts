@@ -19,6 +19,8 @@ export const EntryType = {
   cursor: 6,
   /** The topic was altered, and segments end by another rule (alteration.ts). From level 3 on. */
   alteration: 7,
+  /** Batches that are readable, held or released, and decisions (compound-entry.ts). From level 4 on. */
+  compound: 8,
 } as const
 export type EntryType = (typeof EntryType)[keyof typeof EntryType]
 
@@ -34,9 +36,9 @@ export interface LogEntry extends RaftEntry {
    * rest, so the payload is hashed once. Other types: CRC-32C of the payload.
    */
   readonly payloadCrc: number
-  /** First offset of a record batch; -1 for entries without records. */
+  /** First offset of its readable records; -1 for entries without any. */
   readonly baseOffset: number
-  /** Offset after the last record of the batch; -1 for entries without records. */
+  /** Offset after the last of them; -1 for entries without any. */
   readonly nextOffset: number
 }
 

@@ -1,0 +1,79 @@
+// The bounds that concern held batches, idempotency keys and transactions. They are rows of the table in
+// limits.ts, which says what the fields mean, and through which they are read.
+
+const mib = 1024 * 1024
+
+export const heldLimitTable = {
+  heldBytesMax: {
+    value: 1024 * mib,
+    unit: 'bytes',
+    error: 'QUORATE_HELD_FULL',
+    about:
+      'delayed and undecided batches of one partition; at most a quarter of its `retentionBytes`',
+  },
+  delayedRecordsMax: {
+    value: 2_000_000,
+    unit: 'count',
+    error: 'QUORATE_HELD_FULL',
+    about: 'delayed records of one partition',
+  },
+  openTransactionsMax: {
+    value: 100_000,
+    unit: 'count',
+    error: 'QUORATE_HELD_FULL',
+    about: 'transactions and half messages of which one partition holds batches',
+  },
+  recentTransactionsMax: {
+    value: 500_000,
+    unit: 'count',
+    error: 'QUORATE_HELD_FULL',
+    about:
+      'decided transactions that one partition must still remember, as their home or as a holder',
+  },
+  deadlineAheadMsMax: {
+    value: 360_000,
+    unit: 'ms',
+    error: 'QUORATE_INVALID_ARGUMENT',
+    about: 'from the log time of a partition to the deadline of a transaction',
+  },
+  commitMemoryMs: {
+    value: 30_000,
+    unit: 'ms',
+    error: 'none',
+    about: 'after its deadline a home still knows whether a transaction was committed',
+    replicated: true,
+  },
+  decisionMemoryMs: {
+    value: 3_600_000,
+    unit: 'ms',
+    error: 'none',
+    about: 'a partition remembers decided half messages and cancelled delays',
+    replicated: true,
+  },
+  decisionsMax: {
+    value: 100_000,
+    unit: 'count',
+    error: 'none',
+    about: 'of each of these; the oldest go first',
+    replicated: true,
+  },
+  idempotencyKeysMax: {
+    value: 1_000_000,
+    unit: 'count',
+    error: 'QUORATE_IDEMPOTENCY_WINDOW_FULL',
+    about: 'idempotency keys of one partition',
+  },
+  receiptBytesMax: {
+    value: 4 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about: 'answers to delayed and keyed sends that one partition keeps for resends',
+    replicated: true,
+  },
+  releaseWaitMs: {
+    value: 250,
+    unit: 'ms',
+    error: 'none',
+    about: 'an answer waits for records to become readable, and with it the others of its request',
+  },
+} as const

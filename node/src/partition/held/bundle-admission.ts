@@ -1,0 +1,88 @@
+// What becomes of each record of a bundle whose sequence is the next: a repetition by its idempotency key,
+// refused, held until it is due, or readable at once. One entry says all of it. Previous stop:
+// write-service.ts; next stop: compound-draft.ts.
+import type { Bundle, BundledRecord, ErrorCode, Receipt } from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import {
+  idempotencyWindowOf,
+  type TopicConfig,
+  topicConfigRanges,
+} from '../../metadata/topic-config.ts'
+import { delays } from '../parts/delays.ts'
+import { idempotencyKeys } from '../parts/idempotency-keys.ts'
+import { weightOf } from './batch-place.ts'
+import { changeBatch } from './change-codec.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
+
+/** `nowMs`: by the calendar, which a log that was once stamped ahead is not. */
+export function admitBundle(
+  bundle: Bundle,
+  draft: CompoundDraft,
+  config: TopicConfig,
+  nowMs: number,
+): Receipt[] {
+  const { producerId, producerEpoch, baseSequence, records } = bundle
+  draft.reserve(0)
+  followWindow(draft, config)
+  const receipts = records.map((record) => admitRecord(record, draft, config, nowMs))
+  draft.add({ kind: 'bundle', producerId, producerEpoch, baseSequence, receipts })
+  draft.seal()
+  return receipts
+}
+
+export function followWindow(draft: CompoundDraft, config: TopicConfig): void {
+  const windowMs = idempotencyWindowOf(config)
+  if (windowMs !== draft.part(idempotencyKeys).windowMs) draft.add({ kind: 'window', windowMs })
+}
+
+function admitRecord(
+  record: BundledRecord,
+  draft: CompoundDraft,
+  config: TopicConfig,
+  nowMs: number,
+): Receipt {
+  const hashes = record.idempotency
+  if (hashes === undefined) return store(record, draft, config, nowMs)
+  const keys = draft.part(idempotencyKeys)
+  const first = keys.find(hashes.key, draft.logTimeMs)
+  if (first !== undefined) {
+    const { payload, offset, number, dueMs } = first
+    if (payload !== hashes.payload) return refused('QUORATE_IDEMPOTENCY_MISMATCH')
+    return { error: undefined, duplicate: true, offset, number, dueMs }
+  }
+  if (keys.size >= limits.idempotencyKeysMax) return refused('QUORATE_IDEMPOTENCY_WINDOW_FULL')
+  const receipt = store(record, draft, config, nowMs)
+  if (receipt.error === undefined) draft.add({ kind: 'key', hashes, receipt })
+  return receipt
+}
+
+function store(
+  { batch, delay }: BundledRecord,
+  draft: CompoundDraft,
+  config: TopicConfig,
+  nowMs: number,
+): Receipt {
+  if (delay === undefined) {
+    const offset = draft.nextOffset
+    draft.add({ kind: 'records', batch: changeBatch(batch) })
+    return { error: undefined, duplicate: false, offset, number: 0, dueMs: nowMs }
+  }
+  const delayMs = 'afterMs' in delay ? delay.afterMs : Math.max(0, delay.atMs - nowMs)
+  const longestMs = config.retentionMs < 0 ? topicConfigRanges.retentionMs.max : config.retentionMs
+  if (delayMs > longestMs) return refused('QUORATE_DELAY_TOO_LONG')
+  const { size, nextNumber: number } = draft.part(delays)
+  if (
+    size >= limits.delayedRecordsMax ||
+    heldBytesOf(draft) + weightOf(batch) > heldBytesMax(config)
+  ) {
+    return refused('QUORATE_HELD_FULL')
+  }
+  const dueMs = nowMs + delayMs
+  draft.add({ kind: 'delay', number, dueMs, batch: changeBatch(batch) })
+  return { error: undefined, duplicate: false, offset: -1, number, dueMs }
+}
+
+function refused(error: ErrorCode): Receipt {
+  return { error, duplicate: false, offset: -1, number: 0, dueMs: 0 }
+}

@@ -1,0 +1,116 @@
+// Makes compound entries at a leader. Each change counts at the log's end as soon as it is added, so the
+// next request is judged with it; therefore nothing else may enter the run before `seal`. Previous stops:
+// the rules and bundle-admission.ts; next stop: the run of partition-leader.ts.
+import {
+  allocate,
+  type Chunks,
+  chunksOf,
+  FieldWriter,
+  maxBatchBytes,
+  stampInPlace,
+  viewOf,
+} from '@quorate/protocol'
+import type { EntryRun } from '../../replication/entry-run.ts'
+import type { Admission } from '../admission.ts'
+import type { Part, PartKind } from '../parts/part.ts'
+import { isReadable, writeChange } from './change-codec.ts'
+import type { ChangeBatch, HeldChange } from './held-change.ts'
+
+/** A held batch is read with its whole entry, so entries that many share stay well below the largest. */
+const sharedBytesMax = maxBatchBytes / 4
+const sharedChangesMax = 1024
+
+export class CompoundDraft {
+  /** Called before an entry is sealed: what it adds still belongs to it. */
+  beforeSeal: (() => void) | undefined
+  readonly #run: EntryRun
+  readonly #admission: Admission
+  /** Undefined while no entry is begun. */
+  #fields: FieldWriter | undefined
+  #readable: ChangeBatch[] = []
+  #held: ChangeBatch[] = []
+  #batchBytes = 0
+  #changes = 0
+
+  constructor(run: EntryRun, admission: Admission) {
+    this.#run = run
+    this.#admission = admission
+  }
+
+  get logTimeMs(): number {
+    return this.#run.appendTimeMs
+  }
+  /** Of the entry that a change enters now. */
+  get index(): number {
+    return this.#run.nextIndex
+  }
+  /** Of the next record that becomes readable. */
+  get nextOffset(): number {
+    return this.#admission.nextOffset
+  }
+
+  part<Kind extends Part>(kind: PartKind<Kind>): Kind {
+    return this.#admission.part(kind)
+  }
+
+  /** There will be an entry, and all that is added until the next call, with so many bytes, is in it. */
+  reserve(batchBytes: number): void {
+    const byteLength = this.#batchBytes + (this.#fields?.byteLength ?? 0) + batchBytes
+    if (this.#changes >= sharedChangesMax || (this.#changes > 0 && byteLength > sharedBytesMax))
+      this.seal()
+    this.#fields ??= new FieldWriter(1024)
+  }
+
+  /** After `reserve`. Throws MachineDisagreement for a change that `apply` would refuse. */
+  add(change: HeldChange): void {
+    this.#admission.changed(change, this.logTimeMs)
+    writeChange(this.#fields!, change)
+    this.#changes += 1
+    if (!('batch' in change)) return
+    this.#batchBytes += change.batch.bytes.byteLength
+    if (isReadable(change)) this.#readable.push(change.batch)
+    else this.#held.push(change.batch)
+  }
+
+  seal(): void {
+    const fields = this.#fields
+    if (fields === undefined) return
+    this.beforeSeal?.()
+    const readableBytes = this.#readable.reduce((sum, { bytes }) => sum + bytes.byteLength, 0)
+    fields.uint32(readableBytes)
+    fields.uint32(this.#batchBytes - readableBytes)
+    const count = this.#readable.reduce((sum, batch) => sum + batch.count, 0)
+    const baseOffset = this.nextOffset - count
+    const offsets = count === 0 ? undefined : { baseOffset, lastOffsetDelta: count - 1 }
+    this.#admission.appended(
+      this.#run.addCompound(this.#join(baseOffset, fields.finish()), offsets),
+    )
+    this.#fields = undefined
+    this.#readable = []
+    this.#held = []
+    this.#batchBytes = 0
+    this.#changes = 0
+  }
+
+  /** One copy: hundreds of small pieces cost more on each way, and keep the buffers that they lie in. */
+  #join(baseOffset: number, changes: Uint8Array): Chunks {
+    const payload = allocate(this.#batchBytes + changes.byteLength)
+    let position = 0
+    const put = ({ pieces }: Chunks): void => {
+      for (const piece of pieces) {
+        payload.set(piece, position)
+        position += piece.byteLength
+      }
+    }
+    const view = viewOf(payload)
+    let offset = baseOffset
+    for (const { bytes, count } of this.#readable) {
+      put(bytes)
+      stampInPlace(view, position - bytes.byteLength, offset, this.#run.term)
+      offset += count
+    }
+    for (const { bytes } of this.#held) put(bytes)
+    payload.set(changes, position)
+    return chunksOf(payload)
+  }
+}

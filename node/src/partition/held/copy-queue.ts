@@ -1,0 +1,118 @@
+// Held batches that a leader is to write again, released or carried, in the order in which they were added.
+// It reads a round of them and proposes it, with about one round uncommitted at a time, so that a million
+// that fall due together leave room for live sends. What has ended meanwhile is left out.
+import type { Chunks } from '@quorate/protocol'
+import type { Leadership } from '../leader-service.ts'
+import { delays } from '../parts/delays.ts'
+import { holds } from '../parts/holds.ts'
+import { changeBatch } from './change-codec.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import type { BatchPlace, HeldName } from './held-change.ts'
+import { readHeld } from './read-held.ts'
+
+export const roundBatches = 1024
+/** A smaller batch takes as long as one of this size. */
+const batchBytesMin = 1024
+const roundBytes = roundBatches * batchBytesMin
+const retryMs = 200
+
+interface Round {
+  readonly names: readonly HeldName[]
+  readonly byteLength: number
+  /** Undefined while they are read. */
+  batches: readonly (Chunks | undefined)[] | undefined
+}
+
+export class CopyQueue {
+  readonly #leadership: Leadership
+  readonly #kind: 'release' | 'carry'
+  /** The queue is `#front` from its end, then `#back`. */
+  #front: HeldName[] = []
+  #back: HeldName[] = []
+  #round: Round | undefined
+  #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
+  #pausedUntilMs = 0
+
+  constructor(leadership: Leadership, kind: 'release' | 'carry') {
+    this.#leadership = leadership
+    this.#kind = kind
+  }
+
+  get size(): number {
+    return this.#front.length + this.#back.length + (this.#round?.names.length ?? 0)
+  }
+
+  add(name: HeldName): void {
+    this.#back.push(name)
+  }
+
+  /** While it is not empty, to be called again after each commit and each `woken`. */
+  propose(draft: CompoundDraft): void {
+    if (this.size === 0) return
+    if (this.#round === undefined && this.#mayBegin()) this.#begin(draft)
+    if (this.#round?.batches === undefined) return
+    const { names, batches, byteLength } = this.#round
+    this.#round = undefined
+    let index = 0
+    for (const [at, name] of names.entries()) {
+      if (placeIn(draft, name) === undefined) continue
+      const bytes = batches[at]
+      if (bytes === undefined) {
+        // Damage is mended by peers, or it was carried meanwhile and lies elsewhere.
+        this.#front.push(...names.slice(at).reverse())
+        this.#pause()
+        break
+      }
+      draft.reserve(bytes.byteLength)
+      draft.add({ kind: this.#kind, id: name.id, number: name.number, batch: changeBatch(bytes) })
+      index = draft.index
+    }
+    if (index > 0) this.#uncommitted.push({ index, byteLength })
+    else this.#leadership.proposeSoon()
+  }
+
+  #mayBegin(): boolean {
+    const { clock, machine, storage } = this.#leadership
+    // Carrying is what makes room on a full disk.
+    const isFull = this.#kind === 'release' && storage.writable() !== undefined
+    if (isFull || clock.monotonicMs() < this.#pausedUntilMs) {
+      this.#leadership.wakeAt(clock.monotonicMs() + retryMs)
+      return false
+    }
+    this.#uncommitted = this.#uncommitted.filter(({ index }) => index > machine.applied.index)
+    return this.#uncommitted.reduce((sum, { byteLength }) => sum + byteLength, 0) < roundBytes
+  }
+
+  #pause(): void {
+    this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
+    this.#leadership.wakeAt(this.#pausedUntilMs)
+  }
+
+  #begin(draft: CompoundDraft): void {
+    const names: HeldName[] = []
+    const places: BatchPlace[] = []
+    let byteLength = 0
+    while (this.size > 0 && byteLength < roundBytes) {
+      if (this.#front.length === 0) [this.#front, this.#back] = [this.#back.reverse(), []]
+      const place = placeIn(draft, this.#front.at(-1)!)
+      // It is in the run that is being made.
+      if (place !== undefined && place.index > this.#leadership.host.log.lastIndex) break
+      const name = this.#front.pop()!
+      if (place === undefined) continue
+      names.push(name)
+      places.push(place)
+      byteLength += Math.max(place.byteLength, batchBytesMin)
+    }
+    if (names.length === 0) return
+    const round: Round = { names, byteLength, batches: undefined }
+    readHeld(this.#leadership, places, (batches) => {
+      round.batches = batches
+      if (this.#round === round) this.#leadership.proposeSoon()
+    })
+    this.#round = round
+  }
+}
+
+function placeIn(draft: CompoundDraft, { id, number }: HeldName): BatchPlace | undefined {
+  return id === '' ? draft.part(delays).get(number) : draft.part(holds).get(id)?.places[number]
+}

@@ -1,0 +1,17 @@
+// How much a partition holds back, and how much it may. Held batches are carried over each log start, so
+// they do not count towards a topic's limit by size, and stay small beside it.
+import { limits } from '../../limits.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { PartitionMachine } from '../machine.ts'
+import { delays } from '../parts/delays.ts'
+import { holds } from '../parts/holds.ts'
+
+export function heldBytesOf(state: Pick<PartitionMachine, 'part'>): number {
+  return state.part(delays).heldBytes + state.part(holds).heldBytes
+}
+
+export function heldBytesMax({ retentionBytes }: TopicConfig): number {
+  return retentionBytes < 0
+    ? limits.heldBytesMax
+    : Math.min(limits.heldBytesMax, Math.floor(retentionBytes / 4))
+}

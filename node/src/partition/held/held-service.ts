@@ -1,0 +1,268 @@
+// The held batches of a partition at its leader. It has the operations of a turn judged, adds the releases
+// that are due, and makes as few entries of all that as it can. Every answer waits for an entry of its own
+// turn, even an empty one: that proves the log time it was judged at, and that this replica still led.
+// Previous stop: handlers/transact.ts; next stops: the rules, then compound-draft.ts.
+import type { Chunks, TransactResult } from '@quorate/protocol'
+import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
+import type { EntryRun } from '../../replication/entry-run.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import type { Admission } from '../admission.ts'
+import type { CursorWriter } from '../delivery/cursor-writer.ts'
+import type { LeaderService, Leadership } from '../leader-service.ts'
+import { type Commit, commits } from '../parts/commits.ts'
+import { delays } from '../parts/delays.ts'
+import { holds } from '../parts/holds.ts'
+import { idempotencyKeys } from '../parts/idempotency-keys.ts'
+import type { PartKind } from '../parts/part.ts'
+import { receipts } from '../parts/receipts.ts'
+import type { TabledPart } from '../parts/tabled-part.ts'
+import { followWindow } from './bundle-admission.ts'
+import { Carrier } from './carrier.ts'
+import { CommitTeller } from './commit-teller.ts'
+import { CompoundDraft } from './compound-draft.ts'
+import { CopyQueue } from './copy-queue.ts'
+import { DueRecords } from './due-records.ts'
+import type { BatchPlace, Hold } from './held-change.ts'
+import { judgeCancel, judgeCheck, judgeDrop, judgeHold, judgeRelease } from './holder-rules.ts'
+import { HomeAsker } from './home-asker.ts'
+import { judgeAsk, judgeClose, judgeCommit } from './home-rules.ts'
+import type { HeldOperation, LedHolds, Transacted } from './led-holds.ts'
+import type { NodeHolds } from './node-holds.ts'
+import { readHeld } from './read-held.ts'
+import { ReleaseOrder } from './release-order.ts'
+import { allRefused, batchBytesOf, TransactQueue } from './transact-queue.ts'
+
+const forgetful: readonly PartKind<TabledPart>[] = [
+  delays,
+  idempotencyKeys,
+  receipts,
+  holds,
+  commits,
+]
+/** Parts forget with entries. For rows of so many bytes an idle partition writes one. */
+const worthSweepingBytes = 64 * 1024
+
+export class HeldService implements LeaderService, LedHolds {
+  readonly leadership: Leadership
+  readonly carrier: Carrier
+  readonly #node: NodeHolds
+  readonly #cursors: CursorWriter
+  readonly #event: TellEvent
+  readonly #queue = new TransactQueue()
+  readonly #due: DueRecords
+  readonly #releases: CopyQueue
+  readonly #order: ReleaseOrder
+  readonly #teller: CommitTeller
+  readonly #asker: HomeAsker
+  /** Nobody is told of them before their entries are committed. */
+  readonly #proposed: (Commit & { readonly index: number })[] = []
+  /** Released everywhere. The log learns it with the next entry, or at the next look. */
+  readonly #finished: string[] = []
+  #tidies = false
+  #closed = false
+
+  constructor(leadership: Leadership, node: NodeHolds, cursors: CursorWriter, event: TellEvent) {
+    this.leadership = leadership
+    this.#node = node
+    this.#cursors = cursors
+    this.#event = event
+    this.carrier = new Carrier(leadership)
+    this.#due = new DueRecords(leadership)
+    this.#releases = new CopyQueue(leadership, 'release')
+    this.#order = new ReleaseOrder(({ id, places }) => {
+      for (let number = 0; number < places.length; number += 1) this.#releases.add({ id, number })
+    })
+    this.#asker = new HomeAsker(this, node.others)
+    this.#teller = new CommitTeller(leadership, node.others, (ids) => {
+      this.#finished.push(...ids)
+      this.#answer()
+    })
+  }
+
+  hold(id: string): Hold | undefined {
+    return this.leadership.admission?.part(holds).get(id)
+  }
+
+  decision(id: string): boolean | undefined {
+    const state = this.leadership.machine.part(holds).stateOf(id)
+    return state === 'open' || state === 'unknown' ? undefined : state === 'committed'
+  }
+
+  holds(): Iterable<Hold> {
+    return this.leadership.machine.part(holds).all()
+  }
+
+  read(place: BatchPlace, done: (batch: Chunks | undefined) => void): void {
+    readHeld(this.leadership, [place], ([batch]) => done(this.#closed ? undefined : batch))
+  }
+
+  transact(operations: readonly HeldOperation[], done: Transacted): void {
+    if (this.#closed || this.leadership.handingOver)
+      done(allRefused(operations, 'QUORATE_NOT_LEADER'))
+    else if (this.#queue.isFull) done(allRefused(operations, 'QUORATE_OVERLOADED'))
+    else if (operations.length === 0) done([])
+    else {
+      this.#queue.gather(operations, done)
+      this.leadership.proposeSoon()
+    }
+  }
+
+  begun(): void {
+    const { host, machine, probe } = this.leadership
+    this.#node.led.set(shardKey(host.shard), this)
+    for (const hold of [...this.holds()].sort((one, other) => one.order - other.order))
+      this.#follow(hold.id, undefined, hold)
+    for (const commit of machine.part(commits).unreleased()) {
+      probe.reached('held.commit-inherited')
+      this.#teller.add(commit)
+    }
+  }
+
+  applied(): void {
+    const { index } = this.leadership.machine.applied
+    while (this.#proposed.length > 0 && this.#proposed[0]!.index <= index)
+      this.#teller.add(this.#proposed.shift()!)
+    this.woken()
+  }
+
+  woken(): void {
+    if (this.leadership.admission === undefined) return
+    this.#teller.tell()
+    this.#answer()
+    const waiting = this.#releases.size + this.carrier.copies.size + this.#queue.gathered.length
+    if (this.#due.look() || waiting > 0 || this.#tidies) this.leadership.proposeSoon()
+  }
+
+  /** Now and then. */
+  look(): void {
+    const { host, machine } = this.leadership
+    const keys = machine.part(idempotencyKeys)
+    const config = keys.size > 0 ? this.leadership.config() : undefined
+    this.#tidies =
+      this.#finished.length > 0 ||
+      (config !== undefined && idempotencyWindowOf(config) !== keys.windowMs) ||
+      forgetful.some((kind) => {
+        const part = machine.part(kind)
+        return part.byteLength > worthSweepingBytes && part.hasExpired(host.logTimeMs())
+      })
+    this.#asker.look()
+    this.woken()
+  }
+
+  #answer(): void {
+    if (!this.#queue.waits) return
+    const { machine, clock } = this.leadership
+    const applied = machine.part(holds)
+    const nextMs = this.#queue.answer(machine.applied.index, clock.monotonicMs(), (operation) => {
+      if (operation.kind === 'commit' || operation.kind === 'ask')
+        return this.#teller.has(operation.id)
+      return (
+        (operation.kind === 'release' || operation.kind === 'drop') &&
+        applied.get(operation.id) !== undefined
+      )
+    })
+    this.leadership.wakeAt(nextMs)
+  }
+
+  propose(run: EntryRun, admission: Admission): void {
+    if (this.leadership.handingOver) return
+    const draft = new CompoundDraft(run, admission)
+    const requests = this.#queue.takeGathered()
+    if (requests.some(({ operations }) => operations.some(settles))) {
+      // What was settled before goes first, and leaves the commits' own entry room for theirs.
+      this.#cursors.flush(run, admission)
+      draft.beforeSeal = () =>
+        this.#cursors.flushInto((payload) => {
+          draft.add({ kind: 'cursor', payload })
+          return draft.index
+        })
+    }
+    if (this.#tidies || requests.length > 0) this.#tidy(draft)
+    for (const request of requests) {
+      for (const operation of request.operations)
+        request.results.push(this.#admit(operation, draft))
+      request.index = draft.index
+    }
+    this.#releases.propose(draft)
+    this.#due.propose(draft)
+    this.carrier.copies.propose(draft)
+    draft.seal()
+  }
+
+  #tidy(draft: CompoundDraft): void {
+    this.#tidies = false
+    draft.reserve(0)
+    const config = draft.part(idempotencyKeys).size > 0 ? this.leadership.config() : undefined
+    if (config !== undefined) followWindow(draft, config)
+    for (const id of this.#finished.splice(0)) {
+      draft.reserve(0)
+      draft.add({ kind: 'finish', id })
+    }
+  }
+
+  #admit(operation: HeldOperation, draft: CompoundDraft): TransactResult {
+    const batchBytes = batchBytesOf(operation)
+    draft.reserve(batchBytes)
+    const error = batchBytes > 0 ? this.leadership.storage.writable() : undefined
+    if (error !== undefined) return { error }
+    if (operation.kind === 'commit') return this.#commit(operation, draft)
+    if (operation.kind === 'ask') return judgeAsk(operation.id, draft)
+    if (operation.kind === 'close') return judgeClose(draft)
+    if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
+    const before = this.hold(operation.id)
+    const result = this.#judgeAsHolder(operation, draft)
+    this.#follow(operation.id, before, this.hold(operation.id))
+    return result
+  }
+
+  #commit(operation: HeldOperation & { kind: 'commit' }, draft: CompoundDraft): TransactResult {
+    const { id, others } = operation
+    const home = draft.part(commits)
+    const before = home.unreleasedCount
+    const result = judgeCommit(operation, draft, () =>
+      this.#node.others.mayDecide(this.leadership.host.shard.topicId),
+    )
+    if (home.unreleasedCount > before) this.#proposed.push({ id, others, index: draft.index })
+    return result
+  }
+
+  #judgeAsHolder(operation: HeldOperation & { id: string }, draft: CompoundDraft): TransactResult {
+    const { id } = operation
+    if (operation.kind === 'hold' || operation.kind === 'half') {
+      const config = this.leadership.config()
+      if (config === undefined)
+        return { error: 'QUORATE_OVERLOADED', detail: 'the options of the topic are not known yet' }
+      if (operation.kind === 'hold') return judgeHold(operation, operation.home, draft, config)
+      const { producerGroup, sender, keyHashes } = operation
+      return judgeHold(operation, { producerGroup, sender, keyHashes }, draft, config)
+    }
+    if (operation.kind === 'check') return judgeCheck(id, operation.checks, draft)
+    if (operation.kind === 'drop') return judgeDrop(id, draft)
+    const result = judgeRelease(id, 'byHome' in operation, draft)
+    if (result === 'aborted') this.#event('transaction.commit-after-rollback', { id })
+    return result
+  }
+
+  /** Tells what is volatile what has become of a hold at the log's end. */
+  #follow(id: string, before: Hold | undefined, after: Hold | undefined): void {
+    if (after === before) return
+    if (after !== undefined && before === undefined) this.#order.held(after)
+    if (after?.committed) this.#order.committed(after)
+    else if (after === undefined || after.checks.unanswered) this.#order.leave(id)
+    if (after !== undefined && !after.committed && 'topicId' in after.owner)
+      this.#asker.undecided.set(id, after.owner)
+    else this.#asker.undecided.delete(id)
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#node.led.delete(shardKey(this.leadership.host.shard))
+    this.#teller.close()
+    this.#queue.close()
+  }
+}
+
+function settles(operation: HeldOperation): boolean {
+  return operation.kind === 'commit' && operation.settle !== undefined
+}

@@ -1,0 +1,108 @@
+// Requests on their way through held-service.ts: gathered, then judged and waiting for their entry, then
+// waiting a moment for their records to become readable. Each is answered once, and as unknown when
+// leadership ends before its entry is committed. Decides nothing.
+import type { ErrorCode, TransactResult } from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import type { HeldOperation, Transacted } from './led-holds.ts'
+
+export interface Request {
+  readonly operations: readonly HeldOperation[]
+  readonly done: Transacted
+  readonly byteLength: number
+  readonly results: TransactResult[]
+  /** Of the entry that makes its results true. */
+  index: number
+  /** So many of its results, from the first on, wait for no release. */
+  through: number
+  untilMs: number
+}
+
+/** What an operation takes beside its batch. */
+const operationBytes = 256
+
+export function batchBytesOf(operation: HeldOperation): number {
+  return 'batch' in operation ? operation.batch.byteLength : 0
+}
+
+export function allRefused(operations: readonly unknown[], error: ErrorCode): TransactResult[] {
+  return operations.map(() => ({ error }))
+}
+
+export class TransactQueue {
+  #gathered: Request[] = []
+  readonly #judged: Request[] = []
+  readonly #releasing = new Set<Request>()
+  #byteLength = 0
+
+  get gathered(): readonly Request[] {
+    return this.#gathered
+  }
+  get waits(): boolean {
+    return this.#byteLength > 0
+  }
+  get isFull(): boolean {
+    return this.#byteLength > limits.gatheredWriteBytesMax
+  }
+
+  gather(operations: readonly HeldOperation[], done: Transacted): void {
+    const byteLength = operations.reduce(
+      (sum, each) => sum + operationBytes + batchBytesOf(each),
+      0,
+    )
+    this.#byteLength += byteLength
+    this.#gathered.push({
+      operations,
+      done,
+      byteLength,
+      results: [],
+      index: 0,
+      through: 0,
+      untilMs: 0,
+    })
+  }
+
+  /** Whoever takes them gives them results and an index at once. */
+  takeGathered(): readonly Request[] {
+    const taken = this.#gathered
+    this.#gathered = []
+    for (const request of taken) this.#judged.push(request)
+    return taken
+  }
+
+  /** Answers who can be answered. Gives the time at which to call again. */
+  answer(
+    appliedIndex: number,
+    nowMs: number,
+    isReleasing: (operation: HeldOperation) => boolean,
+  ): number {
+    while (this.#judged.length > 0 && this.#judged[0]!.index <= appliedIndex) {
+      const request = this.#judged.shift()!
+      request.untilMs = nowMs + limits.releaseWaitMs
+      this.#releasing.add(request)
+    }
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const request of this.#releasing) {
+      const { operations, results, untilMs } = request
+      const waits = (at: number): boolean =>
+        results[at] === 'committed' && isReleasing(operations[at]!)
+      while (request.through < results.length && !waits(request.through)) request.through += 1
+      if (request.through < results.length && nowMs < untilMs) nextMs = Math.min(nextMs, untilMs)
+      else {
+        for (let at = request.through; at < results.length; at += 1)
+          if (waits(at)) results[at] = 'releasing'
+        this.#releasing.delete(request)
+        this.#byteLength -= request.byteLength
+        request.done(results)
+      }
+    }
+    return nextMs
+  }
+
+  close(): void {
+    for (const { operations, done } of this.#gathered.splice(0))
+      done(allRefused(operations, 'QUORATE_NOT_LEADER'))
+    for (const { operations, done } of this.#judged.splice(0))
+      done(allRefused(operations, 'QUORATE_UNKNOWN_OUTCOME'))
+    this.answer(0, Number.POSITIVE_INFINITY, () => true)
+  }
+}

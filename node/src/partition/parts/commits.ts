@@ -1,0 +1,118 @@
+// The part of the partition machine that is the home of transactions. It remembers a commit until all
+// others have released it and its deadline is well past, and knows no aborts: what is not committed by its
+// deadline never is. Requests are judged by held/home-rules.ts. Rows: held/decisions.ts, and
+//
+//   unreleased = id count:uint16 *partition
+import {
+  deadlineOf,
+  heldLimits,
+  type PartitionName,
+  readPartitionName,
+  type Verdict,
+  writePartitionName,
+} from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import { partitionNameBytes } from '../held/change-fields.ts'
+import { decisionFormat, isOldestDue, sweepOldest } from '../held/decisions.ts'
+import type { HeldChange } from '../held/held-change.ts'
+import type { ChangeStep, PartKind } from './part.ts'
+import { type RowFormat, TabledPart } from './tabled-part.ts'
+
+export interface Commit {
+  readonly id: string
+  readonly others: readonly PartitionName[]
+}
+
+const headBytes = 18
+
+export const commits: PartKind<Commits> = {
+  tag: 8,
+  entryTypes: [EntryType.compound],
+  rowBytesMax: 1 + headBytes + partitionNameBytes * heldLimits.partitions,
+  create: () => new Commits(),
+}
+
+const commitFormat: RowFormat<string, Commit> = {
+  bytesOf: ({ others }) => headBytes + partitionNameBytes * others.length,
+  write: (fields, id, { others }) => {
+    fields.hex128(id)
+    fields.list(others, writePartitionName)
+  },
+  read: (fields) => {
+    const id = fields.hex128()
+    return [id, { id, others: fields.list(readPartitionName) }]
+  },
+}
+
+export class Commits extends TabledPart<'closed'> {
+  readonly #unreleased = this.table(commitFormat)
+  /** Released everywhere, or refused. */
+  readonly #finished = this.table(decisionFormat)
+
+  constructor(below?: Commits) {
+    super({ closed: 0 }, below)
+  }
+
+  layer(): Commits {
+    return new Commits(this)
+  }
+
+  get remembered(): number {
+    return this.#unreleased.size + this.#finished.size
+  }
+  get unreleasedCount(): number {
+    return this.#unreleased.size
+  }
+  get isClosed(): boolean {
+    return this.counters.closed > 0
+  }
+
+  /** Of the applied state: in the order of their commits, since none is set twice. */
+  unreleased(): Iterable<Commit> {
+    return this.#unreleased.values()
+  }
+
+  /** True for ever, but for `open`, once an entry of this log time is committed. */
+  stateOf(id: string, logTimeMs: number): Exclude<Verdict, 'releasing'> {
+    if (this.#unreleased.get(id) !== undefined) return 'committed'
+    const finished = this.#finished.get(id)
+    if (finished !== undefined) return finished.commits ? 'committed' : 'lease-lost'
+    const lateMs = logTimeMs - deadlineOf(id)
+    if (lateMs >= limits.commitMemoryMs) return 'unknown'
+    return lateMs >= 0 || this.isClosed ? 'aborted' : 'open'
+  }
+
+  change(change: HeldChange, { appendTimeMs }: ChangeStep): string | undefined {
+    if (change.kind === 'close') this.counters.closed = 1
+    else if (change.kind === 'finish') {
+      if (this.#unreleased.get(change.id) === undefined)
+        return `finish of ${change.id} without a commit`
+      this.#unreleased.delete(change.id)
+      this.#finish(change.id, true, appendTimeMs)
+    } else if (change.kind === 'commit' || change.kind === 'refuse') {
+      const state = this.stateOf(change.id, appendTimeMs)
+      if (state !== 'open') return `${change.kind} of ${change.id}, which is ${state}`
+      if (change.kind === 'commit' && change.others.length > 0)
+        this.#unreleased.set(change.id, change)
+      else this.#finish(change.id, change.kind === 'commit', appendTimeMs)
+    }
+    return undefined
+  }
+
+  #finish(id: string, isCommitted: boolean, logTimeMs: number): void {
+    this.#finished.set(id, {
+      commits: isCommitted,
+      isHalf: false,
+      timeMs: this.steadyMs(logTimeMs),
+    })
+  }
+
+  hasExpired(logTimeMs: number): boolean {
+    return isOldestDue(this.#finished, logTimeMs - limits.commitMemoryMs, this.steadyMs(logTimeMs))
+  }
+
+  protected sweep(logTimeMs: number): void {
+    sweepOldest(this.#finished, logTimeMs - limits.commitMemoryMs, this.steadyMs(logTimeMs))
+  }
+}

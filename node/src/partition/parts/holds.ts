@@ -1,0 +1,173 @@
+// The part of the partition machine that remembers the transactions and half messages of which it holds
+// batches, and how they were decided. The first decision counts, and each batch is released once. What a
+// request may change is judged by held/holder-rules.ts. Rows: held/hold-row.ts, held/decisions.ts.
+import { deadlineOf } from '@quorate/protocol'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import { isCopyOf, placeOf, weightOf } from '../held/batch-place.ts'
+import { decisionFormat, isOldestDue, sweepOldest } from '../held/decisions.ts'
+import type { BatchPlace, Checks, HeldChange, HeldName, Hold } from '../held/held-change.ts'
+import { holdBytesMax, holdFormat } from '../held/hold-row.ts'
+import type { ChangeStep, PartKind, Step } from './part.ts'
+import { TabledPart } from './tabled-part.ts'
+
+export const holds: PartKind<Holds> = {
+  tag: 7,
+  entryTypes: [EntryType.compound],
+  rowBytesMax: holdBytesMax,
+  create: () => new Holds(),
+}
+
+const unasked: Checks = { count: 0, timeMs: 0, unanswered: false, lastError: '' }
+
+export class Holds extends TabledPart<'order' | 'heldBytes'> {
+  readonly #held = this.table(holdFormat)
+  /** Of those that hold nothing any more. */
+  readonly #decided = this.table(decisionFormat)
+
+  constructor(below?: Holds) {
+    super({ order: 0, heldBytes: 0 }, below)
+  }
+
+  layer(): Holds {
+    return new Holds(this)
+  }
+
+  get size(): number {
+    return this.#held.size
+  }
+  get remembered(): number {
+    return this.#decided.size
+  }
+  get heldBytes(): number {
+    return this.counters.heldBytes
+  }
+
+  get(id: string): Hold | undefined {
+    return this.#held.get(id)
+  }
+
+  all(): Iterable<Hold> {
+    return this.#held.values()
+  }
+
+  stateOf(id: string): 'open' | 'committed' | 'aborted' | 'unknown' {
+    const hold = this.#held.get(id)
+    if (hold !== undefined) return hold.committed ? 'committed' : 'open'
+    const decision = this.#decided.get(id)
+    if (decision === undefined) return 'unknown'
+    return decision.commits ? 'committed' : 'aborted'
+  }
+
+  /** The batches that lie at or below this index. */
+  heldThrough(lastIndex: number): HeldName[] {
+    return [...this.all()].flatMap(({ id, places }) =>
+      places.flatMap((place, number) =>
+        place && place.index <= lastIndex ? [{ id, number }] : [],
+      ),
+    )
+  }
+
+  override objection({ retiredIndex }: Step): string | undefined {
+    const passed = retiredIndex === undefined ? undefined : this.heldThrough(retiredIndex)[0]
+    return passed && `log start ${retiredIndex} takes a batch of transaction ${passed.id}`
+  }
+
+  change(change: HeldChange, step: ChangeStep): string | undefined {
+    switch (change.kind) {
+      case 'hold':
+        return this.#hold(change, step)
+      case 'decide':
+        return this.#decide(change.id, change.commits, step)
+      case 'release':
+      case 'carry':
+        return change.id === '' ? undefined : this.#copied(change, step)
+      case 'check':
+        if (this.stateOf(change.id) !== 'open') return `check of ${change.id}, which is not open`
+        this.#held.set(change.id, { ...this.get(change.id)!, checks: change.checks })
+        return undefined
+      default:
+        return undefined
+    }
+  }
+
+  #hold(change: HeldChange & { kind: 'hold' }, step: ChangeStep): string | undefined {
+    const { id, number, parts, owner, batch } = change
+    const before = this.get(id)
+    if (step.appendTimeMs >= deadlineOf(id)) return `hold of ${id} after its deadline`
+    if (before?.committed || this.#decided.get(id)) return `hold of ${id}, which is decided`
+    const places =
+      before?.places.slice() ?? new Array<BatchPlace | undefined>(parts).fill(undefined)
+    if (number >= places.length || places[number]) return `${id} has no room for part ${number}`
+    places[number] = placeOf(batch, step)
+    const startedMs = before?.startedMs ?? step.appendTimeMs
+    const order = before?.order ?? this.#nextOrder()
+    const checks = before?.checks ?? unasked
+    this.#held.set(id, {
+      id,
+      owner: before?.owner ?? owner,
+      startedMs,
+      order,
+      places,
+      committed: false,
+      checks,
+    })
+    this.counters.heldBytes += weightOf(batch.bytes)
+    return undefined
+  }
+
+  /** A rollback may come before the hold. */
+  #decide(id: string, commits: boolean, step: ChangeStep): string | undefined {
+    const state = this.stateOf(id)
+    if (state !== 'open' && (commits || state !== 'unknown'))
+      return `decision of ${id}, which is ${state}`
+    const hold = this.get(id)
+    if (hold !== undefined && commits) {
+      const order = 'topicId' in hold.owner ? this.#nextOrder() : hold.order
+      this.#held.set(id, { ...hold, order, committed: true })
+      return undefined
+    }
+    for (const place of hold?.places ?? []) if (place) this.counters.heldBytes -= weightOf(place)
+    this.#end(id, hold, step)
+    return undefined
+  }
+
+  #copied(
+    change: HeldChange & { kind: 'release' | 'carry' },
+    step: ChangeStep,
+  ): string | undefined {
+    const { kind, id, number, batch } = change
+    const hold = this.get(id)
+    const place = hold?.places[number]
+    if (!hold || !place || !isCopyOf(batch, place))
+      return `${kind} of ${id} is no copy of what is held`
+    if (kind === 'release' && !hold.committed) return `release of ${id}, which is not committed`
+    if (kind === 'release') this.counters.heldBytes -= weightOf(place)
+    const places = hold.places.with(number, kind === 'carry' ? placeOf(batch, step) : undefined)
+    if (places.some(Boolean)) this.#held.set(id, { ...hold, places })
+    else this.#end(id, hold, step)
+    return undefined
+  }
+
+  #end(id: string, hold: Hold | undefined, { appendTimeMs }: ChangeStep): void {
+    const isHalf = hold !== undefined && 'producerGroup' in hold.owner
+    this.#held.delete(id)
+    this.#decided.set(id, {
+      commits: hold?.committed === true,
+      isHalf,
+      timeMs: this.steadyMs(appendTimeMs),
+    })
+  }
+
+  #nextOrder(): number {
+    this.counters.order += 1
+    return this.counters.order
+  }
+
+  hasExpired(logTimeMs: number): boolean {
+    return isOldestDue(this.#decided, logTimeMs, this.steadyMs(logTimeMs))
+  }
+
+  protected sweep(logTimeMs: number): void {
+    sweepOldest(this.#decided, logTimeMs, this.steadyMs(logTimeMs))
+  }
+}

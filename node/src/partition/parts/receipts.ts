@@ -1,0 +1,100 @@
+// The part of the partition machine that remembers what the last bundles of each producer were answered.
+// producers.ts tells a resend; this gives it the same ids, offsets and refusals again. Big-endian:
+//
+//   row = producer:uint64 time:uint64 count:uint16 *(epoch:uint16 sequence:uint32 count:uint16 *receipt)
+import {
+  type Bundle,
+  heldLimits,
+  type Receipt,
+  readReceipt,
+  receiptBytes,
+  writeReceipt,
+} from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import type { HeldChange } from '../held/held-change.ts'
+import type { ChangeStep, PartKind } from './part.ts'
+import { type RowFormat, TabledPart } from './tabled-part.ts'
+
+interface AnsweredBundle extends Pick<Bundle, 'producerEpoch' | 'baseSequence'> {
+  readonly receipts: readonly Receipt[]
+}
+
+interface Answers {
+  readonly timeMs: number
+  readonly bundles: readonly AnsweredBundle[]
+}
+
+const [headBytes, bundleBytes] = [18, 8]
+
+export const receipts: PartKind<Receipts> = {
+  tag: 6,
+  entryTypes: [EntryType.compound],
+  rowBytesMax:
+    1 +
+    headBytes +
+    limits.producerWindowBatches * (bundleBytes + heldLimits.bundleRecords * receiptBytes),
+  create: () => new Receipts({}, undefined),
+}
+
+const format: RowFormat<number, Answers> = {
+  bytesOf: ({ bundles }) =>
+    bundles.reduce(
+      (sum, bundle) => sum + bundleBytes + bundle.receipts.length * receiptBytes,
+      headBytes,
+    ),
+  write: (fields, producerId, { timeMs, bundles }) => {
+    fields.uint64(producerId)
+    fields.uint64(timeMs)
+    fields.list(bundles, (into, bundle) => {
+      into.uint16(bundle.producerEpoch)
+      into.uint32(bundle.baseSequence)
+      into.list(bundle.receipts, writeReceipt)
+    })
+  },
+  read: (fields) => {
+    const [producerId, timeMs] = [fields.uint64(), fields.uint64()]
+    const bundles = fields.list((from) => ({
+      producerEpoch: from.uint16(),
+      baseSequence: from.uint32(),
+      receipts: from.list(readReceipt),
+    }))
+    return [producerId, { timeMs, bundles }]
+  },
+}
+
+export class Receipts extends TabledPart {
+  readonly #byProducer = this.table(format)
+
+  layer(): Receipts {
+    return new Receipts({}, this)
+  }
+
+  /** None when they are forgotten. */
+  of({ producerId, producerEpoch, baseSequence, records }: Bundle): readonly Receipt[] {
+    const found = this.#byProducer.get(producerId)?.bundles.findLast((bundle) => {
+      return bundle.producerEpoch === producerEpoch && bundle.baseSequence === baseSequence
+    })
+    return found?.receipts.length === records.length ? found.receipts : []
+  }
+
+  change(change: HeldChange, step: ChangeStep): undefined {
+    if (change.kind !== 'bundle') return
+    const before = this.#byProducer.get(change.producerId)?.bundles ?? []
+    const bundles = [...before, change].slice(-limits.producerWindowBatches)
+    this.#byProducer.set(change.producerId, { timeMs: this.steadyMs(step.appendTimeMs), bundles })
+  }
+
+  hasExpired(logTimeMs: number): boolean {
+    const oldest = this.#byProducer.oldest()
+    if (oldest === undefined) return false
+    return (
+      this.byteLength > limits.receiptBytesMax ||
+      this.steadyMs(logTimeMs) - oldest.value.timeMs > limits.producerSilenceMs
+    )
+  }
+
+  protected sweep(): void {
+    this.#byProducer.delete(this.#byProducer.oldest()!.key)
+  }
+}

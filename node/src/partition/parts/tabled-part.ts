@@ -1,0 +1,115 @@
+// What the parts that obey compound entries have in common: some tables and counters, layered for the
+// log's end and frozen into one section together. Each part says only what its rows are and what a change
+// does to them. Big-endian:
+//
+//   row = table:uint8(from 1) key-and-value | 0:uint8 jumps:uint64 *counter:uint64
+import { type FieldReader, type FieldWriter, QuorateError } from '@quorate/protocol'
+import type { HeldChange } from '../held/held-change.ts'
+import { type Row, type Rows, Table } from '../tables/table.ts'
+import { TableLayer } from '../tables/table-layer.ts'
+import type { ChangeStep, Part, Section, Step } from './part.ts'
+
+export interface RowFormat<Key, Value> {
+  /** Of key and value. */
+  bytesOf(value: Value): number
+  write(fields: FieldWriter, key: Key, value: Value): void
+  read(fields: FieldReader): readonly [Key, Value]
+}
+
+interface OwnTable {
+  readonly format: RowFormat<unknown, unknown>
+  readonly table: Table<unknown, unknown>
+  /** The table, or a layer over it. */
+  readonly rows: Rows<unknown, unknown>
+}
+
+/** Without a row: the counters. */
+type SectionRow = readonly [table: number, row?: Row<unknown, unknown>]
+
+/** With each entry; more than one can add. All replicas must have the same number. */
+const sweptRowsMax = 2048
+
+export abstract class TabledPart<Counter extends string = never> implements Part<void> {
+  protected readonly counters: Record<Counter | 'jumpsMs', number>
+  readonly #below: TabledPart<Counter> | undefined
+  readonly #tables: OwnTable[] = []
+
+  /** `below`: this is a layer over it. */
+  constructor(counters: Record<Counter, 0>, below: TabledPart<Counter> | undefined) {
+    this.#below = below
+    this.counters = { jumpsMs: 0, ...counters, ...below?.counters }
+  }
+
+  abstract layer(): Part<void>
+  abstract change(change: HeldChange, step: ChangeStep): string | undefined
+  /** Whether `sweep` has something to do at this log time. */
+  abstract hasExpired(logTimeMs: number): boolean
+  /** Deals with the oldest row. */
+  protected abstract sweep(logTimeMs: number): void
+
+  /** The order of the calls numbers the tables, for ever. */
+  protected table<Key, Value>(format: RowFormat<Key, Value>): Rows<Key, Value> {
+    const below = this.#below && this.#below.#tables[this.#tables.length]!.table
+    const table =
+      below ?? new Table<unknown, unknown>((value) => 1 + format.bytesOf(value as Value))
+    const rows = below === undefined ? table : new TableLayer(table)
+    this.#tables.push({ format, table, rows })
+    return rows as Rows<Key, Value>
+  }
+
+  /** Log time less the jumps of the calendar: nothing grows old by one. */
+  protected steadyMs(logTimeMs: number): number {
+    return logTimeMs - this.counters.jumpsMs
+  }
+
+  /** Without the counters, so that a part without rows costs an entry nothing. */
+  get byteLength(): number {
+    let byteLength = 0
+    for (const { rows } of this.#tables) byteLength += rows.byteLength
+    return byteLength
+  }
+
+  objection(_step: Step): string | undefined {
+    return undefined
+  }
+
+  apply({ entry: { appendTimeMs }, calendarJumpMs }: Step): void {
+    if (this.byteLength === 0) return
+    this.counters.jumpsMs += calendarJumpMs
+    for (let left = sweptRowsMax; left > 0 && this.hasExpired(appendTimeMs); left -= 1)
+      this.sweep(appendTimeMs)
+  }
+
+  freeze(): Section<SectionRow> {
+    const tables = this.#tables
+    const frozen = tables.map(({ table }) => table.freeze())
+    const counters = Object.values<number>(this.counters)
+    const counterBytes = counters.some((value) => value !== 0) ? 1 + 8 * counters.length : 0
+    function* rows(): Generator<SectionRow> {
+      if (counterBytes > 0) yield [-1]
+      for (const [at, ofTable] of frozen.entries()) for (const row of ofTable) yield [at, row]
+    }
+    return {
+      count: tables.reduce((sum, { table }) => sum + table.size, counterBytes > 0 ? 1 : 0),
+      byteLength: this.byteLength + counterBytes,
+      rows: { [Symbol.iterator]: rows },
+      bytesOf: ([at, row]) => (row ? tables[at]!.table.bytesOf(row.value) : counterBytes),
+      write: (fields, [at, row]) => {
+        fields.uint8(at + 1)
+        if (row === undefined) for (const value of counters) fields.uint64(value)
+        else tables[at]!.format.write(fields, row.key, row.value)
+      },
+    }
+  }
+
+  restore(fields: FieldReader): void {
+    const number = fields.uint8()
+    const own = this.#tables[number - 1]
+    if (own !== undefined) own.table.set(...own.format.read(fields))
+    else if (number > 0)
+      throw new QuorateError('QUORATE_STORAGE_DAMAGED', `checkpoint: row of table ${number}`)
+    else
+      for (const name of Object.keys(this.counters))
+        this.counters[name as Counter] = fields.uint64()
+  }
+}

@@ -1,0 +1,49 @@
+// The frame of a compound entry, which is all that storage and readers need to know of it: readable
+// batches come first and are as in any entry of records, so a fetch is still a slice of what is stored.
+// What the changes mean: partition/held/held-change.ts. Big-endian:
+//
+//   compound = *batch(readable) *batch(held) *change readable-bytes:uint32 held-bytes:uint32
+import { type Chunks, emptyChunks, FieldReader, sliceChunks, splitBatches } from '@quorate/protocol'
+import { EntryType, type LogEntry } from './log-entry.ts'
+
+export const trailerBytes = 8
+
+export interface CompoundSections {
+  readonly readable: Chunks
+  readonly held: Chunks
+  readonly changes: Chunks
+}
+
+type Content = Pick<LogEntry, 'type' | 'payload'>
+
+/** Undefined: the lengths do not fit. No entry that was verified is so. */
+export function sectionsOf(payload: Chunks): CompoundSections | undefined {
+  const end = payload.byteLength - trailerBytes
+  if (end < 0) return undefined
+  const trailer = FieldReader.of(sliceChunks(payload, end))
+  const heldFrom = trailer.uint32()
+  const changesFrom = heldFrom + trailer.uint32()
+  if (changesFrom > end) return undefined
+  return {
+    readable: sliceChunks(payload, 0, heldFrom),
+    held: sliceChunks(payload, heldFrom, changesFrom),
+    changes: sliceChunks(payload, changesFrom, end),
+  }
+}
+
+/** The batches with offsets of an entry of any type, one behind the other. */
+export function readableOf({ type, payload }: Content): Chunks {
+  if (type === EntryType.records) return payload
+  return type === EntryType.compound ? sectionsOf(payload)!.readable : emptyChunks
+}
+
+export type ReadableBatch = Pick<LogEntry, 'baseOffset' | 'nextOffset' | 'payload'>
+
+/** The same, each by itself. */
+export function batchesOf(entry: Content): ReadableBatch[] {
+  return splitBatches(readableOf(entry)).map(
+    ({ header: { baseOffset, lastOffsetDelta }, bytes }) => {
+      return { baseOffset, nextOffset: baseOffset + lastOffsetDelta + 1, payload: bytes }
+    },
+  )
+}
