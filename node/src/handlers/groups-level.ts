@@ -1,4 +1,4 @@
-// Holds a request that would write something of level 3 until the cluster has that level, which takes a
+// Holds a request that would write something new until the cluster has the level for it, which takes a
 // moment after its last node was upgraded. Else the answer names the nodes that lack it.
 import type { QuorateError } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
@@ -10,10 +10,19 @@ import type { OwnNode } from './own-node.ts'
 const waitMs = 1500
 
 export function atGroupsLevel(ownNode: OwnNode, request: ApiRequest, run: () => void): void {
+  atLevel(ownNode, request, groupsLevel, run)
+}
+
+export function atLevel(
+  ownNode: OwnNode,
+  request: ApiRequest,
+  level: number,
+  run: () => void,
+): void {
   const reached = (error: QuorateError | undefined): void => {
     if (error !== undefined) throw error
     run()
   }
-  if (ownNode.level.has(groupsLevel)) run()
-  else ownNode.level.await(groupsLevel, answering(ownNode, request, reached), waitMs)
+  if (ownNode.level.has(level)) run()
+  else ownNode.level.await(level, answering(ownNode, request, reached), waitMs)
 }

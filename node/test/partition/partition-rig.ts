@@ -43,6 +43,7 @@ export class Rig {
   readonly events: string[] = []
   readonly held: (string | undefined)[] = []
   readonly sent: { readonly to: string; readonly message: RaftMessage<LogEntry> }[] = []
+  readonly holds = noOthers(() => this.host.wallMs())
   settled = 0
   /** Replicas that are gone for good. */
   readonly gone = new Set<number>()
@@ -77,7 +78,7 @@ export class Rig {
       isGone: (_shard, replica) => this.gone.has(replica),
       level: atLevel(),
       groups: noGroups(this.host),
-      held: noOthers(() => this.host.wallMs()),
+      held: this.holds,
       hosted: () => {},
       storage: this.fake.storage,
       timing,

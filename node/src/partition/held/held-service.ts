@@ -129,6 +129,7 @@ export class HeldService implements LeaderService, LedHolds {
   woken(): void {
     if (this.leadership.admission === undefined) return
     this.#teller.tell()
+    this.#asker.look()
     this.#answer()
     const waiting = this.#releases.size + this.carrier.copies.size + this.#queue.gathered.length
     if (this.#due.look() || waiting > 0 || this.#tidies) this.leadership.proposeSoon()
@@ -146,7 +147,6 @@ export class HeldService implements LeaderService, LedHolds {
         const part = machine.part(kind)
         return part.byteLength > worthSweepingBytes && part.hasExpired(host.logTimeMs())
       })
-    this.#asker.look()
     this.woken()
   }
 

@@ -10,21 +10,34 @@ import {
 } from '../../storage/log/log-entry.ts'
 import type { LedHolds, OtherPartitions } from './led-holds.ts'
 
+const everyMs = 1000
+
 export class HomeAsker {
   /** The home of each that is not decided at the log's end. */
   readonly undecided = new Map<string, ShardId>()
   readonly #own: LedHolds
   readonly #others: OtherPartitions
   readonly #asked = new Set<ShardKey>()
+  #nextMs = 0
 
   constructor(own: LedHolds, others: OtherPartitions) {
     this.#own = own
     this.#others = others
   }
 
-  /** Now and then. */
+  /** Sees to being woken. */
   look(): void {
     if (this.undecided.size === 0) return
+    const { leadership } = this.#own
+    const nowMs = leadership.clock.monotonicMs()
+    if (nowMs >= this.#nextMs) {
+      this.#nextMs = nowMs + everyMs
+      this.#askOverdue()
+    }
+    leadership.wakeAt(this.#nextMs)
+  }
+
+  #askOverdue(): void {
     const logTimeMs = this.#own.leadership.host.logTimeMs()
     const overdue = new Map<ShardKey, string[]>()
     for (const [id, home] of this.undecided) {

@@ -1,0 +1,177 @@
+import { describe, expect, test } from 'vitest'
+import { topicConfig } from '../../src/metadata/topic-config.ts'
+import { batchWith, commit, HeldRig, half, hold, keyed, other } from './held-rig.ts'
+
+const release = (id: string) => ({ kind: 'release', id }) as const
+const told = (id: string) => ({ kind: 'release', id, byHome: true }) as const
+const drop = (id: string) => ({ kind: 'drop', id }) as const
+const ask = (id: string) => ({ kind: 'ask', id }) as const
+const delayed = (text: string, afterMs: number) => ({ batch: batchWith(text), delay: { afterMs } })
+
+describe('a holder', () => {
+  test('releases parts once and by their numbers, however holds and releases repeat', () => {
+    const rig = new HeldRig().lead()
+    const id = rig.id()
+    expect(rig.transact(hold(id, 'b', 1, 2), hold(id, 'a', 0, 2), hold(id, 'b', 1, 2))).toEqual(['open', 'open', 'open'])
+    expect(rig.read()).toEqual([])
+    expect(rig.transact(release(id))).toMatchObject([{ error: 'QUORATE_INVALID_REQUEST' }])
+    expect(rig.transact(told(id), told(id))).toEqual(['committed', 'committed'])
+    expect(rig.transact(hold(id, 'a', 0, 2), drop(id))).toEqual(['committed', 'committed'])
+    rig.run(10_000)
+    rig.write()
+    rig.settle()
+    expect(rig.transact(hold(id, 'a', 0, 2), told(id))).toEqual(['aborted', 'unknown'])
+    expect(rig.read().slice(0, -1)).toEqual(['a', 'b'])
+  })
+
+  test('refuses a hold that its drop has overtaken, and one whose deadline is too far', () => {
+    const rig = new HeldRig().lead()
+    const id = rig.id()
+    expect(rig.transact(drop(id), half(id, 'a'), release(id))).toEqual(['aborted', 'aborted', 'aborted'])
+    expect(rig.events).toContain('transaction.commit-after-rollback')
+    expect(rig.transact(hold(rig.id(361_000), 'a'))).toMatchObject([{ error: 'QUORATE_INVALID_ARGUMENT' }])
+  })
+
+  test('asks the home from the deadline on, and drops only what is not committed', () => {
+    const rig = new HeldRig().lead()
+    const id = rig.id()
+    rig.transact(hold(id, 'a'))
+    rig.run(9900)
+    expect(rig.asked).toEqual([])
+    for (const result of ['open', 'releasing', { error: 'QUORATE_TIMEOUT' }, 'aborted'] as const) {
+      expect(rig.led.hold(id)).toBeDefined()
+      rig.run(2000)
+      rig.asked.shift()!.answer(result)
+    }
+    expect(rig.led.hold(id)).toBeUndefined()
+    expect(rig.read()).toEqual([])
+  })
+
+  test('says that it holds nothing only when a quorum shows that it still leads', () => {
+    const rig = new HeldRig([1, 2, 3]).leadThree()
+    const results = rig.transact(told(rig.id()))
+    expect(results).toEqual([])
+    rig.heartbeat(2)
+    expect(results).toEqual([{ error: 'QUORATE_UNKNOWN_OUTCOME' }])
+  })
+
+  test('releases half messages of one key in the order of their holds; nobody else waits', () => {
+    const rig = new HeldRig().lead()
+    const [a, b, c, d] = [rig.id(), rig.id(), rig.id(), rig.id()]
+    rig.transact(half(a, 'a', [1]), half(b, 'b', [1, 2]), half(c, 'c', [2]), half(d, 'd', [3]))
+    const results = rig.transact(release(c), release(b), release(d))
+    rig.run(250)
+    expect(results).toEqual(['releasing', 'releasing', 'committed'])
+    expect(rig.read()).toEqual(['d'])
+    rig.transact({ kind: 'check', id: a, checks: { count: 1, timeMs: 1, unanswered: true, lastError: 'ü' } })
+    expect(rig.read()).toEqual(['d', 'b', 'c'])
+    rig.transact(release(a))
+    expect(rig.read(2)).toEqual(['c', 'a'])
+  })
+
+  test('holds a quarter of the limit by size, and has room again after a decision', () => {
+    const rig = new HeldRig([1], { retentionBytes: 65_536 }).lead()
+    const [first, text] = [rig.id(), 'x'.repeat(10_000)]
+    const error = 'QUORATE_HELD_FULL'
+    expect(rig.transact(half(first, text), half(rig.id(), text))).toMatchObject(['open', { error }])
+    expect(rig.bundle([delayed(text, 5)])).toMatchObject([{ error }])
+    expect(rig.transact(drop(first), half(rig.id(), text))).toEqual(['aborted', 'open'])
+  })
+})
+
+describe('a home', () => {
+  test('commits many transactions of one partition with one entry, each once', () => {
+    const rig = new HeldRig().lead()
+    const [a, b] = [commit(rig.id(), 'a'), commit(rig.id(), 'b')]
+    const before = rig.fake.log.lastIndex
+    expect(rig.transact(a, b, a)).toEqual(['committed', 'committed', 'committed'])
+    expect(rig.fake.log.lastIndex).toBe(before + 1)
+    expect(rig.read()).toEqual(['a', 'b'])
+  })
+
+  test('answers aborted from the deadline on, and unknown once it may have forgotten', () => {
+    const rig = new HeldRig().lead()
+    const id = rig.id(1000)
+    rig.run(999)
+    expect(rig.transact(ask(id))).toEqual(['open'])
+    rig.run(1)
+    expect(rig.transact(commit(id, 'a'))).toEqual(['aborted'])
+    rig.run(30_000)
+    expect(rig.transact(commit(id, 'a'))).toEqual(['unknown'])
+    expect(rig.read()).toEqual([])
+  })
+
+  test('keeps a refusal for a late copy of the commit', () => {
+    const rig = new HeldRig().lead()
+    const same = commit(rig.id(), 'a')
+    const copies = (['retry', 'lost', 'done'] as const).map((result) => ({ ...same, settle: () => result }))
+    expect(rig.transact(...copies)).toEqual(['open', 'lease-lost', 'lease-lost'])
+  })
+
+  test('tells nobody of a commit before a quorum has it', () => {
+    const rig = new HeldRig([1, 2, 3]).leadThree()
+    const results = rig.transact(commit(rig.id(), 'a', [other]))
+    expect(rig.asked).toEqual([])
+    rig.ack()
+    expect(results).toEqual([])
+    rig.asked[0]!.answer('committed')
+    expect(results).toEqual(['committed'])
+  })
+
+  test('neither forgets a commit nor lets its topic go before all have released', () => {
+    const rig = new HeldRig().lead()
+    const id = rig.id()
+    rig.transact(commit(id, 'a', [other]))
+    rig.run(60_000)
+    const results = rig.transact({ kind: 'close' }, ask(id), commit(rig.id(), 'b'))
+    rig.asked.shift()!.answer({ error: 'QUORATE_TIMEOUT' })
+    rig.run(250)
+    expect(results).toEqual(['releasing', 'releasing', 'aborted'])
+    rig.asked.shift()!.answer('committed')
+    expect(rig.transact({ kind: 'close' })).toEqual(['committed'])
+  })
+})
+
+describe('a bundle', () => {
+  test('is released by due time, to the millisecond, but for what was cancelled', () => {
+    const rig = new HeldRig().lead()
+    rig.bundle([delayed('c', 20_000), delayed('a', 5), delayed('x', 7), delayed('b', 5)])
+    const cancel = (number: number) => ({ kind: 'cancel', number }) as const
+    expect(rig.transact(cancel(3), cancel(3), cancel(9))).toEqual(['aborted', 'aborted', 'unknown'])
+    rig.run(19_999)
+    expect(rig.read()).toEqual(['a', 'b'])
+    rig.run(1)
+    expect(rig.read()).toEqual(['a', 'b', 'c'])
+    expect(rig.transact(cancel(1))).toEqual(['unknown'])
+  })
+
+  test('that is sent again gets its first receipts, and stores nothing', () => {
+    const rig = new HeldRig().lead()
+    const once = { batch: batchWith('a'), idempotency: keyed(1) }
+    const records = [once, once, { ...once, idempotency: keyed(1, 2) }, delayed('b', 1), delayed('x', 1e12)]
+    const receipts = rig.bundle(records)
+    expect(receipts).toMatchObject([
+      { offset: 0, duplicate: false }, { offset: 0, duplicate: true }, { error: 'QUORATE_IDEMPOTENCY_MISMATCH' },
+      { offset: -1, number: 1 }, { error: 'QUORATE_DELAY_TOO_LONG' },
+    ])
+    rig.run(10)
+    expect(rig.bundle(records, 0)).toEqual(receipts)
+    rig.run(10)
+    expect(rig.read()).toEqual(['a', 'b'])
+  })
+
+  test('keeps the key of a delayed record for a window from its release on', () => {
+    const rig = new HeldRig().lead()
+    rig.topic = { config: { ...topicConfig({}), idempotencyWindowMs: 1000 } }
+    const send = () => rig.bundle([{ ...delayed('a', 5000), idempotency: keyed(1) }])[0]
+    send()
+    rig.run(4000)
+    expect(send()).toMatchObject({ duplicate: true, number: 1, offset: -1 })
+    rig.run(1999)
+    expect(send()).toMatchObject({ duplicate: true, number: 1, offset: 0 })
+    rig.run(1)
+    expect(send()).toMatchObject({ duplicate: false, number: 2 })
+    rig.transact({ kind: 'cancel', number: 2 })
+    expect(send()).toMatchObject({ duplicate: false, number: 3 })
+  })
+})
