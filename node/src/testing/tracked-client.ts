@@ -14,8 +14,10 @@ import {
   type TopicSummary,
 } from '@quorate/client'
 import type { ObservedHistory } from './observed-history.ts'
+import { nameOfTopic, withCodec } from './shown-topic.ts'
 import { contentOf } from './stored-records.ts'
 import { trackedConsume, trackedMessages } from './tracked-consumer.ts'
+import { observedTransaction } from './tracked-transactions.ts'
 
 export interface ClientWatch {
   track<Result>(what: string, promise: Promise<Result>): Promise<Result>
@@ -26,6 +28,7 @@ export interface ClientWatch {
 
 /** Values of any topic. */
 type SendCall = [topic: Topic<unknown>, value: unknown, options?: SendOptions]
+type Read = ReturnType<RecordStream<unknown>['next']>
 
 const parts = [Client, Admin, Producer, RecordStream] as const
 
@@ -49,15 +52,8 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
     } else if (part instanceof Admin && key === 'createTopic') {
       ;(result as Promise<TopicSummary>).then(watch.topic, () => {})
     } else if (part instanceof RecordStream && key === 'next') {
-      ;(result as ReturnType<RecordStream<unknown>['next']>).then(
-        ({ value }) => {
-          if (value === undefined) return
-          const { topic, partition, offset, key: recordKey, timestamp } = value
-          const reader = ofOneKey.has(part) ? history.newName(name) : nameOf(part)
-          history.read(reader, { topic, partition, offset }, `${recordKey} ${timestamp.getTime()}`)
-        },
-        () => {},
-      )
+      const reader = () => (ofOneKey.has(part) ? history.newName(name) : nameOf(part))
+      noteRead(history, reader, result as Read)
     }
   }
 
@@ -75,13 +71,16 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
             const noted = history.send(nameOf(target), nameOfTopic(given[0]))
             return wrapped(observedSend(target, given as SendCall, history, noted), call)
           }
+          if (target instanceof Producer && key === 'transaction') {
+            return wrapped(observedTransaction(target, given, history), call)
+          }
           if (target instanceof Admin) noteChange(history, key, given)
           if (target instanceof Client && key === 'consume') {
-            return trackedConsume(target, given, call, watch.track)
+            return trackedConsume(target, given, call, watch)
           }
           const result: unknown = value.apply(target, given)
           if (key === 'stream' && !(result instanceof RecordStream)) {
-            return trackedMessages(result as MessageStream<unknown>, call, watch.track)
+            return trackedMessages(result as MessageStream<unknown>, call, watch)
           }
           observe(target, key, given, result)
           return wrapped(result, call)
@@ -99,6 +98,17 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
   }
 
   return tracked(client, name)
+}
+
+function noteRead(history: ObservedHistory, reader: () => string, read: Read): void {
+  read.then(
+    ({ value }) => {
+      if (value === undefined) return
+      const { topic, partition, offset, key, timestamp } = value
+      history.read(reader(), { topic, partition, offset }, `${key} ${timestamp.getTime()}`)
+    },
+    () => {},
+  )
 }
 
 function noteChange(history: ObservedHistory, key: PropertyKey, [topic, options]: unknown[]): void {
@@ -123,23 +133,4 @@ function observedSend(
     (error: unknown) => history.refused(noted, error),
   )
   return result
-}
-
-function nameOfTopic(given: unknown): string {
-  return typeof given === 'string' ? given : ((given as { name?: string } | null)?.name ?? '')
-}
-
-/** The same topic, whose codec shows what it makes of a value. */
-function withCodec(topic: Topic<unknown>, show: (bytes: Uint8Array) => void): Topic<unknown> {
-  const codec = (topic as Topic<unknown> | undefined)?.codec
-  if (codec === undefined) return topic
-  const showing: typeof codec = {
-    encode: (value) => {
-      const bytes = codec.encode(value)
-      show(bytes)
-      return bytes
-    },
-    decode: (bytes) => codec.decode(bytes),
-  }
-  return Object.create(topic, { codec: { value: showing } }) as Topic<unknown>
 }

@@ -2,18 +2,27 @@
 // pass through the waits of who holds them, like those of tracked-client.ts. Handlers run in the
 // asynchronous context of their `consume`, by which real-io-node.ts knows their process.
 import { AsyncResource } from 'node:async_hooks'
-import type { Client, Consumer, ManualMessage, MessageStream } from '@quorate/client'
+import type { Client, Consumer, ManualMessage, Message, MessageStream } from '@quorate/client'
+import type { ObservedHistory } from './observed-history.ts'
+import { observeSends } from './tracked-transactions.ts'
 
 type Track = <Result>(what: string, promise: Promise<Result>) => Promise<Result>
+
+interface Watch {
+  readonly track: Track
+  readonly history: ObservedHistory
+}
 
 export function trackedConsume(
   client: Client,
   [topic, options, handler]: readonly unknown[],
   call: string,
-  track: Track,
+  { track, history }: Watch,
 ): Promise<Consumer> {
-  const shown = (given: unknown): unknown =>
-    Array.isArray(given) ? given.map((message) => trackedMessage(message, track)) : given
+  const shown = (given: unknown): unknown => {
+    for (const message of [given].flat()) observeSends(message as Message<unknown>, history)
+    return Array.isArray(given) ? given.map((message) => trackedMessage(message, track)) : given
+  }
   const bound =
     typeof handler === 'function'
       ? AsyncResource.bind((given: unknown) => handler(shown(given)))
@@ -42,11 +51,12 @@ function trackedConsumer(consumer: Consumer, call: string, track: Track): Consum
 export function trackedMessages<Value>(
   stream: MessageStream<Value>,
   call: string,
-  track: Track,
+  { track, history }: Watch,
 ): MessageStream<Value> {
   const tracked: MessageStream<Value> = {
     next: async () => {
       const result = await track(`${call}.next`, stream.next())
+      if (!result.done) observeSends(result.value, history)
       return result.done ? result : { done: false, value: trackedMessage(result.value, track) }
     },
     return: () => track(`${call}.return`, stream.return!()),

@@ -107,7 +107,9 @@ export class TransactLane {
     this.#listener.wake(this)
   }
 
+  /** One whose time is over is about to end, and sending it would only make its outcome unknown. */
   #take(): Submission[] {
+    const nowMs = this.#parts.environment.host.monotonicMs()
     const most = Math.min(this.#unsent.length, heldLimits.operations)
     let roomBytes = this.#parts.environment.limits.writeRequestBytes
     let count = 0
@@ -115,7 +117,7 @@ export class TransactLane {
       roomBytes -= operationBytes(this.#unsent[count]!.operation)
       if (roomBytes < 0 && count > 0) break
     }
-    return this.#unsent.splice(0, count).filter(isOpen)
+    return this.#unsent.splice(0, count).filter((each) => isOpen(each) && each.untilMs > nowMs)
   }
 
   #send(address: string): void {
