@@ -21,6 +21,7 @@ const alarming: ReadonlySet<string> = new Set([
   'disk.stalled',
   'group.window-full',
   'group.records-lost',
+  'transaction.commit-after-rollback',
   'storage.damaged',
   'storage.repair-failed',
 ])

@@ -1,14 +1,18 @@
 // What a node shows at /metrics: read from their owners at scrape, so that no hot path pays for it.
 // Names are part of docs/reference/observability.md.
+
 import type { CoreRouter } from '../core-messaging/router.ts'
 import { registerDoorMetrics, registerRouterMetrics } from '../doors/nats/door-metrics.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Metrics } from '../observe/metrics.ts'
+import type { NodeHolds } from '../partition/held/node-holds.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
 import { type GroupMetricSources, registerGroupMetrics } from './group-metrics.ts'
+import { registerHeldMetrics } from './held-metrics.ts'
 
 export interface NodeMetricSources extends GroupMetricSources {
+  readonly held: NodeHolds
   readonly storage: Storage
   readonly mesh: Mesh
   readonly door: NatsDoor
@@ -38,6 +42,7 @@ export function registerNodeMetrics(metrics: Metrics, sources: NodeMetricSources
   )
   registerActorMetrics(metrics, sources)
   registerGroupMetrics(metrics, sources)
+  registerHeldMetrics(metrics, sources.held)
   registerMeshMetrics(metrics, sources.mesh)
   registerStorageMetrics(metrics, sources.storage)
 }

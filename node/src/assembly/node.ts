@@ -221,6 +221,7 @@ export class BrokerNode {
       failures: () => parts.background.counts,
       actors: () => parts.system.statistics,
       groups: parts.groups,
+      held: parts.held,
       metadata: () => this.#ownNode.metadata(),
       wallMs: () => parts.leadership.clocks.wallMs(),
     })

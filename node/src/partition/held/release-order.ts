@@ -5,16 +5,23 @@ import type { Hold } from './held-change.ts'
 
 interface Queued {
   hold: Hold
-  readonly keys: readonly string[]
+  readonly links: Link[]
   /** Of its keys, at how many another one is before it. */
   behind: number
+}
+
+/** Its place among those of one key, which are in the order of their holds. */
+interface Link {
+  readonly queued: Queued
+  readonly key: string
+  previous: Link | undefined
+  next: Link | undefined
 }
 
 export class ReleaseOrder {
   readonly #release: (hold: Hold) => void
   readonly #byId = new Map<string, Queued>()
-  /** In the order of their holds. Invariant: none is empty. */
-  readonly #byKey = new Map<string, Set<Queued>>()
+  readonly #lastOfKey = new Map<string, Link>()
 
   constructor(release: (hold: Hold) => void) {
     this.#release = release
@@ -24,12 +31,16 @@ export class ReleaseOrder {
   held(hold: Hold): void {
     const { id, owner, checks } = hold
     if ('topicId' in owner || owner.keyHashes.length === 0 || checks.unanswered) return
-    const keys = [...new Set(owner.keyHashes)].map((hash) => `${hash} ${owner.producerGroup}`)
-    const queued = { hold, keys, behind: 0 }
+    const queued: Queued = { hold, links: [], behind: 0 }
     this.#byId.set(id, queued)
-    for (const key of keys) {
-      if (this.#byKey.get(key)?.add(queued)) queued.behind += 1
-      else this.#byKey.set(key, new Set([queued]))
+    for (const hash of new Set(owner.keyHashes)) {
+      const key = `${hash} ${owner.producerGroup}`
+      const link: Link = { queued, key, previous: this.#lastOfKey.get(key), next: undefined }
+      queued.links.push(link)
+      this.#lastOfKey.set(key, link)
+      if (link.previous === undefined) continue
+      link.previous.next = link
+      queued.behind += 1
     }
   }
 
@@ -49,8 +60,8 @@ export class ReleaseOrder {
     for (const queued of leaving) {
       this.#byId.delete(queued.hold.id)
       if (queued.hold.committed) this.#release(queued.hold)
-      for (const key of queued.keys) {
-        const next = this.#remove(queued, key)
+      for (const link of queued.links) {
+        const next = this.#remove(link)
         if (next === undefined) continue
         next.behind -= 1
         if (next.behind === 0 && next.hold.committed) leaving.push(next)
@@ -59,11 +70,11 @@ export class ReleaseOrder {
   }
 
   /** Gives the one that has become the first by that. */
-  #remove(queued: Queued, key: string): Queued | undefined {
-    const ofKey = this.#byKey.get(key)!
-    const [first, second] = ofKey
-    ofKey.delete(queued)
-    if (second === undefined) this.#byKey.delete(key)
-    return first === queued ? second : undefined
+  #remove({ key, previous, next }: Link): Queued | undefined {
+    if (previous !== undefined) previous.next = next
+    if (next !== undefined) next.previous = previous
+    else if (previous === undefined) this.#lastOfKey.delete(key)
+    else this.#lastOfKey.set(key, previous)
+    return previous === undefined ? next?.queued : undefined
   }
 }

@@ -1,0 +1,145 @@
+import { chunksOf, emptyChunks } from '@quorate/protocol'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { topicConfig } from '../../src/metadata/topic-config.ts'
+import { changesOf } from '../../src/partition/held/change-codec.ts'
+import { DueHeap } from '../../src/partition/held/due-heap.ts'
+import { heldBytesOf } from '../../src/partition/held/held-bytes.ts'
+import { PartitionMachine } from '../../src/partition/machine.ts'
+import { MachineDisagreement } from '../../src/replication/disagreement.ts'
+import { encodeLogStart } from '../../src/replication/log-start.ts'
+import { makeEntry, verifyPayload } from '../../src/storage/log/entry-format.ts'
+import { EntryType } from '../../src/storage/log/log-entry.ts'
+import { batchWith, commit, HeldRig, half, hold, keyed, other } from './held-rig.ts'
+import { restore, stateOf } from './states.ts'
+
+const rule = topicConfig({})
+const steps: ((rig: HeldRig, id: string, number: number) => unknown)[] = [
+  (rig, id, number) => rig.transact(hold(id, `${id}/${number % 2}`, number % 2, 2)),
+  (rig, id, number) => rig.transact(half(id, `${id}/half`, [number % 2])),
+  (rig, id, number) => rig.transact(commit(id, `${id}/own`, number % 2 ? [other] : [])),
+  (rig, id) => rig.transact({ ...commit(id, `${id}/own`), settle: () => 'lost' }),
+  (rig, id) => rig.transact({ kind: 'release', id, byHome: true }, { kind: 'release', id }),
+  (rig, id) => rig.transact({ kind: 'drop', id }),
+  (rig, id, count) =>
+    rig.transact({
+      kind: 'check',
+      id,
+      checks: { count, timeMs: 1, unanswered: count > 2, lastError: 'ü€' },
+    }),
+  (rig, _id, number) => rig.transact({ kind: 'cancel', number }),
+  (rig, _id, number) =>
+    rig.bundle([
+      {
+        batch: batchWith(`key ${number}`),
+        idempotency: keyed(number),
+        delay: number % 2 ? { afterMs: 900 } : undefined,
+      },
+    ]),
+  (rig, _id, number) =>
+    rig.bundle(
+      Array.from({ length: 7 }, (_, at) => ({
+        batch: batchWith(rig.id()),
+        delay: { afterMs: 50 * at * number },
+      })),
+    ),
+  (rig) => rig.asked.shift()?.answer('committed'),
+  (rig, _id, number) => rig.run(200 * number),
+]
+const scripts = fc.array(fc.tuple(fc.nat(steps.length - 1), fc.nat(3), fc.nat(5)), {
+  minLength: 20,
+  maxLength: 50,
+})
+
+function replayed(rig: HeldRig, given = rule) {
+  const machine = new PartitionMachine(given)
+  for (const entry of rig.fake.log.entriesFrom(1)) machine.apply(entry)
+  return machine
+}
+
+test('whatever is asked, nothing is readable twice or stays held, and every checkpoint is the whole state', () => {
+  const property = fc.property(scripts, (script) => {
+    const rig = new HeldRig().lead()
+    const ids = [500, 1000, 2000, 300_000].map((timeoutMs) => rig.id(timeoutMs))
+    for (const [step, id, number] of script) steps[step]!(rig, ids[id]!, number)
+    for (const id of ids) rig.transact({ kind: 'drop', id })
+    rig.run(2000)
+    expect(rig.failures).toEqual([])
+    expect([...new Set(rig.read())]).toEqual(rig.read())
+    let machine = new PartitionMachine(rule)
+    for (const entry of rig.fake.log.entriesFrom(1)) {
+      expect(verifyPayload(entry)).toBeUndefined()
+      machine.apply(entry)
+      const state = stateOf(machine)
+      expect(state.byteLength).toBe(machine.freeze({ has: () => true }).byteLength)
+      machine = restore(PartitionMachine.reader(rule), state)
+    }
+    expect(stateOf(machine)).toEqual(stateOf(rig.led.leadership.machine))
+    expect(heldBytesOf(machine)).toBe(0)
+  })
+  fc.assert(property, { numRuns: 60 })
+})
+
+test('a replica halts at a compound entry that comes twice, or is none', () => {
+  const rig = new HeldRig().lead()
+  const id = rig.id()
+  rig.transact(half(id, 'a'))
+  rig.transact({ kind: 'release', id })
+  rig.transact({ ...commit(rig.id(), ''), batch: emptyChunks })
+  rig.bundle([{ batch: batchWith('b'), delay: { afterMs: 9 } }])
+  const entries = [...rig.fake.log.entriesFrom(2)]
+  expect(entries).toHaveLength(4)
+  const junk = [[1], [99, 0, 0, 0, 0, 0, 0, 0, 0], [0, 0, 0, 9, 0, 0, 0, 0]].map((bytes) =>
+    chunksOf(Uint8Array.from(bytes)),
+  )
+  for (const payload of entries.map((entry) => entry.payload).concat(junk)) {
+    const machine = replayed(rig)
+    expect(() =>
+      machine.apply(makeEntry(machine.applied, { ...entries.at(-1)!, payload })),
+    ).toThrow(MachineDisagreement)
+  }
+})
+
+test.each(['delay', 'half'])(
+  'a %s is carried over the log start once, and none may pass it',
+  (kind) => {
+    const config = { retentionBytes: 65_536 }
+    const rig = new HeldRig([1], config).lead()
+    const id = rig.id()
+    if (kind === 'half') rig.transact(half(id, 'held'))
+    else rig.bundle([{ batch: batchWith('held'), delay: { afterMs: 60_000 } }])
+    for (let count = 0; count < 8; count += 1) {
+      rig.transact(commit(rig.id(), 'x'.repeat(17_000)))
+      rig.fake.saved()
+      rig.turn()
+    }
+    const early = replayed(rig, topicConfig(config))
+    const fields = {
+      term: 1,
+      type: EntryType.logStart,
+      appendTimeMs: early.lastAppendTimeMs,
+      payload: encodeLogStart(early.rolls[0]!),
+    }
+    expect(() => early.apply(makeEntry(early.applied, fields))).toThrow(/log start \d+ takes/)
+    rig.run(60_000)
+    rig.transact({ kind: 'release', id })
+    expect(rig.describe().startOffset).toBe(4)
+    expect(rig.read(8)).toEqual(['held'])
+    const changes = [...rig.fake.log.entriesFrom(1)]
+      .filter(({ type }) => type === EntryType.compound)
+      .flatMap(changesOf)
+    expect(changes.filter((change) => change.kind === 'carry')).toHaveLength(1)
+  },
+)
+
+test('delayed records leave the heap by due time, then by number', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(20), { size: 'medium' }), (times) => {
+      const heap = new DueHeap()
+      for (const [number, dueMs] of [...times.entries()].reverse()) heap.add(number, dueMs)
+      expect(times.map(() => heap.takeFirst())).toEqual(
+        [...times.keys()].sort((one, two) => times[one]! - times[two]!),
+      )
+    }),
+  )
+})
