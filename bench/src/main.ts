@@ -11,6 +11,7 @@ import { manyGroups } from './groups/many.ts'
 import { groupMembers } from './groups/members.ts'
 import { groupSpeed } from './groups/speed.ts'
 import { groupUnsettled } from './groups/unsettled.ts'
+import { halfMessages } from './half-messages.ts'
 import { largeState } from './large-state/large-state.ts'
 import { latency } from './latency.ts'
 import { limit } from './limit.ts'
@@ -21,7 +22,7 @@ import { steady } from './steady.ts'
 import { throughput } from './throughput.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          limit, throughput, latency, failover, partitions, steady, simulation,
+  WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 core-messaging, large-state, groups, members, unsettled, many-groups or all
   --seconds N   of each single run (default 5)
   --rounds N    of throughput, latency, large-state, groups and simulation (default 3), and of
@@ -65,6 +66,7 @@ async function main(): Promise<number> {
     latency: () => latency(options),
     failover,
     partitions: () => manyPartitions(rounds),
+    'half-messages': () => halfMessages({ ...options, profile: values.profile }),
     'core-messaging': coreMessaging,
     'large-state': () => largeState(rounds, dataFolder),
     groups: () => groupSpeed({ ...options, records: records(1_000_000), profile: values.profile }),

@@ -26,7 +26,6 @@ import { adminCall, type CallSettings, type Repeat, timeLeft } from './admin-cal
 import { checkSignal, invalid, isGiven, shown, text, timeMs, wholeNumber } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { listMatching } from './core/topic-pages.ts'
-import { GroupAdmin } from './group-admin.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions } from './options.ts'
 import { partitionList } from './stream.ts'
@@ -38,6 +37,7 @@ import {
   type TopicSettings,
   topicRequest,
 } from './topic-settings.ts'
+import { TransactionAdmin } from './transaction-admin.ts'
 
 export type { CallSettings } from './admin-call.ts'
 
@@ -113,7 +113,7 @@ function positionOf(at: OffsetsOptions['at']): OffsetsRequest['at'] {
 
 type TopicName = string | { readonly name: string }
 
-export class Admin extends GroupAdmin {
+export class Admin extends TransactionAdmin {
   readonly #core: ClientCore
 
   constructor(core: ClientCore) {

@@ -8,6 +8,8 @@ import { type Consumer, type Handler, HandlerRunner } from './consumer.ts'
 import type { ConsumerLife } from './consumer-life.ts'
 import type { ClientCore } from './core/client-core.ts'
 import type { ConsumeBatchOptions, ConsumeOptions, GroupStreamOptions } from './group-options.ts'
+import type { HalfMessageOptions } from './half-check.ts'
+import { HalfMessageSender, type HalfMessages } from './half-messages.ts'
 import type { ManualMessage, Message } from './message.ts'
 import { GroupStream, type MessageStream } from './message-stream.ts'
 import { endingSignal } from './options.ts'
@@ -24,6 +26,7 @@ export class Client implements AsyncDisposable {
   readonly #producers = new Set<Producer>()
   readonly #streams = new Set<{ fail(error: unknown): void }>()
   readonly #consumers = new Set<ConsumerLife>()
+  readonly #halfMessages = new Set<Pick<HalfMessages<never>, 'close'>>()
   /** While consumers drain, their handlers may still make producers and streams. */
   #state: 'open' | 'draining' | 'closed' = 'open'
   /** Aborted by the signal of any call of `close`. */
@@ -44,6 +47,15 @@ export class Client implements AsyncDisposable {
     const producer = new Producer(core, now, (ended) => this.#producers.delete(ended))
     this.#producers.add(producer)
     return producer
+  }
+
+  /** Sends records that depend on work which is no SQL transaction. Keep it open, for `check`. */
+  async halfMessages<Input, Output>(
+    topic: Topic<Input, Output>,
+    options: HalfMessageOptions<NoInfer<Output>>,
+  ): Promise<HalfMessages<Input>> {
+    this.#checkOpen()
+    return new HalfMessageSender(this.#core, topic, options, this.#halfMessages).opened()
   }
 
   /**
@@ -135,6 +147,9 @@ export class Client implements AsyncDisposable {
     const consumers = [...this.#consumers]
     if (consumers.length > 0) await Promise.all(consumers.map((life) => life.close(options)))
     this.#state = 'closed'
+    // Their work may still send.
+    const halves = [...this.#halfMessages]
+    if (halves.length > 0) await Promise.allSettled(halves.map((each) => each.close(options)))
     await Promise.allSettled([...this.#producers].map((producer) => producer.close(options)))
     for (const stream of [...this.#streams]) {
       stream.fail(new QuorateError('QUORATE_CLOSED', 'client'))

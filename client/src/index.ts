@@ -7,6 +7,7 @@ export type {
   Compression,
   DeadLetter,
   DeadLetterFilter,
+  Decision,
   DeleteReply,
   ErrorCode,
   GiveUpReply,
@@ -27,6 +28,7 @@ export type {
   ReplicaDescription,
   TopicDescription,
   TopicSummary,
+  TransactionSummary,
 } from '@quorate/protocol'
 export { QuorateError } from '@quorate/protocol'
 export type {
@@ -57,6 +59,8 @@ export type {
   GroupStreamOptions,
   RetryOptions,
 } from './group-options.ts'
+export type { HalfMessage, HalfMessageOptions } from './half-check.ts'
+export type { HalfMessages } from './half-messages.ts'
 export { RetryAfterError, TerminalError } from './handler-errors.ts'
 export type { ManualMessage, Message } from './message.ts'
 export type { MessageStream } from './message-stream.ts'

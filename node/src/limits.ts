@@ -5,6 +5,7 @@
 // same one, so it changes only together with a new kind of log entry.
 
 import { type ErrorCode, maxPayloadBytes } from '@quorate/protocol'
+import { checkLimitTable } from './check-limits.ts'
 import { groupLimitTable } from './group-limits.ts'
 import { heldLimitTable } from './held-limits.ts'
 
@@ -69,6 +70,7 @@ export const limitTable = {
   },
 
   // Consuming
+  ...checkLimitTable,
   ...groupLimitTable,
   ...heldLimitTable,
 

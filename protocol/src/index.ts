@@ -72,6 +72,15 @@ export {
   writeReceipt,
 } from './bundle-codec.ts'
 export { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes.ts'
+export type {
+  Check,
+  CheckAnswer,
+  ChecksReply,
+  ChecksRequest,
+  Decision,
+  HalfName,
+} from './check-codec.ts'
+export { checkLimits, decodeChecksReply, encodeChecksReply } from './check-codec.ts'
 export { ChunkCursor } from './chunk-cursor.ts'
 export type { Chunks } from './chunks.ts'
 export { chunksOf, emptyChunks, joinChunks, sliceChunks } from './chunks.ts'
@@ -213,6 +222,20 @@ export type {
   TransactResult,
   Verdict,
 } from './transact-types.ts'
-export { deadlineOf, transactionId } from './transaction-id.ts'
+export type {
+  DecisionReply,
+  TransactionCheckRequest,
+  TransactionDecideRequest,
+  TransactionListReply,
+  TransactionListRequest,
+  TransactionSummary,
+} from './transaction-admin-types.ts'
+export {
+  deadlineOf,
+  keyOfTransaction,
+  transactionId,
+  transactionIdOf,
+  transactionKey,
+} from './transaction-id.ts'
 export type { Verb, VerbRow } from './verbs.ts'
 export { verbTable } from './verbs.ts'

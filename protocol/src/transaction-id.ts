@@ -9,6 +9,20 @@ export function transactionId(deadlineMs: number, draw: () => number): string {
   return hex(high) + hex((deadlineMs << 16) | (draw() & 0xffff)) + hex(draw()) + hex(draw())
 }
 
+/** The random end of an id, for work that needs a name before its deadline is known. */
+export function transactionKey(draw: () => number): string {
+  return keyOfTransaction(transactionId(0, draw))
+}
+
+export function transactionIdOf(deadlineMs: number, key: string): string {
+  const low = digits[(deadlineMs >>> 8) & 0xff]! + digits[deadlineMs & 0xff]!
+  return hex(Math.floor(deadlineMs / 0x1_0000)) + low + key
+}
+
+export function keyOfTransaction(id: string): string {
+  return id.slice(12)
+}
+
 export function deadlineOf(id: string): number {
   return Number.parseInt(id.slice(0, 12), 16)
 }

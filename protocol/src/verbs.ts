@@ -29,6 +29,10 @@ export type Verb =
   | 'settle'
   | 'transact'
   | 'clock'
+  | 'checks'
+  | 'txn-list'
+  | 'txn-check'
+  | 'txn-decide'
   | 'join'
   | 'group-describe'
   | 'group-list'
@@ -228,6 +232,38 @@ export const verbTable: readonly VerbRow[] = [
     'hold, commit or drop batches of one partition, a result for each',
   ),
   verb('clock', false, 'any', 'JSON {}', 'JSON ClockReply', 'the time that the nodes agree on'),
+  verb(
+    'checks',
+    false,
+    'leader',
+    'JSON ChecksRequest',
+    'binary ChecksReply',
+    'questions about half messages for a member of a producer group, long poll',
+  ),
+  verb(
+    'txn-list',
+    false,
+    'any',
+    'JSON TransactionListRequest',
+    'JSON TransactionListReply',
+    'undecided transactions, oldest first',
+  ),
+  verb(
+    'txn-check',
+    false,
+    'any',
+    'JSON TransactionCheckRequest',
+    'JSON DecisionReply',
+    'ask about a half message now',
+  ),
+  verb(
+    'txn-decide',
+    false,
+    'any',
+    'JSON TransactionDecideRequest',
+    'JSON DecisionReply',
+    'commit or roll back a half message',
+  ),
   ofGroup(
     verb(
       'join',

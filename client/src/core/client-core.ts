@@ -10,6 +10,7 @@ import type { Environment } from './environment.ts'
 import type { ConsumerCore } from './group/consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from './group/consumer-settings.ts'
 import { Consumers } from './group/consumers.ts'
+import { type Checker, HalfMember, type HalfMemberSettings } from './half/half-member.ts'
 import type { ProducerSettings } from './producer-core.ts'
 import { ProducerCore } from './producer-core.ts'
 import { ReaderCore } from './reader.ts'
@@ -39,6 +40,7 @@ export class ClientCore {
   readonly #consumers: Consumers
   readonly #producers = new Set<ProducerCore>()
   readonly #readers = new Set<ReaderCore>()
+  readonly #halfMembers = new Set<HalfMember>()
 
   /** `servers` are addresses `host:port`. */
   constructor(environment: Environment, servers: readonly string[]) {
@@ -126,6 +128,14 @@ export class ClientCore {
     return this.#consumers.add(settings, listener)
   }
 
+  halfMember(settings: HalfMemberSettings, check: Checker): HalfMember {
+    const member: HalfMember = new HalfMember(this.#parts, this, settings, check, () => {
+      this.#halfMembers.delete(member)
+    })
+    this.#halfMembers.add(member)
+    return member
+  }
+
   call(subject: string, body: unknown, options: CallOptions, done: CallDone): () => void {
     return this.#calls.call(subject, body, options, done)
   }
@@ -144,6 +154,7 @@ export class ClientCore {
     this.#consumers.close()
     for (const producer of [...this.#producers]) producer.destroy()
     for (const reader of [...this.#readers]) reader.close()
+    for (const member of [...this.#halfMembers]) member.destroy()
     this.placement.close()
     this.line.close()
     this.#calls.close()
@@ -159,5 +170,6 @@ export class ClientCore {
   #linksChanged(): void {
     this.#calls.resume()
     for (const each of this.#users()) each.wakeAll()
+    for (const member of this.#halfMembers) member.linksChanged()
   }
 }

@@ -24,6 +24,7 @@ const alarming: ReadonlySet<string> = new Set([
   'transaction.commit-after-rollback',
   'storage.damaged',
   'storage.repair-failed',
+  'half-message.unanswered',
 ])
 
 /** Events of background work that failed and begins again. */

@@ -15,6 +15,7 @@ import { initialMetadata } from '../metadata/initial.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { Metrics } from '../observe/metrics.ts'
+import { NodeChecks } from '../partition/checks/node-checks.ts'
 import { NodeGroups } from '../partition/delivery/node-groups.ts'
 import type { NodeHolds } from '../partition/held/node-holds.ts'
 import { PartitionDirectory } from '../partition/partition-directory.ts'
@@ -134,8 +135,20 @@ export class NodeParts {
     )
     this.router = this.#createRouter()
     this.groups = this.#createGroups()
-    const calendarMs = (): number => this.leadership.clocks.wallMs()
-    this.held = { led: new Map(), others: otherPartitions(open.ownNode), calendarMs }
+    this.held = this.#createHolds()
+  }
+
+  #createHolds(): NodeHolds {
+    return {
+      led: new Map(),
+      others: otherPartitions(this.#open.ownNode),
+      calendarMs: () => this.leadership.clocks.wallMs(),
+      checks: new NodeChecks({
+        host: this.environment.host,
+        event: (name, fields) => this.journal.event(name, fields),
+        topicOf: (topicId) => this.machine.topicById(topicId)?.name,
+      }),
+    }
   }
 
   #createGroups(): NodeGroups {

@@ -14,6 +14,7 @@ import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import { type OpenedStorage, openStorage } from '../storage/storage.ts'
+import { registerCheckMetrics } from './check-metrics.ts'
 import { openDoorOfNode } from './node-door.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
 import { NodeFacade } from './node-facade.ts'
@@ -113,6 +114,7 @@ export class BrokerNode {
     log.info('node.stopping', { leading: parts.leadership.leading })
     this.#door.leave()
     parts.groups.leave()
+    parts.held.checks.close()
     stopNode({
       metadata: this.#metadataActor,
       mesh: this.#mesh,
@@ -225,6 +227,7 @@ export class BrokerNode {
       metadata: () => this.#ownNode.metadata(),
       wallMs: () => parts.leadership.clocks.wallMs(),
     })
+    registerCheckMetrics(this.metrics, parts.held.checks)
     return handler
   }
 

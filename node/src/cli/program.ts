@@ -11,6 +11,7 @@ import { addChaos } from './program-chaos.ts'
 import { addCluster } from './program-cluster.ts'
 import { addDeadLetters, addGroup } from './program-group.ts'
 import { client, collect, defaultServer, example } from './program-parts.ts'
+import { addTransactions } from './program-transaction.ts'
 import { UsageError } from './usage-error.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -39,6 +40,7 @@ export function createProgram(
   addConsume(program, server)
   addGroup(program, server)
   addDeadLetters(program, server)
+  addTransactions(program, server)
   addCluster(program, server)
   addStorage(program)
   addChaos(program)

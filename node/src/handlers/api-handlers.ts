@@ -38,6 +38,9 @@ import { handleSession, handleSettle, handleTake } from './session.ts'
 import { handleStatus } from './status.ts'
 import { handleAlter, handleCreate, handleDelete, handleList } from './topics.ts'
 import { handleClock, handleTransact } from './transact.ts'
+import { handleChecks } from './transactions/checks.ts'
+import { handleTransactionCheck, handleTransactionDecide } from './transactions/decide.ts'
+import { handleTransactionList } from './transactions/list.ts'
 import { handleWrite } from './write.ts'
 
 export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler {
@@ -64,6 +67,10 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     status: (request) => handleStatus(ownNode, request),
     producer: (request) => producerIds.handle(ownNode, request),
     leader: (request) => handleLeader(ownNode, request),
+    checks: (request) => handleChecks(ownNode, request),
+    'txn-list': (request) => handleTransactionList(ownNode, request),
+    'txn-check': (request) => handleTransactionCheck(ownNode, request),
+    'txn-decide': (request) => handleTransactionDecide(ownNode, request),
     join: (request) => handleJoin(ownNode, request),
     'group-list': (request) => handleGroupList(ownNode, request),
     'group-describe': (request) => handleGroupDescribe(ownNode, request),

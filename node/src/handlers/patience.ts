@@ -8,7 +8,14 @@ import { limits } from '../limits.ts'
 import type { OwnNode } from './own-node.ts'
 
 /** Their answers are binary, and come from this node's own partitions. */
-const binary: ReadonlySet<Verb> = new Set(['write', 'fetch', 'take', 'settle', 'transact'])
+const binary: ReadonlySet<Verb> = new Set([
+  'write',
+  'fetch',
+  'take',
+  'settle',
+  'transact',
+  'checks',
+])
 /** Asked again by quorate's own client; other requests it sends once, and waits for `adminTimeoutMs`. */
 const repeated: ReadonlySet<Verb> = new Set([
   'route',
@@ -19,6 +26,9 @@ const repeated: ReadonlySet<Verb> = new Set([
   'group-list',
   'group-describe',
   'dlq-list',
+  'txn-list',
+  'txn-check',
+  'txn-decide',
 ])
 /** Left for an answer that knows what became of the request, before one that does not. */
 const settleMs = 100

@@ -17,6 +17,9 @@ import {
   type PageRequest,
   type RebalanceRequest,
   type RouteRequest,
+  type TransactionCheckRequest,
+  type TransactionDecideRequest,
+  type TransactionListRequest,
 } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
 import { invalidRequest, type JsonBody, jsonBody } from './json-body.ts'
@@ -39,6 +42,9 @@ export interface JsonRequests {
   readonly 'node-replace': NodeAddRequest
   readonly 'node-remove': NodeRequest
   readonly 'node-give-up': GiveUpRequest
+  readonly 'txn-list': TransactionListRequest
+  readonly 'txn-check': TransactionCheckRequest
+  readonly 'txn-decide': TransactionDecideRequest
 }
 
 /** A field that holds an object has the names of its fields. */
@@ -89,6 +95,9 @@ export const requestFields: { readonly [Each in keyof JsonRequests]: Names<JsonR
   'node-replace': member,
   'node-remove': node,
   'node-give-up': { node: true, incarnation: true },
+  'txn-list': { state: true, endsWith: true, after: true },
+  'txn-check': { id: true, dryRun: true },
+  'txn-decide': { id: true, decision: true },
 }
 
 /** Names looked at: nobody writes more by hand, and a body may hold a hundred thousand. */

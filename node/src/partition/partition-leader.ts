@@ -13,6 +13,7 @@ import type { TellEvent } from '../replication/replica-events.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import { Admission } from './admission.ts'
+import { CheckService } from './checks/check-service.ts'
 import { DeliveryService } from './delivery/delivery-service.ts'
 import type { NodeGroups } from './delivery/node-groups.ts'
 import { FetchService } from './fetch-service.ts'
@@ -90,7 +91,15 @@ export class PartitionLeader implements Leadership {
     this.#positions = new PositionService(this)
     this.delivery = new DeliveryService(this, around.groups, around.event)
     this.held = new HeldService(this, around.held, this.delivery.writer, around.event)
-    this.#services = [this.#writes, this.#fetches, this.#positions, this.delivery, this.held]
+    const checks = new CheckService(this.held, around.held.checks, around.event)
+    this.#services = [
+      this.#writes,
+      this.#fetches,
+      this.#positions,
+      this.delivery,
+      this.held,
+      checks,
+    ]
   }
 
   get admission(): Admission | undefined {

@@ -17,6 +17,7 @@ import type { ObservedHistory } from './observed-history.ts'
 import { nameOfTopic, withCodec } from './shown-topic.ts'
 import { contentOf } from './stored-records.ts'
 import { trackedConsume, trackedMessages } from './tracked-consumer.ts'
+import { trackedHalfMessages } from './tracked-half-messages.ts'
 import { observedTransaction } from './tracked-transactions.ts'
 
 export interface ClientWatch {
@@ -78,6 +79,7 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
           if (target instanceof Client && key === 'consume') {
             return trackedConsume(target, given, call, watch)
           }
+          if (key === 'halfMessages') return trackedHalfMessages(client, given, call, watch)
           const result: unknown = value.apply(target, given)
           if (key === 'stream' && !(result instanceof RecordStream)) {
             return trackedMessages(result as MessageStream<unknown>, call, watch)

@@ -1,7 +1,10 @@
-// All questions about groups that a peer may put to this node, by name. Previous stop: ../node-requests.ts.
+// All questions about groups and transactions that a peer may put to this node, by name.
+// Previous stop: ../node-requests.ts.
 import type { Respond } from '../../metadata/metadata-message.ts'
 import { invalidRequest, type JsonBody } from '../json-body.ts'
 import type { OwnNode } from '../own-node.ts'
+import { undecidedQuestion } from '../transactions/list.ts'
+import { decideQuestion, placesQuestion } from '../transactions/places.ts'
 import { catchUpQuestion, processesQuestion } from './change.ts'
 import { deadLettersQuestion } from './dead-letter-search.ts'
 import { seenQuestion } from './idle.ts'
@@ -18,6 +21,9 @@ const questions: readonly Question<unknown, unknown>[] = [
   seenQuestion,
   startedQuestion,
   statesQuestion,
+  decideQuestion,
+  placesQuestion,
+  undecidedQuestion,
 ]
 
 /** Throws QUORATE_INVALID_REQUEST for any other question, and for a body that does not fit. */

@@ -1,0 +1,165 @@
+// A member of a producer group, without promises: begins half messages, and answers when the cluster asks.
+// About its own it answers by itself while their work runs and when it knows the decision; only the rest
+// reaches the checker. Next stops: half.ts and check-polls.ts.
+import {
+  type Check,
+  type ChecksReply,
+  checkLimits,
+  type Decision,
+  joinChunks,
+  keptError,
+  keyOfTransaction,
+  type QuorateError,
+  transactionKey,
+} from '@quorate/protocol'
+import type { CoreParts } from '../delivery.ts'
+import { Waiters } from '../transact/waiters.ts'
+import type { CheckPoll } from './check-poll.ts'
+import { CheckPolls } from './check-polls.ts'
+import { Half, type HalfSender, type TransactParts } from './half.ts'
+
+export interface HalfMemberSettings {
+  readonly producerGroup: string
+  /** It is asked about this topic alone, with the batch. Absent: about any topic, without. */
+  readonly topic?: string
+}
+
+export interface Asked extends Pick<Check, 'id' | 'topic' | 'partition' | 'attempt'> {
+  /** What `Half.key` was. */
+  readonly key: string
+  readonly batch?: Uint8Array
+}
+
+/** `error`: why it is `unknown`. Only the first call counts. */
+export type Answer = (decision: Decision, error?: string) => void
+export type Checker = (asked: Asked, answer: Answer) => void
+
+/** Decisions that a partition may have missed. About older ones the checker is asked. */
+const rememberedMax = 10_000
+
+export class HalfMember {
+  readonly #parts: CoreParts
+  readonly #topic: string | undefined
+  readonly #check: Checker
+  readonly #gone: () => void
+  readonly #sender: HalfSender & { isDestroyed: boolean }
+  readonly #polls: CheckPolls
+  readonly #checking: Waiters<{ readonly untilMs: number; readonly answer: Answer }>
+  /** By key: their work runs, or their decision is being told. */
+  readonly #inHand = new Map<string, Half>()
+  readonly #remembered = new Map<string, Decision>()
+  readonly #closing: (() => void)[] = []
+  /** Half messages whose callers wait. */
+  #running = 0
+  #sequence = 0
+
+  constructor(
+    parts: CoreParts,
+    { clock, placement, line }: TransactParts,
+    { producerGroup, topic }: HalfMemberSettings,
+    check: Checker,
+    gone: () => void,
+  ) {
+    const { host } = parts.environment
+    this.#parts = parts
+    this.#topic = topic
+    this.#check = check
+    this.#gone = gone
+    const name = transactionKey(this.#draw)
+    this.#sender = {
+      host,
+      clock,
+      placement,
+      line,
+      producerGroup,
+      name,
+      isDestroyed: false,
+      answered: () => {
+        this.#running -= 1
+        if (this.#running === 0 && this.#closing.length > 0) this.destroy()
+      },
+      ended: (half, mayBeHeld) => this.#ended(half, mayBeHeld),
+    }
+    this.#checking = new Waiters(host, ({ answer }) =>
+      answer('unknown', `check did not settle within ${checkLimits.answerMs / 1000} s`),
+    )
+    this.#polls = new CheckPolls(parts, clock, {
+      introduce: () => ({ producerGroup, member: name, topic, sequence: ++this.#sequence }),
+      replied: (reply, poll) => this.#replied(reply, poll),
+    })
+    this.#polls.wake()
+  }
+
+  /** Done when the cluster can hold records and has the topic, which it may create as for a record. */
+  ready(done: (error?: QuorateError) => void): void {
+    const { host, limits } = this.#parts.environment
+    const empty = { key: null, value: null, headers: [], timestampMs: 0, partition: undefined }
+    const records = this.#topic === undefined ? [] : [{ ...empty, topic: this.#topic }]
+    this.#sender.placement.place(
+      records,
+      'none',
+      host.monotonicMs() + limits.callDeadlineMs,
+      (placed) => done(Array.isArray(placed) ? undefined : placed),
+    )
+  }
+
+  /** Each ends by one of: a hold that fails, `commit`, `rollback`, `leave`. */
+  begin(): Half {
+    const half = new Half(this.#sender, transactionKey(this.#draw))
+    this.#inHand.set(half.key, half)
+    this.#running += 1
+    return half
+  }
+
+  linksChanged(): void {
+    this.#polls.wake()
+  }
+
+  /** Waits for those that were begun. */
+  close(done: () => void): void {
+    this.#closing.push(done)
+    if (this.#running === 0 || this.#sender.isDestroyed) this.destroy()
+  }
+
+  /** Other members answer from now on. Work that still ends is told once, while the client is open. */
+  destroy(): void {
+    this.#sender.isDestroyed = true
+    this.#polls.close()
+    for (const waiter of this.#checking.list()) this.#checking.delete(waiter)
+    this.#gone()
+    for (const done of this.#closing.splice(0)) done()
+  }
+
+  readonly #draw = (): number => this.#parts.environment.random.integer('client/half-key', 2 ** 32)
+
+  #ended({ key, decision }: Half, mayBeHeld: boolean): void {
+    this.#inHand.delete(key)
+    if (!mayBeHeld || decision === undefined) return
+    this.#remembered.set(key, decision)
+    if (this.#remembered.size > rememberedMax)
+      this.#remembered.delete(this.#remembered.keys().next().value!)
+  }
+
+  #replied({ open, checks }: ChecksReply, poll: CheckPoll): void {
+    for (const name of open) if (!this.#inHand.has(keyOfTransaction(name.id))) poll.left(name)
+    for (const check of checks) if (!this.#sender.isDestroyed) this.#asked(check, poll)
+  }
+
+  #asked({ shard, id, topic, partition, attempt, batch }: Check, poll: CheckPoll): void {
+    const answer: Answer = (decision, error) =>
+      poll.answer({ shard, id, attempt, decision, error: error && keptError(error) })
+    const key = keyOfTransaction(id)
+    const own = this.#inHand.get(key)
+    const known = own?.decision ?? this.#remembered.get(key)
+    if (known !== undefined) answer(known)
+    else if (own !== undefined) answer('unknown', 'its work is still running')
+    else {
+      const waiter = { untilMs: this.#sender.host.monotonicMs() + checkLimits.answerMs, answer }
+      const content = this.#topic === undefined ? {} : { batch: joinChunks(batch) }
+      this.#checking.add(waiter)
+      this.#check({ id, key, topic, partition, attempt, ...content }, (decision, error) => {
+        if (this.#checking.delete(waiter)) answer(decision, error)
+      })
+    }
+  }
+}

@@ -1,0 +1,249 @@
+// One half message from its beginning to its confirmed decision: holds its batches in all their partitions
+// under one id, then tells each how it ended. Knows nothing of the work between the two. Made by
+// half-member.ts; next stop: transact/transact-line.ts.
+import type { Host } from '@quorate/actors'
+import {
+  type Compression,
+  heldLimits,
+  QuorateError,
+  transactionIdOf,
+  type Verdict,
+} from '@quorate/protocol'
+import type { ClusterClock } from '../transact/cluster-clock.ts'
+import type { Placement } from '../transact/placement.ts'
+import { keyHashesOf, type Share, type TransactionRecord } from '../transact/shares.ts'
+import type { Submission, Target } from '../transact/submission.ts'
+import type { TransactLine } from '../transact/transact-line.ts'
+
+export interface HoldOptions {
+  /** For the hold, and once more for the decision. */
+  readonly timeoutMs: number
+  /** Records of one key are released in the order of their holds. */
+  readonly ordered: boolean
+  readonly compression?: Compression
+}
+
+/**
+ * `pending`: not confirmed in time; it is told again, or found out by asking. `rolled-back` and `failed`
+ * (its topic is gone, or the cluster has forgotten it) come with the error for the user.
+ */
+export type CommitOutcome = 'committed' | 'pending' | 'rolled-back' | 'failed'
+export type Committed = (outcome: CommitOutcome, error?: QuorateError) => void
+
+export interface TransactParts {
+  readonly clock: ClusterClock
+  readonly placement: Placement
+  readonly line: TransactLine
+}
+
+/** Its member. */
+export interface HalfSender extends TransactParts {
+  readonly host: Host
+  readonly producerGroup: string
+  readonly name: string
+  readonly isDestroyed: boolean
+  /** Once: its caller waits no longer. */
+  answered(): void
+  /** Once: nothing more is told. `mayBeHeld`: the cluster may still ask about it. */
+  ended(half: Half, mayBeHeld: boolean): void
+}
+
+const unordered: readonly number[] = []
+
+export class Half {
+  /** The random end of its id. */
+  readonly key: string
+  /** Empty until its records leave: the id has the deadline of the hold in it. */
+  id = ''
+  decision: 'commit' | 'rollback' | undefined
+  readonly #sender: HalfSender
+  #timeoutMs = 0
+  /** The partitions that may hold it. */
+  #targets: readonly Target[] = []
+  /** Until all are answered. */
+  #holds: Submission[] = []
+  #isOver = false
+
+  constructor(sender: HalfSender, key: string) {
+    this.#sender = sender
+    this.key = key
+  }
+
+  /** With an error it is rolled back. `done` may be called at once, and is not after `rollback`. */
+  hold(
+    records: readonly TransactionRecord[],
+    options: HoldOptions,
+    done: (error?: QuorateError) => void,
+  ): void {
+    const { host, placement } = this.#sender
+    this.#timeoutMs = Math.min(options.timeoutMs, heldLimits.timeoutMs)
+    const untilMs = host.monotonicMs() + this.#timeoutMs
+    let missing = 0
+    const answered = (result: Verdict | QuorateError): void => {
+      const error = this.#refusal(result)
+      missing -= 1
+      if (error === undefined && missing > 0) return
+      if (error !== undefined) this.rollback()
+      this.#holds = []
+      done(error)
+    }
+    placement.place(records, options.compression ?? 'none', untilMs, (shares) => {
+      if (this.#isOver) return
+      const error = Array.isArray(shares)
+        ? this.#submit(shares, options, untilMs, answered)
+        : shares
+      missing = this.#holds.length
+      if (missing === 0) answered(error ?? 'open')
+    })
+  }
+
+  /** After its hold. `confirmed`: no partition will ask about it any more. */
+  commit(done: Committed, confirmed?: () => void): void {
+    if (!this.#decide('commit')) return
+    this.#release(this.#targets, confirmed, (outcome, error) => {
+      done(outcome, error)
+      this.#sender.answered()
+    })
+  }
+
+  /** Told for as long as its time lasts; who has not heard it by then asks. */
+  rollback(done?: () => void): void {
+    if (!this.#decide('rollback')) {
+      done?.()
+      return
+    }
+    for (const submission of this.#holds) this.#sender.line.withdraw(submission)
+    this.#tell('drop', this.#targets, (results) => {
+      this.#sender.ended(
+        this,
+        results.some((result) => result !== 'aborted'),
+      )
+      done?.()
+      this.#sender.answered()
+    })
+  }
+
+  /** After its hold: how the work ended is not known here, so a check decides. */
+  leave(): void {
+    if (!this.#decide(undefined)) return
+    this.#sender.ended(this, true)
+    this.#sender.answered()
+  }
+
+  #decide(decision: Half['decision']): boolean {
+    if (this.#isOver) return false
+    this.#isOver = true
+    this.decision = decision
+    return true
+  }
+
+  #submit(
+    shares: readonly Share[],
+    { ordered }: HoldOptions,
+    untilMs: number,
+    answered: (result: Verdict | QuorateError) => void,
+  ): QuorateError | undefined {
+    const { clock, host, line, producerGroup, name: sender } = this.#sender
+    let hashes: number[][] | undefined
+    try {
+      hashes = ordered ? shares.map(keyHashesOf) : undefined
+    } catch (error) {
+      return error as QuorateError
+    }
+    const id = transactionIdOf(Math.floor(clock.nowMs() + untilMs - host.monotonicMs()), this.key)
+    this.id = id
+    this.#targets = shares.map(({ topic, topicId, partition, batches }, index) => {
+      // Without the records, which the work may outlast by far.
+      const target = { topic, topicId, partition }
+      const keyHashes = hashes?.[index] ?? unordered
+      for (let part = 0, parts = batches.length; part < parts; part += 1) {
+        const operation = {
+          kind: 'half',
+          id,
+          part,
+          parts,
+          batch: batches[part]!,
+          producerGroup,
+          sender,
+          keyHashes,
+        } as const
+        this.#holds.push(line.submit(target, operation, untilMs, answered))
+      }
+      return target
+    })
+    return undefined
+  }
+
+  /** What may be held is never committed by its sender, so no refusal leaves the outcome unknown. */
+  #refusal(result: Verdict | QuorateError): QuorateError | undefined {
+    const outcome = 'not-applied'
+    if (typeof result === 'object') return new QuorateError(result.code, result.detail, { outcome })
+    if (this.#sender.isDestroyed) return new QuorateError('QUORATE_CLOSED', 'producer', { outcome })
+    if (result === 'open' || isCommitted(result)) return undefined
+    this.#sender.clock.doubt()
+    const detail = "it was rolled back, or came too late by the cluster's clock"
+    return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail)
+  }
+
+  #release(targets: readonly Target[], confirmed?: () => void, done?: Committed): void {
+    const sender = this.#sender
+    this.#tell('release', targets, (results, isLate) => {
+      const silent = targets.filter((_target, index) => typeof results[index] === 'object')
+      this.#timeoutMs = heldLimits.timeoutMs
+      if (silent.length > 0 && isLate && !sender.isDestroyed) this.#release(silent, confirmed)
+      else sender.ended(this, silent.length > 0)
+      if (silent.length === 0) confirmed?.()
+      const error = this.#failure(targets, results, isLate)
+      if (error === undefined) done?.(silent.length === 0 ? 'committed' : 'pending')
+      else done?.(error.code === 'QUORATE_ROLLED_BACK' ? 'rolled-back' : 'failed', error)
+    })
+  }
+
+  #failure(
+    targets: readonly Target[],
+    results: Results,
+    isLate: boolean,
+  ): QuorateError | undefined {
+    const index = results.findIndex((result) =>
+      typeof result === 'string'
+        ? !isCommitted(result)
+        : result.code === 'QUORATE_UNKNOWN_TOPIC' && !isLate,
+    )
+    if (index === -1) return undefined
+    const where = `${this.id} in ${targets[index]!.topic}/${targets[index]!.partition}`
+    const outcome = results.every((result) => result === 'aborted') ? 'not-applied' : 'unknown'
+    if (results[index] === 'aborted')
+      return new QuorateError('QUORATE_ROLLED_BACK', where, { outcome })
+    return typeof results[index] === 'object'
+      ? new QuorateError('QUORATE_UNKNOWN_TOPIC', `it was deleted with ${where}`, { outcome })
+      : new QuorateError('QUORATE_UNKNOWN_OUTCOME', `${where} was decided too long ago to tell how`)
+  }
+
+  /** `isLate`: its time is over. */
+  #tell(
+    kind: 'release' | 'drop',
+    targets: readonly Target[],
+    done: (results: Results, isLate: boolean) => void,
+  ): void {
+    const { host, line } = this.#sender
+    const untilMs = host.monotonicMs() + this.#timeoutMs
+    const results: Results = []
+    let missing = targets.length
+    let isLate = false
+    if (missing === 0) done(results, isLate)
+    for (let index = 0; index < targets.length; index += 1) {
+      line.submit(targets[index]!, { kind, id: this.id }, untilMs, (result) => {
+        results[index] = result
+        isLate ||= typeof result === 'object' && host.monotonicMs() >= untilMs
+        missing -= 1
+        if (missing === 0) done(results, isLate)
+      })
+    }
+  }
+}
+
+type Results = (Verdict | QuorateError)[]
+
+function isCommitted(verdict: Verdict): boolean {
+  return verdict === 'committed' || verdict === 'releasing'
+}

@@ -1,0 +1,157 @@
+// Half messages as a program holds them: the record is stored, then the work runs, and how that ends
+// decides. Next stop: core/half/half-member.ts; what the cluster asks goes to half-check.ts.
+import { QuorateError } from '@quorate/protocol'
+import { abortable } from './abort.ts'
+import { checkSignal, invalid, shown } from './arguments.ts'
+import { Collector, type TransactionalSendOptions } from './collector.ts'
+import type { ClientCore } from './core/client-core.ts'
+import type { Half, HoldOptions } from './core/half/half.ts'
+import type { HalfMember } from './core/half/half-member.ts'
+import { checkerOf, type HalfMessageOptions } from './half-check.ts'
+import { verdictOf } from './handler-errors.ts'
+import { endingSignal } from './options.ts'
+import { abortReason } from './send.ts'
+import { checkOneTopic, type Topic } from './topic.ts'
+
+export interface HalfMessages<Input> extends AsyncDisposable {
+  /**
+   * Stores the record unseen, then runs `work`. It returns: the record is sent, and this resolves
+   * with what it gave. It throws a TerminalError: the record is dropped, and this rejects with that
+   * error. Anything else, also the end of this process: `check` decides, and this rejects with
+   * QUORATE_UNDECIDED and the error as its `cause`.
+   *
+   * `signal` gives the call up. Work that has begun is not stopped by it, and still decides.
+   */
+  send<Result>(
+    value: Input,
+    work: (id: string) => Result | Promise<Result>,
+    options?: TransactionalSendOptions & { readonly signal?: AbortSignal },
+  ): Promise<Result>
+  /** Waits for what is running. Other processes of the producer group answer for what is open. */
+  close(options?: { readonly signal?: AbortSignal }): Promise<void>
+}
+
+/** One call of `send`. */
+interface Call<Result> {
+  readonly half: Half
+  readonly work: (id: string) => Result | Promise<Result>
+  readonly resolve: (result: Result) => void
+  readonly reject: (error: unknown) => void
+  hasWorked: boolean
+}
+
+type Open = Set<Pick<HalfMessages<never>, 'close'>>
+
+export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
+  readonly #core: ClientCore
+  readonly #topic: Topic<Input, Output>
+  readonly #member: HalfMember
+  readonly #holding: HoldOptions
+  /** Those that the client closes. */
+  readonly #open: Open
+  #closed = false
+
+  constructor(
+    core: ClientCore,
+    topic: Topic<Input, Output>,
+    options: HalfMessageOptions<Output>,
+    open: Open,
+  ) {
+    checkOneTopic('halfMessages', topic)
+    const checker = checkerOf(topic, options)
+    this.#core = core
+    this.#topic = topic
+    this.#member = core.halfMember(
+      { producerGroup: options.producerGroup, topic: topic.name },
+      checker,
+    )
+    this.#holding = { timeoutMs: core.environment.limits.callDeadlineMs, ordered: false }
+    this.#open = open.add(this)
+  }
+
+  async opened(): Promise<HalfMessages<Input>> {
+    const error = await new Promise<QuorateError | undefined>((done) => this.#member.ready(done))
+    if (error === undefined) return this
+    await this.close()
+    throw error
+  }
+
+  send<Result>(
+    value: Input,
+    work: (id: string) => Result | Promise<Result>,
+    options?: TransactionalSendOptions & { readonly signal?: AbortSignal },
+  ): Promise<Result> {
+    const signal = options?.signal ?? undefined
+    let stopListening: (() => void) | undefined
+    const sent = new Promise<Result>((resolve, reject) => {
+      if (this.#closed)
+        throw new QuorateError('QUORATE_CLOSED', 'halfMessages', { outcome: 'not-applied' })
+      if (typeof work !== 'function') throw invalid(`send: work is ${shown(work)}, not a function`)
+      checkSignal('send', signal)
+      if (signal?.aborted) throw abortReason(signal, true)
+      const collector = new Collector(this.#core.environment.host)
+      const ofRecord = options?.signal === undefined ? options : { ...options, signal: undefined }
+      collector.send(this.#topic, value, ofRecord)
+      const records = collector.end()
+      const call = { half: this.#member.begin(), work, resolve, reject, hasWorked: false }
+      stopListening = signal && giveUpWith(signal, call)
+      this.#run(call, records).catch(reject)
+    })
+    return stopListening === undefined ? sent : sent.finally(stopListening)
+  }
+
+  async close(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+    const { signal } = endingSignal('close', options)
+    this.#closed = true
+    try {
+      await abortable<void>(signal, (resolve) => {
+        this.#member.close(resolve)
+        return () => {}
+      })
+    } finally {
+      this.#member.destroy()
+      this.#open.delete(this)
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** By `await`, so that the work runs in the asynchronous context of its `send`. */
+  async #run<Result>(call: Call<Result>, records: ReturnType<Collector['end']>): Promise<void> {
+    const { half, work, resolve, reject } = call
+    let result: Result
+    try {
+      const checked = records instanceof Promise ? await records : records
+      const refusal = await new Promise((done) => half.hold(checked, this.#holding, done))
+      if (refusal !== undefined) throw refusal
+      // Given up between the hold and this moment.
+      if (half.decision !== undefined) return
+      call.hasWorked = true
+      result = await work(half.id)
+    } catch (cause) {
+      if (!call.hasWorked || verdictOf(cause, 0).kind === 'terminal') {
+        half.rollback(() => reject(cause))
+        return
+      }
+      half.leave()
+      throw new QuorateError(
+        'QUORATE_UNDECIDED',
+        `the work of ${half.id} threw, so check decides`,
+        { cause },
+      )
+    }
+    half.commit((_outcome, error) => (error === undefined ? resolve(result) : reject(error)))
+  }
+}
+
+/** Returns what stops listening. */
+function giveUpWith<Result>(signal: AbortSignal, call: Call<Result>): () => void {
+  const onAbort = (): void => {
+    if (!call.hasWorked) call.half.rollback()
+    call.reject(abortReason(signal, !call.hasWorked))
+  }
+  signal.addEventListener('abort', onAbort, { once: true })
+  return () => signal.removeEventListener('abort', onAbort)
+}

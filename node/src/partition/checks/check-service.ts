@@ -1,0 +1,99 @@
+// Asking back, as a service of a partition's leader. It looks over what is held now and then, and watches
+// the half messages that were there the last time too: those that are decided quickly cost nothing. Previous
+// stop: node-checks.ts, which says when; next stop: watched-half.ts.
+import type { TellEvent } from '../../replication/replica-events.ts'
+import { EntryType, type LogEntry, shardKey } from '../../storage/log/log-entry.ts'
+import type { Hold } from '../held/held-change.ts'
+import type { LedHolds } from '../held/led-holds.ts'
+import type { LeaderService } from '../leader-service.ts'
+import type { LedChecks, NodeChecks } from './node-checks.ts'
+import { WatchedHalf, type WatchSurroundings } from './watched-half.ts'
+
+/** The more there are, the rarer the looks, so that they take a small part of the time. */
+const holdsPerMs = 10
+
+export class CheckService implements LeaderService, LedChecks {
+  readonly held: LedHolds
+  watched = new Map<string, WatchedHalf>()
+  unanswered = 0
+  readonly #node: NodeChecks
+  readonly #event: TellEvent
+  readonly #shard: string
+  #around: WatchSurroundings | undefined
+  #ledSinceMs = 0
+  #lookMs = 0
+  /** The highest `order` at the last look. */
+  #seenOrder = -1
+
+  constructor(held: LedHolds, node: NodeChecks, event: TellEvent) {
+    this.held = held
+    this.#node = node
+    this.#event = event
+    this.#shard = shardKey(held.leadership.host.shard)
+  }
+
+  begun(): void {
+    this.#ledSinceMs = this.#node.members.nowMs()
+    this.#node.led.set(this.#shard, this)
+    const [first] = this.held.holds()
+    if (first !== undefined) this.#node.stir(this)
+  }
+
+  applied(entries: readonly LogEntry[]): void {
+    if (this.held.leadership.admission === undefined) return
+    if (entries.some(({ type }) => type === EntryType.compound)) this.#node.stir(this)
+  }
+
+  close(): void {
+    this.#node.forget(this.#shard, this)
+    for (const half of this.watched.values()) half.end()
+  }
+
+  look(nowMs: number): boolean {
+    if (nowMs < this.#lookMs || this.held.leadership.handingOver) return true
+    const holds = [...this.held.holds()]
+    const seenOrder = this.#seenOrder
+    const watched = new Map<string, WatchedHalf>()
+    let goesOn = false
+    this.unanswered = 0
+    for (const hold of holds) {
+      if (hold.committed || !('sender' in hold.owner)) continue
+      this.#seenOrder = Math.max(this.#seenOrder, hold.order)
+      if (hold.checks.unanswered) this.unanswered += 1
+      const half = hold.order > seenOrder ? this.watched.get(hold.id) : this.watch(hold)
+      if (half !== undefined) watched.set(hold.id, half)
+      if (half?.look(hold, nowMs) !== false) goesOn = true
+    }
+    for (const [id, half] of this.watched) if (!watched.has(id)) half.end()
+    this.watched = watched
+    this.#lookMs = nowMs + holds.length / holdsPerMs
+    return goesOn
+  }
+
+  watch(hold: Hold): WatchedHalf | undefined {
+    const known = this.watched.get(hold.id)
+    this.#around ??= this.#surroundings()
+    if (known !== undefined || this.#around === undefined || !('sender' in hold.owner)) return known
+    const half = new WatchedHalf(this.#around, hold, hold.owner)
+    this.watched.set(hold.id, half)
+    return half
+  }
+
+  /** After a start the partition may be led before the metadata know its topic. */
+  #surroundings(): WatchSurroundings | undefined {
+    const { held } = this
+    const { members, topicOf } = this.#node
+    const { topicId, partition } = held.leadership.host.shard
+    const topic = topicOf(topicId)
+    if (topic === undefined) return undefined
+    return {
+      held,
+      members,
+      topic,
+      partition,
+      shard: this.#shard,
+      ledSinceMs: this.#ledSinceMs,
+      event: this.#event,
+    }
+  }
+}

@@ -1,0 +1,123 @@
+// All that one node knows about asking back: who polls, and which of its partitions have half messages to
+// look at. It keeps one timer for both, and none while there is neither. Previous stop:
+// handlers/transactions/checks.ts; next stops: producer-members.ts and check-service.ts.
+import type { Host, TimerHandle } from '@quorate/actors'
+import { type ChecksRequest, type HalfName, QuorateError } from '@quorate/protocol'
+import type { Caller } from '../../caller.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
+import type { Hold } from '../held/held-change.ts'
+import type { LedHolds } from '../held/led-holds.ts'
+import type { Polled } from './producer-member.ts'
+import { ProducerMembers } from './producer-members.ts'
+import type { WatchedHalf } from './watched-half.ts'
+
+/** A partition whose leader is here and may serve. */
+export interface LedChecks {
+  readonly held: LedHolds
+  /** By id: the half messages that have outlasted a look. */
+  readonly watched: ReadonlyMap<string, WatchedHalf>
+  /** At the last look. */
+  readonly unanswered: number
+  /** Undefined for what is no half message. */
+  watch(hold: Hold): WatchedHalf | undefined
+  /** False: there is nothing to look at until it is stirred. */
+  look(nowMs: number): boolean
+}
+
+export interface ChecksSurroundings {
+  /** What its callbacks throw must not end the node. */
+  readonly host: Host
+  readonly event: TellEvent
+  topicOf(topicId: number): string | undefined
+}
+
+const lookMs = 500
+
+export class NodeChecks {
+  /** By shard key. */
+  readonly led = new Map<string, LedChecks>()
+  readonly members: ProducerMembers
+  readonly topicOf: ChecksSurroundings['topicOf']
+  readonly #host: Host
+  readonly #stirred = new Set<LedChecks>()
+  /** Those with nothing but unanswered half messages. */
+  readonly #resting = new Set<LedChecks>()
+  #timer: TimerHandle | undefined
+  #lookedMs = 0
+  #asleepMs = 0
+  #closed = false
+
+  constructor({ host, event, topicOf }: ChecksSurroundings) {
+    this.#host = host
+    this.topicOf = topicOf
+    this.members = new ProducerMembers({
+      event,
+      nowMs: () => this.#awakeMs(),
+      soon: (run) => host.nextTurn(run),
+      changed: () => {
+        for (const led of this.#resting) this.stir(led)
+      },
+    })
+  }
+
+  /** Throws a QuorateError. */
+  poll(request: ChecksRequest, caller: Caller, done: Polled): void {
+    const own = ({ shard, id }: HalfName): WatchedHalf | undefined => {
+      const half = this.led.get(shard)?.watched.get(id)
+      return half?.owner.producerGroup === request.producerGroup ? half : undefined
+    }
+    for (const answer of request.answers) own(answer)?.answered(answer)
+    for (const half of request.left.map(own)) {
+      if (half?.owner.sender === request.member) half.isLeft = true
+    }
+    if (this.#closed) throw new QuorateError('QUORATE_SHUTTING_DOWN')
+    this.members.poll(request, caller, done)
+    this.#keepLooking()
+  }
+
+  stir(led: LedChecks): void {
+    this.#resting.delete(led)
+    this.#stirred.add(led)
+    this.#keepLooking()
+  }
+
+  forget(shard: string, led: LedChecks): void {
+    if (this.led.get(shard) === led) this.led.delete(shard)
+    this.#stirred.delete(led)
+    this.#resting.delete(led)
+  }
+
+  /** The node begins to stop: the next leaders ask. */
+  close(): void {
+    this.#closed = true
+    if (this.#timer !== undefined) this.#host.clearTimer(this.#timer)
+    this.members.endPolls()
+  }
+
+  /** Monotonic time without that in which this process stood still, and could hear nobody. */
+  #awakeMs(): number {
+    const nowMs = this.#host.monotonicMs()
+    if (this.#timer !== undefined)
+      this.#asleepMs += Math.max(0, nowMs - this.#lookedMs - 2 * lookMs)
+    this.#lookedMs = nowMs
+    return nowMs - this.#asleepMs
+  }
+
+  #keepLooking(): void {
+    if (this.#timer !== undefined || this.#closed) return
+    this.#lookedMs = this.#host.monotonicMs()
+    this.#timer = this.#host.setTimer(() => this.#look(), lookMs)
+  }
+
+  #look(): void {
+    const nowMs = this.#awakeMs()
+    this.#timer = undefined
+    if (this.members.size + this.#stirred.size > 0) this.#keepLooking()
+    this.members.look(nowMs)
+    for (const led of this.#stirred) {
+      if (led.look(nowMs)) continue
+      this.#stirred.delete(led)
+      if (led.unanswered > 0) this.#resting.add(led)
+    }
+  }
+}

@@ -1,0 +1,234 @@
+// A half message that was not decided at once, at its partition's leader: finds whom to ask, stores each
+// check before it leaves, and turns the answer into a decision. Previous stop: check-service.ts; next stop:
+// producer-member.ts.
+import {
+  type Check,
+  type CheckAnswer,
+  type Chunks,
+  checkLimits,
+  chunksOf,
+  type HalfName,
+  type HalfOwner,
+  keptError,
+} from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
+import type { Checks, Hold } from '../held/held-change.ts'
+import type { LedHolds } from '../held/led-holds.ts'
+import { isExhausted, nextStep } from './check-rules.ts'
+import type { Askable, ProducerMember } from './producer-member.ts'
+import type { ProducerMembers } from './producer-members.ts'
+
+/** Times are those of `members.nowMs`. */
+export interface WatchSurroundings {
+  readonly held: LedHolds
+  readonly members: ProducerMembers
+  readonly shard: string
+  readonly topic: string
+  readonly partition: number
+  readonly ledSinceMs: number
+  readonly event: TellEvent
+}
+
+/** One try to get an answer. */
+interface Asking {
+  readonly member: ProducerMember
+  readonly byPerson: boolean
+  /** 0 while it waits for its turn. */
+  attempt: number
+  untilMs: number
+}
+
+const nobody = 'no member of the producer group can be asked'
+const noBytes = chunksOf(new Uint8Array(0))
+const showPauseMs = 5000
+
+export class WatchedHalf implements Askable {
+  readonly name: HalfName
+  readonly owner: HalfOwner
+  /** Its sender has said that it will not decide. */
+  isLeft = false
+  readonly #around: WatchSurroundings
+  readonly #seenMs: number
+  /** When the last check began, or it was held. */
+  #checkedMs: number
+  #showMs = 0
+  #asking: Asking | undefined
+  /** Its entries that are not committed yet. */
+  #writes = 0
+  #ended = false
+
+  constructor(around: WatchSurroundings, hold: Hold, owner: HalfOwner) {
+    this.#around = around
+    this.name = { shard: around.shard, id: hold.id }
+    this.owner = owner
+    this.#seenMs = around.members.nowMs()
+    const ageMs = this.#logTimeMs() - Math.max(hold.startedMs, hold.checks.timeMs)
+    this.#checkedMs = this.#seenMs - Math.max(ageMs, 0)
+  }
+
+  get isBusy(): boolean {
+    return this.#asking !== undefined || this.#writes > 0
+  }
+
+  /** False: there is nothing to look at until a member comes. */
+  look(hold: Hold, nowMs: number): boolean {
+    if (nowMs >= (this.#asking?.untilMs ?? Number.POSITIVE_INFINITY)) {
+      this.fail('the member that was asked gave no answer')
+    }
+    if (this.isBusy) return true
+    const sender = this.#sender(nowMs)
+    if (sender === 'awaited') return true
+    if (sender !== 'gone' && !this.isLeft) {
+      if (nowMs < this.#showMs) return true
+      this.#showMs = nowMs + Math.min(nowMs - this.#seenMs, showPauseMs)
+      sender.show(this)
+      return true
+    }
+    const member = this.#choose(hold, nowMs, isExhausted(hold.checks))
+    const step = nextStep(hold.checks, nowMs - this.#checkedMs, member !== undefined)
+    if (step === 'ask') this.#ask(member!, false)
+    if (step === 'give-up') this.#giveUp(hold.checks, member === undefined)
+    return step !== 'rest'
+  }
+
+  /** For a person: at once, and it is open again. */
+  askNow(): void {
+    const hold = this.#undecided()
+    if (hold === undefined || this.#asking?.byPerson) return
+    this.#endAsking()
+    const nowMs = this.#around.members.nowMs()
+    const member = this.#choose(hold, nowMs, false)
+    this.#checkedMs = nowMs
+    if (member !== undefined) this.#ask(member, true)
+    else this.#store({ timeMs: this.#logTimeMs(), unanswered: false, lastError: nobody })
+  }
+
+  prepare(ready: (check: Check) => void): void {
+    const asking = this.#asking!
+    if (!this.confirm()) return
+    const { members, topic, partition } = this.#around
+    const { checks } = this.#undecided()!
+    const attempt = checks.count + 1
+    this.#checkedMs = members.nowMs()
+    asking.attempt = attempt
+    asking.untilMs = this.#checkedMs + checkLimits.answerMs + checkLimits.pollMs
+    const read = (batch: Chunks | undefined): void => {
+      if (this.#asking !== asking) return
+      if (batch === undefined) this.fail('its record cannot be read')
+      else ready({ ...this.name, topic, partition, attempt, batch })
+    }
+    const unanswered = isExhausted(checks) && !asking.byPerson
+    this.#store({ count: attempt, timeMs: this.#logTimeMs(), unanswered }, (isStored) => {
+      if (this.#asking !== asking) return
+      const place = this.#undecided()?.places[0]
+      if (!isStored) this.#endAsking()
+      else if (asking.member.topic === undefined) read(noBytes)
+      else if (place === undefined) read(undefined)
+      else this.#around.held.read(place, read)
+    })
+  }
+
+  confirm(): boolean {
+    const sender = this.#around.members.living(this.owner)
+    const isRight = sender === undefined || sender === this.#asking?.member
+    if (isRight && this.#undecided() !== undefined) return true
+    this.#endAsking()
+    return false
+  }
+
+  fail(lastError: string): void {
+    const wasAsked = (this.#asking?.attempt ?? 0) > 0
+    this.#endAsking()
+    if (wasAsked && lastError !== this.#undecided()?.checks.lastError) this.#store({ lastError })
+  }
+
+  /** A decision counts however late it comes, since it is final for who gives it. */
+  answered({ id, attempt, decision, error }: CheckAnswer): void {
+    const { held, members, event, topic, partition } = this.#around
+    if (decision === 'unknown') {
+      if (attempt === this.#asking?.attempt)
+        this.fail(keptError(error ?? "check answered 'unknown'"))
+      return
+    }
+    this.#endAsking()
+    if (this.#undecided() === undefined) return
+    this.#writes += 1
+    held.transact([{ kind: decision === 'commit' ? 'release' : 'drop', id }], ([result]) => {
+      this.#writes -= 1
+      if (result === 'open') this.#store({ lastError: 'not all of its records have arrived' })
+      const commits = result === 'committed' || result === 'releasing'
+      if (decision === 'commit' ? !commits : result !== 'aborted') return
+      members.counts[decision] += 1
+      const { producerGroup } = this.owner
+      event('half-message.answered', { id, topic, partition, producerGroup, decision })
+    })
+  }
+
+  /** It is decided, or the leadership is over. */
+  end(): void {
+    this.#ended = true
+    this.#endAsking()
+  }
+
+  #sender(nowMs: number): ProducerMember | 'awaited' | 'gone' {
+    const { members, ledSinceMs } = this.#around
+    const sender = members.living(this.owner)
+    if (sender !== undefined) return sender
+    const untilMs = members.hasEnded(this.owner)
+      ? ledSinceMs + limits.sessionClosedMs
+      : this.#seenMs + limits.senderAwaitedMs
+    return nowMs < untilMs ? 'awaited' : 'gone'
+  }
+
+  /** Members take turns, so that one with a broken checker is not asked each time. */
+  #choose({ order, checks }: Hold, nowMs: number, onlyNew: boolean): ProducerMember | undefined {
+    const { members, topic } = this.#around
+    const sender = this.#sender(nowMs)
+    if (sender === 'awaited') return undefined
+    const all = sender === 'gone' ? members.answering(this.owner.producerGroup, topic) : [sender]
+    if (!onlyNew) return all[(order + checks.count) % all.length]
+    const newest = all.at(-1)
+    return newest !== undefined && newest.joinedMs > this.#checkedMs ? newest : undefined
+  }
+
+  #ask(member: ProducerMember, byPerson: boolean): void {
+    this.#asking = { member, byPerson, attempt: 0, untilMs: Number.POSITIVE_INFINITY }
+    member.ask(this, byPerson)
+  }
+
+  #endAsking(): void {
+    this.#asking?.member.forget(this)
+    this.#asking = undefined
+  }
+
+  #giveUp(checks: Checks, isAlone: boolean): void {
+    const { event, topic, partition } = this.#around
+    const lastError = isAlone ? checks.lastError || nobody : checks.lastError
+    const about = { id: this.name.id, topic, partition, producerGroup: this.owner.producerGroup }
+    this.#store({ unanswered: true, lastError }, (isStored) => {
+      if (isStored) event('half-message.unanswered', { ...about, checks: checks.count, lastError })
+    })
+  }
+
+  #store(change: Partial<Checks>, done?: (isStored: boolean) => void): void {
+    const hold = this.#undecided()
+    if (hold === undefined) return
+    this.#writes += 1
+    const checks = { ...hold.checks, ...change }
+    this.#around.held.transact([{ kind: 'check', id: hold.id, checks }], ([result]) => {
+      this.#writes -= 1
+      done?.(result === 'open')
+    })
+  }
+
+  /** At the log's end. */
+  #undecided(): Hold | undefined {
+    const hold = this.#ended ? undefined : this.#around.held.hold(this.name.id)
+    return hold?.committed === false ? hold : undefined
+  }
+
+  #logTimeMs(): number {
+    return this.#around.held.leadership.host.logTimeMs()
+  }
+}
