@@ -146,10 +146,10 @@ export class Client implements AsyncDisposable {
     setMaxListeners(0, this.#hurry.signal)
     const consumers = [...this.#consumers]
     if (consumers.length > 0) await Promise.all(consumers.map((life) => life.close(options)))
-    this.#state = 'closed'
     // Their work may still send.
     const halves = [...this.#halfMessages]
     if (halves.length > 0) await Promise.allSettled(halves.map((each) => each.close(options)))
+    this.#state = 'closed'
     await Promise.allSettled([...this.#producers].map((producer) => producer.close(options)))
     for (const stream of [...this.#streams]) {
       stream.fail(new QuorateError('QUORATE_CLOSED', 'client'))

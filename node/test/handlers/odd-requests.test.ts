@@ -51,7 +51,16 @@ const each = (words: string, ...values: unknown[]): Row[] => values.map((value) 
 const after = each('after is not the next of an earlier page', 7, '', '1-2', '1e3', '9'.repeat(20))
 const orderBy = each('orderBy is "key", "partition" or "none"', 'Key', null, 1)
 
+const id = each('id is 32 hex digits', undefined, 7, '7f3a', 'A'.repeat(32))
+
 const table: Table = {
+  'txn-list': {
+    state: each('state is "open" or "unanswered"', 'parked', null),
+    endsWith: each('endsWith is 1 to 32 hex digits', '', 'xyz', 7),
+    after,
+  },
+  'txn-check': { id, dryRun: each('dryRun is true or false', 'true') },
+  'txn-decide': { id, decision: each('decision is "commit" or "rollback"', undefined, 'unknown') },
   join: {
     topic: [...each('topic is missing', undefined, ['a']), ...each('wanted is', '', 'a*', '>.a')],
     from: each('from is "earliest", "latest" or { timeMs }', 'now', 0, {}, { timeMs: -1 }),
@@ -166,6 +175,9 @@ const table: Table = {
 /** A request that is understood, of which one field is changed. */
 const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   route: {},
+  'txn-list': {},
+  'txn-check': { id: 'a'.repeat(32) },
+  'txn-decide': { id: 'a'.repeat(32), decision: 'commit' },
   join: { topic: 'orders' },
   'group-list': {},
   'group-describe': {},

@@ -215,6 +215,17 @@ test('a commit that no node has heard is told until one has', async () => {
   expect(check).not.toHaveBeenCalled()
 })
 
+test('a commit that arrives after a rollback, when its call has resolved, is a process warning', async () => {
+  const { cluster, admin } = await withOrders()
+  const far = await cluster.connect('far')
+  const halves = await far.halfMessages(orders, { producerGroup: 'shop', check: never })
+  const id = await halves.send('a', (given) => cluster.partition('far').then(() => given))
+  await admin.decideTransaction(id, 'rollback')
+  await cluster.heal()
+  await cluster.advance('10s')
+  expect(JSON.stringify(cluster.timeline)).toMatch(new RegExp(`far warns: QUORATE_ROLLED_BACK.*${id}`))
+})
+
 test('work never runs without its record, and what is given up before it is dropped', async () => {
   const { cluster, admin, member, delivered } = await withOrders()
   const check = says('commit')

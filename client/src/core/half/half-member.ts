@@ -60,7 +60,7 @@ export class HalfMember {
     check: Checker,
     gone: () => void,
   ) {
-    const { host } = parts.environment
+    const { host, warn } = parts.environment
     this.#parts = parts
     this.#topic = topic
     this.#check = check
@@ -68,6 +68,7 @@ export class HalfMember {
     const name = transactionKey(this.#draw)
     this.#sender = {
       host,
+      warn,
       clock,
       placement,
       line,

@@ -9,6 +9,7 @@ import {
   transactionIdOf,
   type Verdict,
 } from '@quorate/protocol'
+import type { Environment } from '../environment.ts'
 import type { ClusterClock } from '../transact/cluster-clock.ts'
 import type { Placement } from '../transact/placement.ts'
 import { keyHashesOf, type Share, type TransactionRecord } from '../transact/shares.ts'
@@ -41,6 +42,7 @@ export interface HalfSender extends TransactParts {
   readonly host: Host
   readonly producerGroup: string
   readonly name: string
+  readonly warn: Environment['warn']
   readonly isDestroyed: boolean
   /** Once: its caller waits no longer. */
   answered(): void
@@ -195,7 +197,8 @@ export class Half {
       if (silent.length === 0) confirmed?.()
       const error = this.#failure(targets, results, isLate)
       if (error === undefined) done?.(silent.length === 0 ? 'committed' : 'pending')
-      else done?.(error.code === 'QUORATE_ROLLED_BACK' ? 'rolled-back' : 'failed', error)
+      else if (done === undefined) sender.warn?.(error.code, `${error.message}; its call has resolved, since no node answered in time`)
+      else done(error.code === 'QUORATE_ROLLED_BACK' ? 'rolled-back' : 'failed', error)
     })
   }
 
