@@ -51,6 +51,14 @@ export interface CreateTopicOptions extends CallSettings, TopicSettings {
 
 export interface AlterTopicOptions extends CallSettings, Omit<TopicSettings, 'partitions'> {}
 
+interface DeleteTopicOptions extends CallSettings {
+  /**
+   * For a topic that stays closing because a partition is lost for good: it goes all the same, and
+   * transactions that it has committed lose the records that are not yet readable in other topics.
+   */
+  readonly force?: boolean
+}
+
 export interface OffsetsOptions extends CallSettings {
   /** `time`: the first record whose batch was stored then or later, else the end. */
   readonly at: 'earliest' | 'latest' | { readonly time: Date }
@@ -133,12 +141,25 @@ export class Admin extends TransactionAdmin {
     if (isGiven(ifNotExists) && typeof ifNotExists !== 'boolean') {
       throw invalid(`ifNotExists is ${shown(ifNotExists)}, neither true nor false`)
     }
+    const rest = 'idempotencyWindowMs' in request ? await this.#upgraded(options) : options
     const reply = await (ifNotExists
-      ? this.#findOrCreate(name, request, options)
-      : this.#call<TopicSummary>('create', name, request, 'once', options))
+      ? this.#findOrCreate(name, request, rest)
+      : this.#call<TopicSummary>('create', name, request, 'once', rest))
     this.#core.topicCreated(name)
     checkUnderstood(reply, request)
     return reply
+  }
+
+  /** An older node would pass over the window, but tells no time. Gives the time that is left. */
+  async #upgraded(options: CallSettings): Promise<CallSettings> {
+    const leftMs = timeLeft(this.#core, options)
+    const untilMs = this.#core.environment.host.monotonicMs() + leftMs()
+    checkSignal('clock', options.signal)
+    await abortable<void>(options.signal ?? undefined, (resolve, reject) => {
+      this.#core.clock.whenKnown(untilMs, (error) => (error ? reject(error) : resolve()))
+      return () => {}
+    })
+    return { ...options, timeout: leftMs() }
   }
 
   /** Looks first: a program that starts writes nothing, and meets no bound of a full cluster. */
@@ -185,14 +206,23 @@ export class Admin extends TransactionAdmin {
     if (Object.keys(request).length === 0) {
       throw invalid(`alterTopic: nothing to change; it takes ${Object.keys(alterable).join(', ')}`)
     }
-    return this.#call<TopicSummary>('alter', name, request, 'once', options)
+    const rest = 'idempotencyWindowMs' in request ? await this.#upgraded(options) : options
+    return this.#call<TopicSummary>('alter', name, request, 'once', rest)
   }
 
-  /** Deletes the topic with all its records. */
-  async deleteTopic(topic: TopicName, options: CallSettings = {}): Promise<DeleteReply> {
-    checkOptions('deleteTopic', options, settings)
+  /**
+   * Deletes the topic with all its records. Transactions that it has committed become readable first;
+   * if that takes long, QUORATE_TIMEOUT says why, and the topic is `closing` until it goes by itself.
+   */
+  async deleteTopic(topic: TopicName, options: DeleteTopicOptions = {}): Promise<DeleteReply> {
+    checkOptions('deleteTopic', options, { ...settings, force: true })
     const name = topicName(topic)
-    const reply = await this.#call<DeleteReply>('delete', name, undefined, 'once', options)
+    const { force } = options
+    if (isGiven(force) && typeof force !== 'boolean') {
+      throw invalid(`force is ${shown(force)}, neither true nor false`)
+    }
+    const body = force ? { force } : undefined
+    const reply = await this.#call<DeleteReply>('delete', name, body, 'once', options)
     this.#core.topicDeleted(name)
     return reply
   }

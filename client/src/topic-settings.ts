@@ -23,6 +23,11 @@ export interface TopicSettings {
    * `'expire'`, as in Kafka; the group counts what it lost.
    */
   readonly unsettled?: 'keep' | 'expire'
+  /**
+   * How long an idempotency key is remembered; that of a delayed record from its release on. Default
+   * `'1h'`, at most `'24h'`. A change counts also for the keys that are remembered.
+   */
+  readonly idempotencyWindow?: Duration
 }
 
 export const alterable: KnownOptions<Omit<TopicSettings, 'partitions'>> = {
@@ -32,13 +37,14 @@ export const alterable: KnownOptions<Omit<TopicSettings, 'partitions'>> = {
   segmentBytes: true,
   segmentTime: true,
   unsettled: true,
+  idempotencyWindow: true,
 }
 
 /** In requests. */
 const unlimited = -1
 
 export function topicRequest(options: TopicSettings): CreateRequest {
-  const { unsettled } = options
+  const { unsettled, idempotencyWindow } = options
   if (isGiven(unsettled) && unsettled !== 'keep' && unsettled !== 'expire') {
     throw invalid(`unsettled is ${shown(unsettled)}, neither 'keep' nor 'expire'`)
   }
@@ -55,6 +61,9 @@ export function topicRequest(options: TopicSettings): CreateRequest {
       : {}),
     ...(isGiven(segmentTime) ? { segmentMs: durationMs('segmentTime', segmentTime) } : {}),
     ...(isGiven(unsettled) ? { unsettled } : {}),
+    ...(isGiven(idempotencyWindow)
+      ? { idempotencyWindowMs: durationMs('idempotencyWindow', idempotencyWindow) }
+      : {}),
   }
 }
 
@@ -62,8 +71,12 @@ function retentionMs(retention: Duration | 'unlimited'): number {
   return retention === 'unlimited' ? unlimited : durationMs('retention', retention)
 }
 
-/** Throws QUORATE_TOPIC_EXISTS unless the topic has all that is asked for. */
+/** Throws QUORATE_TOPIC_EXISTS unless the topic stays, and has all that is asked for. */
 export function checkSame(found: TopicSummary, request: CreateRequest): void {
+  if (found.closing) {
+    const detail = `${found.topic} is closing; its name is free when it is gone`
+    throw new QuorateError('QUORATE_TOPIC_EXISTS', detail)
+  }
   const has = { unsettled: 'keep', ...found }
   const said = (value: unknown): unknown => (value === unlimited ? 'unlimited' : value)
   const differences = (Object.keys(request) as (keyof CreateRequest)[])

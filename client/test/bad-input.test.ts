@@ -54,6 +54,7 @@ const alterable = {
   retentionBytes: `${counts} negative`,
   segmentBytes: wholes,
   segmentTime: durations,
+  idempotencyWindow: durations,
   ...settings,
 }
 const names: Call['arguments'] = [['name', 'digits text']]
@@ -190,7 +191,11 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: names,
     options: alterable,
   },
-  'Admin.deleteTopic': { run: admin('deleteTopic', ['a']), arguments: names, options: settings },
+  'Admin.deleteTopic': {
+    run: admin('deleteTopic', ['a']),
+    arguments: names,
+    options: { force: 'null true', ...settings },
+  },
   'Admin.listTopics': { run: admin('listTopics'), options: settings },
   'Admin.describeTopic': {
     run: admin('describeTopic', ['a']),

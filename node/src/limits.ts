@@ -225,6 +225,13 @@ export const limitTable = {
     error: 'QUORATE_TIMEOUT',
     about: 'time a node gives a change or a linearizable read of the metadata',
   },
+  closingWaitMs: {
+    value: 4_000,
+    unit: 'ms',
+    error: 'QUORATE_TIMEOUT',
+    about:
+      'time `delete` waits for a closing topic, before it names what is missing or uses `force`',
+  },
   levelWaitMs: {
     value: 10_000,
     unit: 'ms',

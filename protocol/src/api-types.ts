@@ -72,6 +72,7 @@ export interface CreateRequest {
   readonly segmentBytes?: number
   readonly segmentMs?: number
   readonly unsettled?: 'keep' | 'expire'
+  readonly idempotencyWindowMs?: number
 }
 
 /** What is absent stays. */
@@ -90,6 +91,10 @@ export interface TopicSummary {
   readonly segmentMs: number
   /** Absent, which means `'keep'`, from nodes of a version without groups. */
   readonly unsettled?: 'keep' | 'expire'
+  /** Absent from a cluster that has no idempotency keys yet. */
+  readonly idempotencyWindowMs?: number
+  /** It is being deleted, and waits until the transactions that it has committed are readable. */
+  readonly closing?: true
 }
 
 export interface DeleteReply {

@@ -111,7 +111,14 @@ export const verbTable: readonly VerbRow[] = [
   ),
   verb('create', true, 'any', 'JSON CreateRequest', 'JSON TopicSummary', 'create a topic'),
   verb('alter', true, 'any', 'JSON AlterRequest', 'JSON TopicSummary', 'change options of a topic'),
-  verb('delete', true, 'any', 'empty', 'JSON DeleteReply', 'delete a topic and its records'),
+  verb(
+    'delete',
+    true,
+    'any',
+    'JSON DeleteRequest',
+    'JSON DeleteReply',
+    'delete a topic and its records',
+  ),
   verb('list', false, 'any', 'JSON ListRequest', 'JSON ListReply', 'all topics'),
   verb(
     'describe',

@@ -13,6 +13,8 @@ export interface Watched {
   growOlder(): void
   /** Whether the cluster may come to its next level. */
   raiseLevel(): void
+  /** Topics that are closing take their next step. */
+  closeTopics(): void
   /** Says when the clock is not that of the other nodes. */
   compareClocks(): void
   /** In the middle of a look. */
@@ -45,6 +47,7 @@ export class NodeWatch implements Actor<'look'> {
     if (this.#looks % looksPerTime === 0) this.#watched.tellTime()
     if (this.#looks % looksPerAge === 0) this.#watched.growOlder()
     this.#watched.raiseLevel()
+    this.#watched.closeTopics()
     this.#watched.compareClocks()
     this.#watched.mayFail?.()
     const sinceMs = this.#watched.walOutstandingSinceMs()

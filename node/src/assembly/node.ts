@@ -2,6 +2,7 @@
 // node-parts.ts, and stops them. Nothing here decides anything about messages. Disk, network, clock and
 // randomness come in through NodeEnvironment, so the same node runs in a process (main.ts) and in
 // the simulator.
+
 import { type ActorRef, noProbe } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import type { ApiHandler } from '../api.ts'
@@ -10,6 +11,7 @@ import type { HealthCheck, NatsPages } from '../doors/http/routes.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
 import { connectionsPage, generalPage } from '../doors/nats/monitoring.ts'
 import { apiHandlers } from '../handlers/api-handlers.ts'
+import { ClosingTopics } from '../handlers/closing-topics.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { Metrics } from '../observe/metrics.ts'
@@ -303,10 +305,12 @@ export class BrokerNode {
 
   #spawnWatch(): void {
     const parts = this.#parts
+    const closingTopics = new ClosingTopics(this.#ownNode)
     const watched = {
       walOutstandingSinceMs: () => parts.storage.metrics().walOutstandingSinceMs,
       handOver: () => this.handOver(),
       raiseLevel: () => parts.level.look(),
+      closeTopics: () => closingTopics.look(),
       tellTime: () => parts.background.attempt('gossip', () => parts.leadership.tellTime()),
       growOlder: () => parts.background.attempt('gossip', () => parts.age.grow()),
       compareClocks: () => parts.background.attempt('clock', () => parts.leadership.clocks.look()),

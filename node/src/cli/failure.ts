@@ -53,7 +53,11 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate topic create': upgrade,
   'quorate topic alter': { ...findTopic, ...upgrade },
   'quorate consume': upgrade,
-  'quorate topic rm': findTopic,
+  'quorate topic rm': {
+    ...findTopic,
+    QUORATE_TIMEOUT:
+      'start the nodes that quorate cluster status misses; if a partition is lost for good, see --force in quorate topic rm --help',
+  },
   'quorate cluster move-partition': findTopic,
   'quorate group reset': {
     ...findTopic,

@@ -111,6 +111,7 @@ function addServer(program: Command): void {
 }
 
 const unsettledText = 'keep or expire: records past their retention that a group has not settled'
+const windowText = 'how long an idempotency key is remembered, up to 24h'
 
 function addTopic(program: Command, server: string): void {
   const topic = program
@@ -129,6 +130,7 @@ function addTopic(program: Command, server: string): void {
     .option('--segment-bytes <size>', 'of a file; whole files are removed (default: 64MiB)')
     .option('--segment-time <duration>', 'age at which a new file begins (default: 1d)')
     .option('--unsettled <rule>', `${unsettledText} (default: keep)`)
+    .option('--idempotency-window <duration>', `${windowText} (default: 1h)`)
     .option('--if-not-exists', 'no error if it is there with the options given')
     .action(async (name, options) => (await import('./topic.ts')).runCreate(name, options))
   example(create, 'quorate topic create orders --partitions 6 --replicas 3 --retention 30d')
@@ -140,6 +142,7 @@ function addTopic(program: Command, server: string): void {
     .option('--segment-bytes <size>', 'of a file; whole files are removed')
     .option('--segment-time <duration>', 'age at which a new file begins')
     .option('--unsettled <rule>', unsettledText)
+    .option('--idempotency-window <duration>', windowText)
     .option('--partitions <count>', 'refused: their number is fixed')
     .option('--yes', 'do not ask before less is kept')
     .action(async (name, options) => (await import('./topic-alter.ts')).runAlter(name, options))
@@ -154,6 +157,10 @@ function addTopic(program: Command, server: string): void {
   example(describe, 'quorate topic describe orders')
   const remove = client(topic.command('rm <topic>'), server)
     .description('remove a topic with all its records')
+    .option(
+      '--force',
+      'also if it stays closing: its transactions may lose records in other topics',
+    )
     .option('--yes', 'do not ask')
     .action(async (name, options) => (await import('./topic.ts')).runRemove(name, options))
   example(remove, 'quorate topic rm orders --yes')

@@ -54,6 +54,12 @@ function reductions(before: TopicSummary, settings: AlterTopicOptions): string[]
     ...lowered('retention', before.retentionMs, settings.retention, timeText),
     ...lowered('retention-bytes', before.retentionBytes, settings.retentionBytes, sizeText),
     ...lowered('replicas', before.replicas, settings.replicas, String),
+    ...lowered(
+      'idempotency-window',
+      before.idempotencyWindowMs ?? 0,
+      settings.idempotencyWindow,
+      timeText,
+    ),
     ...(expires ? ['unsettled from keep to expire'] : []),
   ]
 }

@@ -34,6 +34,7 @@ export interface CreateOptions extends ClientOptions {
   readonly segmentBytes?: string
   readonly segmentTime?: string
   readonly unsettled?: string
+  readonly idempotencyWindow?: string
   readonly ifNotExists?: boolean
 }
 
@@ -71,6 +72,9 @@ export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>
       ? {}
       : { segmentTime: durationMs('--segment-time', segmentTime) }),
     ...(unsettled === undefined ? {} : { unsettled }),
+    ...(options.idempotencyWindow === undefined
+      ? {}
+      : { idempotencyWindow: durationMs('--idempotency-window', options.idempotencyWindow) }),
     ...(ifNotExists === undefined ? {} : { ifNotExists }),
   }
 }
@@ -100,6 +104,7 @@ export async function runList(options: ClientOptions): Promise<void> {
     }
   })
   printRows(format, rows, topics)
+  for (const each of topics) noteClosing(each)
   if (rows.length === 0) process.stderr.write('no topics; make one: quorate topic create orders\n')
 }
 
@@ -119,8 +124,16 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): Row {
 }
 
 /** Last in their rows: scripts cut the other columns by their places. */
-function lastColumns(format: OutputFormat, { segmentMs, unsettled = 'keep' }: TopicSummary): Row {
-  return format === 'table' ? { segmentTime: durationText(segmentMs), unsettled } : {}
+function lastColumns(format: OutputFormat, topic: TopicSummary): Row {
+  if (format !== 'table') return {}
+  const { segmentMs, unsettled = 'keep', idempotencyWindowMs: windowMs } = topic
+  const idempotencyWindow = windowMs === undefined ? undefined : durationText(windowMs)
+  return { segmentTime: durationText(segmentMs), unsettled, idempotencyWindow }
+}
+
+function noteClosing({ topic: name, closing }: TopicSummary): void {
+  if (!closing) return
+  process.stderr.write(`${name} is closing; see what it waits for: quorate topic rm '${name}'\n`)
 }
 
 export function printSummary(format: OutputFormat, topic: TopicSummary): void {
@@ -137,6 +150,7 @@ export async function runDescribe(name: string, options: ClientOptions): Promise
     ),
   )
   printRows(format, rows, topic)
+  noteClosing(topic)
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
   )
@@ -175,16 +189,19 @@ function replicaRow(partition: number, replica: ReplicaDescription): Row {
 
 interface RemoveOptions extends ClientOptions {
   readonly yes?: boolean
+  readonly force?: boolean
 }
 
 export async function runRemove(name: string, options: RemoveOptions): Promise<void> {
   const format = outputFormat(options.output, formats)
   checkName(name)
   const undone = `topic ${name} was not removed`
-  const question = `remove topic ${name} and all its records?`
+  const { force = false } = options
+  const risk = force ? ', even if its transactions lose records in other topics' : ''
+  const question = `remove topic ${name} and all its records${risk}?`
   if (options.yes !== true && !(await confirmed(question, name, undone))) {
     throw new UsageError(`${undone}: that is not its name`)
   }
-  const removed = await withClient(options, (client) => client.admin.deleteTopic(name))
+  const removed = await withClient(options, (client) => client.admin.deleteTopic(name, { force }))
   printRows(format, [{ ...removed }], removed)
 }

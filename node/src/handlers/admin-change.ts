@@ -14,6 +14,19 @@ export function adminChange(
   request: ApiRequest,
   command: MetadataRequest,
   answer: (reply: CommandReply, index: number) => unknown,
+  explained?: (error: QuorateError) => QuorateError,
+): void {
+  const respond = (reply: CommandReply, index: number): void =>
+    request.respond(jsonReply(answer(reply, index)))
+  afterChange(ownNode, request, command, respond, explained)
+}
+
+/** Answers only a refusal, and leaves the rest to `changed`. */
+export function afterChange(
+  ownNode: OwnNode,
+  request: ApiRequest,
+  command: MetadataRequest,
+  changed: (reply: CommandReply, index: number) => void,
   explained: (error: QuorateError) => QuorateError = (error) => error,
 ): void {
   const deadlineMs = adminDeadlineMs(ownNode, request)
@@ -24,8 +37,8 @@ export function adminChange(
       throw explained(new QuorateError(reply.error.code, reply.error.detail))
     }
     // The change is done, whatever becomes of the read.
-    const respond = () => request.respond(jsonReply(answer(reply, index)))
-    ownNode.synchronize(deadlineMs, answering(ownNode, request, respond))
+    const goOn = (): void => changed(reply, index)
+    ownNode.synchronize(deadlineMs, answering(ownNode, request, goOn))
   })
   ownNode.propose(command, deadlineMs, done)
 }

@@ -24,6 +24,15 @@ export function jsonBody(payload: Chunks): JsonBody {
   return body as JsonBody
 }
 
+/** For verbs to which any other body than a JSON object means nothing. */
+export function jsonBodyOrEmpty(payload: Chunks): JsonBody {
+  try {
+    return jsonBody(payload)
+  } catch {
+    return {}
+  }
+}
+
 export function wholeNumber(body: JsonBody, name: string): number {
   const value = optionalWholeNumber(body, name)
   if (value === undefined) throw invalidRequest(`${name} is missing`)

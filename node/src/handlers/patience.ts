@@ -113,12 +113,13 @@ function noAnswer(reason: string): ApiReply {
   return errorReply(new QuorateError('QUORATE_TIMEOUT', reason))
 }
 
-function withReason({ group }: ApiRequest, reply: ApiReply, reason: string): ApiReply {
+function withReason({ group, verb }: ApiRequest, reply: ApiReply, reason: string): ApiReply {
   if (!vague.has(reply.headers?.[headerNames.error])) return reply
   const error = errorOfBody(JSON.parse(decoder.decode(joinChunks(reply.payload))))
   if (error === undefined) return reply
-  // About a group the detail says what was done, and where.
-  const detail = group !== undefined && error.detail ? `${error.detail}; ${reason}` : reason
+  // About a group the detail says what was done, and where; about a closing topic, what it waits for.
+  const saysMore = group !== undefined || (verb === 'delete' && error.detail !== 'metadata')
+  const detail = saysMore && error.detail ? `${error.detail}; ${reason}` : reason
   return errorReply(new QuorateError(error.code, detail, { outcome: error.outcome }))
 }
 

@@ -65,6 +65,7 @@ const alter = {
   segmentBytes: true,
   segmentMs: true,
   unsettled: true,
+  idempotencyWindowMs: true,
 } as const
 const node = { node: true } as const
 const member = { node: true, incarnation: true, address: true } as const

@@ -1,5 +1,6 @@
-// `create`, `alter`, `delete`, `list`: topics as committed in the metadata shard. Answers come after this
+// `create`, `alter`, `list`: topics as committed in the metadata shard. Answers come after this
 // node has applied the change, so that the next request through it sees it.
+
 import {
   QuorateError,
   subjectMatches,
@@ -8,18 +9,20 @@ import {
   validTopicPattern,
 } from '@quorate/protocol'
 import { type ApiRequest, jsonReply } from '../api.ts'
+import { groupsLevel, heldLevel } from '../level.ts'
 import { limits } from '../limits.ts'
-import type { CommandReply, Topic } from '../metadata/machine.ts'
+import type { Topic } from '../metadata/machine.ts'
 import type { Outcome } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import { wantedReplicas } from '../metadata/state.ts'
+import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
-import { atGroupsLevel } from './groups-level.ts'
+import { atLevel } from './groups-level.ts'
 import {
   invalidRequest,
   type JsonBody,
-  jsonBody,
+  jsonBodyOrEmpty,
   optionalLimit,
   optionalWholeNumber,
 } from './json-body.ts'
@@ -27,7 +30,7 @@ import type { OwnNode } from './own-node.ts'
 import { firstWithin } from './page.ts'
 import { adminDeadlineMs } from './patience.ts'
 import { requestBody, requestFields } from './request-fields.ts'
-import { defaultReplicas, withoutAdvice } from './resolve-topic.ts'
+import { defaultReplicas } from './resolve-topic.ts'
 
 export function handleCreate(ownNode: OwnNode, request: ApiRequest): void {
   const name = request.topic!
@@ -40,10 +43,12 @@ export function handleCreate(ownNode: OwnNode, request: ApiRequest): void {
     partitions: optionalWholeNumber(body, 'partitions') ?? limits.autoCreatePartitions,
     replicas: optionalWholeNumber(body, 'replicas') ?? defaultReplicas(ownNode),
     config: configIn(body),
+    idempotencyWindowMs: optionalWholeNumber(body, 'idempotencyWindowMs'),
   }
   const create = (): void => adminChange(ownNode, request, command, () => summaryNow(ownNode, name))
-  if (command.kind === 'create-topic') create()
-  else atGroupsLevel(ownNode, request, create)
+  if (command.idempotencyWindowMs !== undefined) atLevel(ownNode, request, heldLevel, create)
+  else if (command.kind === 'create-topic') create()
+  else atLevel(ownNode, request, groupsLevel, create)
 }
 
 export function handleAlter(ownNode: OwnNode, request: ApiRequest): void {
@@ -61,10 +66,12 @@ export function handleAlter(ownNode: OwnNode, request: ApiRequest): void {
     requestId: ownNode.requestId(),
     name,
     config: configIn(body),
+    idempotencyWindowMs: optionalWholeNumber(body, 'idempotencyWindowMs'),
     unsettled: unsettledIn(body),
     replicas: optionalWholeNumber(body, 'replicas'),
   }
-  atGroupsLevel(ownNode, request, () => {
+  const level = command.idempotencyWindowMs === undefined ? groupsLevel : heldLevel
+  atLevel(ownNode, request, level, () => {
     adminChange(ownNode, request, command, () => summaryNow(ownNode, name))
   })
 }
@@ -89,22 +96,8 @@ function summaryNow(ownNode: OwnNode, name: string): Record<string, unknown> {
   return topic === undefined ? { topic: name } : summaryOf(ownNode, topic)
 }
 
-export function handleDelete(ownNode: OwnNode, request: ApiRequest): void {
-  const name = request.topic!
-  const command: MetadataRequest = {
-    kind: 'delete-topic',
-    requestId: ownNode.requestId(),
-    name,
-  }
-  const answer = ({ topicId }: CommandReply) => ({
-    topic: name,
-    ...(topicId === undefined ? {} : { topicId: ownNode.topicIds.toClient(topicId) }),
-  })
-  adminChange(ownNode, request, command, answer, (error) => withoutAdvice(error, name))
-}
-
 export function handleList(ownNode: OwnNode, request: ApiRequest): void {
-  const { pattern, after = '' } = listBody(request)
+  const { pattern, after = '' } = jsonBodyOrEmpty(request.payload)
   if (pattern !== undefined && (typeof pattern !== 'string' || !validTopicPattern(pattern))) {
     throw invalidRequest(`pattern is ${topicPatternRule}`)
   }
@@ -117,6 +110,7 @@ export function handleList(ownNode: OwnNode, request: ApiRequest): void {
       const topics = all.map((topic) => ({
         ...summaryOf(ownNode, topic),
         unsettled: topic.config.unsettled,
+        idempotencyWindowMs: topic.config.idempotencyWindowMs,
       }))
       request.respond(jsonReply({ topics }))
       return
@@ -129,22 +123,16 @@ export function handleList(ownNode: OwnNode, request: ApiRequest): void {
   ownNode.synchronize(adminDeadlineMs(ownNode, request), done)
 }
 
-/** Any other body than a JSON object means nothing. */
-function listBody({ payload }: ApiRequest): JsonBody {
-  try {
-    return jsonBody(payload)
-  } catch {
-    return {}
-  }
-}
-
-export function summaryOf({ topicIds }: OwnNode, topic: Topic): Record<string, unknown> {
+export function summaryOf(ownNode: OwnNode, topic: Topic): Record<string, unknown> {
+  const { level, closingTopics } = ownNode.metadata().state
   return {
     topic: topic.name,
-    topicId: topicIds.toClient(topic.id),
+    topicId: ownNode.topicIds.toClient(topic.id),
     partitions: topic.partitions.length,
     replicas: wantedReplicas(topic),
     ...topic.config,
     unsettled: topic.config.unsettled ?? 'keep',
+    ...(level >= heldLevel && { idempotencyWindowMs: idempotencyWindowOf(topic.config) }),
+    ...(closingTopics.has(topic.id) && { closing: true }),
   }
 }

@@ -16,9 +16,10 @@ export function closeOrDelete(state: MetadataState, topicId: number, entry: Entr
   const topic = state.topics.get(topicId)
   if (topic === undefined) return refused('QUORATE_UNKNOWN_TOPIC', `topic ${topicId}`)
   if (!state.decidingTopics.has(topicId)) return remove(state, topic, entry)
-  if (state.closingTopics.has(topicId)) return { reply: { topicId } }
+  const reply = { topicId, closing: true } as const
+  if (state.closingTopics.has(topicId)) return { reply }
   state.closingTopics.add(topicId)
-  return { reply: { topicId }, change: { kind: 'topic-closing', topic } }
+  return { reply, change: { kind: 'topic-closing', topic } }
 }
 
 /** Whether the topic has to close first is judged where the command is made. */

@@ -96,6 +96,9 @@ export function execute(
 function createTopic(state: MetadataState, command: CreateTopic, entry: EntryPlace): Execution {
   const { name, replicas, config, placement } = command
   if (!validTopicName(name)) return refused('QUORATE_INVALID_TOPIC', name)
+  if (state.closingTopics.has(state.topicIds.get(name) ?? 0)) {
+    return refused('QUORATE_TOPIC_EXISTS', `${name} is closing; its name is free when it is gone`)
+  }
   if (state.topicIds.has(name)) return refused('QUORATE_TOPIC_EXISTS', name)
   const problem = topicShapeProblem(state, replicas, placement.length) ?? topicConfigProblem(config)
   if (problem !== undefined) return refused('QUORATE_INVALID_ARGUMENT', problem)

@@ -51,6 +51,7 @@ const reply: z.ZodType<CommandReply> = z.strictObject({
     z.strictObject({ code: z.string().refine(isErrorCode), detail: z.string() }),
   ),
   topicId: z.exactOptional(z.int()),
+  closing: z.exactOptional(z.literal(true)),
   replicaId: z.exactOptional(z.int()),
   firstId: z.exactOptional(z.int()),
   count: z.exactOptional(z.int()),

@@ -83,6 +83,8 @@ export interface CommandReply {
   readonly error?: { readonly code: ErrorCode; readonly detail: string }
   /** The topic created or deleted. */
   readonly topicId?: number
+  /** It is not gone yet. From level 4 on. */
+  readonly closing?: true
   /** Of a metadata replica added, or of a replica that takes the place of another one. */
   readonly replicaId?: number
   /** Producer ids from `firstId` on, `count` of them. */

@@ -15,7 +15,7 @@ export interface TopicConfig {
   readonly segmentMs: number
   /** Records that a group has not settled when their retention is over. Absent: `'keep'`. */
   readonly unsettled?: 'keep' | 'expire'
-  /** How long a new idempotency key is remembered. From level 4 on. Absent: an hour. */
+  /** How long an idempotency key is remembered. From level 4 on. Absent: an hour. */
   readonly idempotencyWindowMs?: number
 }
 

@@ -148,6 +148,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate topic create --retention-bytes': [...size, ['unlimited', accepted]],
   'quorate topic create --segment-bytes': [...size, ['unlimited', 'not unlimited']],
   'quorate topic create --segment-time': duration,
+  'quorate topic create --idempotency-window': duration,
   'quorate topic create --unsettled': [['drop', 'keep or expire, not drop']],
   'quorate topic alter topic': topicName,
   'quorate topic alter --partitions': [['12', 'is fixed when a topic is created']],
@@ -156,6 +157,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate topic alter --retention-bytes': [...size, ['unlimited', accepted]],
   'quorate topic alter --segment-bytes': size,
   'quorate topic alter --segment-time': duration,
+  'quorate topic alter --idempotency-window': duration,
   'quorate topic alter --unsettled': [
     ['drop', 'keep or expire, not drop'],
     ['expire', accepted],

@@ -41,6 +41,7 @@ const alter: Table['alter'] = {
   retentionBytes: [...number('retentionBytes'), [-1, passed]],
   segmentBytes: number('segmentBytes'),
   segmentMs: number('segmentMs'),
+  idempotencyWindowMs: number('idempotencyWindowMs'),
   unsettled: [
     ['drop', 'unsettled is "keep" or "expire"'],
     ['keep', passed],

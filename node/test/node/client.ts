@@ -162,17 +162,11 @@ export class TestClient {
     return this.ask(
       apiSubject('write', undefined),
       encodeWriteRequest(
-        batches.map(
-          ({ topicId, partition, values, producerId = -1, epoch = -1, sequence = -1 }) => {
-            const records = values.map((value) => ({
-              key: null,
-              value: encoder.encode(value),
-              timestampMs: 1,
-            }))
-            const fields = { producerId, producerEpoch: epoch, baseSequence: sequence }
-            return { topicId, partition, batch: chunksOf(encodeBatch(records, fields)) }
-          },
-        ),
+        batches.map(({ topicId, partition, ...rest }) => ({
+          topicId,
+          partition,
+          batch: batchOf(rest),
+        })),
       ),
     )
   }
@@ -221,6 +215,18 @@ export class TestClient {
       headers: Object.fromEntries(decoded?.entries ?? []),
     }
   }
+}
+
+export function batchOf(batch: Omit<Batch, 'topicId' | 'partition'>): Chunks {
+  const { values, producerId = -1, epoch = -1, sequence = -1 } = batch
+  const records = values.map((value) => ({
+    key: null,
+    value: encoder.encode(value),
+    timestampMs: 1,
+  }))
+  return chunksOf(
+    encodeBatch(records, { producerId, producerEpoch: epoch, baseSequence: sequence }),
+  )
 }
 
 export function writeResults({ payload }: Answer): WriteResult[] {

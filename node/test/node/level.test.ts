@@ -1,4 +1,10 @@
-import { chunksOf, type QuorateError } from '@quorate/protocol'
+import {
+  chunksOf,
+  decodeTransactReply,
+  encodeTransactRequest,
+  type QuorateError,
+  transactionId,
+} from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeOptions } from '../../src/assembly/node-environment.ts'
 import { NodeLevel } from '../../src/assembly/node-level.ts'
@@ -6,6 +12,7 @@ import { latestLevel } from '../../src/level.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
 import { FakeNode } from '../handlers/fake-node.ts'
+import { batchOf } from './client.ts'
 import { TestCluster } from './cluster.ts'
 
 let cluster: TestCluster
@@ -91,6 +98,50 @@ describe('a cluster', () => {
       untilRaised()
       expect(ask('join.billing').error).toBeUndefined()
       expect(ask('next.billing.orders', '').text).toBe('early')
+    },
+  )
+
+  test.each([1, 3])(
+    'at level %i writes nothing of held records, and has them after its last upgrade',
+    (level) => {
+      cluster = new TestCluster('held', 3, { level })
+      startAll({ n3: { levelMax: level } })
+      const client = cluster.client('n1')
+      const topicId = client.create('orders', { partitions: 1 })
+      const state = () => client.call('describe', 'orders').partitionStates[0]
+      const calendar = cluster.simulation.host('calendar')
+      const commit = (): string => {
+        const id = transactionId(calendar.wallMs() + 10_000, () => 1)
+        const batch = batchOf({ values: ['whole'] })
+        const operations = [{ kind: 'commit', id, others: [], batch }] as const
+        const request = encodeTransactRequest({ topicId, partition: 0, operations })
+        const leader = cluster.client(state().leader)
+        const { error, payload } = leader.wait(leader.ask('$Q.1.transact', request))
+        return error ?? JSON.stringify(decodeTransactReply(payload).results)
+      }
+      const window = { idempotencyWindowMs: 5000 }
+      const askAll = () =>
+        [
+          client.askJson('clock', undefined),
+          client.askJson('create', 'keyed', { partitions: 1, ...window }),
+          client.askJson('alter', 'orders', window),
+        ].map((pending) => client.wait(pending))
+      cluster.pass(1000)
+      const [metadataIndex, { lastIndex }] = [client.create('first'), state().replicas[0]]
+      for (const { text } of askAll()) {
+        expect(text).toMatch(new RegExp(`UNSUPPORTED.*n3 knows level ${level}`))
+      }
+      // To be tried again: a client may have heard of the level before this node.
+      expect(commit()).toContain('QUORATE_OVERLOADED')
+      expect(client.create('second')).toBe(metadataIndex + 1)
+      expect(state().replicas[0].lastIndex).toBe(lastIndex)
+      expect(client.call('delete', 'second').error).toBeUndefined()
+      expect(cluster.names.map(folderLevel)).toEqual([level, level, level])
+      cluster.stop('n3')
+      cluster.start('n3')
+      untilRaised()
+      expect(askAll().flatMap(({ error }) => error ?? [])).toEqual([])
+      expect(commit()).toContain('committed')
     },
   )
 

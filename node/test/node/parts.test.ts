@@ -57,6 +57,7 @@ describe('watch', () => {
       tellTime: () => {
         times += 1
       },
+      closeTopics: () => {},
       raiseLevel: () => {},
       growOlder: () => {},
       compareClocks: () => {},

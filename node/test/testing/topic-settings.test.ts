@@ -36,3 +36,45 @@ test('a program alters what it names, and is told what cannot be altered', async
   await cluster.advance('7s')
   expect((await admin.describeTopic(orders)).partitionStates[0]!.replicas).toHaveLength(1)
 })
+
+test('an idempotency window is an hour unless chosen, and outlives other changes', async () => {
+  await using cluster = await testCluster({ seed: 3, nodes: 1 })
+  const { admin } = await cluster.connect('client')
+  const plain = await admin.createTopic('plain', { partitions: 1 })
+  expect(plain.idempotencyWindowMs).toBe(3_600_000)
+  const again = (idempotencyWindow: '1h' | '2h') =>
+    admin.createTopic('plain', { idempotencyWindow, ifNotExists: true })
+  expect(await again('1h')).toEqual(plain)
+  await expect(again('2h')).rejects.toThrow('idempotencyWindowMs 3600000, not 7200000')
+  await admin.alterTopic('plain', { idempotencyWindow: '2h' })
+  expect(await again('2h')).toEqual({ ...plain, idempotencyWindowMs: 7_200_000 })
+  await admin.createTopic('daily', { partitions: 1, idempotencyWindow: '24h', unsettled: 'expire' })
+  await admin.alterTopic('daily', { retention: '30d' })
+  for (const idempotencyWindow of [999, '25h'] as const) {
+    const range = 'allowed is 1000 to 86400000'
+    await expect(admin.createTopic('odd', { idempotencyWindow })).rejects.toThrow(range)
+    await expect(admin.alterTopic('daily', { idempotencyWindow })).rejects.toThrow(range)
+  }
+  expect(await admin.describeTopic('daily')).toMatchObject({
+    idempotencyWindowMs: 86_400_000,
+    unsettled: 'expire',
+  })
+})
+
+test('a program hears that a topic is closing, does not take it for its own, and can force it', async () => {
+  await using cluster = await testCluster({ seed: 4 })
+  const client = await cluster.connect('client')
+  const { admin } = client
+  const [home, holder] = [topic('home'), topic('holder')]
+  for (const each of [home, holder]) await admin.createTopic(each, { partitions: 1, replicas: 1 })
+  await client.producer().transaction((send) => {
+    send(home, 'the partition with most bytes decides')
+    send(holder, 1)
+  })
+  await cluster.crash(await cluster.leader(home))
+  await cluster.advance('2s')
+  await expect(admin.deleteTopic(home)).rejects.toThrow(/home is closing.*partition 0.*no quorum/)
+  await expect(admin.createTopic(home, { ifNotExists: true })).rejects.toThrow('home is closing')
+  await admin.deleteTopic(home, { force: true })
+  expect(await admin.listTopics()).toMatchObject([{ topic: 'holder' }])
+})

@@ -1,0 +1,30 @@
+// Lets closing topics go without whoever asked for it. The node of the metadata leader does so, and a
+// later one begins anew from the metadata. Topics do not wait in line: one may be stuck on a partition
+// of another. Called by the node's watch; next stop: topic-closing.ts.
+import type { OwnNode } from './own-node.ts'
+import { TopicClosing } from './topic-closing.ts'
+
+export class ClosingTopics {
+  readonly #ownNode: OwnNode
+  /** By topic id. Empty while another node leads. */
+  readonly #closings = new Map<number, TopicClosing>()
+
+  constructor(ownNode: OwnNode) {
+    this.#ownNode = ownNode
+  }
+
+  look(): void {
+    const ownNode = this.#ownNode
+    const { closingTopics, topics } = ownNode.metadata().state
+    const leads = ownNode.metadataLeader().node === ownNode.node
+    for (const topicId of this.#closings.keys()) {
+      if (!leads || !closingTopics.has(topicId)) this.#closings.delete(topicId)
+    }
+    if (!leads) return
+    for (const topicId of closingTopics) {
+      const closing = this.#closings.get(topicId) ?? new TopicClosing(ownNode, topics.get(topicId)!)
+      this.#closings.set(topicId, closing)
+      closing.look()
+    }
+  }
+}

@@ -1,0 +1,95 @@
+// Takes one closing topic to its end: each partition is told to close until it says that all it has
+// committed for others is released, then the topic is deleted. Neither closing nor that answer is ever
+// taken back, so any node may do this, and several at once. Driven by closing-topics.ts and delete.ts.
+import type { TransactResult } from '@quorate/protocol'
+import { limits } from '../limits.ts'
+import type { DeleteTopicRequest } from '../metadata/metadata-request.ts'
+import type { Topic } from '../metadata/state.ts'
+import type { OwnNode } from './own-node.ts'
+
+/** Partitions of the topic that are asked at once. */
+const askedMax = 32
+/** Partitions that a message names one by one. */
+const namedMax = 5
+
+export class TopicClosing {
+  readonly #ownNode: OwnNode
+  readonly #topic: Topic
+  /** Partitions that have not closed, each with its last answer. */
+  readonly #open: Map<number, TransactResult | undefined>
+  /** Those still to be asked in this round, the next one last. */
+  #unasked: number[] = []
+  readonly #asked = new Set<number>()
+  #deleting = false
+
+  constructor(ownNode: OwnNode, topic: Topic) {
+    this.#ownNode = ownNode
+    this.#topic = topic
+    this.#open = new Map(topic.partitions.map(({ partition }) => [partition, undefined]))
+  }
+
+  /** To be called now and then, until the topic is gone. */
+  look(): void {
+    if (this.#unasked.length === 0) {
+      this.#unasked = [...this.#open.keys()].filter((each) => !this.#asked.has(each)).reverse()
+    }
+    this.#advance()
+  }
+
+  /** In words. */
+  waitsFor(): string {
+    const open = [...this.#open]
+    if (open.length === 0) {
+      return this.#hasRoom() ? 'the metadata' : 'nodes to remove the files of other deleted topics'
+    }
+    const named = open.slice(0, namedMax).map(([partition, answer]) => {
+      return `partition ${partition} (${reasonOf(answer)})`
+    })
+    const more = open.length > namedMax ? ` and ${open.length - namedMax} more` : ''
+    return `${named.join(', ')}${more}`
+  }
+
+  /** By id: a late copy must not meet a topic that was made under the name since. */
+  deletion(): DeleteTopicRequest {
+    const { name, id: topicId } = this.#topic
+    const requestId = this.#ownNode.requestId()
+    return { kind: 'delete-topic', requestId, name, topicId, atOnce: true }
+  }
+
+  #advance(): void {
+    const ownNode = this.#ownNode
+    if (!ownNode.metadata().state.closingTopics.has(this.#topic.id)) return
+    while (this.#asked.size < askedMax && this.#unasked.length > 0) this.#ask(this.#unasked.pop()!)
+    if (this.#open.size > 0 || this.#deleting || !this.#hasRoom()) return
+    this.#deleting = true
+    ownNode.propose(this.deletion(), ownNode.monotonicMs() + limits.adminTimeoutMs, () => {
+      this.#deleting = false
+    })
+  }
+
+  #ask(partition: number): void {
+    const ownNode = this.#ownNode
+    const shard = { topicId: this.#topic.id, partition }
+    this.#asked.add(partition)
+    ownNode.held.others.transact(shard, [{ kind: 'close' }], ([answer]) => {
+      // Answers may come at once, and a thousand of them must not nest.
+      ownNode.after(0, () => {
+        this.#asked.delete(partition)
+        if (answer === 'committed') this.#open.delete(partition)
+        else this.#open.set(partition, answer)
+        this.#advance()
+      })
+    })
+  }
+
+  /** Else each attempt would be one more refused entry in the metadata log. */
+  #hasRoom(): boolean {
+    return this.#ownNode.metadata().state.tombstones.size < limits.tombstonesMax
+  }
+}
+
+function reasonOf(answer: TransactResult | undefined): string {
+  if (answer === undefined) return 'no answer'
+  if (typeof answer === 'object') return answer.error
+  return 'another partition has not released what it committed'
+}
