@@ -6,6 +6,7 @@ import {
   type SimulatedNode,
   type Step,
   tameGroup,
+  tameHeld,
 } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 import { smallPlan } from './support/small-plan.ts'
@@ -15,6 +16,11 @@ const nodes5: Partial<Plan> = { nodes: 5 }
 const consumed: Partial<Plan> = {
   workload: { ...smallPlan([]).workload, everyMs: 200, keys: 2 },
   groups: [{ ...tameGroup, orderBy: 'key' }],
+}
+
+const transacted: Partial<Plan> = {
+  workload: { ...smallPlan([]).workload, everyMs: 200 },
+  held: { ...tameHeld, transactionEveryMs: 200 },
 }
 
 const lasting = (durationMs: number): Partial<Plan> => ({
@@ -73,6 +79,9 @@ const steps: Readonly<
   'pause-group': { plan: consumed },
   'reset-group': { plan: consumed },
   'alter-topic': { plan: consumed },
+  'repeat-transactions': { plan: transacted },
+  'delay-transactions': { plan: transacted },
+  'delete-topic': { plan: transacted },
   'stall-disk': { step: { target: 'leader:0' } },
   'full-disk': {},
   flip: { step: { target: 'follower:0:0', detail: 'wal' } },

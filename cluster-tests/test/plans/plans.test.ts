@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { runPlans } from '../support/plans.ts'
 import { missed } from '../support/rare-probes.ts'
 
-/** Without lives and groups. Plans without damage are the many; every other kind has the same share. */
+/** Without lives, groups and held records. Plans without damage are the many; every other kind has the same share. */
 const plansInAll = 550
 const plansOfOtherKind = 36
 const countedMin = 500
@@ -14,11 +14,13 @@ const timeoutMs = 600_000
 /** Each is days of a cluster, and costs as much as twenty others. */
 const lives = 10
 const withGroups = 36
+const withHeld = 26
 
 const plansOf = (kind: PlanKind) => {
   if (kind === 'sim-life') return lives
   if (kind === 'sim-groups') return withGroups
-  const others = planKinds.length - 3
+  if (kind === 'sim-held') return withHeld
+  const others = planKinds.length - 4
   return kind === 'sim' ? plansInAll - others * plansOfOtherKind : plansOfOtherKind
 }
 
@@ -46,6 +48,16 @@ const met: Readonly<Partial<Record<PlanKind, (totals: Totals) => void>>> = {
     for (const name of ['attempts', 'failed', 'resets', 'overtaken']) {
       expect(totals.of(`groups ${name}`), name).toBeGreaterThan(0)
     }
+  },
+  'sim-held': (totals) => {
+    expect(totals.of('held release')).toBeGreaterThan(30 * totals.runs)
+    const judged = [
+      ...['carry', 'close', 'unanswered', 'checks sent', 'duplicates', 'mismatches'],
+      ...['hold aborted', 'commit aborted', 'commit lease-lost', 'commit unknown'],
+      ...['cancel aborted', 'cancel unknown', 'output told decided', 'half told rolled-back'],
+    ]
+    expect(judged.filter((name) => totals.of(`held ${name}`) === 0)).toEqual([])
+    expect(totals.of('snapshot.installed')).toBeGreaterThan(0)
   },
   'sim-membership': (totals) => {
     for (const kind of ['add-node', 'remove-node', 'replace-node', 'move-partition', 'rebalance']) {

@@ -47,6 +47,7 @@ const ofOtherKind: Readonly<Partial<Record<ProbeName, PlanKind>>> = {
 }
 
 function kindOf(name: ProbeName): PlanKind {
+  if (name.startsWith('held.')) return 'sim-held'
   return name.startsWith('delivery.') ? 'sim-groups' : (ofOtherKind[name] ?? 'sim')
 }
 

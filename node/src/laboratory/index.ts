@@ -97,6 +97,7 @@ export { tameGroup } from './plan/plan-consumers.ts'
 export { type PlanKind, planKinds } from './plan/plan-kinds.ts'
 export { limitNames, type PlanLimits, tinyLimits } from './plan/plan-limits.ts'
 export { planOfSeed } from './plan/plan-of-seed.ts'
+export { tameHeld } from './plan/plan-senders.ts'
 export { firstCursor, simpler } from './plan/plan-shrink.ts'
 export {
   type ProbeName,

@@ -1,11 +1,18 @@
 // What a plan does to the requests of one simulated client between its core and its connection: loses
-// them or their replies, or lets writes and settlements arrive again or late. A write arrives again only after
+// them or their replies, or lets writes, settlements and transactions arrive again or late. A write arrives again only after
 // it was acknowledged: a first copy that was refused as not applied must stay so. Knows nothing of when.
 
 import type { Random } from '@quorate/actors'
 import type { SimulatedHost } from '@quorate/actors/testing'
 import type { Link, LinkMessage, LinkOpener } from '@quorate/client/testing'
-import { apiSubject, decodeWriteReply, headerNames } from '@quorate/protocol'
+import {
+  apiSubject,
+  chunksOf,
+  decodeTransactReply,
+  decodeTransactRequest,
+  decodeWriteReply,
+  headerNames,
+} from '@quorate/protocol'
 
 export const clientLinkFaults = [
   'lose-requests',
@@ -13,6 +20,8 @@ export const clientLinkFaults = [
   'repeat-produces',
   'repeat-settlements',
   'delay-settlements',
+  'repeat-transactions',
+  'delay-transactions',
 ] as const
 export type ClientLinkFault = (typeof clientLinkFaults)[number]
 
@@ -20,6 +29,9 @@ const againMenuMs: readonly number[] = [5, 100, 1_000, 8_000]
 const againTimeoutMs = 5_000
 const lateMenuMs: readonly number[] = [5, 30, 200, 1_000]
 const repeatedMenuMs: readonly number[] = [30, 100, 1_000, 2_000, 3_000]
+/** The last is beyond the time for which a home remembers. */
+const transactAgainMenuMs: readonly number[] = [1, 30, 500, 2_000, 35_000]
+const transactSubject = apiSubject('transact')
 const writeSubject = apiSubject('write')
 const settleSubject = apiSubject('settle')
 const ofSessions: readonly string[] = [settleSubject, apiSubject('session')]
@@ -33,6 +45,8 @@ export class ClientLinkFaults {
     'repeat-produces': 0,
     'repeat-settlements': 0,
     'delay-settlements': 0,
+    'repeat-transactions': 0,
+    'delay-transactions': 0,
   }
   readonly #active = new Map<ClientLinkFault, number>()
 
@@ -91,6 +105,14 @@ export class ClientLinkFaults {
             return
           }
           done(failure, reply)
+          if (
+            subject === transactSubject &&
+            reply !== undefined &&
+            this.#hits('repeat-transactions') &&
+            isJudged(payload, reply)
+          ) {
+            sendLate(transactAgainMenuMs, () => {})
+          }
           if (reply === undefined || subject !== writeSubject) return
           if (!isStored(reply) || !this.#hits('repeat-produces')) return
           const again = (): void => {
@@ -108,9 +130,11 @@ export class ClientLinkFaults {
         if (ofSessions.includes(subject) && this.#hits('repeat-settlements')) {
           sendLate(repeatedMenuMs, () => {})
         }
-        if (subject === settleSubject && this.#hits('delay-settlements')) {
-          sendLate(lateMenuMs, replied)
-        } else send(replied)
+        const isLate =
+          (subject === settleSubject && this.#hits('delay-settlements')) ||
+          (subject === transactSubject && this.#hits('delay-transactions'))
+        if (isLate) sendLate(lateMenuMs, replied)
+        else send(replied)
       },
     }
   }
@@ -124,6 +148,16 @@ export class ClientLinkFaults {
   #draw(bound: number): number {
     return this.#random.integer('link-faults', bound)
   }
+}
+
+/** No operation was put off or refused, which tells its client that it is not applied. */
+function isJudged(request: Uint8Array, { headers, payload }: LinkMessage): boolean {
+  if (headers[headerNames.error] !== undefined) return false
+  const { operations } = decodeTransactRequest(chunksOf(request))
+  return decodeTransactReply(payload).results.every(
+    (result, at) =>
+      typeof result === 'string' && (result !== 'open' || operations[at]!.kind !== 'commit'),
+  )
 }
 
 /** All of the write was stored, now or before. */

@@ -1,6 +1,7 @@
 // A whole cluster on one event queue: nodes with their disks, one network, and the names of the
 // clients that will join. Its verbs are what a harness needs: start, wait, look. Faults are done by
 // faults.ts, traffic by workload.ts.
+
 import { Simulation } from '@quorate/actors/testing'
 import { type ClusterMember, QuorateError } from '@quorate/protocol'
 import type { NodeEnvironment, NodeOptions } from '../../assembly/node-environment.ts'
@@ -22,6 +23,7 @@ import { tracedEnvironment } from '../trace/traced-environment.ts'
 import type { DamageEvent } from './beyond.ts'
 import { GroupWitness } from './group-witness.ts'
 import type { ShardWait } from './healing.ts'
+import { HeldWitness } from './held-witness.ts'
 import { Roles } from './roles.ts'
 import { dataFolder, type NodeSurroundings, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
@@ -73,6 +75,7 @@ export class SimulatedCluster implements Aim {
   readonly copies: SyncedQuorum
   readonly ledger: LogLedger
   readonly groups: GroupWitness = new GroupWitness(this)
+  readonly held: HeldWitness
   /** What must not happen and happened inside a node. */
   readonly alarms: string[] = []
   /** Processes that ended by themselves. */
@@ -108,6 +111,7 @@ export class SimulatedCluster implements Aim {
   constructor(plan: Plan, trace?: Trace) {
     this.plan = plan
     this.#trace = trace
+    this.held = new HeldWitness(this)
     this.simulation = new Simulation(plan.seed, {
       maxEvents: eventsMax,
       maxEventsPerMoment: eventsPerMomentMax,
@@ -184,7 +188,7 @@ export class SimulatedCluster implements Aim {
 
   /** What was seen to be wrong while the cluster ran. */
   get violations(): readonly string[] {
-    const judges = [this.copies, this.ledger, this.roles, this.groups.ledger]
+    const judges = [this.copies, this.ledger, this.roles, this.groups.ledger, this.held.ledger]
     return [...judges.flatMap(({ violations }) => violations), ...this.alarms]
   }
 
@@ -192,7 +196,8 @@ export class SimulatedCluster implements Aim {
     const { alarms, roles, copies, ledger } = this
     // After each event: no list is made for it.
     const seen = roles.violations.length + copies.violations.length + ledger.violations.length
-    return seen + alarms.length + this.groups.ledger.violations.length > 0
+    const judged = this.groups.ledger.violations.length + this.held.ledger.violations.length
+    return seen + judged + alarms.length > 0
   }
 
   /** Somebody reads along. */
@@ -239,7 +244,8 @@ export class SimulatedCluster implements Aim {
 
   /** What a node is started with; seen through when somebody reads along. */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
-    const environment = this.plan.groups ? { ...given, witness: this.groups.of(node) } : given
+    const witness = this.plan.held ? this.held.of(node) : this.plan.groups && this.groups.of(node)
+    const environment = witness ? { ...given, witness } : given
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
     return tracedEnvironment(node, environment, tell, () => this.simulation.nowMs)

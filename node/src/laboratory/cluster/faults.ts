@@ -2,6 +2,7 @@
 // and does its damage, and is undone after `forMs`. Counts what took effect. After `healAll` the
 // world is whole and no step does anything any more. Decides nothing about nodes: cluster.ts starts
 // and crashes them.
+
 import { eventClass } from '@quorate/actors/testing'
 import { type FaultName, faultNames } from '../plan/fault-table.ts'
 import type { Step } from '../plan/plan.ts'
@@ -14,6 +15,7 @@ import type { Bridge } from './healing.ts'
 import { isMachineStrike, MachineStrikes } from './machine-strikes.ts'
 import { isChange, type Membership } from './membership.ts'
 import { type NetworkStrike, NetworkStrikes } from './network-strikes.ts'
+import type { SideTopic } from './side-topic.ts'
 import { isStorageFault, StorageFaults } from './storage-faults.ts'
 import type { Struck } from './struck.ts'
 import { aim, type Hit } from './targets.ts'
@@ -38,6 +40,7 @@ export class Faults {
   readonly #membership: Membership
   readonly #workload: Workload
   readonly #groups: GroupTraffic
+  readonly #sideTopic: SideTopic | undefined
   #waiting: Waiting[] = []
   readonly #struck: { readonly fault: FaultName; readonly struck: Struck }[] = []
   #healed = false
@@ -48,7 +51,9 @@ export class Faults {
     membership: Membership,
     workload: Workload,
     groups: GroupTraffic,
+    sideTopic?: SideTopic,
   ) {
+    this.#sideTopic = sideTopic
     this.#groups = groups
     this.#cluster = cluster
     this.#membership = membership
@@ -173,6 +178,7 @@ export class Faults {
   #strike(step: Step, { nodes, client, ...hit }: Hit): Struck | undefined {
     if (isClientStrike(step)) return this.#clients.strike(step, client)
     if (isGroupStrike(step)) return this.#groups.strike(step, client)
+    if (step.fault === 'delete-topic') return this.#sideTopic?.delete()
     if (isMachineStrike(step)) return this.#machines.strike(step, nodes)
     const targets = nodes.map((name) => this.#cluster.node(name))
     if (isStorageFault(step)) return this.#storage.strike(step, targets)

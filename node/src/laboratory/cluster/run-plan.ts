@@ -2,6 +2,7 @@
 // topic is made, producers send under faults, everything is healed, every send must settle and every
 // partition take writes again, and then all is read back and compared (final-checks.ts). Bounded in
 // simulated time and in events. The same plan gives the same result and the same hash.
+
 import { metadataKey } from '../../storage/log/log-entry.ts'
 import type { Plan } from '../plan/plan.ts'
 import { SimulatedCluster, type Trace } from './cluster.ts'
@@ -11,6 +12,7 @@ import { Faults } from './faults.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
 import { GroupTraffic } from './group-traffic.ts'
 import { type Bridge, bridgeOf, shardsWaiting, staysAway } from './healing.ts'
+import { HeldTraffic } from './held-traffic.ts'
 import { isChange, Membership } from './membership.ts'
 import { Operator } from './operator.ts'
 import { QuietDay } from './quiet-day.ts'
@@ -41,6 +43,7 @@ class Run {
   readonly #faults: Faults
   readonly #workload: Workload
   readonly #groups: GroupTraffic
+  readonly #held: HeldTraffic | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -61,12 +64,14 @@ class Run {
     this.#membership = new Membership(this.#cluster, this.#damages, this.#workload.reader)
     this.#operator = new Operator(this.#cluster, this.#damages.atlas, this.#membership)
     this.#groups = new GroupTraffic(this.#cluster, this.#workload)
+    this.#held = plan.held && new HeldTraffic(this.#cluster, this.#workload)
     this.#faults = new Faults(
       this.#cluster,
       this.#damages,
       this.#membership,
       this.#workload,
       this.#groups,
+      this.#held?.sideTopic,
     )
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
@@ -108,6 +113,7 @@ class Run {
   }
 
   #passWithin(): void {
+    const held = this.#held
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
     const phases: readonly Phase[] = [
       [
@@ -119,6 +125,9 @@ class Run {
         () => this.#checks.becomeHealthy(this.#membership),
       ],
       ...(this.#plan.groups === undefined ? [] : [ofGroups]),
+      ...(held
+        ? [['held records do not settle after healing', () => held.settleAll()] as const]
+        : []),
       ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
       // Only then does it wait for nobody; and what it retires is gone before all is read.
@@ -128,6 +137,8 @@ class Run {
       ['topics cannot be listed after healing', () => this.#checks.lookAtTopics(this.#churn)],
     ]
     if (!this.#pass(phases)) return
+    if (held?.isAllRead() === false)
+      this.#violations.push('readers do not get all that was released')
     this.#checks.checkHistory()
     this.#checks.checkDisks()
     this.#passQuietDay()
@@ -185,10 +196,13 @@ class Run {
     const connected = () => everybody.every((client) => client.connected)
     if (!this.#cluster.waitUntil(connected, formMs)) return false
     this.#topic.create()
+    this.#held?.sideTopic.create()
     const all = Array.from({ length: partitions }, (_, partition) => partition)
     const led = () =>
       this.#cluster.topic !== undefined &&
       this.#cluster.groups.haveLevel &&
+      this.#cluster.held.haveLevel &&
+      this.#held?.sideTopic.idle !== false &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
     return this.#cluster.waitUntil(led, formMs)
   }
@@ -198,6 +212,7 @@ class Run {
     this.#faults.schedule(this.#plan.steps)
     this.#workload.start()
     this.#groups.start()
+    this.#held?.start()
     this.#churn.start()
     this.#remade.start()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
@@ -205,6 +220,7 @@ class Run {
     if (this.#plan.steps.some(({ fault }) => isChange(fault))) this.#topic.follow()
     this.#cluster.waitUntil(() => false, durationMs)
     this.#workload.stopSending()
+    this.#held?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -220,6 +236,8 @@ class Run {
     const lasting = this.#faults.lasting(away)
     this.#violations.push(...lasting.map((what) => `after healing ${what}`))
     this.#cluster.probes.stop()
+    // Damage and the loss of a node end when the cluster is healthy again; all else has ended here.
+    if (away.size + this.#damages.done.length === 0) this.#held?.beginBounds()
     const { deliveryTimeoutMs } = this.#plan.settings
     const settled = () =>
       this.#workload.unsettled === 0 &&
@@ -323,6 +341,7 @@ class Run {
       coreDelivered: this.#core.delivered,
       retired: [...starts.values()].reduce((sum, start) => sum + start, 0),
       ...(this.#plan.groups === undefined ? {} : { groups: this.#cluster.groups.ledger.counts }),
+      ...(this.#held === undefined ? {} : { held: this.#cluster.held.ledger.counts }),
       history,
     }
   }

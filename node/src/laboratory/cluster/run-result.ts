@@ -53,6 +53,8 @@ export interface RunResult {
   readonly retired: number
   /** Of a plan with groups: how much of their work was judged. */
   readonly groups?: Readonly<GroupLedger['counts']>
+  /** Of a plan with held records: the changes and answers that were judged, by kind. */
+  readonly held?: Readonly<Record<string, number>>
   readonly history: HistoryRecorder
 }
 

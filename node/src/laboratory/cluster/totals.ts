@@ -68,6 +68,7 @@ export class Totals {
     this.#add('', faultsOf(result))
     this.#add('', recoveries)
     this.#add('groups ', result.groups ?? {})
+    this.#add('held ', result.held ?? {})
     for (const name of Object.keys(result.coverage)) {
       this.#seeds.set(name, (this.#seeds.get(name) ?? 0) + 1)
     }

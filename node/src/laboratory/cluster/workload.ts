@@ -77,11 +77,12 @@ export class Workload {
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
-    const { seed, settings, workload } = cluster.plan
+    const { seed, settings, workload, held } = cluster.plan
     this.history = new HistoryRecorder({
       source: 'simulation',
       seed,
-      topics: [{ topic: topicName, partitions: workload.partitions, dense: true }],
+      // Records that were held take offsets too, and have a judge of their own.
+      topics: [{ topic: topicName, partitions: workload.partitions, dense: held === undefined }],
       idempotent: true,
       retention: settings.retentionBytes > 0 || settings.retentionMs !== undefined,
     })
@@ -325,7 +326,8 @@ export class Workload {
     done: ReadingDone,
   ): void {
     const { history } = this
-    const { simulation } = this.#cluster
+    const { simulation, plan, held, topic } = this.#cluster
+    const plainOf = plan.held && held.ledger.reading(topic!.id)
     const offsets = new Map<number, number>()
     for (const { partition, offset } of positions) {
       if (offset !== null && offset > 0) offsets.set(partition, offset)
@@ -341,7 +343,8 @@ export class Workload {
         this.#waitingReaders.add(take)
         return
       }
-      const records = takeRecords(reader, topicName)
+      const taken = takeRecords(reader, topicName)
+      const records = plainOf?.(taken) ?? taken
       if (records.length > 0) history.delivered(name, simulation.nowMs, { records })
       got(records)
       if (reader.ended) end(undefined)

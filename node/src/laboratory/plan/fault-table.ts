@@ -301,6 +301,19 @@ export const faultTable = {
     targets: ['all'],
     meaning: 'the topic gets small segments, and the other rule for unsettled records',
   },
+  'repeat-transactions': {
+    targets: ['client', 'all'],
+    meaning:
+      'every other `transact` of the client that was not refused arrives again up to 35 s later',
+  },
+  'delay-transactions': {
+    targets: ['client', 'all'],
+    meaning: 'every other `transact` of the client is held back for up to 1 s',
+  },
+  'delete-topic': {
+    targets: ['all'],
+    meaning: 'the second topic of the transactions is deleted, and made again afterwards',
+  },
   'add-node': { targets: ['all'], meaning: 'no fault: an empty node is added to the cluster' },
   'remove-node': { targets: ['one'], meaning: 'no fault: the target is told to leave' },
   'replace-node': {

@@ -9,7 +9,7 @@ export type Scene = (plan: Plan) => Plan
 
 const ownLink = 'client:0/leader:0'
 
-function at(atMs: number, fault: FaultName, forMs: number, target = 'all'): Step {
+export function at(atMs: number, fault: FaultName, forMs: number, target = 'all'): Step {
   return { atMs, fault, target, forMs }
 }
 

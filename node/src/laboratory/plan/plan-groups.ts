@@ -40,10 +40,10 @@ const swarms: readonly (readonly FaultName[])[] = [
   ['crash-client', 'abort-member', 'reset', 'reset-group', 'kill', 'alter-topic'],
 ]
 /** No quicker: a run may wait half a minute for a lease, and heartbeats are most of what that costs. */
-const quickTiming = { heartbeatMs: 60, electionTimeoutMinMs: 360, electionTimeoutMaxMs: 720 }
+export const quickTiming = { heartbeatMs: 60, electionTimeoutMinMs: 360, electionTimeoutMaxMs: 720 }
 const lengthsMs: readonly number[] = [100, 400, 1_500, 4_000]
 
-const wide: fc.Arbitrary<Plan> = fc.oneof(
+export const wide: fc.Arbitrary<Plan> = fc.oneof(
   planArbitrary,
   mixedPlans,
   mixedPlans,
@@ -51,7 +51,7 @@ const wide: fc.Arbitrary<Plan> = fc.oneof(
   damagePlans.within,
 )
 
-const small: fc.Arbitrary<Plan> = planArbitrary.map(({ seed, settings, workload }) => ({
+export const small: fc.Arbitrary<Plan> = planArbitrary.map(({ seed, settings, workload }) => ({
   version: 1,
   seed,
   nodes: 3,

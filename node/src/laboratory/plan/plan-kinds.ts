@@ -11,6 +11,7 @@ export const planKindTable = {
   'sim-life':
     'days of a cluster whose topics are made again, with nodes away for long and wrong clocks',
   'sim-groups': 'groups consume under all faults, while members come, go and fail',
+  'sim-held': 'transactions, half messages, delays and idempotency keys under all faults',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

@@ -1,11 +1,13 @@
 // Plans by number: seed n always draws the same plan, so a report, a test and a person can name it by
 // one number. Through fast-check; the way from a failing plan to a small one is smallest-plan.ts.
+
 import fc from 'fast-check'
 import { firstLevel } from '../../level.ts'
 import type { Plan } from './plan.ts'
 import { planArbitrary } from './plan-arbitrary.ts'
 import { damagePlans } from './plan-damage.ts'
 import { groupPlans } from './plan-groups.ts'
+import { heldPlans } from './plan-held.ts'
 import type { PlanKind } from './plan-kinds.ts'
 import { lives } from './plan-life.ts'
 import { longPlans } from './plan-long.ts'
@@ -13,7 +15,10 @@ import { membershipPlans } from './plan-membership.ts'
 import { mixedPlans } from './plan-mixed.ts'
 import { shapedPlans } from './plan-shapes.ts'
 
-const drawings: Readonly<Record<Exclude<PlanKind, 'sim-groups'>, fc.Arbitrary<Plan>>> = {
+/** Some kinds take their scenes in turn, by the seed. */
+type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
+
+const drawings: Readonly<Record<PlanKind, Drawing>> = {
   sim: planArbitrary,
   'sim-storage': damagePlans.within,
   'sim-beyond': damagePlans.beyond,
@@ -21,13 +26,16 @@ const drawings: Readonly<Record<Exclude<PlanKind, 'sim-groups'>, fc.Arbitrary<Pl
   'sim-mixed': fc.oneof({ weight: 9, arbitrary: mixedPlans }, { weight: 1, arbitrary: longPlans }),
   'sim-shaped': shapedPlans,
   'sim-life': lives,
+  'sim-groups': groupPlans,
+  'sim-held': heldPlans,
 }
 
 /** Every fourth cluster was formed by the first version, and comes to its level under the faults. */
 const upgradedEvery = 4
 
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
-  const plan = draw(kind === 'sim-groups' ? groupPlans(seed) : drawings[kind], seed)
+  const drawing = drawings[kind]
+  const plan = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   if (seed % upgradedEvery !== 0) return plan
   return { ...plan, settings: { ...plan.settings, formedAtLevel: firstLevel } }
 }

@@ -1,6 +1,7 @@
 // What is simpler than what in a plan: the tamest world (the first entry of each menu), shorter runs,
 // steps that last a round time, wait for nothing and aim at one node. Values go down short ladders,
 // never one by one: each candidate costs a whole run. Pure. Used by plan-shrink.ts.
+
 import { type FaultRow, faultTable } from './fault-table.ts'
 import type { Plan, PlanSettings, Step, Workload } from './plan.ts'
 import { tameGroup } from './plan-consumers.ts'
@@ -15,6 +16,7 @@ import {
   splitsPerMille,
   usualTiming,
 } from './plan-menu.ts'
+import { tameHeld } from './plan-senders.ts'
 import { type ProvokeSite, provokeSites, sitesOf } from './probe-table.ts'
 import { parseTarget } from './target-grammar.ts'
 
@@ -75,8 +77,14 @@ const inGroups =
     return groups === undefined ? plan : { ...plan, groups }
   }
 
+const inHeld =
+  ([name, value]: readonly [string, number]) =>
+  (plan: Plan): Plan =>
+    plan.held === undefined ? plan : { ...plan, held: { ...plan.held, [name]: value } }
+
 /** Each makes one thing tame; a plan in which it is already stays as it is. */
 export const tamings: readonly ((plan: Plan) => Plan)[] = [
+  ...Object.entries(tameHeld).map(inHeld),
   ({ provoke: _, ...plan }) => plan,
   ...provokeSites.map(without),
   ({ heal: _, ...plan }) => plan,

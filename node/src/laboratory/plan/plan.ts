@@ -2,6 +2,7 @@
 // is JSON so that a failing plan outlives the code that drew it; every fault is total (it does
 // nothing when its target is gone), so any subset of the steps is a plan again. Here are its shape
 // and its check; targets.ts and faults.ts carry it out.
+
 import { firstLevel, latestLevel } from '../../level.ts'
 import { type FaultName, faultTable, isDetail, isFault } from './fault-table.ts'
 import {
@@ -12,6 +13,7 @@ import {
   type PlanGroup,
 } from './plan-consumers.ts'
 import { limitNames, limitRanges, type PlanLimits } from './plan-limits.ts'
+import { heldRanges, type PlanHeld } from './plan-senders.ts'
 import { isProvoked, type Provoked } from './probe-table.ts'
 import { parseTarget, type TargetKind } from './target-grammar.ts'
 
@@ -37,6 +39,8 @@ export interface Plan {
   readonly provoke?: Provoked
   /** Groups that consume the topic; default none. */
   readonly groups?: readonly PlanGroup[]
+  /** Transactions, half messages, delays and idempotency keys; default none. Not beside `groups`. */
+  readonly held?: PlanHeld
   /** The topic's option of that name. */
   readonly unsettled?: 'keep' | 'expire'
 }
@@ -209,6 +213,7 @@ export function parsePlan(value: unknown): Plan {
     ...choiceOf(plan, 'heal', ['all', 'majority', 'bridge']),
     ...provokeOf(plan['provoke']),
     ...groupsOf(plan['groups']),
+    ...heldOf(plan),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
   }
 }
@@ -224,6 +229,13 @@ function groupsOf(value: unknown): Pick<Plan, 'groups'> {
     return { orderBy, ...numbersOf<GroupNumbers>(numbers, name, groupRanges) }
   })
   return { groups }
+}
+
+function heldOf({ held, groups }: Record<string, unknown>): Pick<Plan, 'held'> {
+  if (held === undefined) return {}
+  if (groups !== undefined)
+    throw new Error('plan: held has a group of its own, and cannot stand beside groups')
+  return { held: numbersOf<PlanHeld>(held, 'held', heldRanges) }
 }
 
 /** A field that may be absent. */

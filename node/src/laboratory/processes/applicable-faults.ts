@@ -34,6 +34,7 @@ export function isProcessFault(fault: FaultName): fault is ProcessFault {
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/^power/, 'the power of this machine cannot be cut; npm run chaos -- storage journals writes'],
   [/^transfer/, 'no command hands over what a node leads; stop does so once'],
+  [/-transactions$|^delete-topic$/, 'only simulated runs have transactions'],
   [/-(member|group|settlements|topic)$/, 'only simulated runs have groups and alter their topic'],
   [/^jump-clock$/, 'all nodes share the clock of this machine'],
   [/^(add|remove|replace|move|rebalance)/, 'changes of nodes are in npm run chaos -- membership'],

@@ -1,0 +1,189 @@
+// Judges what one committed entry does to held records: the first decision wins, a commit finds all of its
+// records held and comes with its ack, and nothing is cancelled or checked once it is decided. Writes each
+// change into the account. Called by held-ledger.ts; records that become readable go on to held-releases.ts.
+import { type Chunks, chunksOf, deadlineOf, decodeBatch, joinChunks } from '@quorate/protocol'
+import type { Checks, HeldChange } from '../../partition/held/held-change.ts'
+import { decodeCursorEntry } from '../../partition/parts/cursor-entry.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import { valueMark } from '../history/values.ts'
+import {
+  type Commit,
+  type HeldAccount,
+  type LogAccount,
+  placeOf,
+  type Sent,
+  type Share,
+} from './held-account.ts'
+import { judgeReadable, judgeStored } from './held-releases.ts'
+
+type Change<Kind extends HeldChange['kind']> = HeldChange & { readonly kind: Kind }
+
+const decoder = new TextDecoder()
+const markBytesMax = 32
+
+export class EntryJudge {
+  readonly #account: HeldAccount
+  readonly #log: LogAccount
+  readonly #report: (wrong: string | undefined) => void
+  readonly #commits: Commit[] = []
+
+  constructor(account: HeldAccount, log: LogAccount, report: (wrong: string | undefined) => void) {
+    this.#account = account
+    this.#log = log
+    this.#report = report
+  }
+
+  change(change: HeldChange): void {
+    const log = this.#log
+    if (change.kind === 'records') {
+      // A transaction in one partition is known by these alone.
+      const commit = this.#commits.at(-1)
+      if (commit !== undefined) this.#join(commit, this.#sentIn(change.batch.bytes)[0])
+    }
+    if (change.kind === 'records' || change.kind === 'release') this.readable(change.batch.bytes)
+    else if (change.kind === 'hold') this.#report(this.#hold(change))
+    else if (change.kind === 'decide') this.#report(this.#decide(change))
+    else if (change.kind === 'commit') this.#report(this.#commit(change))
+    else if (change.kind === 'check') this.#report(this.#check(change.id, change.checks))
+    else if (change.kind === 'delay') this.#report(this.#delay(change))
+    else if (change.kind === 'cancel') this.#report(this.#cancel(change.number))
+    else if (change.kind === 'cursor') this.cursor(chunksOf(change.payload))
+    else if (change.kind === 'refuse') log.refusals.add(change.id)
+    else if (change.kind === 'close') log.isClosed = true
+  }
+
+  readable(batch: Chunks): void {
+    const log = this.#log
+    for (const { offset, key, value } of decodeBatch(joinChunks(batch))) {
+      const record = { log, offset, mark: markOf(value), key: decoder.decode(key ?? undefined) }
+      if (log.records.push(record) !== offset + 1)
+        this.#report(`${placeOf(record)} is not the next offset`)
+      const sent = this.#account.sent.get(record.mark)
+      if (sent === undefined) continue
+      const wrong = judgeReadable(this.#account, sent, record)
+      if (wrong !== undefined) this.#report(`${sent.mark} at ${placeOf(record)} ${wrong}`)
+      sent.readable = record
+    }
+  }
+
+  cursor(payload: Chunks): void {
+    const log = this.#log
+    for (const change of decodeCursorEntry(payload)) {
+      if (change.kind === 'start') log.consumedFrom = change.offset
+      const ranges = change.kind === 'progress' ? change.settled : []
+      for (let at = 0; at < ranges.length; at += 2) {
+        for (const record of log.records.slice(ranges[at], ranges[at + 1])) {
+          record.settledIn ??= log.index
+          if (!this.#account.terms.hasOutput(record) || record.output?.index === log.index) continue
+          this.#report(`${placeOf(record)} is settled apart from its output`)
+        }
+      }
+    }
+  }
+
+  /** After its last change. */
+  end(): void {
+    for (const { id, index, others, call } of this.#commits) {
+      if (call === undefined) this.#report(`${id} is committed, and lost altogether`)
+      if (call?.input !== undefined && call.input.settledIn !== index) {
+        this.#report(`${call.name} is committed apart from its ack of ${placeOf(call.input)}`)
+      }
+      for (const { mark, readable, share } of call?.records ?? []) {
+        const isNamed = share?.id === id && others.includes(share.log.key)
+        if (readable || (isNamed && share.log.decisions.get(id)?.commits !== false)) continue
+        this.#report(`${mark} is committed, and lost`)
+      }
+    }
+  }
+
+  #hold({ id, number, owner, batch }: Change<'hold'>): string | undefined {
+    const log = this.#log
+    const records = this.#sentIn(batch.bytes)
+    const { call } = records[0]!
+    const producerGroup = 'producerGroup' in owner ? owner.producerGroup : undefined
+    const fresh = { parts: new Set<number>(), records: [], checks: 0, wasUnanswered: false }
+    const share: Share = log.shares.get(id) ?? { id, log, call, producerGroup, ...fresh }
+    if (log.decisions.has(id) || share.parts.has(number))
+      return `${call.name} is held again in ${log.key}`
+    log.shares.set(id, share)
+    share.parts.add(number)
+    share.records.push(...records)
+    // A call that has begun again may still be held late under its first id.
+    for (const sent of records) if (call.commit === undefined) sent.share = share
+    return undefined
+  }
+
+  #decide({ id, commits }: Change<'decide'>): string | undefined {
+    const { decisions, shares, key, term } = this.#log
+    const [first, call] = [decisions.get(id), shares.get(id)?.call]
+    const name = `${call?.name ?? id} in ${key}`
+    if (first !== undefined)
+      return first.commits === commits ? undefined : `${name} is decided both ways`
+    decisions.set(id, { commits, term })
+    if (call === undefined || call.isOverruled) return undefined
+    const isCommitted = call.kind === 'half' ? call.row === 'commit' : call.commit?.id === id
+    if (commits !== isCommitted)
+      return `${name} is ${commits ? 'released without a commit' : 'committed, and lost'}`
+    return call.kind === 'half' && !call.row
+      ? `${name} is dropped, and nobody has decided`
+      : undefined
+  }
+
+  #commit({ id, others }: Change<'commit'>): string | undefined {
+    const { index, timeMs, refusals, isClosed } = this.#log
+    const commit: Commit = { id, index, others: others.map(shardKey), call: undefined }
+    this.#account.commits.set(id, commit)
+    this.#commits.push(commit)
+    for (const log of this.#account.logs.values()) {
+      const share = log.shares.get(id)
+      if (share === undefined) continue
+      for (const sent of share.records) sent.share = share
+      this.#join(commit, share.records[0])
+    }
+    const isOver = timeMs >= deadlineOf(id) || refusals.has(id) || isClosed
+    return isOver ? `${id} is committed when it counts as aborted` : undefined
+  }
+
+  #join(commit: Commit, sent: Sent | undefined): void {
+    if (sent === undefined || commit.call !== undefined) return
+    const { call } = sent
+    if (call.commit ?? call.input?.output) this.#report(`${call.name} is committed twice`)
+    commit.call = call
+    call.commit = commit
+    if (call.input !== undefined) call.input.output = commit
+  }
+
+  #check(id: string, { count, unanswered }: Checks): string | undefined {
+    const share = this.#log.shares.get(id)
+    if (share === undefined || this.#log.decisions.has(id))
+      return `${id} is checked after its decision`
+    const more = count - share.checks
+    share.checks = count
+    share.wasUnanswered ||= unanswered
+    return more === 0 || more === 1 ? undefined : `${share.call.name} counts ${more} checks at once`
+  }
+
+  #delay({ number, dueMs, batch }: Change<'delay'>): string | undefined {
+    const sent = this.#sentIn(batch.bytes)[0]!
+    const wrong = judgeStored(this.#account, sent.call)
+    sent.call.delayed = { sent, number, dueMs, isCancelled: false }
+    this.#log.delayed.set(number, sent.call.delayed)
+    return wrong && `${sent.mark} ${wrong}`
+  }
+
+  #cancel(number: number): string | undefined {
+    const delayed = this.#log.delayed.get(number)!
+    delayed.isCancelled = true
+    return delayed.sent.readable && `${delayed.sent.mark} is cancelled after its release`
+  }
+
+  #sentIn(batch: Chunks): Sent[] {
+    return [...decodeBatch(joinChunks(batch))].flatMap(
+      ({ value }) => this.#account.sent.get(markOf(value)) ?? [],
+    )
+  }
+}
+
+function markOf(value: Uint8Array | null): string {
+  return valueMark(decoder.decode(value?.subarray(0, markBytesMax)))
+}

@@ -1,0 +1,113 @@
+// Stands beside each node of a plan with held records, and tells their judge (checkers/held-ledger.ts) what the
+// node commits, and which verdicts and checks leave it. Changes nothing.
+import {
+  decodeChecksReply,
+  decodeTransactReply,
+  decodeTransactRequest,
+  headerNames,
+  joinChunks,
+} from '@quorate/protocol'
+import type { ApiReply, ApiRequest } from '../../api.ts'
+import type { Witness } from '../../assembly/node-environment.ts'
+import { isDeleted } from '../../handlers/is-deleted.ts'
+import type { OwnNode } from '../../handlers/own-node.ts'
+import { topicIndexOf } from '../../handlers/topic-ids.ts'
+import { heldLevel } from '../../level.ts'
+import { parseShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import { type HeldTerms, heldMark } from '../checkers/held-account.ts'
+import { HeldLedger } from '../checkers/held-ledger.ts'
+import type { SimulatedCluster } from './cluster.ts'
+
+/** A commit that takes so long leaves a delayed record its 50 ms. */
+const quickCommitMs = 20
+
+export class HeldWitness {
+  readonly ledger: HeldLedger
+  readonly #cluster: SimulatedCluster
+  /** By node: its last process. */
+  readonly #nodes = new Map<string, OwnNode>()
+  /** A node that starts again knows less for a moment. */
+  readonly #gone = new Set<number>()
+
+  constructor(cluster: SimulatedCluster) {
+    const { steps, settings, held, provoke = 'none' } = cluster.plan
+    const { diskMaxMs, latencyMaxMs, inflightMessagesMax, calendarSpeed = 1 } = settings
+    const isQuick = 2 * (diskMaxMs + latencyMaxMs) <= quickCommitMs && inflightMessagesMax > 1
+    const every = held?.outputEvery ?? 0
+    const terms: HeldTerms = {
+      hasRightClocks: calendarSpeed === 1 && !steps.some(({ fault }) => /^\w+-clock$/.test(fault)),
+      isUndisturbed: steps.length === 0 && provoke === 'none' && isQuick,
+      hasOutput: ({ mark, offset }) =>
+        every > 0 && offset % every === 0 && !mark.startsWith(heldMark),
+      isGone: (topicId) => this.#isGone(topicId),
+    }
+    this.#cluster = cluster
+    this.ledger = new HeldLedger(terms, (event, fields) => cluster.trace(`call.${event}`, fields))
+  }
+
+  /** Before that nothing can be held. True of a plan without held records. */
+  get haveLevel(): boolean {
+    for (const { level } of this.#nodes.values()) if (!level.has(heldLevel)) return false
+    return true
+  }
+
+  /** Of the running node whose calendar is last. */
+  get wallMs(): number {
+    const running = [...this.#nodes.values()].filter(({ node }) => this.#cluster.node(node).running)
+    return Math.min(...running.map((ownNode) => ownNode.wallMs()))
+  }
+
+  toClient(topicId: number): number {
+    const [any] = this.#nodes.values()
+    return any!.topicIds.toClient(topicId)
+  }
+
+  /** For one process. */
+  of(node: string): Witness {
+    const terms = new Map<string, number>()
+    return {
+      serving: (ownNode, handler) => {
+        for (const { topicId } of this.ledger.account.logs.values()) this.#isGone(topicId)
+        this.#nodes.set(node, ownNode)
+        return (request) => handler(this.#seenThrough(request, terms))
+      },
+      applied: (shard, entry) => {
+        terms.set(shardKey(shard), entry.term)
+        this.ledger.applied(shard, entry)
+      },
+    }
+  }
+
+  /** `terms`: by shard, of the last entry that the process has applied. */
+  #seenThrough(request: ApiRequest, terms: ReadonlyMap<string, number>): ApiRequest {
+    if (request.verb !== 'transact' && request.verb !== 'checks') return request
+    const respond = (reply: ApiReply): void => {
+      if (reply.headers?.[headerNames.error] === undefined) {
+        if (request.verb === 'transact') this.#transacted(request, reply)
+        else this.#polled(reply, terms)
+      }
+      request.respond(reply)
+    }
+    return { ...request, respond }
+  }
+
+  #transacted(request: ApiRequest, reply: ApiReply): void {
+    const { topicId, partition, operations } = decodeTransactRequest(request.payload)
+    const shard = { topicId: topicIndexOf(topicId), partition }
+    for (const [at, result] of decodeTransactReply(joinChunks(reply.payload)).results.entries()) {
+      if (typeof result === 'string') this.ledger.answered(shard, operations[at]!, result)
+    }
+  }
+
+  #polled(reply: ApiReply, terms: ReadonlyMap<string, number>): void {
+    for (const { shard, id, attempt } of decodeChecksReply(joinChunks(reply.payload))!.checks) {
+      this.ledger.checked(parseShardKey(shard), id, attempt, terms.get(shard) ?? 0)
+    }
+  }
+
+  #isGone(topicId: number): boolean {
+    for (const ownNode of this.#nodes.values())
+      if (isDeleted(ownNode, topicId)) this.#gone.add(topicId)
+    return this.#gone.has(topicId)
+  }
+}

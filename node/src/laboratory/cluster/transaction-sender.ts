@@ -1,0 +1,65 @@
+// The transactions of one simulated process, by the core of the real library: its own, and those of a consumer
+// whose handlers send with their acks. Tells the judge of held records how each call ends.
+import type { Lease } from '@quorate/client/testing'
+import type { HeldProcess } from './held-process.ts'
+import { topicName } from './workload.ts'
+
+const handlerMsMax = 20
+
+export function sendTransaction(process: HeldProcess): void {
+  const { core, host, ledger, plan } = process
+  const call = process.begin({ kind: 'transaction' })
+  const untilMs = host.monotonicMs() + plan.timeoutMs
+  core.transaction(
+    { records: process.recordsOf(call), compression: 'none', untilMs },
+    (error, readable) => {
+      process.end(call, error?.code ?? 'committed')
+      if (error === undefined) ledger.told(call, readable ? 'committed' : 'decided')
+      else ledger.told(call, error.outcome === 'not-applied' ? 'refused' : 'unknown')
+    },
+  )
+  process.mayDie(0)
+}
+
+export function consumeAndSend(process: HeldProcess): void {
+  const { cluster, core, host, ledger } = process
+  const handle = (lease: Lease): void => {
+    const log = ledger.logOf({ topicId: cluster.topic!.id, partition: lease.partition })
+    const input = log.records[lease.offset]!
+    if (!ledger.account.terms.hasOutput(input)) {
+      consumer.settle(lease, { kind: 'ack' })
+      return
+    }
+    const call = process.begin({ kind: 'transaction', input })
+    consumer.settle(lease, { kind: 'ack', records: process.recordsOf(call) }, (isCommitted) => {
+      process.end(call, isCommitted ? 'committed' : 'not confirmed')
+      ledger.told(call, isCommitted ? 'decided' : 'unknown')
+    })
+    process.mayDie(0)
+  }
+  const startAll = (): void => {
+    for (let next = consumer.start(); next !== undefined; next = consumer.start()) {
+      const work = next
+      const returned = (): void => {
+        for (const lease of work.leases) handle(lease)
+        consumer.finish(work)
+        startAll()
+      }
+      host.setTimer(returned, process.below('handler', handlerMsMax))
+    }
+  }
+  const consumer = core.consumer(
+    {
+      ...{ group: 'relay', topic: topicName, from: 'earliest', orderBy: 'key' },
+      ...{ concurrency: 8, batch: 1, timeoutMs: 60_000, isLoop: false, untilEnd: false },
+      retry: { attempts: 'unlimited', backoffMs: [100, 100, 1_000, 3_000] },
+    },
+    {
+      started: startAll,
+      ready: startAll,
+      aborted: () => {},
+      timedOut: () => {},
+      ended: (error) => cluster.alarms.push(`a consumer that sends has ended: ${error?.message}`),
+    },
+  )
+}

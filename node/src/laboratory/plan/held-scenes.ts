@@ -1,0 +1,109 @@
+// What must come together for the rules of held records to matter, and seldom does by chance: each scene
+// changes a drawn plan so that it does. Pure. Used by plan-held.ts.
+import { at, type Scene } from './group-scenes.ts'
+import type { Plan, PlanSettings, Step, Workload } from './plan.ts'
+import { sizes } from './plan-menu.ts'
+import { type PlanHeld, tameHeld } from './plan-senders.ts'
+
+interface Stage {
+  readonly nodes?: Plan['nodes']
+  readonly settings?: Partial<PlanSettings>
+  readonly workload?: Partial<Workload>
+}
+
+function scene(held: Partial<PlanHeld>, steps: readonly Step[], stage: Stage = {}): Scene {
+  return (plan) => ({
+    ...plan,
+    nodes: stage.nodes ?? plan.nodes,
+    settings: { ...plan.settings, ...stage.settings },
+    workload: { ...plan.workload, ...stage.workload },
+    held: { ...tameHeld, ...held },
+    steps: [...plan.steps, ...steps],
+  })
+}
+
+const transactions = { transactionEveryMs: 200 }
+const halves = { halfEveryMs: 200 }
+const everything = { transactionEveryMs: 500, halfEveryMs: 500, delayEveryMs: 400, keyEveryMs: 400 }
+const lasting = { ...everything, delayMs: 9_000, workMs: 8_000 }
+const repeats = at(0, 'repeat-transactions', 6_000)
+const delays = at(0, 'delay-transactions', 6_000)
+/** Homes commit, and cannot tell the others. */
+const untold = (atMs: number, forMs: number): readonly Step[] => [
+  at(atMs, 'cut', forMs, 'node:0/node:1'),
+  { ...at(atMs, 'lose-messages', forMs), detail: 'requests' },
+]
+const alone = (workload: Partial<Workload>): Stage => ({
+  nodes: 1,
+  workload: { replicas: 1, ...workload },
+})
+const retiring: Stage = {
+  settings: sizes.at(-1)!,
+  workload: { valueBytes: 2_000, durationMs: 12_000 },
+}
+
+const lateRequests = scene({ ...transactions, timeoutMs: 400 }, [repeats, delays])
+const twoDecisions = scene({ ...halves, workMs: 300, overrulePerMille: 500 }, [repeats])
+/** Holders ask while the time of the home is still before the deadline. */
+const earlyQuestions = scene({ ...transactions, timeoutMs: 10_000 }, [
+  delays,
+  { ...at(500, 'jump-clock', 5_000, 'leader:1'), detail: '+9700' },
+])
+const lostLeases = scene({ outputEvery: 1 }, [
+  repeats,
+  delays,
+  at(1_000, 'transfer-storm', 400),
+  at(2_000, 'transfer-storm', 400),
+  at(3_000, 'isolate-peers', 1_500, 'leader:1'),
+])
+const deletion = scene({ ...transactions, halfEveryMs: 700, timeoutMs: 400 }, [
+  ...untold(1_000, 4_000),
+  at(2_500, 'delete-topic', 2_000),
+])
+/** The senders are gone when the faults end. */
+const withoutClients = scene({ ...transactions, timeoutMs: 400 }, [
+  ...untold(3_000, 3_000),
+  at(5_700, 'crash-client', 1_000),
+  at(5_700, 'power', 1_000),
+])
+const deadSenders = scene({ ...halves, workMs: 600, diePerMille: 100 }, [
+  at(4_500, 'isolate-peers', 1_500, 'leader:0'),
+])
+/** Without a fault, delays are held to their 50 ms. */
+const punctual = scene({ delayEveryMs: 100, keyEveryMs: 200, delayMs: 1_000 }, [])
+/** A replica comes back to a snapshot that names carried batches, and has to release them. */
+const carried = scene(
+  lasting,
+  [at(500, 'kill', 10_000, 'follower:0:0'), at(11_500, 'transfer-storm', 500)],
+  retiring,
+)
+const moved = scene(
+  { ...lasting, outputEvery: 5 },
+  [at(0, 'add-node', 0), at(5_500, 'remove-node', 0, 'leader:0'), at(9_000, 'power', 300)],
+  retiring,
+)
+/** Copies arrive when the home has forgotten. */
+const forgotten = scene(
+  { transactionEveryMs: 700, timeoutMs: 400 },
+  [repeats],
+  alone({ durationMs: 42_000, everyMs: 2_000 }),
+)
+const unanswered = scene(
+  { ...halves, workMs: 600, diePerMille: 200, orphans: 1 },
+  [],
+  alone({ durationMs: 2_000 }),
+)
+/** Each record is a batch, so a partition holds several of one transaction. */
+const inParts = scene(
+  { transactionEveryMs: 1_500, halfEveryMs: 1_500, valueBytes: 500_000, timeoutMs: 3_000 },
+  [repeats, at(1_530, 'power', 100)],
+  {
+    ...alone({ durationMs: 3_100, partitions: 1 }),
+    settings: { walFileBytes: 8 * 1024 * 1024, splitPerMille: 0 },
+  },
+)
+
+export const scenes: readonly Scene[] = [
+  ...[lateRequests, twoDecisions, earlyQuestions, lostLeases, deletion, withoutClients],
+  ...[deadSenders, punctual, carried, moved, forgotten, unanswered, inParts],
+]
