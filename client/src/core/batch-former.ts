@@ -48,7 +48,8 @@ export function formNext(
     if (lane.inFlight.length === 0) lane.lastError = undefined
   }
   const gathering = lane.takeNext()!
-  if (lane.needsEpochFor(entries.length, environment.limits.lastSequence)) {
+  const hasRested = lane.endsRest(environment.host.wallMs())
+  if (hasRested || lane.needsEpochFor(entries.length, environment.limits.lastSequence)) {
     lane.queue.unshift(gathering)
     // Once nothing is in flight the next epoch starts at 0 again.
     lane.renumbering = lane.inFlight.length === 0

@@ -13,6 +13,9 @@ export interface Numbering {
   nextSequence: number
 }
 
+/** Well below the week after which a partition forgets a silent producer. */
+const restMs = 86_400_000
+
 export class Lane {
   readonly topic: string
   readonly topicId: number
@@ -44,6 +47,8 @@ export class Lane {
   retired = false
   /** Why the last attempt did not succeed: the cause of a missed deadline. */
   lastError: Error | undefined
+  /** By the calendar, which goes on while a machine sleeps. */
+  #usedMs = Number.POSITIVE_INFINITY
 
   constructor(topic: string, topicId: number, partition: number, backoff: Backoff) {
     this.topic = topic
@@ -79,8 +84,8 @@ export class Lane {
     open.entries.push(entry)
     open.sizeBytes += entry.sizeBytes
     if (needsBundle(entry) && open.kind !== 'delayed') {
- open.kind = isDelayed(entry) ? 'delayed' : 'bundle'
-}
+      open.kind = isDelayed(entry) ? 'delayed' : 'bundle'
+    }
   }
 
   /** True when the open gathering is large enough to go beside batches in flight. */
@@ -157,6 +162,16 @@ export class Lane {
     this.fenced = false
     this.renumbering = false
     return lost
+  }
+
+  /**
+   * Before each batch. True after so long a rest that the partition may take only sequence 0: to learn that
+   * from a refusal would, after one lost answer, leave the outcome unknown.
+   */
+  endsRest(wallMs: number): boolean {
+    const hasRested = this.inFlight.length === 0 && wallMs - this.#usedMs >= restMs
+    this.#usedMs = wallMs
+    return hasRested
   }
 
   /** Whether `count` more records would come too near to the end of the sequence numbers. */

@@ -155,7 +155,7 @@ export class ProducerCore {
     this.#deadlineTimer = undefined
     // Taken out first: room that the others leave is not for them any more.
     const waiting = this.#waiting.clear()
-    for (const name of [...this.#topics.keys()]) this.topicFailed(name, error)
+    this.failed(error)
     this.#settle(waiting, error, -1, -1)
     this.cancellations.destroy()
     this.#gone()
@@ -220,14 +220,9 @@ export class ProducerCore {
     const { record } = entry
     const topic = this.#topics.get(record.topic) ?? this.#newTopic(record.topic)
     entry.state = 'queued'
-    if (topic.lanes === undefined) {
-      topic.parked.push(entry)
-      this.#parts.routing.refresh(topic.name, 'produce')
-      return
-    }
     const { maxBatchBytes: most } = this.#settings
-    const lane = topic.laneFor(entry, most)
-    if (lane === undefined && !isNew) {
+    const lane = topic.lanes && topic.laneFor(entry, most)
+    if (topic.lanes === undefined || (lane === undefined && !isNew)) {
       // A topic that was made again may have more partitions than the one that is known.
       topic.parked.push(entry)
       this.#parts.routing.refresh(topic.name, 'produce')
