@@ -20,10 +20,11 @@ import { defaultFile, newReport, type Outcome, tableText, writeReport } from './
 import { simulation } from './simulation.ts'
 import { steady } from './steady.ts'
 import { throughput } from './throughput.ts'
+import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
-                core-messaging, large-state, groups, members, unsettled, many-groups or all
+                transactions, core-messaging, large-state, groups, members, unsettled, many-groups or all
   --seconds N   of each single run (default 5)
   --rounds N    of throughput, latency, large-state, groups and simulation (default 3), and of
                 partitions (default 1)
@@ -65,6 +66,7 @@ async function main(): Promise<number> {
     throughput: () => throughput({ ...options, profile: values.profile }),
     latency: () => latency(options),
     failover,
+    transactions: () => transactions(rounds, seconds),
     partitions: () => manyPartitions(rounds),
     'half-messages': () => halfMessages({ ...options, profile: values.profile }),
     'core-messaging': coreMessaging,

@@ -10,10 +10,12 @@ import { lifeChaos, lifeUsage } from './process/life-chaos.ts'
 import { membershipChaos, membershipUsage } from './process/membership-chaos.ts'
 import { processesChaos, processesUsage } from './process/processes-chaos.ts'
 import { storageChaos, storageUsage } from './process/storage-chaos.ts'
+import { transfersChaos, transfersUsage } from './process/transfers.ts'
 
 const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promise<number>>> = {
   storage: storageChaos,
   membership: membershipChaos,
+  transfers: transfersChaos,
   life: lifeChaos,
   mutants: mutantsChaos,
   'group-model': modelChaos,
@@ -34,6 +36,7 @@ if (run === undefined) {
     const usages = [
       storageUsage,
       membershipUsage,
+      transfersUsage,
       lifeUsage,
       processesUsage,
       mutantsUsage,

@@ -81,6 +81,9 @@ test('the examples do what their first lines say', async () => {
   const stopped = await shows(example('stop'), 'mail to ada@example.org: Hello')
   expect(stopped).toMatchObject({ exitCode: 0, stdout: expect.stringContaining('is sent') })
 
+  await run(`echo '{"id":"o1"`)
+  await shows(example('invoices'), "invoice { order: 'o1', total: 119 }")
+
   const ledger = example('global-order')
   await ledger.printed('waiting for trades')
   await run(`echo '{"account"`)
