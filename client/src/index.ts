@@ -79,3 +79,8 @@ export type {
   TopicOptions,
 } from './topic.ts'
 export { topic, topics } from './topic.ts'
+export type { PostgresPool } from './stores/postgres/postgres-store.ts'
+export { postgresStore } from './stores/postgres/postgres-store.ts'
+export type { SqliteDatabase } from './stores/sqlite/sqlite-store.ts'
+export { sqliteStore } from './stores/sqlite/sqlite-store.ts'
+export type { DatabaseStore, Store, StoreEntry, StoreOptions, StoreResult } from './stores/store.ts'

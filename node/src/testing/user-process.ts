@@ -1,10 +1,11 @@
 // A program of the user on a simulated machine of its own, across its lives. A crash ends a life: its
 // code never hears of anything again, as if the process had been killed; the store stays. The function
 // is run anew by the next life. Whether real IO is tried is watched in real-io-node.ts.
+import { setMaxListeners } from 'node:events'
 import type { Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors/testing'
 import type { Client, Duration } from '@quorate/client'
-import { durationMs } from '@quorate/client/testing'
+import { durationMs, withStoreCaller } from '@quorate/client/testing'
 import type { SimulatedNetwork } from '../simulation/simulated-network.ts'
 import { type ProcessStore, processStore, StoredValues } from './process-store.ts'
 import { simulatedClient } from './simulated-client.ts'
@@ -69,6 +70,8 @@ interface Life {
   readonly host: SimulatedHost
   readonly waits: Waits
   readonly abort: AbortController
+  /** Rolls back what its stores have open, as the end of a real process does. */
+  readonly death: AbortController
   readonly ended: PromiseWithResolvers<void>
 }
 
@@ -127,7 +130,9 @@ export class UserProcess {
       settled: () => this.#settled(),
     })
     const ended = Promise.withResolvers<void>()
-    const life: Life = { host, waits, abort: new AbortController(), ended }
+    const death = new AbortController()
+    setMaxListeners(0, death.signal)
+    const life: Life = { host, waits, abort: new AbortController(), death, ended }
     this.#life = life
     this.#around.note(`${this.name} starts`)
     const context = this.#context(life, network.host(this.name, host))
@@ -141,7 +146,8 @@ export class UserProcess {
         )
       })
     }
-    host.nextTurn(run)
+    const caller = { host: userHost(host, this.#around.touch), random: this.#random }
+    host.nextTurn(() => withStoreCaller({ ...caller, warn: undefined, signal: death.signal }, run))
   }
 
   /** Its code stops where it is. */
@@ -152,6 +158,8 @@ export class UserProcess {
     life.waits.silence()
     life.host.crash()
     this.#around.network.crash(this.name, 'process')
+    life.death.abort()
+    this.#around.touch()
     life.ended.resolve()
   }
 

@@ -1,0 +1,58 @@
+// Whom a store works for: whose clock it waits by, and who may end the wait. A producer passes its own. A
+// store that is called directly has no client, and takes the real clock, or that of the simulated process
+// which calls it.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { QuorateError } from '@quorate/protocol'
+import { abortable } from '../abort.ts'
+import type { Environment } from '../core/environment.ts'
+import { nodeHost, nodeRandom } from '../host-node.ts'
+import { warn } from '../warning-node.ts'
+
+export interface Caller extends Pick<Environment, 'host' | 'random' | 'warn'> {
+  /** Rolls back, unless COMMIT is under way. */
+  readonly signal?: AbortSignal | undefined
+}
+
+const real: Caller = { host: nodeHost(), random: nodeRandom(), warn }
+const simulated = new AsyncLocalStorage<Caller>()
+
+/** Runs a simulated process. Its signal tells of its death, at which no system frees its locks. */
+export function withStoreCaller(caller: Caller, start: () => void): void {
+  simulated.run(caller, start)
+}
+
+export function processCaller(): Caller {
+  return simulated.getStore() ?? real
+}
+
+export function pause({ host, signal }: Caller, ms: number): Promise<void> {
+  return abortable<void>(signal, (resolve) => {
+    const timer = host.setTimer(resolve, ms)
+    return () => host.clearTimer(timer)
+  })
+}
+
+/** What `run` gives, unless the signal comes first. Then nobody hears of it any more. */
+export function unlessAborted<Result>(
+  signal: AbortSignal | undefined,
+  run: () => Result | PromiseLike<Result>,
+): Promise<Result> {
+  return abortable<Result>(signal, (resolve, reject) => {
+    new Promise<Result>((given) => given(run())).then(resolve, reject)
+    return () => {}
+  })
+}
+
+/** The same, and QUORATE_TIMEOUT after `ms`. */
+export function inTime<Result>(
+  { host, signal }: Caller,
+  ms: number,
+  run: () => Result | PromiseLike<Result>,
+): Promise<Result> {
+  let timer: unknown
+  const late = new Promise<never>((_resolve, reject) => {
+    const detail = `the database was silent for ${ms} ms`
+    timer = host.setTimer(() => reject(new QuorateError('QUORATE_TIMEOUT', detail)), ms)
+  })
+  return Promise.race([unlessAborted(signal, run), late]).finally(() => host.clearTimer(timer))
+}

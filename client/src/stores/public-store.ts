@@ -1,0 +1,100 @@
+// Between the three methods that programs know of a store, and what a producer needs of it: the stores of
+// this library are shown as the first, and those of anybody else are made into the second.
+import { createHash } from 'node:crypto'
+import { QuorateError } from '@quorate/protocol'
+import { invalid, shown, text, wholeNumber } from '../arguments.ts'
+import { type Caller, inTime, processCaller, unlessAborted } from './caller.ts'
+import { type CalledStore, keptText, repeating } from './sql-store.ts'
+import type { DatabaseStore, StoreEntry, StoreResult } from './store.ts'
+import { storeLimits } from './store-limits.ts'
+import type { Steps } from './table.ts'
+
+const ownStores = new WeakMap<object, CalledStore<unknown>>()
+
+export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
+  const shownStore: DatabaseStore<Tx> = {
+    once: (entry, work) =>
+      forProcess(async (caller) => {
+        const checked = {
+          key: checkedKey(entry?.key),
+          signature: keptText('signature', entry.signature),
+          waitMs: wholeNumber('waitMs', entry.waitMs),
+        }
+        if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+        store.refuseNested()
+        return repeating(store, caller, () => store.attempt(checked, { work }, caller))
+      }),
+    databaseId: () => forProcess((caller) => store.databaseId(caller)),
+    decide: (key) => forProcess(async (caller) => store.decide(checkedKey(key), caller)),
+  }
+  ownStores.set(shownStore, store)
+  return shownStore
+}
+
+/** A simulated process that is dead hears of nothing. */
+function forProcess<Result>(run: (caller: Caller) => Promise<Result>): Promise<Result> {
+  const caller = processCaller()
+  return run(caller).finally(() => (caller.signal?.aborted ? new Promise(() => {}) : undefined))
+}
+
+function checkedKey(given: unknown): string {
+  const key = keptText('key', text('key', given))
+  if (Buffer.byteLength(key) <= storeLimits.keyBytes) return key
+  throw invalid(`key ${shown(key)} has more than ${storeLimits.keyBytes} bytes`)
+}
+
+/** An id may be any text, and may tell more of a database than a broker should know. */
+export function producerGroupOf(databaseId: unknown): string {
+  const hash = createHash('sha256').update(text('the databaseId of the store', databaseId))
+  return `db:${hash.digest('hex').slice(0, 24)}`
+}
+
+class WorkRepeated extends QuorateError {
+  constructor() {
+    super('QUORATE_TRANSACTION_ABORTED', 'the store has rolled the work back again and again')
+  }
+}
+
+export function calledStore<Tx>(store: DatabaseStore<Tx>): CalledStore<Tx> {
+  const own = ownStores.get(store)
+  if (own !== undefined) return own as CalledStore<Tx>
+  for (const method of ['once', 'databaseId', 'decide'] as const) {
+    if (typeof store[method] === 'function') continue
+    const hint = 'pass postgresStore(pool) or sqliteStore(database)'
+    throw invalid(`producer: store is ${shown(store)} without \`${method}\`: ${hint}`)
+  }
+  return {
+    size: Number.POSITIVE_INFINITY,
+    refuseNested: () => {},
+    databaseId: (caller) => inTime(caller, storeLimits.answerMs, () => store.databaseId()),
+    attempt: (entry, steps, caller) => attemptAt(store, entry, steps, caller),
+    repeats: (error) => error instanceof WorkRepeated,
+    decide: async (key, caller) => {
+      const decision = await inTime(caller, storeLimits.answerMs, () => store.decide(key))
+      if (['commit', 'rollback', 'unknown'].includes(decision)) return decision
+      throw invalid(`the store decided ${shown(decision)}, not 'commit', 'rollback' or 'unknown'`)
+    },
+    forget: async () => {},
+  }
+}
+
+/** A second run under one key would commit what the first one holds: it is refused, and gets a new key. */
+async function attemptAt<Tx>(
+  store: DatabaseStore<Tx>,
+  entry: StoreEntry,
+  steps: Steps<Tx>,
+  { signal }: Caller,
+): Promise<StoreResult> {
+  let runs = 0
+  const work = async (tx: Tx): Promise<string> => {
+    runs += 1
+    if (runs > 1) throw new WorkRepeated()
+    const result = await unlessAborted(signal, () => steps.work(tx))
+    await steps.beforeCommit?.()
+    return result
+  }
+  return unlessAborted(signal, () => store.once(entry, work)).finally(() => {
+    // Whatever the store has made of that error.
+    if (runs > 1) throw new WorkRepeated()
+  })
+}

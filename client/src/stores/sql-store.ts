@@ -1,0 +1,139 @@
+// What the stores for PostgreSQL and SQLite share: who may run when, what is repeated, and what callers may
+// pass. Says no SQL: the tables in postgres/ and sqlite/ do.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Decision } from '@quorate/protocol'
+import { invalid, shown } from '../arguments.ts'
+import { type Caller, pause } from './caller.ts'
+import type { StoreEntry, StoreResult } from './store.ts'
+import { aborted, isConflict } from './store-errors.ts'
+import { storeLimits } from './store-limits.ts'
+import type { Steps, Table } from './table.ts'
+import { Turns } from './turns.ts'
+
+/** A store as a producer needs it. */
+export interface CalledStore<Tx> {
+  /** Transactions that run at once. */
+  readonly size: number
+  /** Throws inside the work of a transaction that a new one would have to wait for. */
+  refuseNested(): void
+  databaseId(caller: Caller): Promise<string>
+  /** Runs the steps at most once. */
+  attempt(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult>
+  /** Whether an attempt that failed so is worth another one. */
+  repeats(error: unknown): boolean
+  decide(key: string, caller: Caller): Promise<Decision>
+  forget(keys: readonly string[], caller: Caller): Promise<void>
+}
+
+export async function repeating<Result>(
+  store: Pick<CalledStore<unknown>, 'repeats'>,
+  caller: Caller,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  for (const longestMs of storeLimits.repeatMs) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!store.repeats(error)) throw error
+    }
+    await pause(caller, caller.random.integer('store/repeat', longestMs))
+  }
+  return attempt()
+}
+
+interface Working {
+  /** Undefined when the work has ended: what it has started may live on. */
+  turns: Turns | undefined
+}
+
+const working = new AsyncLocalStorage<readonly Working[]>()
+const turnsOfPools = new WeakMap<object, Turns>()
+
+export class SqlStore<Tx> implements CalledStore<Tx> {
+  readonly #table: Table<Tx>
+  /** Shared by all stores of the pool. */
+  readonly #turns: Turns
+  /** Keys that run here: a second call waits for them without a connection. */
+  readonly #keys = new Map<string, Turns>()
+  #id: string | undefined
+
+  constructor(table: Table<Tx>, pool: object, size: number) {
+    this.#table = table
+    this.#turns = turnsOfPools.get(pool) ?? new Turns(size)
+    turnsOfPools.set(pool, this.#turns)
+  }
+
+  get size(): number {
+    return this.#turns.size
+  }
+
+  refuseNested(): void {
+    if (!working.getStore()?.some(({ turns }) => turns === this.#turns)) return
+    throw invalid('a transaction inside another of the same pool could wait for ever: use its tx')
+  }
+
+  async databaseId(caller: Caller): Promise<string> {
+    this.#id ??= await this.#ahead(caller, () => this.#table.id(caller))
+    return this.#id
+  }
+
+  async attempt(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult> {
+    const { key, waitMs } = entry
+    const startMs = caller.host.monotonicMs()
+    const ofKey = this.#keys.get(key) ?? new Turns(1)
+    caller.signal?.throwIfAborted()
+    this.#keys.set(key, ofKey)
+    if (!(await ofKey.take(caller, waitMs))) return { state: 'in-progress' }
+    try {
+      const left = { ...entry, waitMs: Math.max(0, startMs + waitMs - caller.host.monotonicMs()) }
+      const work = (tx: Tx): Promise<string> => this.#work(steps, tx)
+      await this.#turns.take(caller)
+      return await this.#table
+        .once(left, { ...steps, work }, caller)
+        .finally(() => this.#turns.give())
+    } finally {
+      ofKey.give()
+      if (ofKey.idle) this.#keys.delete(key)
+    }
+  }
+
+  repeats(error: unknown): boolean {
+    return isConflict(error)
+  }
+
+  async decide(key: string, caller: Caller): Promise<Decision> {
+    if (this.#keys.has(key)) return 'unknown'
+    if (!(await this.#turns.take(caller, storeLimits.decideTurnMs, true))) return 'unknown'
+    const row = await this.#table.fence(key, caller).finally(() => this.#turns.give())
+    if (row === undefined) return 'unknown'
+    return row.result === null ? 'rollback' : 'commit'
+  }
+
+  forget(keys: readonly string[], caller: Caller): Promise<void> {
+    return this.#ahead(caller, () => this.#table.remove(keys, caller))
+  }
+
+  async #work(steps: Steps<Tx>, tx: Tx): Promise<string> {
+    const own: Working = { turns: this.#turns }
+    const outer = working.getStore()?.filter(({ turns }) => turns !== undefined) ?? []
+    try {
+      return keptText('the result', await working.run([...outer, own], () => steps.work(tx)))
+    } finally {
+      own.turns = undefined
+    }
+  }
+
+  /** Before the transactions that wait. */
+  async #ahead<Result>(caller: Caller, run: () => Promise<Result>): Promise<Result> {
+    if (await this.#turns.take(caller, storeLimits.answerMs, true)) {
+      return run().finally(() => this.#turns.give())
+    }
+    throw aborted(`no connection of the store was free for ${storeLimits.answerMs} ms`)
+  }
+}
+
+/** A text that a database gives back as it got it. */
+export function keptText(name: string, value: unknown): string {
+  if (typeof value === 'string' && !/[\0\p{Surrogate}]/u.test(value)) return value
+  throw invalid(`${name} is ${shown(value)}, not a text without NUL and half surrogate pairs`)
+}

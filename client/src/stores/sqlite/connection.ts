@@ -1,0 +1,106 @@
+// The connection of an SQLite store: transactions that have the write lock from their start. SQLite's own
+// way to wait for a lock stops the event loop, so that is switched off and a timer does it.
+import { type Caller, pause } from '../caller.ts'
+import { aborted, codeOf } from '../store-errors.ts'
+import { storeLimits } from '../store-limits.ts'
+
+export interface Statement {
+  get(...values: unknown[]): unknown
+  run(...values: unknown[]): { readonly changes: number | bigint }
+}
+
+/** What is used of a `DatabaseSync`. */
+export interface Database {
+  exec(sql: string): void
+  prepare(sql: string): Statement
+}
+
+const busy = 5
+
+export class Connection {
+  readonly database: Database
+  readonly #statements = new Map<string, Statement>()
+  /** The span in which others had no chance to take the lock. */
+  #lockedFromMs = 0
+  #lockedUntilMs = Number.NEGATIVE_INFINITY
+
+  constructor(database: Database) {
+    this.database = database
+  }
+
+  /** The first row, as the columns' values: the user decides whether rows are objects or arrays. */
+  get<Values extends unknown[]>(sql: string, ...values: unknown[]): Values | undefined {
+    const row = this.#use(sql, (statement) => statement.get(...values))
+    return row ? (Object.values(row) as Values) : undefined
+  }
+
+  /** Gives the number of rows changed. */
+  run(sql: string, ...values: unknown[]): number {
+    return Number(this.#use(sql, (statement) => statement.run(...values)).changes)
+  }
+
+  /** Undefined: the file stayed locked for `waitMs`. */
+  async transaction<Result>(
+    caller: Caller,
+    waitMs: number,
+    run: () => Result | Promise<Result>,
+  ): Promise<Result | undefined> {
+    await this.#leaveToOthers(caller)
+    const begun = await this.#whenFree('pragma busy_timeout = 0; begin immediate', caller, waitMs).catch(
+      (error: unknown) => Promise.reject(caller.signal?.aborted ? error : aborted('SQLite', error)),
+    )
+    if (!begun) return undefined
+    try {
+      const result = await run()
+      if (await this.#whenFree('commit', caller, storeLimits.answerMs)) return result
+      throw aborted('a reader keeps SQLite from committing; with journal_mode = WAL none does')
+    } catch (error) {
+      try {
+        this.database.exec('rollback')
+      } catch {
+        // After some errors SQLite has done it.
+      }
+      throw error
+    } finally {
+      this.#lockedUntilMs = caller.host.monotonicMs()
+    }
+  }
+
+  #use<Result>(sql: string, use: (statement: Statement) => Result): Result {
+    try {
+      const statement = this.#statements.get(sql) ?? this.database.prepare(sql)
+      this.#statements.set(sql, statement)
+      return use(statement)
+    } catch (error) {
+      // It is of no use when the database has been closed and opened again.
+      this.#statements.clear()
+      throw aborted('SQLite', error)
+    }
+  }
+
+  /** Nobody queues for the lock: transactions back to back would starve other processes, and the event loop. */
+  async #leaveToOthers(caller: Caller): Promise<void> {
+    const gapMs = 2 * storeLimits.busyMs
+    const nowMs = caller.host.monotonicMs()
+    if (Math.abs(nowMs - this.#lockedUntilMs) >= gapMs) this.#lockedFromMs = nowMs
+    if (nowMs - this.#lockedFromMs < storeLimits.lockedMs) return
+    await pause(caller, gapMs)
+    this.#lockedFromMs = caller.host.monotonicMs()
+  }
+
+  async #whenFree(sql: string, caller: Caller, waitMs: number): Promise<boolean> {
+    const deadlineMs = caller.host.monotonicMs() + waitMs
+    for (;;) {
+      caller.signal?.throwIfAborted()
+      try {
+        this.database.exec(sql)
+        return true
+      } catch (error) {
+        const number = (error as { errcode?: number }).errcode ?? 0
+        if ((number & 0xff) !== busy && !codeOf(error).startsWith('SQLITE_BUSY')) throw error
+      }
+      if (caller.host.monotonicMs() >= deadlineMs) return false
+      await pause(caller, storeLimits.busyMs)
+    }
+  }
+}

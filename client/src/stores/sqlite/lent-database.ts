@@ -1,0 +1,53 @@
+// The time in which the user's work has the database. It cannot end the transaction; and when SQLite has
+// rolled that back, or the work is over, neither `tx` nor its statements run, as each would commit alone.
+import { QuorateError } from '@quorate/protocol'
+import { unlessAborted } from '../caller.ts'
+import { type Guard, guarded } from '../guarded.ts'
+import { aborted, ended } from '../store-errors.ts'
+import { refusedControl } from '../transaction-control.ts'
+import type { Database } from './connection.ts'
+
+export async function lendDatabase(
+  database: Database,
+  signal: AbortSignal | undefined,
+  work: (tx: Database) => Promise<string>,
+): Promise<string> {
+  let open = true
+  /** Fails the transaction also when the work catches it. */
+  let spoilt: Error | undefined
+  const guard: Guard = (method, given, call) => {
+    if (!open) throw ended()
+    if (method === 'exec' || method === 'prepare') spoilt ??= refusedControl(given[0], 'sqlite')
+    if (spoilt !== undefined) throw spoilt
+    try {
+      const result = call()
+      return method === 'prepare' ? guarded(result as object, guard) : result
+    } catch (error) {
+      if (!isInTransaction(database)) spoilt = aborted('SQLite has rolled back', error)
+      throw error
+    }
+  }
+  database.exec('savepoint quorate_work')
+  const result = await unlessAborted(signal, () => work(guarded(database, guard))).finally(() => {
+    open = false
+  })
+  if (spoilt !== undefined) throw spoilt
+  try {
+    database.exec('release quorate_work')
+  } catch (cause) {
+    if (!String(cause).includes('no such savepoint')) throw aborted('SQLite', cause)
+    const detail = 'the transaction was ended past tx: sqliteStore needs a connection of its own'
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail, { cause, outcome: 'unknown' })
+  }
+  return result
+}
+
+/** Not every driver tells it, but each refuses a second BEGIN. */
+function isInTransaction(database: Database): boolean {
+  try {
+    database.exec('begin; rollback')
+    return false
+  } catch {
+    return true
+  }
+}

@@ -1,0 +1,33 @@
+// What stores say when a transaction fails, and how they read what a driver has thrown.
+import { QuorateError } from '@quorate/protocol'
+import { shown } from '../arguments.ts'
+
+/** Of drivers: an SQLSTATE, or a code of the system. */
+export function codeOf(error: unknown): string {
+  const code = (error as { code?: unknown } | null | undefined)?.code
+  return typeof code === 'string' ? code : ''
+}
+
+export function textOf(error: unknown): string {
+  if (error instanceof QuorateError) return error.detail ?? error.message
+  // Connecting in vain to several addresses gives an error without a message.
+  return error instanceof Error ? error.message || codeOf(error) : shown(error)
+}
+
+/** Nothing was committed. */
+export function aborted(what: string, cause?: unknown): QuorateError {
+  const detail = cause === undefined ? what : `${what}: ${textOf(cause)}`
+  return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail, { cause })
+}
+
+export function ended(): QuorateError {
+  const detail = 'tx was used after its work had ended: is an `await` missing?'
+  return new QuorateError('QUORATE_TRANSACTION_ENDED', detail)
+}
+
+/** A serialisation failure or a deadlock, also inside the error of a query builder. */
+export function isConflict(error: unknown, depth = 0): boolean {
+  if (!(error instanceof Error) || depth > 4) return false
+  if (error instanceof QuorateError && error.code !== 'QUORATE_TRANSACTION_ABORTED') return false
+  return ['40001', '40P01'].includes(codeOf(error)) || isConflict(error.cause, depth + 1)
+}

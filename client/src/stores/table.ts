@@ -1,0 +1,96 @@
+// The table of a store, as sql-store.ts sees it in any database, and when its rows go.
+//
+//   key         the primary key
+//   signature
+//   result      null: the key is rolled back for good
+//   created_at
+//   expires_at  null: time does not remove it
+//
+// The row of a producer's transaction has no expiry, because the broker may ask at any later time, and no
+// row means rollback. The producer removes it when the broker has confirmed.
+import { QuorateError } from '@quorate/protocol'
+import { invalid, shown } from '../arguments.ts'
+import { durationMs } from '../duration.ts'
+import { checkOptions } from '../options.ts'
+import type { Caller } from './caller.ts'
+import type { StoreEntry, StoreOptions, StoreResult } from './store.ts'
+import { textOf } from './store-errors.ts'
+import { storeLimits } from './store-limits.ts'
+
+export const halfKeyPrefix = 'quorate/half/'
+export const columns = 'key, signature, result, created_at, expires_at'
+
+export interface Row {
+  readonly signature: string
+  readonly result: string | null
+}
+
+export interface Steps<Tx> {
+  work(tx: Tx): Promise<string>
+  /** When `tx` has ended, and only COMMIT is left. */
+  readonly beforeCommit?: (() => Promise<void>) | undefined
+}
+
+/** Each call has a turn, and uses one connection at a time. */
+export interface Table<Tx> {
+  id(caller: Caller): Promise<string>
+  once(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult>
+  /** The key's row; if there was none, one without a result is committed. Undefined: it is locked. */
+  fence(key: string, caller: Caller): Promise<Pick<Row, 'result'> | undefined>
+  remove(keys: readonly string[], caller: Caller): Promise<void>
+}
+
+export function keptResult(key: string, { signature, result }: Row, first = false): StoreResult {
+  if (result !== null) return { state: 'done', first, signature, result }
+  throw new QuorateError('QUORATE_ROLLED_BACK', `the database has rolled back ${shown(key)}`)
+}
+
+export function otherTable(name: string, cause: unknown): QuorateError {
+  return invalid(`table ${name} is not that of a store, with ${columns}: ${textOf(cause)}`, cause)
+}
+
+/** Time stamps of PostgreSQL end before durations do. */
+const longestKeepMs = 1000 * 365 * 86_400_000
+
+export class Expiry {
+  readonly #keepMs: number
+  /** Of the last sweep, unless that left old rows. */
+  #sweptMs = Number.NEGATIVE_INFINITY
+
+  constructor(keepMs: number) {
+    this.#keepMs = Math.min(keepMs, longestKeepMs)
+  }
+
+  keepMsOf(key: string): number | null {
+    return key.startsWith(halfKeyPrefix) ? null : this.#keepMs
+  }
+
+  /** Transactions sweep as they come: so a store has no timer, and nothing to close. */
+  beginsSweep({ host }: Caller): boolean {
+    const nowMs = host.monotonicMs()
+    if (Math.abs(nowMs - this.#sweptMs) < Math.min(storeLimits.sweepMs, this.#keepMs)) return false
+    this.#sweptMs = nowMs
+    return true
+  }
+
+  swept(rows: number): void {
+    if (rows >= storeLimits.removedRows) this.#sweptMs = Number.NEGATIVE_INFINITY
+  }
+}
+
+export interface TableSettings {
+  readonly name: string
+  readonly expiry: Expiry
+}
+
+export function tableSettings(call: string, options: StoreOptions, parts: 1 | 2): TableSettings {
+  checkOptions(call, options, { table: true, keep: true })
+  const name = options.table ?? 'quorate_once'
+  const names = typeof name === 'string' ? name.split('.') : ['']
+  if (names.length > parts || !names.every((each) => /^[A-Za-z_]\w{0,62}$/.test(each))) {
+    throw invalid(`${call}: table is ${shown(name)}, not a name of up to 63 letters, digits and _`)
+  }
+  const keepMs = durationMs('keep', options.keep ?? '7d')
+  if (keepMs < 1) throw invalid('keep is 0')
+  return { name, expiry: new Expiry(keepMs) }
+}

@@ -1,0 +1,70 @@
+// Finds statements that begin or end a transaction in the SQL of the user's work, before the database sees
+// them: a COMMIT there would commit rows whose records are not held yet. Reads only as much of SQL as it
+// takes to know where a statement begins. Savepoints are the user's own.
+import type { QuorateError } from '@quorate/protocol'
+import { invalid } from '../arguments.ts'
+
+export type Dialect = 'postgres' | 'sqlite'
+
+const suspicious = /\b(?:begin|start|commit|end|rollback|abort|prepare)\b/i
+const control =
+  /^(?:BEGIN|START|COMMIT|END|ABORT|PREPARE TRANSACTION|ROLLBACK(?!(?: WORK| TRANSACTION)? TO\b))\b/
+
+/** What opens a comment or a quotation, a word, or the end of a statement. */
+const tokens: Readonly<Record<Dialect, RegExp>> = {
+  postgres: /--|\/\*|e?'|"|\$(?:[a-z_\x80-\uffff][\w\x80-\uffff]*)?\$|([\w$\x80-\uffff]+|;)/gi,
+  sqlite: /--|\/\*|['"`[]|([\w$\x80-\uffff]+|;)/g,
+}
+const closings: Readonly<Record<string, string>> = { '--': '\n', '/*': '*/', '[': ']' }
+/** Statements with a body of further statements, which an END closes. */
+const withBody: Readonly<Record<Dialect, RegExp>> = {
+  postgres: /^CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE) .*\bBEGIN ATOMIC (?!END$)/,
+  sqlite: /^CREATE (?:TEMP |TEMPORARY )?TRIGGER /,
+}
+
+export function refusedControl(sql: unknown, dialect: Dialect): QuorateError | undefined {
+  if (typeof sql !== 'string' || !suspicious.test(sql)) return undefined
+  let inBody = false
+  for (const statement of statementsOf(sql, dialect)) {
+    const found = control.exec(statement)?.[0]
+    if (found === undefined) inBody ||= withBody[dialect].test(statement)
+    else if (inBody && found === 'END') inBody = false
+    else return invalid(`${found} is not for the work: return to commit, throw to roll back`)
+  }
+  return undefined
+}
+
+/** The words of each, in capitals. */
+function* statementsOf(sql: string, dialect: Dialect): Generator<string> {
+  const token = new RegExp(tokens[dialect])
+  let words: string[] = []
+  for (let match = token.exec(sql); match !== null; match = token.exec(sql)) {
+    const [opening, word] = match
+    if (word === undefined) token.lastIndex = behind(opening, sql, token.lastIndex, dialect)
+    else if (word !== ';') words.push(word.toUpperCase())
+    else {
+      yield words.join(' ')
+      words = []
+    }
+  }
+  yield words.join(' ')
+}
+
+/** Where a comment or quotation ends. */
+function behind(opening: string, sql: string, from: number, dialect: Dialect): number {
+  const nests = opening === '/*' && dialect === 'postgres'
+  if (!nests && opening.toUpperCase() !== "E'") {
+    const closing = closings[opening] ?? opening
+    const at = sql.indexOf(closing, from)
+    return at < 0 ? sql.length : at + closing.length
+  }
+  const marks = nests ? /\/\*|\*\//g : /\\.|''|'/gs
+  marks.lastIndex = from
+  let depth = 1
+  for (const { 0: mark, index } of sql.matchAll(marks)) {
+    if (mark === '/*') depth += 1
+    else if (mark === '*/' || mark === "'") depth -= 1
+    if (depth === 0) return index + mark.length
+  }
+  return sql.length
+}

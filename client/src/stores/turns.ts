@@ -1,0 +1,69 @@
+// Lets so many run at once, and the others wait in their order. Knows nothing of what they run.
+import { QuorateError } from '@quorate/protocol'
+import { abortable } from '../abort.ts'
+import type { Caller } from './caller.ts'
+import { storeLimits } from './store-limits.ts'
+
+export class Turns {
+  #size: number
+  #taken = 0
+  /** Invariant: both are empty while a turn is free. */
+  readonly #urgent = new Set<() => void>()
+  readonly #waiting = new Set<() => void>()
+
+  constructor(size: number) {
+    this.#size = size
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  get idle(): boolean {
+    return this.#taken === 0
+  }
+
+  resize(size: number): void {
+    this.#size = size
+    this.#handOut()
+  }
+
+  /** False: none was free within `waitMs`. After true, `give` has to follow. */
+  take({ host, signal }: Caller, waitMs?: number, urgent = false): Promise<boolean> {
+    return abortable<boolean>(signal, (resolve, reject) => {
+      const line = urgent ? this.#urgent : this.#waiting
+      let timer: unknown
+      const leave = (): void => {
+        line.delete(grant)
+        if (timer !== undefined) host.clearTimer(timer)
+      }
+      const end = (granted: boolean): void => {
+        leave()
+        if (granted) this.#taken += 1
+        resolve(granted)
+      }
+      const grant = (): void => end(true)
+      if (this.#taken < this.#size) grant()
+      else if (line.size >= storeLimits.waiting) {
+        reject(new QuorateError('QUORATE_OVERLOADED', `${line.size} transactions wait for a store`))
+      } else {
+        line.add(grant)
+        if (waitMs !== undefined) timer = host.setTimer(() => end(false), waitMs)
+      }
+      return leave
+    })
+  }
+
+  give(): void {
+    this.#taken -= 1
+    this.#handOut()
+  }
+
+  #handOut(): void {
+    while (this.#taken < this.#size) {
+      const [grant] = this.#urgent.size > 0 ? this.#urgent : this.#waiting
+      if (grant === undefined) return
+      grant()
+    }
+  }
+}
