@@ -3,6 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { QuorateError } from '@quorate/protocol'
 import { Admin } from './admin.ts'
+import { isGiven } from './arguments.ts'
 import { consumeSettings, groupStreamSettings, namesGroup } from './check-group-options.ts'
 import { type Consumer, type Handler, HandlerRunner } from './consumer.ts'
 import type { ConsumerLife } from './consumer-life.ts'
@@ -15,6 +16,11 @@ import { GroupStream, type MessageStream } from './message-stream.ts'
 import { endingSignal } from './options.ts'
 import type { ProducerOptions } from './producer.ts'
 import { Producer, producerSettings } from './producer.ts'
+import {
+  type DatabaseProducer,
+  DatabaseTransactions,
+} from './stores/producer/database-transactions.ts'
+import type { DatabaseStore } from './stores/store.ts'
 import type { StreamOptions } from './stream.ts'
 import { RecordStream, readerSettings } from './stream.ts'
 import type { Topic } from './topic.ts'
@@ -38,13 +44,23 @@ export class Client implements AsyncDisposable {
     this.admin = new Admin(core)
   }
 
+  /** A producer whose transactions include your database. Keep it open: it answers for them too. */
+  producer<Tx>(
+    options: ProducerOptions & { readonly store: DatabaseStore<Tx> },
+  ): DatabaseProducer<Tx>
   /** Cheap, but not free: keep one for as long as records are sent. */
-  producer(options: ProducerOptions = {}): Producer {
+  producer(options?: ProducerOptions): Producer
+  producer(options: ProducerOptions & { readonly store?: DatabaseStore<unknown> } = {}): Producer {
     this.#checkOpen()
     const { host } = this.#core.environment
-    const core = this.#core.producer(producerSettings(options))
+    const settings = producerSettings(options)
+    const transactions = isGiven(options.store)
+      ? new DatabaseTransactions(this.#core, options.store, settings.compression)
+      : undefined
+    const core = this.#core.producer(settings)
     const now = () => host.wallMs()
-    const producer = new Producer(core, now, (ended) => this.#producers.delete(ended))
+    const gone = (ended: Producer) => this.#producers.delete(ended)
+    const producer = new Producer(core, now, gone, transactions)
     this.#producers.add(producer)
     return producer
   }

@@ -57,12 +57,14 @@ export interface ProducerOptions {
   readonly maxBufferedBytes?: number
 }
 
+/** With a store they are stores/producer/database-transactions.ts. */
+type Transactions = Pick<ProducerTransactions, 'run' | 'flush' | 'close' | 'destroy'>
 type Validation = StandardSchemaV1.Result<unknown>
 
 /** Always idempotent: a record is stored once, however often its batch has to be sent. */
 export class Producer implements AsyncDisposable {
   readonly #core: ProducerCore
-  readonly #transactions: ProducerTransactions
+  readonly #transactions: Transactions
   readonly #now: () => number
   readonly #gone: (producer: Producer) => void
   /** Present while an asynchronous schema checks a value: later sends wait, order is kept. */
@@ -71,9 +73,15 @@ export class Producer implements AsyncDisposable {
   /** The topic of the last send, so that its name is not checked again. */
   #checked: Topic<never, unknown> | undefined
 
-  constructor(core: ProducerCore, now: () => number, gone: (producer: Producer) => void) {
+  constructor(
+    core: ProducerCore,
+    now: () => number,
+    gone: (producer: Producer) => void,
+    transactions?: Transactions,
+  ) {
     this.#core = core
-    this.#transactions = new ProducerTransactions(core.transactions, () => this.#admission)
+    this.#transactions =
+      transactions ?? new ProducerTransactions(core.transactions, () => this.#admission)
     this.#now = now
     this.#gone = gone
   }
@@ -198,13 +206,14 @@ function schemaError(topic: string, issues: readonly StandardSchemaV1.Issue[]): 
 }
 
 const compressions: readonly string[] = ['none', 'gzip', 'zstd']
-const known: KnownOptions<ProducerOptions> = {
+const known: KnownOptions<ProducerOptions & { store: unknown }> = {
   linger: true,
   deliveryTimeout: true,
   bufferTimeout: true,
   compression: true,
   maxBatchBytes: true,
   maxBufferedBytes: true,
+  store: true,
 }
 
 /** Options with their defaults, checked. */

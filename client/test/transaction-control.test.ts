@@ -15,7 +15,13 @@ const harmless = [
 
 test.each(harmless)('%s: %j ends no transaction, and hides nothing that does', (dialect, sql) => {
   expect(refusedControl(sql, dialect)).toBeUndefined()
-  for (const control of ['Commit', 'end', 'abort', 'rollback and chain', `prepare transaction 'a'`]) {
+  for (const control of [
+    'Commit',
+    'end',
+    'abort',
+    'rollback and chain',
+    `prepare transaction 'a'`,
+  ]) {
     expect(refusedControl(`${sql}; ${control}`, dialect)?.code).toBe('QUORATE_INVALID_ARGUMENT')
   }
 })

@@ -37,6 +37,8 @@ export const storeLimits = {
   forgetMs: 250,
   /** Such rows that wait for the database; further ones stay in the table. */
   forgottenRows: 100_000,
+  /** Tries in a row that fail to remove them: a process warning. */
+  forgetFailures: 30,
   /** Before a database that has failed is asked again for its id, or to remove rows. */
   againMs: 1_000,
 } as const

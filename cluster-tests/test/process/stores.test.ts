@@ -12,7 +12,10 @@ import { statementProxy } from '../support/statement-proxy.ts'
 const entry = (key: string, waitMs = 10_000) => ({ key, signature: `of ${key}`, waitMs })
 const nothing = async () => ''
 const refused = (promise: Promise<unknown>, code: string, text = '') =>
-  expect(promise).rejects.toMatchObject({ code: `QUORATE_${code}`, message: expect.stringContaining(text) })
+  expect(promise).rejects.toMatchObject({
+    code: `QUORATE_${code}`,
+    message: expect.stringContaining(text),
+  })
 
 /** A transaction that runs until it is told to end. */
 async function begun<Tx>(store: DatabaseStore<Tx>, key: string) {
@@ -57,7 +60,9 @@ function rulesOfOnce<Tx>({ open, run, column }: Kind<Tx>): void {
 
   test('of many calls with one key, from several connections, one works and all get its result', async () => {
     const stores = [open(), open(), open()]
-    const all = await Promise.all([...stores, ...stores].map((each) => each.once(entry('a'), insert)))
+    const all = await Promise.all(
+      [...stores, ...stores].map((each) => each.once(entry('a'), insert)),
+    )
     const kept = { state: 'done', signature: 'of a', result: `it's ü` }
     expect(all).toMatchObject(Array(6).fill(kept))
     expect(all.filter((each) => 'first' in each && each.first)).toHaveLength(1)
@@ -67,7 +72,9 @@ function rulesOfOnce<Tx>({ open, run, column }: Kind<Tx>): void {
 
   test('work that throws is rolled back and frees its key', async () => {
     const [store, error] = [open(), new Error('no stock')]
-    await expect(store.once(entry('a'), (tx) => insert(tx).then(() => Promise.reject(error)))).rejects.toBe(error)
+    await expect(
+      store.once(entry('a'), (tx) => insert(tx).then(() => Promise.reject(error))),
+    ).rejects.toBe(error)
     expect(await store.once(entry('a'), insert)).toMatchObject({ first: true })
   })
 
@@ -139,7 +146,9 @@ function rulesOfTable<Tx>({ open, column }: Kind<Tx>): void {
   })
 
   test('the id is that of database and table, for whoever asks', async () => {
-    const ids = await Promise.all([open(), open(), open({ table: 'other' })].map((each) => each.databaseId()))
+    const ids = await Promise.all(
+      [open(), open(), open({ table: 'other' })].map((each) => each.databaseId()),
+    )
     expect(ids.map((id) => id === ids[0])).toEqual([true, true, false])
   })
 
@@ -152,7 +161,11 @@ function rulesOfTable<Tx>({ open, column }: Kind<Tx>): void {
     for (const key of ['', 'a\0', '\ud800', 'ü'.repeat(513)]) {
       await refused(store.once(entry(key), nothing), 'INVALID_ARGUMENT', 'key')
     }
-    await refused(store.once(entry('a'), async () => 7 as never), 'INVALID_ARGUMENT', 'result is 7')
+    await refused(
+      store.once(entry('a'), async () => 7 as never),
+      'INVALID_ARGUMENT',
+      'result is 7',
+    )
   })
 }
 
@@ -197,7 +210,12 @@ describe('sqliteStore', () => {
     const busy = kind.open()
     const running = await begun(busy, 'first')
     let result: unknown
-    void kind.open().once(entry('other'), nothing).then((given) => { result = given })
+    void kind
+      .open()
+      .once(entry('other'), nothing)
+      .then((given) => {
+        result = given
+      })
     running.resolve('')
     const untilMs = performance.now() + 10_000
     while (!result && performance.now() < untilMs) await busy.once(entry('first'), nothing)
@@ -265,12 +283,19 @@ describe.runIf(hasPostgres('postgresStore'))('postgresStore', () => {
     const store = kind.open()
     const forgotten = async (tx: PoolClient) => String(tx.query('select 1 / 0'))
     await refused(store.once(entry('a'), forgotten), 'TRANSACTION_ABORTED', 'select 1 / 0')
-    const called = (tx: PoolClient) => new Promise((done) => tx.query('select 1 / 0', done)).then(nothing)
-    await refused(store.once(entry('quorate/half/1'), called), 'TRANSACTION_ABORTED', 'COMMIT with ROLLBACK')
+    const called = (tx: PoolClient) =>
+      new Promise((done) => tx.query('select 1 / 0', done)).then(nothing)
+    await refused(
+      store.once(entry('quorate/half/1'), called),
+      'TRANSACTION_ABORTED',
+      'COMMIT with ROLLBACK',
+    )
   })
 
   test('case 26: serializable work runs again when it conflicts, and only then', async () => {
-    const store = postgresStore(server.pool({ options: '-c default_transaction_isolation=serializable' }))
+    const store = postgresStore(
+      server.pool({ options: '-c default_transaction_isolation=serializable' }),
+    )
     await admin.query('insert into things values (0)')
     const raise = 'update things set id = id + 1'
     const work = (conflicts: number) =>
@@ -294,7 +319,9 @@ describe.runIf(hasPostgres('postgresStore'))('postgresStore', () => {
         (select count(*) from pg_prepared_statements)) as seen`)
       return rows[0].seen
     }
-    expect(await postgresStore(pool).once(entry('a'), look)).toMatchObject({ result: '7s 25s on 0' })
+    expect(await postgresStore(pool).once(entry('a'), look)).toMatchObject({
+      result: '7s 25s on 0',
+    })
     expect(await look(pool)).toBe('7s 0 off 0')
   })
 
@@ -330,7 +357,9 @@ describe.runIf(hasPostgres('postgresStore'))('postgresStore', () => {
     const proxy = await statementProxy(server.port)
     const pool = server.pool({ port: proxy.port })
     proxy.next = { statement: 'rollback', lost: 'request', after: 'silent' }
-    const { result, fire } = byHand(() => postgresStore(pool).once(entry('a'), () => Promise.reject(new Error('no stock'))))
+    const { result, fire } = byHand(() =>
+      postgresStore(pool).once(entry('a'), () => Promise.reject(new Error('no stock'))),
+    )
     await waitUntil('ROLLBACK is lost', () => proxy.next === undefined)
     fire(10_000)
     await expect(result).rejects.toThrow('no stock')

@@ -28,7 +28,10 @@ export function postgresStore<PoolClient>(
     const given = typeof pool === 'string' ? 'a text' : shown(pool)
     throw invalid(`postgresStore: pool is ${given}, not a Pool of pg`)
   }
-  const table = new PostgresTable(pool as unknown as Pool, tableSettings('postgresStore', options, 2))
+  const table = new PostgresTable(
+    pool as unknown as Pool,
+    tableSettings('postgresStore', options, 2),
+  )
   const told = Number((pool as { options?: { max?: unknown } }).options?.max)
   const size = Math.max(1, (told || storeLimits.poolConnections) - storeLimits.freeConnections)
   return publicStore(new SqlStore(table, pool, size)) as DatabaseStore<PoolClient>

@@ -5,7 +5,14 @@ import type { Caller } from '../caller.ts'
 import type { StoreEntry, StoreResult } from '../store.ts'
 import { aborted, codeOf, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
-import { columns, keptResult, type Row, type Steps, type Table, type TableSettings } from '../table.ts'
+import {
+  columns,
+  keptResult,
+  type Row,
+  type Steps,
+  type Table,
+  type TableSettings,
+} from '../table.ts'
 import { type Connection, type Pool, type PoolClient, withConnection } from './connection.ts'
 import { type FoundTable, findTable } from './find-table.ts'
 import { beginHeartbeat, LentClient } from './lent-client.ts'
@@ -118,12 +125,15 @@ export class PostgresTable implements Table<PoolClient> {
     const waitMs = entry?.waitMs ?? storeLimits.decideLockMs
     const lockMs = Math.min(Math.max(waitMs, storeLimits.shortestLockMs), longestLockMs)
     const usualLock = await connection.begin(lockMs, entry ? 'default' : 'read committed')
-    const row = entry ? [entry.signature, '', this.#settings.expiry.keepMsOf(key)] : ['', null, null]
+    const row = entry
+      ? [entry.signature, '', this.#settings.expiry.keepMsOf(key)]
+      : ['', null, null]
     const insert = `insert into ${name} (${columns}) values ${values} on conflict (key) do nothing
       returning ${given}, set_config('lock_timeout', $5, true)`
     const select = `select ${given} from ${name} where key = $1`
     const claim = async (): Promise<ClaimedRow | undefined> => {
-      const [own] = (await connection.query<ClaimedRow>(insert, [key, ...row, usualLock], lockMs)).rows
+      const [own] = (await connection.query<ClaimedRow>(insert, [key, ...row, usualLock], lockMs))
+        .rows
       const found = own ?? (await connection.query<ClaimedRow>(select, [key])).rows[0]
       return found && { ...found, isOwn: own !== undefined }
     }

@@ -46,8 +46,12 @@ export class Connection {
     run: () => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     await this.#leaveToOthers(caller)
-    const begun = await this.#whenFree('pragma busy_timeout = 0; begin immediate', caller, waitMs).catch(
-      (error: unknown) => Promise.reject(caller.signal?.aborted ? error : aborted('SQLite', error)),
+    const begun = await this.#whenFree(
+      'pragma busy_timeout = 0; begin immediate',
+      caller,
+      waitMs,
+    ).catch((error: unknown) =>
+      Promise.reject(caller.signal?.aborted ? error : aborted('SQLite', error)),
     )
     if (!begun) return undefined
     try {

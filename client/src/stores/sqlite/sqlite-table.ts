@@ -5,7 +5,16 @@ import type { Caller } from '../caller.ts'
 import type { StoreEntry, StoreResult } from '../store.ts'
 import { aborted } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
-import { columns, type Expiry, keptResult, otherTable, type Row, type Steps, type Table, type TableSettings } from '../table.ts'
+import {
+  columns,
+  type Expiry,
+  keptResult,
+  otherTable,
+  type Row,
+  type Steps,
+  type Table,
+  type TableSettings,
+} from '../table.ts'
 import { Connection, type Database } from './connection.ts'
 import { lendDatabase } from './lent-database.ts'
 

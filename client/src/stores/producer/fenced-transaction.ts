@@ -1,0 +1,138 @@
+// One run of a transaction over database and broker: row, work, hold, COMMIT, release. Before the hold has
+// succeeded nothing can commit, so any error is a rollback. After it only the row says how it ended, here
+// as for a check. Each run has a key of its own, so no later run commits what an earlier one has held.
+import { type Compression, QuorateError } from '@quorate/protocol'
+import { abortable } from '../../abort.ts'
+import { Collector, type TransactionalSend } from '../../collector.ts'
+import type { Half } from '../../core/half/half.ts'
+import type { TransactionRecord } from '../../core/transact/shares.ts'
+import { type Caller, unlessAborted } from '../caller.ts'
+import type { CalledStore } from '../sql-store.ts'
+import { aborted, ended, textOf } from '../store-errors.ts'
+import { halfKeyPrefix } from '../table.ts'
+import type { HoldGate } from './hold-gate.ts'
+import type { SpentRows } from './spent-rows.ts'
+
+/** What the transactions of a producer share. */
+export interface FenceParts<Tx> {
+  readonly store: CalledStore<Tx>
+  readonly gate: HoldGate
+  readonly spent: SpentRows
+  readonly compression: Compression
+}
+
+export interface FencedCall<Tx> {
+  readonly work: (send: TransactionalSend, tx: Tx) => unknown
+  readonly caller: Caller
+  readonly timeoutMs: number
+  /** Gets the user's code, to see that it ends. */
+  watch(running: Promise<void>): Promise<void>
+}
+
+export class FencedTransaction<Tx> {
+  readonly #parts: FenceParts<Tx>
+  readonly #call: FencedCall<Tx>
+  readonly #half: Half
+  readonly #key: string
+  readonly #collector: Collector
+  /** Invariant: the store may commit only in `held`, and `rolled-back` never becomes that. */
+  #state: 'working' | 'held' | 'rolled-back' = 'working'
+  #records: readonly TransactionRecord[] = []
+  #result: unknown
+  #endHold: ((error: unknown) => void) | undefined
+
+  constructor(parts: FenceParts<Tx>, call: FencedCall<Tx>, half: Half) {
+    this.#parts = parts
+    this.#call = call
+    this.#half = half
+    this.#key = halfKeyPrefix + half.key
+    this.#collector = new Collector(call.caller.host)
+  }
+
+  async run(): Promise<unknown> {
+    const { caller, timeoutMs } = this.#call
+    try {
+      await this.#parts.gate.through(caller, timeoutMs, () => this.#commit())
+    } catch (error) {
+      this.#collector.close('it had failed')
+      if (this.#state === 'held') await this.#findOut(error)
+      else throw this.#rollBack(error)
+    }
+    await this.#release()
+    return this.#result
+  }
+
+  async #commit(): Promise<void> {
+    const { caller, timeoutMs, watch } = this.#call
+    const entry = { key: this.#key, signature: '', waitMs: timeoutMs }
+    const steps = {
+      work: (tx: Tx) => watch(this.#work(tx)).then(() => ''),
+      beforeCommit: () => this.#hold(),
+    }
+    const end = await this.#parts.store.attempt(entry, steps, caller)
+    if (end?.state === 'in-progress') throw aborted(`the database was locked for ${timeoutMs} ms`)
+    if (end?.first !== true || this.#state !== 'held')
+      throw aborted('the store has not done the work')
+  }
+
+  async #work(tx: Tx): Promise<void> {
+    if (this.#state !== 'working') throw ended()
+    this.#result = await this.#call.work(this.#collector.send, tx)
+    this.#records = await this.#collector.end()
+  }
+
+  async #hold(): Promise<void> {
+    const { caller, timeoutMs } = this.#call
+    const { gate, compression } = this.#parts
+    if (this.#state === 'working' && this.#records.length > 0) {
+      const hold = abortable<void>(caller.signal, (resolve, reject) => {
+        this.#endHold = reject
+        this.#half.hold(this.#records, { timeoutMs, ordered: true, compression }, (error) =>
+          error === undefined ? resolve() : reject(error),
+        )
+        return () => {}
+      })
+      await gate.watch(hold)
+    }
+    if (this.#state !== 'working') throw ended()
+    this.#state = 'held'
+  }
+
+  /** Returns when it is committed in spite of the error. */
+  async #findOut(error: unknown): Promise<void> {
+    const { store, spent } = this.#parts
+    const decision = await store.decide(this.#key, this.#call.caller).catch(() => 'unknown')
+    if (decision === 'commit') return
+    if (decision === 'unknown') {
+      this.#half.leave()
+      const detail = `${this.#half.id || this.#key}: ${textOf(error)}`
+      throw new QuorateError('QUORATE_UNDECIDED', detail, { cause: error })
+    }
+    // The stores that remove rows have the key locked from before the hold: no COMMIT can come late.
+    spent.add(this.#key)
+    const wasUnsure = error instanceof QuorateError && error.outcome === 'unknown'
+    throw this.#rollBack(wasUnsure ? aborted('the database has not committed', error) : error)
+  }
+
+  #rollBack(error: unknown): unknown {
+    this.#state = 'rolled-back'
+    this.#endHold?.(error)
+    this.#half.rollback()
+    return error
+  }
+
+  /** A broker that is silent, or a signal, is no error here: it would invite the program to do it again. */
+  async #release(): Promise<void> {
+    const told = new Promise<QuorateError | undefined>((resolve) => {
+      this.#half.commit(
+        (_outcome, error) => resolve(error),
+        () => this.#parts.spent.add(this.#key),
+      )
+    })
+    const error = await unlessAborted(this.#call.caller.signal, () => told).catch(() => undefined)
+    // Decided so long ago that it is forgotten: by a check, which has found the row.
+    if (error === undefined || error.code === 'QUORATE_UNKNOWN_OUTCOME') return
+    const detail = `${error.detail}, but the database has committed`
+    throw new QuorateError(error.code, detail, { outcome: 'unknown' })
+  }
+}

@@ -1,0 +1,79 @@
+// Where the transactions of a producer wait before they take a connection. A transaction keeps its
+// connection and its locks while the broker holds its records: without the gate, a broker that is away
+// would take the database with it.
+import type { Host, TimerHandle } from '@quorate/actors'
+import { QuorateError } from '@quorate/protocol'
+import type { Caller } from '../caller.ts'
+import { storeLimits } from '../store-limits.ts'
+import { Turns } from '../turns.ts'
+
+export class HoldGate {
+  readonly #host: Host
+  /** That of the store, so that nobody waits behind the gate. */
+  readonly #size: number
+  readonly #turns: Turns
+  #lateHolds = 0
+  /** Runs after a late hold has failed: one transaction is enough to find out whether the next does. */
+  #doubt: TimerHandle | undefined
+  #isClosed = false
+
+  constructor(host: Host, size: number) {
+    this.#host = host
+    this.#size = size
+    this.#turns = new Turns(size)
+  }
+
+  async through<Result>(
+    caller: Caller,
+    waitMs: number,
+    run: () => Promise<Result>,
+  ): Promise<Result> {
+    if (await this.#turns.take(caller, waitMs)) return run().finally(() => this.#turns.give())
+    const why =
+      this.#lateHolds > 0 || this.#doubt !== undefined
+        ? 'the cluster does not answer earlier ones'
+        : `earlier ones use all connections of the store (${this.#size})`
+    const detail = `the transaction could not begin within ${waitMs} ms: ${why}`
+    throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
+  }
+
+  async watch(hold: Promise<void>): Promise<void> {
+    let isLate = false
+    const timer = this.#host.setTimer(() => {
+      isLate = true
+      this.#lateHolds += 1
+      this.#adjust()
+    }, storeLimits.lateHoldMs)
+    try {
+      await hold
+      this.#setDoubt(false)
+    } catch (error) {
+      if (isLate) this.#setDoubt(true)
+      throw error
+    } finally {
+      this.#host.clearTimer(timer)
+      if (isLate) this.#lateHolds -= 1
+      this.#adjust()
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#setDoubt(false)
+  }
+
+  #setDoubt(doubts: boolean): void {
+    if (this.#doubt !== undefined) this.#host.clearTimer(this.#doubt)
+    this.#doubt = undefined
+    if (!doubts || this.#isClosed) return
+    this.#doubt = this.#host.setTimer(() => {
+      this.#doubt = undefined
+      this.#adjust()
+    }, storeLimits.doubtMs)
+  }
+
+  #adjust(): void {
+    const open = this.#doubt === undefined ? this.#size : 1
+    this.#turns.resize(this.#lateHolds > 0 ? 0 : open)
+  }
+}

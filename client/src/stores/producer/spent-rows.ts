@@ -1,0 +1,65 @@
+// Removes the rows of transactions that the broker will not ask about any more, many with one statement.
+// A row that stays does no harm, so nothing here fails a call.
+import { type Caller, pause } from '../caller.ts'
+import type { CalledStore } from '../sql-store.ts'
+import { textOf } from '../store-errors.ts'
+import { storeLimits } from '../store-limits.ts'
+
+export class SpentRows {
+  readonly #store: Pick<CalledStore<unknown>, 'forget'>
+  readonly #caller: Caller
+  readonly #keys: string[] = []
+  #flushing: Promise<void> | undefined
+  #isGathering = false
+  #failures = 0
+
+  constructor(store: Pick<CalledStore<unknown>, 'forget'>, caller: Caller) {
+    this.#store = store
+    this.#caller = caller
+  }
+
+  add(key: string): void {
+    if (this.#keys.length < storeLimits.forgottenRows) this.#keys.push(key)
+    // It rejects when the producer ends.
+    if (!this.#isGathering) this.#gather().catch(() => {})
+  }
+
+  /** A last try. */
+  async close(): Promise<void> {
+    await this.#flushing
+    await this.#flush()
+  }
+
+  #flush(): Promise<void> {
+    this.#flushing ??= this.#remove().finally(() => {
+      this.#flushing = undefined
+    })
+    return this.#flushing
+  }
+
+  async #gather(): Promise<void> {
+    this.#isGathering = true
+    while (this.#keys.length > 0) {
+      await pause(this.#caller, this.#failures > 0 ? storeLimits.againMs : storeLimits.forgetMs)
+      await this.#flush()
+    }
+    this.#isGathering = false
+  }
+
+  async #remove(): Promise<void> {
+    try {
+      // What comes meanwhile gathers for the next time.
+      for (let left = this.#keys.length; left > 0; left -= storeLimits.removedRows) {
+        const keys = this.#keys.slice(0, storeLimits.removedRows)
+        await this.#store.forget(keys, this.#caller)
+        this.#keys.splice(0, keys.length)
+      }
+      this.#failures = 0
+    } catch (error) {
+      this.#failures += 1
+      if (this.#failures !== storeLimits.forgetFailures) return
+      const text = `rows of finished transactions are still in the store's table: ${textOf(error)}`
+      this.#caller.warn?.('QUORATE_TRANSACTION_ABORTED', text)
+    }
+  }
+}
