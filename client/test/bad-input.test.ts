@@ -100,6 +100,16 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: [['pattern', 'digits text']],
     options: { schema: 'null', codec: 'null' },
   },
+  postgresStore: {
+    run: method(() => library, 'postgresStore', [{ connect() {} }]),
+    arguments: [['pool', '']],
+    options: { table: 'text null', keep: 'number fraction null' },
+  },
+  sqliteStore: {
+    run: method(() => library, 'sqliteStore', [{ exec() {}, prepare() {} }]),
+    arguments: [['database', '']],
+    options: { table: 'text null', keep: 'number fraction null' },
+  },
   'Client.producer': {
     run: method(({ client }) => client, 'producer'),
     options: {
@@ -108,6 +118,7 @@ const calls: Readonly<Record<string, Call>> = {
       bufferTimeout: durations,
       compression: 'null',
       maxBatchBytes: 'null',
+      store: 'null',
       maxBufferedBytes: 'null',
     },
   },

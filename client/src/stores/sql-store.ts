@@ -1,11 +1,11 @@
-// What the stores for PostgreSQL and SQLite share: who may run when, what is repeated, and what callers may
-// pass. Says no SQL: the tables in postgres/ and sqlite/ do.
+// What the stores for PostgreSQL and SQLite share: who may run when, and what is repeated.
+// Says no SQL: the tables in postgres/ and sqlite/ do.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Decision } from '@quorate/protocol'
 import { invalid, shown } from '../arguments.ts'
 import { type Caller, pause } from './caller.ts'
 import type { StoreEntry, StoreResult } from './store.ts'
-import { aborted, isConflict } from './store-errors.ts'
+import { isConflict, noTurn } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
 import type { Steps, Table } from './table.ts'
 import { Turns } from './turns.ts'
@@ -87,7 +87,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     try {
       const left = { ...entry, waitMs: Math.max(0, startMs + waitMs - caller.host.monotonicMs()) }
       const work = (tx: Tx): Promise<string> => this.#work(steps, tx)
-      await this.#turns.take(caller)
+      if (!(await this.#turns.take(caller, steps.turnMs))) throw noTurn(steps.turnMs!)
       return await this.#table
         .once(left, { ...steps, work }, caller)
         .finally(() => this.#turns.give())
@@ -128,7 +128,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     if (await this.#turns.take(caller, storeLimits.answerMs, true)) {
       return run().finally(() => this.#turns.give())
     }
-    throw aborted(`no connection of the store was free for ${storeLimits.answerMs} ms`)
+    throw noTurn(storeLimits.answerMs)
   }
 }
 

@@ -20,6 +20,14 @@ export function aborted(what: string, cause?: unknown): QuorateError {
   return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail, { cause })
 }
 
+export function noTurn(
+  waitMs: number,
+  why = 'others use all connections of the store',
+): QuorateError {
+  const detail = `the transaction could not begin within ${waitMs} ms: ${why}`
+  return new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
+}
+
 export function ended(): QuorateError {
   const detail = 'tx was used after its work had ended: is an `await` missing?'
   return new QuorateError('QUORATE_TRANSACTION_ENDED', detail)

@@ -26,6 +26,8 @@ export interface Row {
 }
 
 export interface Steps<Tx> {
+  /** How long it waits for its turn. Default: as long as it takes. */
+  readonly turnMs?: number
   work(tx: Tx): Promise<string>
   /** When `tx` has ended, and only COMMIT is left. */
   readonly beforeCommit?: (() => Promise<void>) | undefined

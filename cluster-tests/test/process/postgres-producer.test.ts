@@ -141,7 +141,7 @@ describe.runIf(hasPostgres('producers with postgresStore'))('a producer with pos
     const { proxy, producer, commits } = await undecided(lost)
     await commits()
     proxy.away = false
-    await expect.poll(delivered, { timeout: 60_000 }).toEqual(ids)
+    await expect.poll(() => delivered(), { timeout: 60_000 }).toEqual(ids)
     expect(await column('select id from things')).toEqual(ids)
     await producer.close()
   })
@@ -161,7 +161,7 @@ describe.runIf(hasPostgres('producers with postgresStore'))('a producer with pos
     const [open] = await client.admin.listTransactions()
     expect(await client.admin.checkTransaction(open!.id)).toBe('unknown')
     await using _answering = client.producer({ store: original })
-    await expect.poll(delivered, { timeout: 60_000 }).toEqual([2, 1])
+    await expect.poll(() => delivered(), { timeout: 60_000 }).toEqual([2, 1])
     expect(decide).not.toHaveBeenCalled()
   })
 

@@ -94,6 +94,11 @@ test('work that never returns is rolled back after 5 minutes, or by a close that
   )
   const open = Promise.allSettled([order(producer, 'b', never), order(producer, 'c')])
   await cluster.advance(10)
+  for (const each of [producer, client.producer({ store })]) {
+    await expect(each.transaction(never, { timeout: 50 })).rejects.toThrow(
+      'others use all connections',
+    )
+  }
   await client.close({ signal: AbortSignal.abort() })
   expect(await open).toMatchObject(Array(2).fill({ reason: refusal('CLOSED') }))
   expect(rows()).toEqual([])

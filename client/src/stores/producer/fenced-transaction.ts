@@ -66,6 +66,7 @@ export class FencedTransaction<Tx> {
     const { caller, timeoutMs, watch } = this.#call
     const entry = { key: this.#key, signature: '', waitMs: timeoutMs }
     const steps = {
+      turnMs: timeoutMs,
       work: (tx: Tx) => watch(this.#work(tx)).then(() => ''),
       beforeCommit: () => this.#hold(),
     }

@@ -2,8 +2,8 @@
 // connection and its locks while the broker holds its records: without the gate, a broker that is away
 // would take the database with it.
 import type { Host, TimerHandle } from '@quorate/actors'
-import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../caller.ts'
+import { noTurn } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { Turns } from '../turns.ts'
 
@@ -29,12 +29,8 @@ export class HoldGate {
     run: () => Promise<Result>,
   ): Promise<Result> {
     if (await this.#turns.take(caller, waitMs)) return run().finally(() => this.#turns.give())
-    const why =
-      this.#lateHolds > 0 || this.#doubt !== undefined
-        ? 'the cluster does not answer earlier ones'
-        : `earlier ones use all connections of the store (${this.#size})`
-    const detail = `the transaction could not begin within ${waitMs} ms: ${why}`
-    throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
+    const isOpen = this.#lateHolds === 0 && this.#doubt === undefined
+    throw noTurn(waitMs, isOpen ? undefined : 'the cluster does not answer earlier ones')
   }
 
   async watch(hold: Promise<void>): Promise<void> {

@@ -21,7 +21,8 @@ export async function lendDatabase(
     if (spoilt !== undefined) throw spoilt
     try {
       const result = call()
-      return method === 'prepare' ? guarded(result as object, guard) : result
+      const runsLater = method === 'prepare' || method === 'createTagStore'
+      return runsLater ? guarded(result as object, guard) : result
     } catch (error) {
       if (!isInTransaction(database)) spoilt = aborted('SQLite has rolled back', error)
       throw error
