@@ -81,7 +81,7 @@ describe('an altered topic', () => {
     cluster.stop('n1')
     cluster.start('n1')
     cluster.untilReady()
-    expect(cluster.client('n1').call('list', undefined).topics).toEqual([altered])
+    expect(cluster.client('n1').call('list', undefined, { pattern: '>' }).topics).toEqual([altered])
   })
 
   test('keeps records under a raised retention, and soon loses them under a lowered one', () => {
