@@ -24,7 +24,7 @@ const alarming: ReadonlySet<string> = new Set([
   'transaction.commit-after-rollback',
   'storage.damaged',
   'storage.repair-failed',
-  'half-message.unanswered',
+  'transaction.unanswered',
 ])
 
 /** Events of background work that failed and begins again. */

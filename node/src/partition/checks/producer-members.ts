@@ -72,7 +72,7 @@ export class ProducerMembers {
     for (const [name, member] of this.#living) {
       const reason = member.look(nowMs)
       if (reason === undefined) continue
-      this.#around.event('producer-group.member-ended', {
+      this.#around.event('producer.member-ended', {
         producerGroup: member.producerGroup,
         reason,
       })

@@ -161,7 +161,7 @@ export class WatchedHalf implements Askable {
       if (decision === 'commit' ? !commits : result !== 'aborted') return
       members.counts[decision] += 1
       const { producerGroup } = this.owner
-      event('half-message.answered', { id, topic, partition, producerGroup, decision })
+      event('transaction.answered', { id, topic, partition, producerGroup, decision })
     })
   }
 
@@ -207,7 +207,7 @@ export class WatchedHalf implements Askable {
     const lastError = isAlone ? checks.lastError || nobody : checks.lastError
     const about = { id: this.name.id, topic, partition, producerGroup: this.owner.producerGroup }
     this.#store({ unanswered: true, lastError }, (isStored) => {
-      if (isStored) event('half-message.unanswered', { ...about, checks: checks.count, lastError })
+      if (isStored) event('transaction.unanswered', { ...about, checks: checks.count, lastError })
     })
   }
 
