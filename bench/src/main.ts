@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { coreMessaging } from './core-messaging.ts'
+import { delay } from './delay/delay.ts'
 import { failover } from './failover.ts'
 import { manyGroups } from './groups/many.ts'
 import { groupMembers } from './groups/members.ts'
@@ -24,12 +25,12 @@ import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
-                transactions, core-messaging, large-state, groups, members, unsettled, many-groups or all
+                transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups or all
   --seconds N   of each single run (default 5)
   --rounds N    of throughput, latency, large-state, groups and simulation (default 3), and of
                 partitions (default 1)
   --minutes N   of steady (default 10)
-  --records N   of groups (default 1000000), members (60000) and unsettled (10000000)
+  --records N   of groups and delay (default 1000000), members (60000) and unsettled (10000000)
   --profile     throughput and groups: print where the time of a leader goes
   --out FILE    report, without ending (default bench/results/DATE-WHAT)
 `
@@ -74,6 +75,7 @@ async function main(): Promise<number> {
     groups: () => groupSpeed({ ...options, records: records(1_000_000), profile: values.profile }),
     members: () => groupMembers(records(60_000)),
     unsettled: () => groupUnsettled(records(10_000_000)),
+    delay: () => delay(records(1_000_000), seconds),
     'many-groups': manyGroups,
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),

@@ -91,20 +91,27 @@ export class Producer implements AsyncDisposable {
     return this.#core.bufferedBytes
   }
 
-  // The plain form stands last, where `ReturnType` looks. `Result` lets a stand-in for that form alone pass
-  // for both: the compiler does not compare type parameters of overloads.
+  /**
+   * Resolves when the record is on the disks of a quorum. Rejects with a QuorateError whose
+   * `outcome` says whether the record may be in the log all the same: retrying after `unknown` may
+   * store it twice, unless it has an `idempotencyKey`.
+   */
+  send<Input, _Result extends DelayedSendResult = DelayedSendResult>(
+    topic: Topic<Input, unknown>,
+    value: NoInfer<Input>,
+    options?: SendOptions & { readonly delay?: undefined },
+  ): Promise<SendResult>
   /** With `delay`: resolves when the record is on the disks of a quorum, where it waits for its time. */
   send<Input, Result extends DelayedSendResult = DelayedSendResult>(
     topic: Topic<Input, unknown>,
     value: NoInfer<Input>,
     options: DelayedSendOptions,
   ): Promise<NoInfer<Result>>
-  /**
-   * Resolves when the record is on the disks of a quorum. Rejects with a QuorateError whose
-   * `outcome` says whether the record may be in the log all the same: retrying after `unknown` may
-   * store it twice, unless it has an `idempotencyKey`.
-   */
-  send<Input>(
+  // Plain sends type as if there were one form: the first takes options of type `any`, the last is where
+  // `ReturnType` looks. Equal type parameters give a stand-in the types of its arguments, and `Result`
+  // lets it pass for all forms, since the compiler does not compare the type parameters of overloads.
+  /** Resolves when the record is on the disks of a quorum. */
+  send<Input, _Result extends DelayedSendResult = DelayedSendResult>(
     topic: Topic<Input, unknown>,
     value: NoInfer<Input>,
     options?: SendOptions,

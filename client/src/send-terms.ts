@@ -2,7 +2,7 @@
 // options and makes the hashes. Previous stop: send.ts; next stop: core/bundle.ts.
 import { createHash, hash } from 'node:crypto'
 import { isDate } from 'node:util/types'
-import { type IdempotencyHashes, QuorateError, type RecordInput } from '@quorate/protocol'
+import type { IdempotencyHashes, RecordInput } from '@quorate/protocol'
 import { invalid, isGiven, lastTimeMs, shown, text } from './arguments.ts'
 import type { SendTerms } from './core/batch.ts'
 import { type Duration, durationMs } from './duration.ts'
@@ -15,8 +15,6 @@ interface TermOptions {
 
 type Payload = Pick<RecordInput, 'key' | 'value'>
 
-/** Leaves a due time that a Date can hold, also in a topic that keeps records for ever. */
-const delayMsMax = lastTimeMs / 2
 const hashDigits = 32
 
 /** Undefined for a plain send. */
@@ -41,10 +39,9 @@ function delayOf(delay: Duration | Date): SendTerms['delay'] {
     if (Number.isNaN(delay.getTime())) throw invalid('delay is an invalid Date')
     return { atMs: Math.max(delay.getTime(), 0) }
   }
-  const isHuge = Number.isFinite(delay) && Number(delay) > delayMsMax
-  const afterMs = isHuge ? Number(delay) : durationMs('delay', delay)
-  if (afterMs <= delayMsMax) return { afterMs }
-  throw new QuorateError('QUORATE_DELAY_TOO_LONG', `${shown(delay)} is more than 100,000 years`)
+  // Too long for a request is too long for every topic, and its leader says so.
+  if (Number.isFinite(delay) && Number(delay) > lastTimeMs) return { afterMs: lastTimeMs }
+  return { afterMs: Math.min(durationMs('delay', delay), lastTimeMs) }
 }
 
 /** Partitions store these, and the first chooses the partition: never change them. */

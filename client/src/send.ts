@@ -103,7 +103,8 @@ export class EncodedRecord {
 export class Send extends EncodedRecord implements PendingRecord {
   readonly #resolve: (result: SendResult | DelayedSendResult) => void
   readonly #reject: (error: unknown) => void
-  readonly #signal: AbortSignal | undefined
+  /** Only with a signal: a function for each send costs time. */
+  readonly #unlisten: (() => void) | undefined
   #core: ProducerCore | undefined
   #entry: Entry | undefined
   #ended = false
@@ -119,8 +120,7 @@ export class Send extends EncodedRecord implements PendingRecord {
     super(topic, value, options, nowMs)
     this.#resolve = resolve
     this.#reject = reject
-    this.#signal = options.signal ?? undefined
-    this.#signal?.addEventListener('abort', this.#onAbort, { once: true })
+    if (isGiven(options.signal)) this.#unlisten = this.#listen(options.signal)
   }
 
   start(core: ProducerCore): void {
@@ -155,16 +155,20 @@ export class Send extends EncodedRecord implements PendingRecord {
     if (this.#end()) this.#reject(error)
   }
 
-  readonly #onAbort = (): void => {
-    const takenBack = this.#entry === undefined || this.#core!.cancel(this.#entry)
-    this.fail(abortReason(this.#signal!, takenBack))
+  #listen(signal: AbortSignal): () => void {
+    const onAbort = (): void => {
+      const takenBack = this.#entry === undefined || this.#core!.cancel(this.#entry)
+      this.fail(abortReason(signal, takenBack))
+    }
+    signal.addEventListener('abort', onAbort, { once: true })
+    return () => signal.removeEventListener('abort', onAbort)
   }
 
   /** False when the promise is settled already. */
   #end(): boolean {
     if (this.#ended) return false
     this.#ended = true
-    this.#signal?.removeEventListener('abort', this.#onAbort)
+    this.#unlisten?.()
     return true
   }
 }

@@ -169,7 +169,15 @@ const calls: Readonly<Record<string, Call>> = {
       timestamp: `${counts} Date`,
       headers: 'null object',
       signal: 'null',
+      delay: `${durations} Date`,
+      idempotencyKey: 'digits text null',
+      ttl: 'number fraction null',
     },
+  },
+  'Producer.cancel': {
+    run: method(({ producer }) => producer, 'cancel', ['orders/0/h1-1']),
+    arguments: [['id', '']],
+    options: settings,
   },
   'Producer.flush': {
     run: method(({ producer }) => producer, 'flush'),

@@ -1,5 +1,6 @@
 // Calls and implementations that were written against the first release still compile. The compiler
 // judges these, in `npm run check`.
+import type { DelayedSendResult, Producer, SendOptions, SendResult, Topic } from '@quorate/client'
 import type { Link } from '@quorate/client/testing'
 import type { NodeEnvironment, SimulatedDisk } from 'quorate/laboratory'
 import { expectTypeOf, test } from 'vitest'
@@ -14,4 +15,21 @@ test('a node can be failed with a reason alone', () => {
 
 test('a simulated disk is asked for room with content and size', () => {
   expectTypeOf<SimulatedDisk['hasRoomFor']>().toExtend<(content: never, size: number) => boolean>()
+})
+
+test('`send` is what it was to types and stand-ins, and gives an id only with a delay', () => {
+  expectTypeOf<ReturnType<Producer['send']>>().toEqualTypeOf<Promise<SendResult>>()
+  expectTypeOf<Parameters<Producer['send']>[2]>().toEqualTypeOf<SendOptions | undefined>()
+  const standIn: Pick<Producer, 'send'> = {
+    send: async () => ({ partition: 0, offset: 0, duplicate: false }),
+  }
+  const wrapper: Pick<Producer, 'send'> = {
+    send: (topic, value, options) => standIn.send(topic, value, options),
+  }
+  const words = {} as Topic<string>
+  expectTypeOf(wrapper.send(words, 'a', JSON.parse('{}'))).resolves.toEqualTypeOf<SendResult>()
+  expectTypeOf(wrapper.send<string>(words, 'a', { key: 'k' })).resolves.toEqualTypeOf<SendResult>()
+  expectTypeOf(
+    wrapper.send(words, 'a', { delay: '1h' }),
+  ).resolves.toEqualTypeOf<DelayedSendResult>()
 })

@@ -4,8 +4,8 @@
 import { QuorateError } from '@quorate/protocol'
 import type { DelayedName } from '../delayed-id.ts'
 import type { FlushSpans } from './flush-spans.ts'
+import type { Submission, Target } from './transact/submission.ts'
 import type { TransactionParts } from './transact/transaction.ts'
-import type { Submission } from './transact/submission.ts'
 
 /** True: nobody will see the record. */
 export type Cancelled = (result: boolean | QuorateError) => void
@@ -48,7 +48,7 @@ export class Cancellations {
       if (!this.#open.has(cutOff)) return
       submission = line.submit(target, { kind: 'cancel', number }, untilMs, (result) => {
         if (typeof result === 'string') end(result === 'aborted')
-        else end(result.code === 'QUORATE_UNKNOWN_TOPIC' ? false : result)
+        else end(this.#meaningOf(result, target))
       })
     }
     span.unsettled += 1
@@ -56,6 +56,14 @@ export class Cancellations {
     if (this.#closed) cutOff()
     else clock.whenKnown(untilMs, (error) => (error === undefined ? submit() : end(error)))
     return () => end()
+  }
+
+  #meaningOf(error: QuorateError, { topic, topicId }: Target): false | QuorateError {
+    if (error.code === 'QUORATE_UNKNOWN_TOPIC') return false
+    const known = this.#parts.routing.route(topic)?.topicId ?? topicId
+    if (error.code !== 'QUORATE_NO_LEADER' || known === topicId) return error
+    const detail = `the id names another ${topic} than the nodes know: is it of another cluster?`
+    return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
 
   /** Takes no more. */

@@ -8,6 +8,7 @@ import type { Lane } from './lane.ts'
 
 /** Of a partition. */
 const keysMax = 1_000_000
+const retentionDaysMax = 3650
 const dayMs = 86_400_000
 
 export interface BundleAnswer {
@@ -55,6 +56,8 @@ function refusalText(
       const delay = record.terms?.delay ?? { afterMs: 0 }
       const delayMs = 'afterMs' in delay ? delay.afterMs : delay.atMs - madeMs
       const days = Math.ceil(Math.max(delayMs, retentionMs + 1) / dayMs)
+      if (retentionMs < 0 || days > retentionDaysMax)
+        return 'no record waits for more than 10 years'
       return `${lane.topic} keeps them for ${durationText(retentionMs)}; raise its retention: ${alter} --retention ${days}d`
     }
     case 'QUORATE_IDEMPOTENCY_WINDOW_FULL': {

@@ -25,7 +25,6 @@ export function lineTerms(flags: SendFlags): ((line: number) => LineTerms) | und
   }
   if (common.ttl === 0) throw new UsageError('--ttl is 0, so nobody would get the records')
   if (key === undefined) return () => common
-  if (key === '') throw new UsageError('--idempotency-key is empty')
   checkText('--idempotency-key', key)
   // The first line has the key itself, so a program that sends with it means the same record.
   return (line) => ({ ...common, idempotencyKey: line === 1 ? key : `${key}\nline ${line}` })

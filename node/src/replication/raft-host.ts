@@ -169,10 +169,6 @@ export class RaftHost {
     return this.#logClock.nowMs()
   }
 
-  calendarMs(): number {
-    return this.#options.calendar.wallMs()
-  }
-
   /** Leader only: replicates a run drafted in this turn. */
   propose(run: EntryRun): void {
     if (run.entries.length > 0) this.step({ type: 'propose', entries: run.entries })

@@ -18,7 +18,10 @@ export interface PromisedTopic {
 }
 
 export interface PromisedSend {
-  readonly outcome: 'acked' | 'failed' | 'unknown'
+  /** `repeated`: an earlier send with its idempotency key has stored it. */
+  readonly outcome: 'acked' | 'repeated' | 'failed' | 'unknown'
+  /** Of one that was held for a delay. Whether it has an offset by now is unknown. */
+  readonly delayNumber?: number
   /** -1: not known. */
   readonly partition: number
   readonly offset: number
@@ -40,9 +43,20 @@ export function brokenPromises(
 function gone({ topic, topicId, replicas, sends }: PromisedTopic, stored: Stored, damaged: number) {
   const wanted = Math.max(quorumOf(replicas) - damaged, 1)
   const found: string[] = []
-  for (const { outcome, partition, offset, content } of sends) {
-    if (outcome !== 'acked') continue
-    const { startOffset = 0, copies } = stored.get(shardKey({ topicId, partition })) ?? {}
+  for (const { outcome, partition, offset, content, delayNumber = 0 } of sends) {
+    const {
+      startOffset = 0,
+      copies,
+      delayed,
+      isCut,
+    } = stored.get(shardKey({ topicId, partition })) ?? {}
+    const holders = delayed?.get(delayNumber) ?? 0
+    if (delayNumber > 0 && !isCut && holders < wanted) {
+      found.push(
+        `lost-write: delayed as ${topic}/${partition}/h${delayNumber}: it is on ${holders} disks, not ${wanted}`,
+      )
+    }
+    if (outcome !== 'acked' && outcome !== 'repeated') continue
     if (offset < startOffset) continue
     const here = copies?.get(offset) ?? new Map<string, number>()
     const count = content === undefined ? Math.max(0, ...here.values()) : (here.get(content) ?? 0)
@@ -84,7 +98,7 @@ function tooMany({ topic, topicId, replicas, sends, known }: PromisedTopic, stor
 function countsOf(sends: readonly PromisedSend[]) {
   const counts = new Map<string, { allowed: number; refused: number }>()
   for (const { outcome, content } of sends) {
-    if (content === undefined) continue
+    if (content === undefined || outcome === 'repeated') continue
     const count = counts.get(content) ?? { allowed: 0, refused: 0 }
     if (outcome === 'failed') count.refused += 1
     else count.allowed += 1

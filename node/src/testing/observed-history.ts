@@ -1,12 +1,15 @@
 // What the clients of a test cluster were promised and what they read, as a history for the checkers of
 // the laboratory. A send is known by its place once it is acknowledged: values of users may repeat. Only
 // what holds of any program is judged: nobody must read everything, and many readers begin anywhere.
+
 import { QuorateError, type TopicSummary } from '@quorate/protocol'
 import { checkHistory } from '../laboratory/checkers/check-history.ts'
 import type { AnomalyName } from '../laboratory/history/anomaly.ts'
 import type { History } from '../laboratory/history/event.ts'
 import { HistoryRecorder } from '../laboratory/history/recorder.ts'
-import type { PromisedTopic } from './kept-promises.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
+import { DelayedSends } from './delayed-sends.ts'
+import type { PromisedSend, PromisedTopic } from './kept-promises.ts'
 
 interface Place {
   readonly topic: string
@@ -30,17 +33,21 @@ interface Send {
   readonly topic: string
   readonly value: string
   readonly timeMs: number
-  outcome: 'acked' | 'failed' | 'unknown'
+  outcome: PromisedSend['outcome']
   partition: number
   offset: number
   /** See `contentOf`; undefined until its bytes are made. */
   content: string | undefined
 }
 
+/** Whether a reader may leave out the offsets from `from` on and below `to`. */
+type GapTest = (shard: ShardId, from: number, to: number) => boolean
+
 /** True only of readers that read everything; kept-promises.ts judges the same by the disks. */
 const notJudged: ReadonlySet<AnomalyName> = new Set(['lost-write', 'unseen'])
 
 export class ObservedHistory {
+  readonly delayed = new DelayedSends()
   readonly #nowMs: () => number
   readonly #observed: Observed[] = []
   /** Topics that are judged. */
@@ -105,6 +112,11 @@ export class ObservedHistory {
     this.#observed.push({ kind: 'settled', send, timeMs: this.#nowMs() })
   }
 
+  /** It stored nothing, and names the place of an earlier send. */
+  repeated(send: Send, partition: number, offset: number): void {
+    Object.assign(send, { outcome: 'repeated', partition, offset })
+  }
+
   refused(send: Send, error: unknown): void {
     const certain = error instanceof QuorateError && error.outcome === 'not-applied'
     if (certain) send.outcome = 'failed'
@@ -117,8 +129,8 @@ export class ObservedHistory {
   }
 
   /** Broken promises, in words. */
-  violations(): string[] {
-    const found = checkHistory(this.#history())
+  violations(isFairGap: GapTest = () => false): string[] {
+    const found = checkHistory(this.#history(isFairGap))
     return found
       .filter(({ name, severity }) => severity === 'fatal' && !notJudged.has(name))
       .map(({ name, text }) => `${name}: ${text}`)
@@ -143,7 +155,7 @@ export class ObservedHistory {
   }
 
   /** Topics that were made by a client, with all that was observed of them. */
-  #history(): History {
+  #history(isFairGap: GapTest): History {
     const topics = [...this.#topics.values()].map(({ topic, partitions }) => ({
       topic,
       partitions,
@@ -156,11 +168,26 @@ export class ObservedHistory {
       if (!value.startsWith('send ')) this.#addUnknown(recorder, key, value)
     }
     const indexes = new Map<Send, number>()
-    for (const each of this.#observed) {
+    for (const each of this.#withoutGaps(isFairGap)) {
       const topic = each.kind === 'read' ? each.place.topic : each.send.topic
       if (this.#topics.has(topic)) this.#add(recorder, each, indexes, values)
     }
     return recorder
+  }
+
+  /** Behind a fair gap a reader goes on under another name, as one that begins there. */
+  #withoutGaps(isFairGap: GapTest): Observed[] {
+    const readers = new Map<string, { readonly name: string; readonly next: number }>()
+    return this.#observed.map((each) => {
+      if (each.kind !== 'read' || !this.#topics.has(each.place.topic)) return each
+      const { topic, partition, offset } = each.place
+      const shard = { topicId: this.#topics.get(topic)!.topicId, partition }
+      const key = `${each.reader} ${topic}/${partition}`
+      const { name = each.reader, next = offset } = readers.get(key) ?? {}
+      const reader = next < offset && isFairGap(shard, next, offset) ? `${key}@${offset}` : name
+      readers.set(key, { name: reader, next: offset + 1 })
+      return { ...each, reader }
+    })
   }
 
   /** A record that was read and whose send nobody saw acknowledged: somebody has sent it. */

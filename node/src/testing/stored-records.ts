@@ -2,10 +2,11 @@
 // read with the product's own recovery. Says for each offset on how many disks which content lies; what
 // that is worth is judged in kept-promises.ts.
 
-import { crc32c, decodeBatch, QuorateError } from '@quorate/protocol'
+import { crc32c, decodeBatch, expiryOf, neverMs, QuorateError } from '@quorate/protocol'
+import { changesOf } from '../partition/held/change-codec.ts'
 import type { SimulatedDisk } from '../simulation/simulated-disk.ts'
 import { batchesOf } from '../storage/log/compound-entry.ts'
-import { type ShardKey, shardKey } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { type DumpedShard, dumpStorage } from '../storage/repair/dump.ts'
 
 /** Records of one partition, on all disks together. */
@@ -14,6 +15,12 @@ export interface StoredPartition {
   startOffset: number
   /** By offset, then by content: on how many disks. */
   readonly copies: Map<number, Map<string, number>>
+  /** Offsets of records that have a time to live. */
+  expiring?: Set<number>
+  /** By the number of a delayed record: how many disks have the entry that holds it. */
+  delayed?: Map<number, number>
+  /** Retention has taken entries from some disk. */
+  isCut?: boolean
 }
 
 /** Equal for equal bytes; bytes that differ may share one. */
@@ -43,12 +50,16 @@ export function storedRecords(
 function add(partition: StoredPartition, { logStartIndex, entries }: DumpedShard): void {
   const { copies } = partition
   let startOffset = logStartIndex > 0 ? Number.POSITIVE_INFINITY : 0
+  partition.isCut ||= logStartIndex > 0
   try {
     for (const entry of entries()) {
-      for (const { offset, value } of batchesOf(entry).flatMap(({ payload }) =>
+      if (entry.type === EntryType.compound) addDelayed(partition, entry)
+      for (const { offset, value, headers } of batchesOf(entry).flatMap(({ payload }) =>
         decodeBatch(payload),
       )) {
         startOffset = Math.min(startOffset, offset)
+        if (expiryOf(headers) !== neverMs)
+          partition.expiring = (partition.expiring ?? new Set()).add(offset)
         const content = contentOf(value)
         const here = copies.get(offset)
         if (here === undefined) copies.set(offset, new Map([[content, 1]]))
@@ -58,6 +69,26 @@ function add(partition: StoredPartition, { logStartIndex, entries }: DumpedShard
   } finally {
     partition.startOffset = Math.max(partition.startOffset, startOffset)
   }
+}
+
+function addDelayed(partition: StoredPartition, entry: LogEntry): void {
+  partition.delayed ??= new Map()
+  const { delayed } = partition
+  for (const change of changesOf(entry)) {
+    if (change.kind === 'delay') delayed.set(change.number, (delayed.get(change.number) ?? 0) + 1)
+  }
+}
+
+/** Whether a stream may have left these out. Of those that retention has taken nobody can tell. */
+export function mayBePassedOver(
+  partition: StoredPartition | undefined,
+  from: number,
+  to: number,
+): boolean {
+  for (let offset = Math.max(from, partition?.startOffset ?? 0); offset < to; offset += 1) {
+    if (!partition?.expiring?.has(offset)) return false
+  }
+  return true
 }
 
 /** What cannot be read, or is not there, counts for nothing. */

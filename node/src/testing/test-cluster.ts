@@ -55,7 +55,7 @@ export class TestCluster implements AsyncDisposable {
     })
     this.#world.form()
     const { simulation } = this.#world.cluster
-    this.#waits = new TestWaits(this.#world, time)
+    this.#waits = new TestWaits(this.#world, time, this.now)
     this.#host = userHost(simulation.host('test'), this.#waits.touch)
     const { random } = simulation
     this.#random = { integer: (purpose, bound) => random.integer(`test/${purpose}`, bound) }

@@ -9,6 +9,9 @@ import { nodeTurns } from './turns-node.ts'
 import { Waits } from './waits.ts'
 import type { World } from './world.ts'
 
+/** A test waits so much longer for a delayed record. A day would take too much real time. */
+const delayedMsMax = 3_600_000
+
 export class TestWaits {
   /** To be called in each event that may reach code of the user. */
   readonly touch: () => void
@@ -19,7 +22,7 @@ export class TestWaits {
   #failure: unknown
   #closed = false
 
-  constructor(world: World, time: TimeMode) {
+  constructor(world: World, time: TimeMode, wallMs: () => number) {
     const { simulation } = world.cluster
     this.#world = world
     this.#waits = new Waits({
@@ -33,7 +36,7 @@ export class TestWaits {
     this.#driver = new Driver(simulation, nodeTurns, time, {
       waiting: () => this.#waits.waiting,
       timed: () => this.#waits.timed,
-      stuck: () => this.fail(this.#stuck()),
+      stuck: () => this.#stuck(wallMs()),
       broke: (error) => this.fail(error),
     })
     this.touch = this.#driver.touch
@@ -112,9 +115,14 @@ export class TestWaits {
     return failure
   }
 
-  #stuck(): TestClusterError {
+  #stuck(wallMs: number): void {
+    const leftMs = this.#world.history.delayed.firstDueAfter(wallMs - stuckMs) - wallMs
+    if (leftMs <= delayedMsMax) return
+    const hint = Number.isFinite(leftMs)
+      ? `; a delayed record is due in ${Math.ceil(leftMs / 60_000)} minutes: skewClock of every node gets there at once`
+      : ''
     const message = `nothing the test waits for (${this.#waits.text}) has happened for ${stuckMs / 60_000} minutes of virtual time`
-    return new TestClusterError('stuck', message + this.whoWaits())
+    this.fail(new TestClusterError('stuck', message + hint + this.whoWaits()))
   }
 }
 

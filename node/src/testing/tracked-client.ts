@@ -4,6 +4,7 @@ import {
   Admin,
   type AlterTopicOptions,
   Client,
+  type DelayedSendResult,
   type MessageStream,
   Producer,
   RecordStream,
@@ -52,6 +53,9 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
       if ((given[1] as StreamOptions | undefined)?.key !== undefined) ofOneKey.add(result)
     } else if (part instanceof Admin && key === 'createTopic') {
       ;(result as Promise<TopicSummary>).then(watch.topic, () => {})
+    } else if (part instanceof Producer && key === 'cancel') {
+      const note = (isInTime: boolean) => isInTime && history.delayed.cancelled(String(given[0]))
+      ;(result as Promise<boolean>).then(note, () => {})
     } else if (part instanceof RecordStream && key === 'next') {
       const reader = () => (ofOneKey.has(part) ? history.newName(name) : nameOf(part))
       noteRead(history, reader, result as Read)
@@ -131,7 +135,11 @@ function observedSend(
   })
   const result = producer.send(shown, value, options)
   result.then(
-    ({ partition, offset }) => history.acked(noted, partition, offset),
+    (stored: SendResult | DelayedSendResult) => {
+      if ('id' in stored) history.delayed.held(noted, stored)
+      else if (stored.duplicate) history.repeated(noted, stored.partition, stored.offset)
+      else history.acked(noted, stored.partition, stored.offset)
+    },
     (error: unknown) => history.refused(noted, error),
   )
   return result

@@ -16,7 +16,7 @@ import { invalid } from './invalid.ts'
 import { brokenPromises } from './kept-promises.ts'
 import { ObservedHistory } from './observed-history.ts'
 import { Partitions } from './partitions.ts'
-import { storedRecords } from './stored-records.ts'
+import { mayBePassedOver, storedRecords } from './stored-records.ts'
 import { TestClusterError } from './test-cluster-error.ts'
 import { Timeline } from './timeline.ts'
 import { type ProcessFunction, type ProcessOptions, UserProcess } from './user-process.ts'
@@ -83,18 +83,17 @@ export class World {
   /** Guarantees that the cluster has broken, by its disks and logs and by what its clients saw. */
   violations(): readonly string[] {
     const { cluster, history } = this
-    return [...cluster.violations, ...history.violations(), ...this.#brokenPromises()]
-  }
-
-  #brokenPromises(): readonly string[] {
-    const topics = this.history.promises().filter(({ sends }) => sends.length > 0)
-    if (topics.length === 0) return []
-    const stored = storedRecords(
-      this.cluster.nodes.map(({ disk }) => disk),
-      dataFolder,
-    )
+    const topics = history.promises().filter(({ sends, known }) => sends.length + known.size > 0)
+    const disks = topics.length === 0 ? [] : cluster.nodes.map(({ disk }) => disk)
+    const stored = storedRecords(disks, dataFolder)
     const damaged = new Set(this.#damages.done.map(({ node }) => node))
-    return brokenPromises(topics, stored, damaged.size)
+    return [
+      ...cluster.violations,
+      ...history.violations((shard, from, to) =>
+        mayBePassedOver(stored.get(shardKey(shard)), from, to),
+      ),
+      ...brokenPromises(topics, stored, damaged.size),
+    ]
   }
 
   // ── who is there ───────────────────────────────────────────────────────────────────────────

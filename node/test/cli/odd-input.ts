@@ -32,6 +32,7 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate topic describe': ['orders'],
   'quorate topic rm': ['orders', '--yes'],
   'quorate produce': ['orders', '--file', 'TEXT'],
+  'quorate cancel': ['orders/0/h1-1'],
   'quorate consume': ['orders'],
   'quorate group describe': ['billing'],
   'quorate group reset': ['billing', 'orders', '--to', 'earliest'],
@@ -191,6 +192,16 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     notUtf8('--header', 'M\ufffdller=a'),
   ],
   'quorate produce --partition': partition,
+  'quorate produce --delay': [...duration, ['0s', accepted], ['2026-12-18T09:00:00Z', accepted]],
+  'quorate produce --idempotency-key': [
+    ['', '--idempotency-key is empty'],
+    notUtf8('--idempotency-key'),
+  ],
+  'quorate produce --ttl': [...duration, ['0s', '--ttl is 0']],
+  'quorate cancel id': [
+    ['', 'id is empty'],
+    ['orders/0/h1-1', accepted],
+  ],
   'quorate consume topic': [...topicName, ['logs.*', accepted], ['logs*', 'a pattern is']],
   'quorate consume --key': [['', accepted], notUtf8('--key')],
   'quorate consume --from': [

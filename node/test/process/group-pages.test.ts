@@ -70,6 +70,7 @@ test('the examples do what their first lines say', async () => {
     program.signal('SIGTERM')
     return program.ended
   }
+  const reminder = example('reminder')
   const poison = example('poison')
   await run('printf')
   await poison.printed('booked {"id":"p2"')
@@ -94,6 +95,9 @@ test('the examples do what their first lines say', async () => {
   await chat.printed('ada: hello')
   chat.process.stdin?.end()
   expect((await chat.ended).exitCode).toBe(0)
+
+  const reminded = await shows(reminder, 'no reminder for Bob', 'ada@example.org is sent')
+  expect(reminded.stdout).not.toContain('bob@')
 
   await poison.printed('dead letter')
   await until('the dead letter is committed', async () =>

@@ -33,6 +33,10 @@ async function manageGroups(terminal: Terminal, lines: Lines): Promise<void> {
   const run = (begin: string) => terminal.run(lines.take(begin))
   await terminal.run('quorate consume orders --group billing')
   await terminal.run('quorate consume orders --group shipping')
+  const id = '$(echo later | quorate produce orders --delay 1h)'
+  expect(await terminal.run(lines.take('quorate cancel').replace(/\S+$/, id))).toContain(
+    'cancelled',
+  )
   await run('quorate group pause')
   expect(await run('quorate group ls')).toMatch(/"paused": ?true/)
   await run('quorate group resume')

@@ -105,7 +105,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
   }
 
   calendarMs(): number {
-    return this.#led.leadership.host.calendarMs()
+    return this.#led.leadership.calendarMs()
   }
 
   wake(): void {

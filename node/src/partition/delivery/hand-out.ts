@@ -73,7 +73,7 @@ export class HandOut {
     // Else all that is in the window could fail on top of the bound.
     const onlyRetries = cursor.failures.all.length >= limits.failingRecordsMax
     const isUnbounded = pace === undefined && !onlyRetries
-    const before = counts.delivered
+    const { delivered: before, expired } = counts
     this.#pace = pace
     this.#wantsMore = false
     free.endPauses(takers.nowMs)
@@ -83,7 +83,8 @@ export class HandOut {
     const hot = this.#hot.run
     if (hot && (this.#urgentFirst || hot.member.isDedicated)) this.#extend(hot, takers)
     const hasMore = this.#giveAndWalk(takers, onlyRetries)
-    const hasUrgent = !this.#giveFree(free.urgent, takers)
+    // What stood behind an expired record is looked at in the next turn.
+    const hasUrgent = !this.#giveFree(free.urgent, takers) || counts.expired > expired
     if (counts.delivered > before) this.#urgentFirst = !this.#urgentFirst
     return hasMore || hasUrgent || this.leases.extendable.size > 0 || free.isolated.first !== none
   }
