@@ -183,6 +183,11 @@ const calls: Readonly<Record<string, Call>> = {
     run: method(({ producer }) => producer, 'flush'),
     options: { signal: 'null' },
   },
+  'Producer.transaction': {
+    run: method(({ producer }) => producer, 'transaction', [() => {}]),
+    arguments: [['function', 'function']],
+    options: { timeout: 'number fraction null', signal: 'null' },
+  },
   'Producer.close': {
     run: method(({ producer }) => producer, 'close'),
     options: { signal: 'null' },
