@@ -135,6 +135,19 @@ const calls: Readonly<Record<string, Call>> = {
       signal: 'null',
     },
   },
+  'Client.halfMessages': {
+    run: ({ client }, [given = orders], options) =>
+      client.halfMessages(
+        given as never,
+        {
+          producerGroup: 'g',
+          ...('checks' in Object(options) ? {} : { check: () => 'unknown' }),
+          ...options,
+        } as never,
+      ),
+    arguments: [['topic', '']],
+    options: { producerGroup: 'digits text', check: 'function' },
+  },
   'Client.consume': {
     run: ({ client }, [given = orders, handler = () => {}], options) =>
       client.consume(given as never, { group: 'g', ...options }, handler as never),
@@ -248,6 +261,23 @@ const calls: Readonly<Record<string, Call>> = {
       ['name', 'digits text'],
       ['partition', 'number bigint digits zero'],
       ['replicas', ''],
+    ],
+    options: settings,
+  },
+  'Admin.listTransactions': {
+    run: admin('listTransactions'),
+    options: { state: 'null', ...settings },
+  },
+  'Admin.checkTransaction': {
+    run: admin('checkTransaction', ['7f3a']),
+    arguments: [['id', '']],
+    options: settings,
+  },
+  'Admin.decideTransaction': {
+    run: admin('decideTransaction', ['7f3a', 'commit']),
+    arguments: [
+      ['id', ''],
+      ['decision', ''],
     ],
     options: settings,
   },
@@ -409,7 +439,8 @@ test('every public function is in the table', () => {
       .filter((name) => name !== 'constructor' && isMethod(name))
       .map((name) => `${owner}.${name}`)
   })
-  const inherited = Object.getOwnPropertyNames(Object.getPrototypeOf(Admin.prototype))
+  const parent: object = Object.getPrototypeOf(Admin.prototype)
+  const inherited = [parent, Object.getPrototypeOf(parent)].flatMap(Object.getOwnPropertyNames)
   methods.push(...inherited.filter((name) => name !== 'constructor').map((name) => `Admin.${name}`))
   const isClass = (name: string) => /^[A-Z]/.test(name)
   const functions = Object.keys(library).filter((name) => !isClass(name))

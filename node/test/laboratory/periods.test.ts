@@ -14,6 +14,8 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'client/src/core/group/session-line.ts linkTimeoutMs': 'timers',
   'client/src/core/group/work-watch.ts longTimeoutMs': 'timers',
   'client/src/limits.ts resendMs': 'timers',
+  'node/src/check-limits.ts checkAbsenceMs': 'timers',
+  'node/src/check-limits.ts checkPauseMs': 'timers',
   'node/src/doors/nats/limits.ts pingIntervalMs': 'timers',
   'node/src/group-limits.ts groupIdleMs': 'calendar',
   'node/src/group-limits.ts groupSeenMs': 'calendar',
