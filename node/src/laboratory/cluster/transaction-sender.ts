@@ -24,6 +24,7 @@ export function sendTransaction(process: HeldProcess): void {
 export function consumeAndSend(process: HeldProcess): void {
   const { cluster, core, host, ledger } = process
   const handle = (lease: Lease): void => {
+    if (lease.state !== 'started') return
     const log = ledger.logOf({ topicId: cluster.topic!.id, partition: lease.partition })
     const input = log.records[lease.offset]!
     if (!ledger.account.terms.hasOutput(input)) {

@@ -56,13 +56,16 @@ const lostLeases = scene({ outputEvery: 1 }, [
   at(2_000, 'transfer-storm', 400),
   at(3_000, 'isolate-peers', 1_500, 'leader:1'),
 ])
-const deletion = scene({ ...transactions, halfEveryMs: 700, timeoutMs: 400 }, [
-  ...untold(1_000, 4_000),
-  at(2_500, 'delete-topic', 2_000),
-])
+/** A holder without other replicas hears only clients, while a home is deleted. */
+const deletion = scene(
+  { ...transactions, halfEveryMs: 700, timeoutMs: 1_500 },
+  [at(1_000, 'isolate-peers', 4_500, 'leader:0'), at(2_500, 'delete-topic', 1_000)],
+  { workload: { replicas: 1, partitions: 1 } },
+)
 /** The senders are gone when the faults end. */
 const withoutClients = scene({ ...transactions, timeoutMs: 400 }, [
-  ...untold(3_000, 3_000),
+  ...untold(1_000, 5_000),
+  at(1_000, 'lose-replies', 3_000, 'client:0'),
   at(5_700, 'crash-client', 1_000),
   at(5_700, 'power', 1_000),
 ])
@@ -82,11 +85,11 @@ const moved = scene(
   [at(0, 'add-node', 0), at(5_500, 'remove-node', 0, 'leader:0'), at(9_000, 'power', 300)],
   retiring,
 )
-/** Copies arrive when the home has forgotten. */
+/** Copies arrive when their home has forgotten, and a holder is away for as long. */
 const forgotten = scene(
-  { transactionEveryMs: 700, timeoutMs: 400 },
-  [repeats],
-  alone({ durationMs: 42_000, everyMs: 2_000 }),
+  { transactionEveryMs: 400, timeoutMs: 1_500 },
+  [repeats, delays, at(4_000, 'isolate-peers', 35_000, 'leader:0')],
+  { workload: { replicas: 1, durationMs: 41_000, everyMs: 2_000 } },
 )
 const unanswered = scene(
   { ...halves, workMs: 600, diePerMille: 200, orphans: 1 },
