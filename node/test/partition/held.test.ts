@@ -12,7 +12,11 @@ describe('a holder', () => {
   test('releases parts once and by their numbers, however holds and releases repeat', () => {
     const rig = new HeldRig().lead()
     const id = rig.id()
-    expect(rig.transact(hold(id, 'b', 1, 2), hold(id, 'a', 0, 2), hold(id, 'b', 1, 2))).toEqual(['open', 'open', 'open'])
+    expect(rig.transact(hold(id, 'b', 1, 2), hold(id, 'a', 0, 2), hold(id, 'b', 1, 2))).toEqual([
+      'open',
+      'open',
+      'open',
+    ])
     expect(rig.read()).toEqual([])
     expect(rig.transact(release(id))).toMatchObject([{ error: 'QUORATE_INVALID_REQUEST' }])
     expect(rig.transact(told(id), told(id))).toEqual(['committed', 'committed'])
@@ -27,9 +31,15 @@ describe('a holder', () => {
   test('refuses a hold that its drop has overtaken, and one whose deadline is too far', () => {
     const rig = new HeldRig().lead()
     const id = rig.id()
-    expect(rig.transact(drop(id), half(id, 'a'), release(id))).toEqual(['aborted', 'aborted', 'aborted'])
+    expect(rig.transact(drop(id), half(id, 'a'), release(id))).toEqual([
+      'aborted',
+      'aborted',
+      'aborted',
+    ])
     expect(rig.events).toContain('transaction.commit-after-rollback')
-    expect(rig.transact(hold(rig.id(361_000), 'a'))).toMatchObject([{ error: 'QUORATE_INVALID_ARGUMENT' }])
+    expect(rig.transact(hold(rig.id(361_000), 'a'))).toMatchObject([
+      { error: 'QUORATE_INVALID_ARGUMENT' },
+    ])
   })
 
   test('asks the home from the deadline on, and drops only what is not committed', () => {
@@ -63,7 +73,11 @@ describe('a holder', () => {
     rig.run(250)
     expect(results).toEqual(['releasing', 'releasing', 'committed'])
     expect(rig.read()).toEqual(['d'])
-    rig.transact({ kind: 'check', id: a, checks: { count: 1, timeMs: 1, unanswered: true, lastError: 'ü' } })
+    rig.transact({
+      kind: 'check',
+      id: a,
+      checks: { count: 1, timeMs: 1, unanswered: true, lastError: 'ü' },
+    })
     expect(rig.read()).toEqual(['d', 'b', 'c'])
     rig.transact(release(a))
     expect(rig.read(2)).toEqual(['c', 'a'])
@@ -104,7 +118,10 @@ describe('a home', () => {
   test('keeps a refusal for a late copy of the commit', () => {
     const rig = new HeldRig().lead()
     const same = commit(rig.id(), 'a')
-    const copies = (['retry', 'lost', 'done'] as const).map((result) => ({ ...same, settle: () => result }))
+    const copies = (['retry', 'lost', 'done'] as const).map((result) => ({
+      ...same,
+      settle: () => result,
+    }))
     expect(rig.transact(...copies)).toEqual(['open', 'lease-lost', 'lease-lost'])
   })
 
@@ -145,14 +162,33 @@ describe('a bundle', () => {
     expect(rig.transact(cancel(1))).toEqual(['unknown'])
   })
 
+  test('that falls due with thousands of others lets a live send pass', () => {
+    const rig = new HeldRig().lead()
+    for (let count = 0; count < 12; count += 1) rig.bundle(new Array(250).fill(delayed('a', 5)))
+    rig.pass(5)
+    const answers = rig.write()
+    rig.settle()
+    expect(answers).toMatchObject([{ offset: 128 }])
+    expect(rig.describe().endOffset).toBe(3001)
+  })
+
   test('that is sent again gets its first receipts, and stores nothing', () => {
     const rig = new HeldRig().lead()
     const once = { batch: batchWith('a'), idempotency: keyed(1) }
-    const records = [once, once, { ...once, idempotency: keyed(1, 2) }, delayed('b', 1), delayed('x', 1e12)]
+    const records = [
+      once,
+      once,
+      { ...once, idempotency: keyed(1, 2) },
+      delayed('b', 1),
+      delayed('x', 1e12),
+    ]
     const receipts = rig.bundle(records)
     expect(receipts).toMatchObject([
-      { offset: 0, duplicate: false }, { offset: 0, duplicate: true }, { error: 'QUORATE_IDEMPOTENCY_MISMATCH' },
-      { offset: -1, number: 1 }, { error: 'QUORATE_DELAY_TOO_LONG' },
+      { offset: 0, duplicate: false },
+      { offset: 0, duplicate: true },
+      { error: 'QUORATE_IDEMPOTENCY_MISMATCH' },
+      { offset: -1, number: 1 },
+      { error: 'QUORATE_DELAY_TOO_LONG' },
     ])
     rig.run(10)
     expect(rig.bundle(records, 0)).toEqual(receipts)

@@ -5,7 +5,7 @@ import type { Admission } from '../admission.ts'
 import type { Leadership } from '../leader-service.ts'
 import { delays } from '../parts/delays.ts'
 import { holds } from '../parts/holds.ts'
-import { CopyQueue } from './copy-queue.ts'
+import { backgroundBatches, CopyQueue } from './copy-queue.ts'
 
 export class Carrier {
   readonly copies: CopyQueue
@@ -15,7 +15,7 @@ export class Carrier {
 
   constructor(leadership: Leadership) {
     this.#leadership = leadership
-    this.copies = new CopyQueue(leadership, 'carry')
+    this.copies = new CopyQueue(leadership, 'carry', backgroundBatches)
   }
 
   /** The log start that may be proposed now. A busy log wants a later one each time, and takes the one before. */

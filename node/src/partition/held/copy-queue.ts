@@ -1,6 +1,6 @@
 // Held batches that a leader is to write again, released or carried, in the order in which they were added.
-// It reads a round of them and proposes it, with about one round uncommitted at a time, so that a million
-// that fall due together leave room for live sends. What has ended meanwhile is left out.
+// It reads a large round of them, since neighbours share their reads, and has few of them uncommitted at a
+// time, so that a million that fall due together leave room for live sends. What has ended is left out.
 import type { Chunks } from '@quorate/protocol'
 import type { Leadership } from '../leader-service.ts'
 import { delays } from '../parts/delays.ts'
@@ -10,7 +10,9 @@ import type { CompoundDraft } from './compound-draft.ts'
 import type { BatchPlace, HeldName } from './held-change.ts'
 import { readHeld } from './read-held.ts'
 
-export const roundBatches = 1024
+export const roundBatches = 2048
+/** Uncommitted at a time, where no client waits for them. */
+export const backgroundBatches = 128
 /** A smaller batch takes as long as one of this size. */
 const batchBytesMin = 1024
 const roundBytes = roundBatches * batchBytesMin
@@ -18,7 +20,8 @@ const retryMs = 200
 
 interface Round {
   readonly names: readonly HeldName[]
-  readonly byteLength: number
+  /** So many of them are through. */
+  next: number
   /** Undefined while they are read. */
   batches: readonly (Chunks | undefined)[] | undefined
 }
@@ -26,6 +29,7 @@ interface Round {
 export class CopyQueue {
   readonly #leadership: Leadership
   readonly #kind: 'release' | 'carry'
+  readonly #uncommittedBytesMax: number
   /** The queue is `#front` from its end, then `#back`. */
   #front: HeldName[] = []
   #back: HeldName[] = []
@@ -33,13 +37,15 @@ export class CopyQueue {
   #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
   #pausedUntilMs = 0
 
-  constructor(leadership: Leadership, kind: 'release' | 'carry') {
+  constructor(leadership: Leadership, kind: 'release' | 'carry', uncommittedBatches: number) {
+    this.#uncommittedBytesMax = uncommittedBatches * batchBytesMin
     this.#leadership = leadership
     this.#kind = kind
   }
 
   get size(): number {
-    return this.#front.length + this.#back.length + (this.#round?.names.length ?? 0)
+    const round = this.#round
+    return this.#front.length + this.#back.length + (round ? round.names.length - round.next : 0)
   }
 
   add(name: HeldName): void {
@@ -48,30 +54,29 @@ export class CopyQueue {
 
   /** While it is not empty, to be called again after each commit and each `woken`. */
   propose(draft: CompoundDraft): void {
-    if (this.size === 0) return
-    if (this.#round === undefined && this.#mayBegin()) this.#begin(draft)
-    if (this.#round?.batches === undefined) return
-    const { names, batches, byteLength } = this.#round
-    this.#round = undefined
-    let index = 0
-    for (const [at, name] of names.entries()) {
+    if (this.size === 0 || !this.#mayGoOn()) return
+    if (this.#round === undefined) this.#begin(draft)
+    const round = this.#round
+    if (round?.batches === undefined) return
+    const { names, batches } = round
+    let byteLength = 0
+    for (; round.next < names.length && byteLength < this.#uncommittedBytesMax; round.next += 1) {
+      const [name, bytes] = [names[round.next]!, batches[round.next]]
       if (placeIn(draft, name) === undefined) continue
-      const bytes = batches[at]
       if (bytes === undefined) {
-        // Damage is mended by peers, or it was carried meanwhile and lies elsewhere.
-        this.#front.push(...names.slice(at).reverse())
-        this.#pause()
+        this.#readAgainLater(round)
         break
       }
       draft.reserve(bytes.byteLength)
       draft.add({ kind: this.#kind, id: name.id, number: name.number, batch: changeBatch(bytes) })
-      index = draft.index
+      byteLength += Math.max(bytes.byteLength, batchBytesMin)
     }
-    if (index > 0) this.#uncommitted.push({ index, byteLength })
+    if (round.next === names.length) this.#round = undefined
+    if (byteLength > 0) this.#uncommitted.push({ index: draft.index, byteLength })
     else this.#leadership.proposeSoon()
   }
 
-  #mayBegin(): boolean {
+  #mayGoOn(): boolean {
     const { clock, machine, storage } = this.#leadership
     // Carrying is what makes room on a full disk.
     const isFull = this.#kind === 'release' && storage.writable() !== undefined
@@ -80,10 +85,16 @@ export class CopyQueue {
       return false
     }
     this.#uncommitted = this.#uncommitted.filter(({ index }) => index > machine.applied.index)
-    return this.#uncommitted.reduce((sum, { byteLength }) => sum + byteLength, 0) < roundBytes
+    return (
+      this.#uncommitted.reduce((sum, { byteLength }) => sum + byteLength, 0) <
+      this.#uncommittedBytesMax
+    )
   }
 
-  #pause(): void {
+  /** Damage is mended by peers, or the batch was carried meanwhile and lies elsewhere. */
+  #readAgainLater({ names, next }: Round): void {
+    this.#front.push(...names.slice(next).reverse())
+    this.#round = undefined
     this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
     this.#leadership.wakeAt(this.#pausedUntilMs)
   }
@@ -104,7 +115,7 @@ export class CopyQueue {
       byteLength += Math.max(place.byteLength, batchBytesMin)
     }
     if (names.length === 0) return
-    const round: Round = { names, byteLength, batches: undefined }
+    const round: Round = { names, next: 0, batches: undefined }
     readHeld(this.#leadership, places, (batches) => {
       round.batches = batches
       if (this.#round === round) this.#leadership.proposeSoon()

@@ -3,7 +3,7 @@
 import type { Leadership } from '../leader-service.ts'
 import { type Delays, delays } from '../parts/delays.ts'
 import type { CompoundDraft } from './compound-draft.ts'
-import { CopyQueue, roundBatches } from './copy-queue.ts'
+import { backgroundBatches, CopyQueue, roundBatches } from './copy-queue.ts'
 import { DueHeap } from './due-heap.ts'
 
 /** Later ones are found by a look: timers neither reach as far as delays, nor follow the calendar. */
@@ -19,7 +19,7 @@ export class DueRecords {
 
   constructor(leadership: Leadership) {
     this.#leadership = leadership
-    this.#copies = new CopyQueue(leadership, 'release')
+    this.#copies = new CopyQueue(leadership, 'release', backgroundBatches)
   }
 
   /** Whether to propose; else it sees to being woken. */

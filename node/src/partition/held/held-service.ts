@@ -21,7 +21,7 @@ import { followWindow } from './bundle-admission.ts'
 import { Carrier } from './carrier.ts'
 import { CommitTeller } from './commit-teller.ts'
 import { CompoundDraft } from './compound-draft.ts'
-import { CopyQueue } from './copy-queue.ts'
+import { CopyQueue, roundBatches } from './copy-queue.ts'
 import { DueRecords } from './due-records.ts'
 import type { BatchPlace, Hold } from './held-change.ts'
 import { judgeCancel, judgeCheck, judgeDrop, judgeHold, judgeRelease } from './holder-rules.ts'
@@ -69,7 +69,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.#event = event
     this.carrier = new Carrier(leadership)
     this.#due = new DueRecords(leadership)
-    this.#releases = new CopyQueue(leadership, 'release')
+    this.#releases = new CopyQueue(leadership, 'release', roundBatches)
     this.#order = new ReleaseOrder(({ id, places }) => {
       for (let number = 0; number < places.length; number += 1) this.#releases.add({ id, number })
     })
