@@ -125,7 +125,8 @@ export class Attempts<Value> {
   }
 
   #unreadable(lease: Lease, cause: unknown): void {
-    const error = new DecodeFailedError(lease.topic, lease.partition, lease.offset, cause)
+    const { topic, partition, record } = lease.original
+    const error = new DecodeFailedError(topic, partition, record.offset, cause)
     this.tell(this.fail([lease], error), error)
   }
 }

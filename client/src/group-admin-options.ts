@@ -5,6 +5,7 @@ import {
   type DeadLetterFilter,
   type GroupResetRequest,
   groupNameRule,
+  type TakeDeadLetters,
   validGroupName,
 } from '@quorate/protocol'
 import type { CallSettings } from './admin-call.ts'
@@ -26,6 +27,7 @@ export interface ResetGroupOptions extends CallSettings {
 }
 
 const settings = { timeout: true, signal: true } as const
+const filter = { ids: true, topic: true, key: true, error: true } as const
 
 export function groupName(group: unknown): string {
   if (typeof group === 'string' && validGroupName(group)) return group
@@ -41,13 +43,10 @@ export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
   if (isGiven(orderBy) && !['key', 'partition', 'none'].includes(orderBy)) {
     throw invalid(`orderBy is ${shown(orderBy)}, not 'key', 'partition' or 'none'`)
   }
-  if (isGiven(dryRun) && typeof dryRun !== 'boolean') {
-    throw invalid(`dryRun is ${shown(dryRun)}, neither true nor false`)
-  }
   return {
     ...(isGiven(to) ? { to: target(to) } : {}),
     ...(isGiven(orderBy) ? { orderBy } : {}),
-    dryRun: dryRun === true,
+    dryRun: isDry(dryRun),
   }
 }
 
@@ -76,15 +75,38 @@ function target(to: NonNullable<ResetGroupOptions['to']>): NonNullable<GroupRese
 export function deadLettersRequest(
   options: DeadLetterFilter & CallSettings & { readonly limit?: number },
 ): DeadLetterFilter & { readonly limit: number } {
-  const filter = { ids: true, topic: true, key: true, error: true } as const
   checkOptions('listDeadLetters', options, { ...settings, ...filter, limit: true })
-  const { ids, topic, key, error, limit } = options
+  return { ...filterOf(options), limit: wholeNumber('limit', options.limit ?? 100, 1) }
+}
+
+export type TakeLettersOptions = DeadLetterFilter & CallSettings & { readonly dryRun?: boolean }
+
+export function takeLettersRequest(call: string, options: TakeLettersOptions): TakeDeadLetters {
+  if (!isGiven(options)) throw invalid(`${call} needs a filter, or {} for all dead letters`)
+  checkOptions(call, options, { ...settings, ...filter, dryRun: true })
+  return { ...filterOf(options), dryRun: isDry(options.dryRun) }
+}
+
+/** A variable that was not set must not delete everything. */
+export function deleteLettersRequest(options: TakeLettersOptions): TakeDeadLetters {
+  const request = takeLettersRequest('deleteDeadLetters', options)
+  const names = Object.keys(filter)
+  const unset = names.find((name) => name in options)
+  if (unset === undefined || names.some((name) => name in request)) return request
+  throw invalid(`${unset} has no value; to delete all dead letters leave it out`)
+}
+
+function isDry(dryRun: unknown): boolean {
+  if (!isGiven(dryRun) || typeof dryRun === 'boolean') return dryRun === true
+  throw invalid(`dryRun is ${shown(dryRun)}, neither true nor false`)
+}
+
+function filterOf({ ids, topic, key, error }: DeadLetterFilter): DeadLetterFilter {
   if (isGiven(ids) && !Array.isArray(ids)) throw invalid(`ids is ${shown(ids)}, not a list`)
   return {
     ...(isGiven(ids) ? { ids: ids.map((id) => text('one of ids', id)) } : {}),
     ...(isGiven(topic) ? { topic: topicName(topic) } : {}),
     ...(isGiven(key) ? { key: key === '' ? key : text('key', key) } : {}),
     ...(isGiven(error) && error !== '' ? { error: text('error', error) } : {}),
-    limit: wholeNumber('limit', limit ?? 100, 1),
   }
 }

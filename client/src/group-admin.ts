@@ -1,22 +1,30 @@
 // The half of Admin that concerns groups of consumers. Nodes answer in pages; callers get whole lists.
 // Arguments are checked in group-admin-options.ts. Next stop: admin-call.ts.
-import type {
-  DeadLetter,
-  DeadLetterFilter,
-  DeadLettersReply,
-  GroupDescribeReply,
-  GroupDescription,
-  GroupListReply,
-  GroupReset,
-  GroupSummary,
+
+import {
+  type DeadLetter,
+  type DeadLetterFilter,
+  type DeadLettersReply,
+  type DeadLettersTaken,
+  type GroupDescribeReply,
+  type GroupDescription,
+  type GroupListReply,
+  type GroupReset,
+  type GroupSummary,
+  QuorateError,
+  type TakeDeadLetters,
 } from '@quorate/protocol'
 import { type AdminRequest, adminCall, type CallSettings, timeLeft } from './admin-call.ts'
+import { isGiven } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import {
   deadLettersRequest,
+  deleteLettersRequest,
   groupName,
   type ResetGroupOptions,
   resetRequest,
+  type TakeLettersOptions,
+  takeLettersRequest,
 } from './group-admin-options.ts'
 import { withContent } from './large-dead-letter.ts'
 import { checkOptions } from './options.ts'
@@ -95,15 +103,60 @@ export class GroupAdmin {
       const body = { ...filter, after, limit: limit - letters.length }
       const timed = { ...options, timeout: leftMs() }
       const page: DeadLettersReply = await adminCall(this.#core, { ...request, body }, timed)
-      for (const { large, ...letter } of page.deadLetters) {
+      for (const { large, copyOffset, ...letter } of page.deadLetters) {
         const whole = large
-          ? await withContent(this.#core, letter, leftMs(), options.signal)
+          ? await withContent(this.#core, letter, copyOffset, leftMs(), options.signal)
           : letter
         if (whole !== undefined) letters.push(whole)
       }
       after = page.next
     } while (after !== undefined && letters.length < limit)
     return letters
+  }
+
+  /**
+   * Gives them to their group again, and to no other, in their old order and with all attempts. Again
+   * after an interruption is fine: none is delivered twice. Those that no consumer could decode stay.
+   * Without `timeout` it takes as long as it gets on. `count` lacks those whose answer a fail-over took.
+   */
+  async replayDeadLetters(
+    group: string,
+    options: TakeLettersOptions = {},
+  ): Promise<{ readonly count: number }> {
+    const body = takeLettersRequest('replayDeadLetters', options)
+    return this.#take({ verb: 'dlq-replay', group: groupName(group) }, body, options)
+  }
+
+  /** All of them with `{}`. Their copies can be read in `$dlq.<group>` until its retention is over. */
+  async deleteDeadLetters(
+    group: string,
+    options: TakeLettersOptions,
+  ): Promise<{ readonly count: number }> {
+    const body = deleteLettersRequest(options)
+    return this.#take({ verb: 'dlq-delete', group: groupName(group) }, body, options)
+  }
+
+  async #take(
+    request: Omit<AdminRequest, 'repeat'>,
+    wanted: TakeDeadLetters,
+    options: CallSettings,
+  ): Promise<{ readonly count: number }> {
+    const leftMs = timeLeft(this.#core, options)
+    let page: DeadLettersTaken = { count: 0 }
+    let count = 0
+    do {
+      const next = {
+        ...request,
+        body: { ...wanted, after: page.next },
+        repeat: 'gathering',
+      } as const
+      const timed = isGiven(options.timeout) ? { ...options, timeout: leftMs() } : options
+      page = await adminCall<DeadLettersTaken>(this.#core, next, timed).catch((error: unknown) => {
+        throw wanted.dryRun || page.next === undefined ? error : halfDone(error, count)
+      })
+      count += page.count
+    } while (page.next !== undefined)
+    return { count }
   }
 
   /** Never repeated: a copy that comes late could undo what the caller does next. */
@@ -123,6 +176,12 @@ export class GroupAdmin {
     } while (pages.at(-1)!.next !== undefined)
     return pages
   }
+}
+
+function halfDone(error: unknown, count: number): unknown {
+  if (!(error instanceof QuorateError)) return error
+  const detail = `${error.detail ?? 'dead letters'}; ${count} or more are done, the same call does the rest`
+  return new QuorateError(error.code, detail, { outcome: 'unknown', cause: error })
 }
 
 function byName(one: GroupSummary, other: GroupSummary): number {

@@ -2,7 +2,7 @@
 // first use, so that they cost nothing else, and work when they are taken out of it. Previous stop:
 // attempts.ts.
 import type { Clock } from '@quorate/actors'
-import { QuorateError, type RecordHeader } from '@quorate/protocol'
+import { messageIdOf, QuorateError, type RecordHeader } from '@quorate/protocol'
 import { invalid } from './arguments.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import type { Lease, Settled } from './core/group/lease.ts'
@@ -10,7 +10,7 @@ import { streamRecord, type TopicRecord } from './stream-record.ts'
 
 /** A record that a group was given. */
 export interface Message<Value> extends TopicRecord<Value> {
-  /** `'orders/3/17'`: topic, partition and offset. The same at every attempt. */
+  /** `'orders/3/17'`: topic, partition and offset. The same at every attempt, and after a replay. */
   readonly id: string
   /** 1 at first; counted by the broker, over crashes too. */
   readonly attempt: number
@@ -63,8 +63,9 @@ export class GivenMessage<Value> implements Message<Value> {
 
   /** Its value follows when it is decoded. */
   constructor(lease: Lease, clock: Clock) {
-    const record = streamRecord(lease.taken.record, lease.topic, lease.partition, undefined)
-    this.id = lease.id
+    const { original } = lease
+    const record = streamRecord(original.record, original.topic, original.partition, undefined)
+    this.id = messageIdOf(original)
     this.value = undefined as Value
     this.key = record.key
     this.keyBytes = record.keyBytes

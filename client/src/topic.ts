@@ -1,6 +1,7 @@
 // What a program says about a topic: its name, the type of its values, how they become bytes and
 // which part is the key. A description only: it creates nothing and knows no client.
 import {
+  isLetterTopic,
   QuorateError,
   topicNameRule,
   topicPatternRule,
@@ -9,8 +10,7 @@ import {
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven, shown } from './arguments.ts'
-import type { Codec, CodecName } from './codec.ts'
-import { codecs } from './codec.ts'
+import { type Codec, type CodecName, codecs } from './codec.ts'
 import { checkOptions } from './options.ts'
 
 export type Key = string | Uint8Array
@@ -131,7 +131,7 @@ function isCodec(codec: Partial<Codec<unknown>>): boolean {
 }
 
 function checkName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && validTopicName(name)) return
+  if (typeof name === 'string' && (validTopicName(name) || isLetterTopic(name))) return
   const hint = isPattern(name) ? '; a pattern is only for reading and consuming, with topics()' : ''
   throw new QuorateError('QUORATE_INVALID_TOPIC', `${shown(name)}; one has ${topicNameRule}${hint}`)
 }
@@ -152,6 +152,9 @@ export function checkTopic(call: string, topic: Topic<never, unknown>): void {
 export function checkOneTopic(call: string, topic: Topic<never, unknown>): void {
   checkTopic(call, topic)
   checkName(topic.name)
+  if (isLetterTopic(topic.name)) {
+    throw new QuorateError('QUORATE_INVALID_TOPIC', `${topic.name} is written by the nodes alone`)
+  }
 }
 
 /** For calls that need no more than the name. */

@@ -308,6 +308,30 @@ const calls: Readonly<Record<string, Call>> = {
       ...settings,
     },
   },
+  'Admin.replayDeadLetters': {
+    run: admin('replayDeadLetters', ['a']),
+    arguments: groups,
+    options: {
+      ids: 'null empty-list',
+      topic: 'null digits text',
+      key: 'null digits text empty',
+      error: 'null digits text empty',
+      dryRun: 'null true',
+      ...settings,
+    },
+  },
+  'Admin.deleteDeadLetters': {
+    run: admin('deleteDeadLetters', ['a'], {}),
+    arguments: groups,
+    options: {
+      ids: 'empty-list',
+      topic: 'digits text',
+      key: 'digits text empty',
+      error: 'digits text',
+      dryRun: 'null true',
+      ...settings,
+    },
+  },
   'Admin.rebalance': { run: admin('rebalance'), options: { dryRun: 'null true', ...settings } },
   'Admin.offsets': {
     run: (rig, [name], options) =>

@@ -1,8 +1,14 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { describe, expect, expectTypeOf, test } from 'vitest'
 import { durationMs } from '../src/duration.ts'
-import type { Client, Codec, Duration, Producer, Topic } from '../src/index.ts'
-import { topic } from '../src/index.ts'
+import {
+  type Client,
+  type Codec,
+  type Duration,
+  type Producer,
+  type Topic,
+  topic,
+} from '../src/index.ts'
 import { serverAddress, serverAddresses } from '../src/server-address.ts'
 
 interface Order {
@@ -101,9 +107,12 @@ describe('values', () => {
     expect(() => serverAddresses(',')).toThrow('at least one server')
   })
 
-  test.each(['', '.', 'a..b', 'a b', '$dlq.x', 'a'.repeat(201)])('%j is no topic name', (name) => {
-    expect(() => topic(name)).toThrow('this is not a valid topic name')
-  })
+  test.each(['', '.', 'a..b', 'a b', '$dlq.x.y', '$x', 'a'.repeat(201)])(
+    '%j is no topic name',
+    (name) => {
+      expect(() => topic(name)).toThrow('this is not a valid topic name')
+    },
+  )
 
   test('codecs refuse what they would change silently', () => {
     const { codec: text } = topic('a', { codec: 'text' })

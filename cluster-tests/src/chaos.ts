@@ -1,12 +1,14 @@
 // `npm run chaos -- …`: the commands `quorate chaos …` of this working tree, and long runs of its own,
 // each with a word: storage, membership, orders, life and processes (real processes), mutants (bugs put in on purpose),
 // group-model and held-model (every order of events for one key, and for a few transactions).
+
 import { pathToFileURL } from 'node:url'
 import { quorateScript } from 'quorate/laboratory'
 import { modelChaos, modelUsage } from './group-model/model-chaos.ts'
 import { heldModelChaos, heldModelUsage } from './held-model/model-chaos.ts'
 import { mutantsChaos, mutantsUsage } from './mutants/mutants-chaos.ts'
 import { ordersChaos, ordersUsage } from './orders/orders-chaos.ts'
+import { lettersChaos, lettersUsage } from './process/letters-chaos.ts'
 import { lifeChaos, lifeUsage } from './process/life-chaos.ts'
 import { membershipChaos, membershipUsage } from './process/membership-chaos.ts'
 import { processesChaos, processesUsage } from './process/processes-chaos.ts'
@@ -17,6 +19,7 @@ const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promi
   storage: storageChaos,
   membership: membershipChaos,
   transfers: transfersChaos,
+  'dead-letters': lettersChaos,
   life: lifeChaos,
   orders: ordersChaos,
   mutants: mutantsChaos,
@@ -39,6 +42,7 @@ if (run === undefined) {
       storageUsage,
       membershipUsage,
       transfersUsage,
+      lettersUsage,
       lifeUsage,
       ordersUsage,
       processesUsage,

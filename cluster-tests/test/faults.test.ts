@@ -78,6 +78,7 @@ const steps: Readonly<
   'pause-member': { plan: consumed },
   'pause-group': { plan: consumed },
   'reset-group': { plan: consumed },
+  'replay-letters': { plan: consumed },
   'alter-topic': { plan: consumed },
   'repeat-transactions': { plan: transacted },
   'delay-transactions': { plan: transacted },

@@ -1,5 +1,5 @@
 // A parcel that cannot be sent holds up no other. After three attempts it is a dead letter with its
-// error, which the next start lists.
+// error, and is handled after the fix.
 import { connect, topic } from '@quorate/client'
 import { postBooking } from './services.ts'
 
@@ -15,7 +15,8 @@ await client.consume(
   },
 )
 
-// The same by hand: `quorate dlq ls shipping`.
+// After the fix, by hand: `quorate dlq ls shipping`, `quorate dlq replay shipping`. From a program:
 for (const { id, attempts, error } of await client.admin.listDeadLetters('shipping')) {
   console.log(id, attempts, error)
 }
+await client.admin.replayDeadLetters('shipping', { error: 'no such country' })

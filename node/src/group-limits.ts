@@ -120,7 +120,14 @@ export const groupLimitTable = {
     unit: 'count',
     error: 'none',
     about:
-      'records of a group and partition that wait for a retry or are dead letters; then window-full',
+      'records of a group and partition that wait for a retry or for their move to `$dlq`; then window-full',
+  },
+  deadLetterBytesMax: {
+    value: 64 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'memory for the dead letters of a group, 56 bytes each; further ones wait for their move',
   },
   errorTextsMax: {
     value: 64,

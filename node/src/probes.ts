@@ -57,6 +57,7 @@ export const nodeProbes = {
     'partition.propose-later': 'gathered writes enter the log a turn later',
     'partition.fetch-short': 'a fetch is answered with one batch',
     'partition.fetch-ends-early': 'a fetch without new records is answered after 1 ms',
+    'delivery.move-late': 'dead letters stay in their partition until retention has looked at it',
     'delivery.window-tiny': 'a window holds a dozen records, and two of a key',
     'metadata.plan-later': 'the metadata leader leaves its own next steps for another look',
     'membership.step-later': 'a change of members takes no step at this look',

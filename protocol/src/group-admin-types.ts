@@ -60,6 +60,19 @@ export interface DeadLettersReply {
 export interface ListedDeadLetter extends DeadLetter {
   /** Key, headers and value are left out: `fetch` gives them. */
   readonly large?: true
+  /** Of a large one that has moved: where it lies in `$dlq.<group>`. */
+  readonly copyOffset?: number
+}
+
+/** The first page changes nothing; each further one may be asked for again. */
+export interface TakeDeadLetters extends DeadLetterFilter, PageRequest {
+  readonly dryRun?: boolean
+}
+
+export interface DeadLettersTaken {
+  /** By this request. */
+  readonly count: number
+  readonly next?: string
 }
 
 export interface DeadLetter {

@@ -82,6 +82,8 @@ export interface SessionMember {
   /** Handlers that run. */
   readonly working: number
   readonly paused?: boolean
+  /** It takes replayed dead letters too: see letter-copy.ts. */
+  readonly replays?: boolean
 }
 
 export interface SessionReply {
@@ -93,6 +95,8 @@ export interface SessionReply {
     readonly code: ErrorCode
     readonly detail: string
   }[]
+  /** For members that take replays: nodes that have their dead letters, and nothing of their topic. */
+  readonly further?: readonly { readonly address: string; readonly members: readonly number[] }[]
 }
 
 /** One group at one topic. */
@@ -114,6 +118,8 @@ export interface GroupSummary {
 
 export interface GroupDescription extends GroupSummary, GroupSettings {
   readonly partitions: readonly GroupPartition[]
+  /** Replayed dead letters, while some are not settled; they count in `lag`. Empty: nobody could tell. */
+  readonly replayed?: Omit<GroupPartition, 'partition' | 'offset' | 'deadLetters'>
   /** Cut after some thousand; `members` counts all. */
   readonly connected: readonly GroupMember[]
 }

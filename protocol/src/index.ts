@@ -97,12 +97,14 @@ export type {
   DeadLetterFilter,
   DeadLettersReply,
   DeadLettersRequest,
+  DeadLettersTaken,
   GroupListReply,
   GroupReply,
   GroupReset,
   GroupResetRequest,
   ListedDeadLetter,
   PageRequest,
+  TakeDeadLetters,
 } from './group-admin-types.ts'
 export { defaultRetry, groupNameRule, rateStepMs, validGroupName } from './group-settings.ts'
 export type {
@@ -126,12 +128,25 @@ export type {
 } from './group-types.ts'
 export { heldLimits } from './held-limits.ts'
 export {
+  type DeathCause,
+  decodeLetterCopy,
+  encodeLetterCopy,
+  isLetterTopic,
+  type LetterCopy,
+  letterTopicName,
+  messageIdOf,
+  originalOf,
+  type PlacedRecord,
+  replayPartition,
+} from './letter-copy.ts'
+export {
   maxBatchBytes,
   maxBatchRecords,
   maxControlLineBytes,
   maxDecompressedBytes,
   maxDetailLength,
   maxHeaders,
+  maxLetterBatchBytes,
   maxPayloadBytes,
   maxTopicNameLength,
   maxWriteItems,
@@ -154,6 +169,8 @@ export type { BatchHeader, SplitBatch } from './record-batch.ts'
 export {
   batchCrcFrom,
   batchHeaderBytes,
+  holdsLetters,
+  letterBatchFields,
   readBatchHeader,
   splitBatches,
   stampBatch,

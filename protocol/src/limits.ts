@@ -15,6 +15,9 @@ export const maxPayloadBytes: number = 1024 * 1024
  */
 export const maxBatchBytes: number = 960 * 1024
 
+/** The same in `$dlq.<group>`, where the largest record has more headers. */
+export const maxLetterBatchBytes: number = maxBatchBytes + 4 * 1024
+
 /**
  * Records in one batch. An uncompressed batch holds fewer anyway; the bound is for compressed ones,
  * whose count is the sender's word. Above it: QUORATE_BATCH_TOO_LARGE.

@@ -14,13 +14,11 @@
 
 import { allocate, readInt64, viewOf, writeInt64 } from './bytes.ts'
 import { ChunkCursor } from './chunk-cursor.ts'
-import type { Chunks } from './chunks.ts'
-import { joinChunks, sliceChunks } from './chunks.ts'
-import type { Compression } from './compression.ts'
-import { compressionOfNumber } from './compression.ts'
+import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
+import { type Compression, compressionOfNumber } from './compression.ts'
 import { crc32c } from './crc32c.ts'
 import { QuorateError } from './error.ts'
-import { maxBatchBytes, maxBatchRecords } from './limits.ts'
+import { maxBatchBytes, maxBatchRecords, maxLetterBatchBytes } from './limits.ts'
 
 export interface BatchHeader {
   readonly baseOffset: number
@@ -129,15 +127,16 @@ function int64(view: DataView, position: number): number {
  * fields of the producer, and no attribute that only a broker sets. Makes the one pass over the
  * payload that a process makes.
  */
-export function validateBatch(bytes: Chunks | Uint8Array): BatchHeader {
+export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): BatchHeader {
   const header = readBatchHeader(bytes)
   if (header.byteLength !== bytes.byteLength) {
     throw corrupt(`${bytes.byteLength} bytes instead of ${header.byteLength}`)
   }
-  if (header.byteLength > maxBatchBytes) {
+  if (holdsLetters(header) && !isOfNode) throw corrupt('only nodes make batches of dead letters')
+  if (header.byteLength > batchBytesMax(header)) {
     throw new QuorateError(
       'QUORATE_BATCH_TOO_LARGE',
-      `${header.byteLength} of ${maxBatchBytes} bytes`,
+      `${header.byteLength} of ${batchBytesMax(header)} bytes`,
     )
   }
   if ((header.attributes & ~compressionMask) !== 0) {
@@ -162,6 +161,26 @@ export function validateBatch(bytes: Chunks | Uint8Array): BatchHeader {
   if (crc !== header.crc)
     throw corrupt(`CRC ${crc.toString(16)} instead of ${header.crc.toString(16)}`)
   return header
+}
+
+type ProducerFields = Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence'>
+
+/** Mark a batch of dead letters (letter-copy.ts): without a producer, epoch and sequence are free. */
+export const letterBatchFields: ProducerFields = {
+  producerId: -1,
+  producerEpoch: 0x2464,
+  baseSequence: 0x6c71_2e31,
+}
+
+export function holdsLetters({ producerId, producerEpoch, baseSequence }: ProducerFields): boolean {
+  const mark = letterBatchFields
+  return (
+    producerId === -1 && producerEpoch === mark.producerEpoch && baseSequence === mark.baseSequence
+  )
+}
+
+export function batchBytesMax(fields: ProducerFields): number {
+  return holdsLetters(fields) ? maxLetterBatchBytes : maxBatchBytes
 }
 
 function checkProducer({ producerId, producerEpoch, baseSequence }: BatchHeader): void {

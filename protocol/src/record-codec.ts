@@ -8,13 +8,17 @@
 //   header-name = length:varint UTF-8
 
 import { allocate } from './bytes.ts'
-import type { Chunks } from './chunks.ts'
-import { joinChunks } from './chunks.ts'
-import type { Compression } from './compression.ts'
-import { compress, compressionNumber, decompress } from './compression.ts'
+import { type Chunks, joinChunks } from './chunks.ts'
+import { type Compression, compress, compressionNumber, decompress } from './compression.ts'
 import { QuorateError } from './error.ts'
-import { maxBatchBytes, maxBatchRecords, maxDecompressedBytes } from './limits.ts'
-import { batchHeaderBytes, sealBatch, validateBatch, writeBatchHeader } from './record-batch.ts'
+import { maxBatchRecords, maxDecompressedBytes } from './limits.ts'
+import {
+  batchBytesMax,
+  batchHeaderBytes,
+  sealBatch,
+  validateBatch,
+  writeBatchHeader,
+} from './record-batch.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
 import {
   VarintReader,
@@ -78,7 +82,8 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
     recordBytes += varintByteLength(length) + length
   }
   const compression = fields.compression ?? 'none'
-  checkSize(records, batchHeaderBytes + recordBytes, compression)
+  const plainBytesMax = compression === 'none' ? batchBytesMax(fields) : maxDecompressedBytes
+  checkSize(records, batchHeaderBytes + recordBytes, plainBytesMax)
 
   const prefix = compression === 'none' ? batchHeaderBytes : 0
   const plain = allocate(prefix + recordBytes)
@@ -89,7 +94,7 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
     position = writeBody(plain, position, record, index, record.timestampMs - baseTimestampMs)
   }
   const batch = compression === 'none' ? plain : behindHeader(compress(plain, compression))
-  checkSize(records, batch.byteLength, 'none')
+  checkSize(records, batch.byteLength, batchBytesMax(fields))
   writeBatchHeader(batch, {
     baseOffset: 0,
     byteLength: batch.byteLength,
@@ -137,12 +142,7 @@ function checkTimestamp(timestampMs: number): void {
 }
 
 /** Before compression the bound is what a reader may inflate, after it what a batch may take. */
-function checkSize(
-  records: readonly RecordInput[],
-  byteLength: number,
-  compression: Compression,
-): void {
-  const maxBytes = compression === 'none' ? maxBatchBytes : maxDecompressedBytes
+function checkSize(records: readonly RecordInput[], byteLength: number, maxBytes: number): void {
   if (byteLength <= maxBytes) return
   const code = records.length === 1 ? 'QUORATE_RECORD_TOO_LARGE' : 'QUORATE_BATCH_TOO_LARGE'
   throw new QuorateError(code, `${byteLength} of ${maxBytes} bytes`)
@@ -220,7 +220,7 @@ export function recordByteLength(record: RecordInput): number {
  * QUORATE_CORRUPT_BATCH, or QUORATE_UNSUPPORTED for snappy and lz4.
  */
 export function decodeBatch(bytes: Chunks | Uint8Array): DecodedRecord[] {
-  const header = validateBatch(bytes)
+  const header = validateBatch(bytes, true)
   const joined = bytes instanceof Uint8Array ? bytes : joinChunks(bytes)
   const plain = decompress(joined.subarray(batchHeaderBytes), header.compression)
   const reader = new VarintReader(plain)

@@ -6,7 +6,7 @@ import { decompress } from './compression.ts'
 import { QuorateError } from './error.ts'
 import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
 import { murmur2Between } from './partitioner.ts'
-import { batchHeaderBytes, readBatchHeader } from './record-batch.ts'
+import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
 import { VarintReader } from './varint.ts'
 
@@ -27,12 +27,17 @@ export class WalkedBatch {
   /** Position and key hash of each record, then the end of the last one. */
   readonly #index: Int32Array
   readonly #reader: VarintReader
+  readonly #holdsLetters: boolean
+  readonly #recordBytesMax: number
   /** Some record has the header. */
   #hasExpiry = false
 
   /** The CRC is the caller's business. Throws QUORATE_CORRUPT_BATCH or QUORATE_UNSUPPORTED. */
   constructor(batch: Chunks) {
-    const { baseOffset, baseTimestampMs, compression, recordCount } = readBatchHeader(batch)
+    const header = readBatchHeader(batch)
+    const { baseOffset, baseTimestampMs, compression, recordCount } = header
+    this.#holdsLetters = holdsLetters(header)
+    this.#recordBytesMax = batchBytesMax(header)
     this.baseOffset = baseOffset
     this.baseTimestampMs = baseTimestampMs
     this.bytes = decompress(joinChunks(sliceChunks(batch, batchHeaderBytes)), compression)
@@ -51,6 +56,11 @@ export class WalkedBatch {
     return this.positionOf(offset + 1) - this.positionOf(offset)
   }
 
+  /** Inflated, it fits no reply. */
+  isTooLarge(offset: number): boolean {
+    return this.byteLengthOf(offset) > this.#recordBytesMax
+  }
+
   /** 0 for a record without a key, and for no other. Partitions store these: never change it. */
   keyHashOf(offset: number): number {
     return this.#index[2 * (offset - this.baseOffset) + 1]!
@@ -61,9 +71,9 @@ export class WalkedBatch {
     return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs)
   }
 
-  /** See expiry.ts. */
+  /** See expiry.ts. A dead letter keeps the header of its record, and does not expire. */
   expiryOf(offset: number): number {
-    return this.#hasExpiry ? this.#readExpiry(offset) : neverMs
+    return this.#hasExpiry && !this.#holdsLetters ? this.#readExpiry(offset) : neverMs
   }
 
   #readExpiry(offset: number): number {

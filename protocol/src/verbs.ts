@@ -41,6 +41,8 @@ export type Verb =
   | 'group-resume'
   | 'group-delete'
   | 'dlq-list'
+  | 'dlq-replay'
+  | 'dlq-delete'
 
 /** `leader`: only the partition's leader serves it; `any`: any node does, forwarding if need be. */
 export interface VerbRow {
@@ -306,6 +308,26 @@ export const verbTable: readonly VerbRow[] = [
       'JSON DeadLettersRequest',
       'JSON DeadLettersReply',
       'dead letters of a group, newest first',
+    ),
+  ),
+  ofGroup(
+    verb(
+      'dlq-replay',
+      false,
+      'any',
+      'JSON TakeDeadLetters',
+      'JSON DeadLettersTaken',
+      'give dead letters to their group again; ask until there is no `next`',
+    ),
+  ),
+  ofGroup(
+    verb(
+      'dlq-delete',
+      false,
+      'any',
+      'JSON TakeDeadLetters',
+      'JSON DeadLettersTaken',
+      'forget dead letters; ask until there is no `next`',
     ),
   ),
 ]

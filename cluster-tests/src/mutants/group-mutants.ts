@@ -1,11 +1,12 @@
 // Bugs of groups, in node and client: the clauses that the model leaves out (group-model/clauses.ts),
-// and those of what the model has not: cut keys and retention.
+// and those of what the model has not: cut keys, retention and dead letters.
 import type { Mutant, Patch } from './mutant.ts'
 
 const inFile =
   (file: string) =>
   (find: string, replace: string): Patch => ({ file, find, replace })
 const inNode = (name: string) => inFile(`node/src/partition/delivery/${name}.ts`)
+const inLetters = (name: string) => inFile(`node/src/partition/letters/${name}.ts`)
 const inClient = (name: string) => inFile(`client/src/core/group/${name}.ts`)
 
 /** A settlement whose run is not known counts for the run that has its record. */
@@ -132,6 +133,18 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
       inFile('node/src/partition/cursors/cursor.ts')('cursor.failures.dead[0]?.offset ?? ', ''),
     ],
     says: /by retention in silence/,
+  },
+  {
+    name: 'moved-after-reset',
+    harm: 'a record gets a copy among the dead letters although a reset has brought it back',
+    patches: [inLetters('move')("if (!areDead) return 'lost'", '')],
+    says: /is moved, and is no dead letter/,
+  },
+  {
+    name: 'replayed-twice',
+    harm: 'two replays at once both make a dead letter ready',
+    patches: [inLetters('shelf')('this.#stillDead(chosen)', 'chosen')],
+    says: /is not dead at its/,
   },
 ]
 

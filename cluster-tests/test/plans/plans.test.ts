@@ -45,7 +45,7 @@ const met: Readonly<Partial<Record<PlanKind, (totals: Totals) => void>>> = {
   },
   'sim-groups': (totals) => {
     expect(totals.of('groups started')).toBeGreaterThan(100 * totals.runs)
-    for (const name of ['attempts', 'failed', 'resets', 'overtaken']) {
+    for (const name of ['attempts', 'failed', 'resets', 'overtaken', 'copies', 'replays']) {
       expect(totals.of(`groups ${name}`), name).toBeGreaterThan(0)
     }
   },

@@ -1,11 +1,13 @@
 // What a node shows at /metrics of groups of consumers: of the partitions that it leads, so a sum over the
 // nodes is that of the cluster. What is unknown has no sample. Names are part of
 // docs/reference/observability.md.
-import type { GroupPartition } from '@quorate/protocol'
+
+import { type GroupPartition, replayPartition } from '@quorate/protocol'
 import { limits } from '../limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { Labels, Metrics, ReadSamples } from '../observe/metrics.ts'
 import type { LedGroup, LocalGroups } from '../partition/delivery/local-groups.ts'
+import type { Tally } from '../partition/letters/letter-rows.ts'
 
 export interface GroupMetricSources {
   readonly groups: LocalGroups
@@ -19,7 +21,14 @@ interface Row extends GroupPartition {
 }
 
 export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSources): void {
-  const all = metrics.onceInScrape(() => [...sources.groups.allLed()])
+  const { groups } = sources
+  const tallies = metrics.onceInScrape(() =>
+    [...groups.shelves.values()].flatMap(({ letters }) => letters.tallies()),
+  )
+  const all = metrics.onceInScrape(() => {
+    const groupIds = new Set(tallies().map(({ groupId }) => groupId))
+    return [...groups.allLed(), ...[...groupIds].flatMap((id) => groups.replaysOf(id) ?? [])]
+  })
   const rows = metrics.onceInScrape(() => rowsOf(shown(all()), sources))
   const each =
     (read: (row: Row) => number | undefined): ReadSamples =>
@@ -41,7 +50,9 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   gauge('lag_seconds', 'Age of the oldest unsettled record.', ageSeconds)
   gauge('leased_records', 'Records that are with a member.', (row) => row.leased)
   gauge('waiting_records', 'Records that wait for their next attempt.', (row) => row.waiting)
-  gauge('dead_letters', 'Records whose last attempt has failed.', (row) => row.deadLetters)
+  metrics.gauge('quorate_group_dead_letters', 'Records whose last attempt has failed.', () =>
+    deadLetterSamples(rows(), tallies(), sources),
+  )
   gauge(
     'held_bytes',
     'Log that is past its retention and stays for the group.',
@@ -72,9 +83,32 @@ function rowsOf(groups: readonly LedGroup[], { metadata }: GroupMetricSources): 
   return groups.flatMap((led): Row[] => {
     const topic = metadata().topicById(led.group.topicId)?.name
     if (topic === undefined) return []
-    const labels = { group: led.group.name, topic, partition: `${led.partition}` }
+    const partition = led.partition === replayPartition ? 'replayed' : `${led.partition}`
+    const labels = { group: led.group.name, topic, partition }
     return [{ ...led.state(), labels, failures: led.failures }]
   })
+}
+
+/** Those that have moved are told by the leader of `$dlq.<group>`, under the labels of their origin. */
+function deadLetterSamples(
+  rows: readonly Row[],
+  tallies: readonly Tally[],
+  { metadata }: GroupMetricSources,
+): ReturnType<ReadSamples> {
+  const most = tallies
+    .toSorted((one, other) => other.dead - one.dead)
+    .slice(0, limits.groupMetricRowsMax)
+  const moved = most.flatMap(({ groupId, partition, dead }) => {
+    const record = metadata().groupById(groupId)
+    if (record === undefined || dead === 0) return []
+    const topic = metadata().topicById(record.topicId)!.name
+    return { deadLetters: dead, labels: { group: record.name, topic, partition: `${partition}` } }
+  })
+  const byLabels = Map.groupBy([...rows, ...moved], ({ labels }) => JSON.stringify(labels))
+  return [...byLabels.values()].map((same) => ({
+    value: same.reduce((sum, { deadLetters = 0 }) => sum + deadLetters, 0),
+    labels: same[0]!.labels,
+  }))
 }
 
 function registerDeliveryMetrics(metrics: Metrics, { counts }: LocalGroups): void {

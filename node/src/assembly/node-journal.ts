@@ -19,6 +19,7 @@ const alarming: ReadonlySet<string> = new Set([
   'retention.failed',
   'replication.damaged-message',
   'disk.stalled',
+  'group.dead-letters-wait',
   'group.window-full',
   'group.records-lost',
   'transaction.commit-after-rollback',

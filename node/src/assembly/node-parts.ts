@@ -7,6 +7,7 @@ import { leaderEventSubject } from '@quorate/protocol'
 import { BackgroundWork } from '../background-work.ts'
 import { CoreRouter } from '../core-messaging/router.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
+import { moveSurroundings } from '../handlers/letters/moves.ts'
 import { otherPartitions } from '../handlers/other-partitions.ts'
 import { TopicIds } from '../handlers/topic-ids.ts'
 import { firstLevel } from '../level.ts'
@@ -156,6 +157,7 @@ export class NodeParts {
       host: this.environment.host,
       probe: this.probe,
       level: this.level,
+      moves: moveSurroundings(this.#open.ownNode),
       contactMs: this.options.timing.electionTimeoutMinMs,
       metadata: () => this.machine,
       event: (name, fields) => this.journal.event(name, fields),

@@ -77,7 +77,7 @@ function partitionRow(state: GroupPartition, nowMs: number): Row {
 }
 
 /** What needs attention, each with the command that goes on from there. */
-function notes({ group, paused, partitions }: GroupDescription): string[] {
+function notes({ group, paused, partitions, replayed }: GroupDescription): string[] {
   const sum = (name: 'deadLetters' | 'lost' | 'heldBytes'): number =>
     partitions.reduce((total, state) => total + (state[name] ?? 0), 0)
   const silent = partitions.filter(({ lag }) => lag === undefined).length
@@ -92,6 +92,7 @@ function notes({ group, paused, partitions }: GroupDescription): string[] {
   if (sum('deadLetters') > 0) {
     lines.push(`${counted(sum('deadLetters'), 'dead letter')}: quorate dlq ls ${group}`)
   }
+  if (replayed !== undefined) lines.push(...replayNotes(group, replayed))
   if (sum('lost') > 0) lines.push(`retention took ${counted(sum('lost'), 'unsettled record')}`)
   if (sum('heldBytes') > 0) {
     const size = roughSizeText(sum('heldBytes'))
@@ -100,13 +101,24 @@ function notes({ group, paused, partitions }: GroupDescription): string[] {
   return lines.map((line) => `! ${line}`)
 }
 
+function replayNotes(group: string, state: Partial<GroupPartition>): string[] {
+  const { lag, leased, waiting, lost, stopped } = state
+  if (lag === undefined) return [`no leader answers for $dlq.${group}: quorate cluster status`]
+  const open = `${counted(lag, 'replayed record')} unsettled: ${leased} leased, ${waiting} waiting`
+  return [
+    ...(lag > 0 ? [open] : []),
+    ...(stopped === undefined ? [] : [`$dlq.${group}: ${printable(stopped)}`]),
+    ...(lost ? [`retention took ${counted(lost, 'replayed record')}`] : []),
+  ]
+}
+
 function mostHeld(partitions: readonly GroupPartition[]): string {
   const { partition, offset, lag, deadLetters } = partitions.reduce((most, state) =>
     (state.heldBytes ?? 0) > (most.heldBytes ?? 0) ? state : most,
   )
   const causes = [
     ...(lag ? [`unsettled records from offset ${offset} on`] : []),
-    ...(deadLetters ? ['dead letters'] : []),
+    ...(deadLetters ? ['any dead letters that wait for their move'] : []),
   ]
   return `most in partition ${partition}${causes.length > 0 ? `, for ${causes.join(' and ')}` : ''}`
 }

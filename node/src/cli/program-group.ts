@@ -48,15 +48,32 @@ export function addGroup(program: Command, server: string): void {
 export function addDeadLetters(program: Command, server: string): void {
   const letters = program
     .command('dlq')
-    .description('look at messages whose last attempt has failed')
+    .description('list, replay and remove messages whose last attempt has failed')
   example(letters, 'quorate dlq ls shipping')
-  const list = client(letters.command('ls <group>'), server)
+  const list = filtered(client(letters.command('ls <group>'), server))
     .description('list the dead letters of a group, newest first; JSON has values and whole errors')
+    .option('--limit <count>', 'at most so many', '100')
+    .action(async (name, options) => (await import('./dead-letters.ts')).runList(name, options))
+  example(list, "quorate dlq ls shipping --error 'no such country' -o jsonl")
+  const replay = filtered(client(letters.command('replay <group>'), server))
+    .description('give dead letters to their group again, in their order and with all attempts')
+    .option('--dry-run', 'only count them')
+    .option('--yes', 'do not ask')
+    .action(async (name, options) => (await import('./dead-letters.ts')).runReplay(name, options))
+  example(replay, "quorate dlq replay shipping --error 'no such country' --dry-run")
+  const remove = filtered(client(letters.command('rm <group>'), server))
+    .description('forget dead letters; their copies stay in $dlq.<group> until its retention')
+    .option('--all', 'all of them, in place of a filter')
+    .option('--dry-run', 'only count them')
+    .option('--yes', 'do not ask')
+    .action(async (name, options) => (await import('./dead-letters.ts')).runRemove(name, options))
+  example(remove, 'quorate dlq rm shipping --id parcels/3/17 --yes')
+}
+
+function filtered(command: Command): Command {
+  return command
     .option('--topic <topic>', 'of this topic alone')
     .option('-k, --key <key>', 'with this key')
     .option('--error <text>', 'whose error contains this text')
     .option('--id <id>', 'this message, e.g. parcels/3/17; may be given again', collect)
-    .option('--limit <count>', 'at most so many', '100')
-    .action(async (name, options) => (await import('./dead-letters.ts')).runList(name, options))
-  example(list, "quorate dlq ls shipping --error 'no such country' -o jsonl")
 }

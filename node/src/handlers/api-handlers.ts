@@ -3,6 +3,7 @@
 
 import {
   groupNameRule,
+  isLetterTopic,
   QuorateError,
   topicNameRule,
   type Verb,
@@ -16,10 +17,12 @@ import { handleDescribe } from './describe.ts'
 import { handleFetch } from './fetch.ts'
 import { handleGiveUp } from './give-up.ts'
 import { handleGroupDelete, handleGroupPause } from './groups/change.ts'
-import { handleDeadLetters } from './groups/dead-letters.ts'
 import { handleGroupDescribe, handleGroupList } from './groups/overview.ts'
 import { handleGroupReset } from './groups/reset.ts'
 import { handleJoin } from './join.ts'
+import { checkLetterVerb } from './letters/guard.ts'
+import { handleDeadLetters } from './letters/list.ts'
+import { handleLettersTake } from './letters/take.ts'
 import {
   handleCanStop,
   handleMove,
@@ -80,6 +83,8 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     'group-resume': (request) => handleGroupPause(ownNode, request, false),
     'group-delete': (request) => handleGroupDelete(ownNode, request),
     'dlq-list': (request) => handleDeadLetters(ownNode, request),
+    'dlq-replay': (request) => handleLettersTake(ownNode, request, 'replay'),
+    'dlq-delete': (request) => handleLettersTake(ownNode, request, 'discard'),
     'node-add': (request) => handleNodeAdd(ownNode, request),
     'node-replace': (request) => handleNodeReplace(ownNode, request),
     'node-remove': (request) => handleNodeRemove(ownNode, request),
@@ -89,7 +94,8 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     'node-give-up': (request) => handleGiveUp(ownNode, request),
   }
   return (request) => {
-    if (request.topic !== undefined && !validTopicName(request.topic)) {
+    if (isLetterTopic(request.topic ?? '')) checkLetterVerb(ownNode, request)
+    else if (request.topic !== undefined && !validTopicName(request.topic)) {
       const name = JSON.stringify(request.topic)
       throw new QuorateError('QUORATE_INVALID_TOPIC', `${name}; one has ${topicNameRule}`)
     }

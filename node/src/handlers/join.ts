@@ -2,9 +2,11 @@
 // start. A join that changes nothing writes nothing. It knows nothing of the member that asks: that
 // comes with its session. Next stops: metadata/execute-groups.ts, groups/start-watch.ts.
 import {
+  isLetterTopic,
   type JoinedTopic,
   type JoinReply,
   type JoinRequest,
+  letterTopicName,
   QuorateError,
   subjectMatches,
   topicPatternRule,
@@ -63,7 +65,11 @@ export function joinGroup(
 ): void {
   const { topic: pattern, from = 'earliest' } = given
   if (typeof pattern !== 'string') throw invalidRequest('topic is missing, or no text')
-  if (!validTopicPattern(pattern)) {
+  if (pattern === letterTopicName(request.group!)) {
+    const detail = `a group gets its own dead letters by: quorate dlq replay ${request.group}`
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  }
+  if (!validTopicPattern(pattern) && !isLetterTopic(pattern)) {
     const shown = JSON.stringify(pattern.slice(0, 300))
     throw new QuorateError('QUORATE_INVALID_TOPIC', `${shown}; wanted is ${topicPatternRule}`)
   }
@@ -102,7 +108,7 @@ class Joining {
       if ('error' in resolution) throw resolution.error
       this.#look(this.#wish)
     }
-    if (validTopicName(pattern)) {
+    if (validTopicName(pattern) || isLetterTopic(pattern)) {
       const options = { forProduce: true, deadlineMs: this.#request.deadlineMs }
       const done = answering(this.#ownNode, this.#request, resolved)
       resolveTopic(this.#ownNode, pattern, options, done)
@@ -125,12 +131,14 @@ class Joining {
   #topics(): Topic[] {
     const machine = this.#ownNode.metadata()
     const { name, pattern, settings, keepSettings } = this.#wish
-    if (validTopicName(pattern)) {
+    if (validTopicName(pattern) || isLetterTopic(pattern)) {
       const topic = machine.topicByName(pattern)
       if (topic === undefined) throw unknownTopic(pattern)
       return [topic]
     }
-    const topics = machine.topics().filter((topic) => subjectMatches(pattern, topic.name))
+    const topics = machine
+      .topics()
+      .filter((topic) => !isLetterTopic(topic.name) && subjectMatches(pattern, topic.name))
     let replyBytes = 0
     for (const topic of topics) {
       const kept = keepSettings ? machine.groupOf(name, topic.id) : undefined
@@ -159,7 +167,8 @@ class Joining {
       if (error === undefined || error.code === 'QUORATE_UNKNOWN_TOPIC') this.#propose(open)
       else this.#refuse(error)
     }
-    const command = { kind: 'join-group', requestId: ownNode.requestId(), ...wish } as const
+    const kind = isLetterTopic(wish.pattern) ? 'join-letters' : 'join-group'
+    const command = { kind, requestId: ownNode.requestId(), ...wish } as const
     ownNode.propose(command, deadlineMs, answering(ownNode, request, done))
   }
 

@@ -1,10 +1,12 @@
 // `next`: one record of a group for a plain NATS client, at any node. The nodes that lead partitions of
 // the topic are asked one after the other; a silent one is passed over, and what it leases late goes back.
 // Previous stop: a door's connection; next stop: the plain leases of a leader's node, then ack.ts.
+
 import { ackSubject, emptyChunks, headerNames, nextHeaders, QuorateError } from '@quorate/protocol'
 import { type ApiReply, type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'
 import type { GroupRecord } from '../metadata/group-record.ts'
+import { letterTopicOf } from '../metadata/letter-topics.ts'
 import type { PlainRecord } from '../partition/delivery/local-groups.ts'
 import { giveBack } from './ack.ts'
 import { answering } from './answering.ts'
@@ -110,13 +112,18 @@ class Search {
   /** From a partition drawn by chance on, so that a node is first as often as it leads. */
   #leaders(): string[] {
     const ownNode = this.#ownNode
-    const { topicId } = this.#group
+    const { topicId, name } = this.#group
     const count = ownNode.metadata().topicById(topicId)?.partitions.length
     if (count === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
-    const first = ownNode.draw('next', count)
+    const letters = letterTopicOf(ownNode.metadata().state, name)
+    const shards = letters === undefined ? count : count + 1
+    const first = ownNode.draw('next', shards)
     const nodes = new Set<string>()
-    for (let at = 0; at < count; at++) {
-      const node = ownNode.leaders.get({ topicId, partition: (first + at) % count })?.node
+    for (let at = 0; at < shards; at++) {
+      const partition = (first + at) % shards
+      const shard =
+        partition < count ? { topicId, partition } : { topicId: letters!.id, partition: 0 }
+      const node = ownNode.leaders.get(shard)?.node
       if (node !== undefined) nodes.add(node)
     }
     return [...nodes].filter((node) => ownNode.isUp(node) && !this.#asked.has(node))

@@ -26,6 +26,8 @@ const repeated: ReadonlySet<Verb> = new Set([
   'group-list',
   'group-describe',
   'dlq-list',
+  'dlq-replay',
+  'dlq-delete',
   'txn-list',
   'txn-check',
   'txn-decide',

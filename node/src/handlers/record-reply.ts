@@ -1,7 +1,13 @@
 // A record as the reply to a plain client: its value is the payload, all else goes into headers. Keys
 // and headers of records are any bytes, those of NATS are lines of text: what would not arrive as it is,
 // or could be taken for the node's own word, travels as base64. Previous stop: next.ts.
-import { chunksOf, type DecodedRecord, emptyChunks, nextHeaders } from '@quorate/protocol'
+import {
+  chunksOf,
+  type DecodedRecord,
+  emptyChunks,
+  nextHeaders,
+  originalOf,
+} from '@quorate/protocol'
 import type { ApiReply } from '../api.ts'
 import { limits } from '../limits.ts'
 import type { PlainRecord } from '../partition/delivery/local-groups.ts'
@@ -18,17 +24,14 @@ const fragile = /^\s|\s$|[\p{Cc}\p{Zl}\p{Zp}]/u
 /** Charged for each header beside its text, which keeps their number below `maxHeaders`. */
 const lineBytes = 64
 
-export function recordReply(
-  topic: string,
-  { partition, attempt, record }: PlainRecord,
-  ack: string,
-): ApiReply {
+export function recordReply(topic: string, taken: PlainRecord, ack: string): ApiReply {
+  const { partition, record } = originalOf(topic, taken.partition, taken.record)
   const headers: Header[] = [
     [nextHeaders.topic, topic],
     [nextHeaders.partition, String(partition)],
     [nextHeaders.offset, String(record.offset)],
     [nextHeaders.timestamp, String(record.timestampMs)],
-    [nextHeaders.attempt, String(attempt)],
+    [nextHeaders.attempt, String(taken.attempt)],
     [nextHeaders.ack, ack],
   ]
   let roomBytes: number = limits.plainHeaderBytesMax

@@ -17,6 +17,7 @@ import {
   type PageRequest,
   type RebalanceRequest,
   type RouteRequest,
+  type TakeDeadLetters,
   type TransactionCheckRequest,
   type TransactionDecideRequest,
   type TransactionListRequest,
@@ -35,6 +36,8 @@ export interface JsonRequests {
   readonly 'group-describe': PageRequest
   readonly 'group-reset': GroupResetRequest
   readonly 'dlq-list': DeadLettersRequest
+  readonly 'dlq-replay': TakeDeadLetters
+  readonly 'dlq-delete': TakeDeadLetters
   readonly move: MoveRequest
   readonly rebalance: RebalanceRequest
   readonly 'can-stop': NodeRequest
@@ -67,6 +70,7 @@ const alter = {
   unsettled: true,
   idempotencyWindowMs: true,
 } as const
+const letters = { ids: true, topic: true, key: true, error: true, after: true } as const
 const node = { node: true } as const
 const member = { node: true, incarnation: true, address: true } as const
 
@@ -88,7 +92,9 @@ export const requestFields: { readonly [Each in keyof JsonRequests]: Names<JsonR
   'group-list': { after: true },
   'group-describe': { after: true },
   'group-reset': { to: { timeMs: true, offsets: true }, orderBy: true, dryRun: true },
-  'dlq-list': { ids: true, topic: true, key: true, error: true, limit: true, after: true },
+  'dlq-list': { ...letters, limit: true },
+  'dlq-replay': { ...letters, dryRun: true },
+  'dlq-delete': { ...letters, dryRun: true },
   move: { partition: true, replicas: true },
   rebalance: { dryRun: true },
   'can-stop': node,

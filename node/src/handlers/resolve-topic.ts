@@ -2,7 +2,7 @@
 // linearizable read, so that a topic created through one node is known through every other; only
 // then is it unknown, or created where the node is told to create topics on produce. The same for a
 // topic whose id this node has not reached: it was made again, and what is known here is the old one.
-import { QuorateError } from '@quorate/protocol'
+import { isLetterTopic, QuorateError } from '@quorate/protocol'
 import { limits } from '../limits.ts'
 import type { OwnNode, TopicResolution } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
@@ -36,17 +36,17 @@ export function resolveTopic(
     }
     const topic = ownNode.metadata().topicByName(name)
     if (topic !== undefined) done({ topic })
-    else if (options.forProduce && ownNode.autoCreateTopics)
+    else if (options.forProduce && ownNode.autoCreateTopics && !isLetterTopic(name))
       createOnProduce(ownNode, name, deadlineMs, done)
     else done({ error: unknownTopic(name) })
   })
 }
 
 export function unknownTopic(name: string): QuorateError {
-  return new QuorateError(
-    'QUORATE_UNKNOWN_TOPIC',
-    `${name}; create it with: quorate topic create ${name}`,
-  )
+  const advice = isLetterTopic(name)
+    ? 'it is made with the first dead letter of its group'
+    : `create it with: quorate topic create ${name}`
+  return new QuorateError('QUORATE_UNKNOWN_TOPIC', `${name}; ${advice}`)
 }
 
 /** Without the advice to create it: nobody makes a topic to delete it, or to move its partitions. */

@@ -18,6 +18,7 @@ import { otherConnection } from '../partition/delivery/session.ts'
 import { sessionEnded } from '../partition/delivery/sessions.ts'
 import { isDeleted } from './is-deleted.ts'
 import { invalidRequest, jsonBody } from './json-body.ts'
+import { furtherNodes } from './letters/further-nodes.ts'
 import type { OwnNode } from './own-node.ts'
 
 const count = z.int().min(0)
@@ -39,6 +40,7 @@ const sessionSchema: z.ZodType<SessionRequest> = z.object({
       batch: z.exactOptional(count.min(1)),
       working: count,
       paused: z.exactOptional(z.boolean()),
+      replays: z.exactOptional(z.boolean()),
     }),
   ),
 })
@@ -54,7 +56,8 @@ export function handleSession(ownNode: OwnNode, request: ApiRequest): void {
     numbers.has(told.member) ? { ...told, paused: true } : told,
   )
   const answers = ownNode.groups.sessions.renew({ ...asked, members }, request.caller)
-  request.respond(jsonReply({ answers, refused } satisfies SessionReply))
+  const reply: SessionReply = { answers, refused, ...furtherNodes(ownNode, members) }
+  request.respond(jsonReply(reply))
 }
 
 function sessionRequestOf({ payload }: ApiRequest): SessionRequest {

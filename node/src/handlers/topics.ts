@@ -104,7 +104,11 @@ export function handleList(ownNode: OwnNode, request: ApiRequest): void {
   if (typeof after !== 'string') throw invalidRequest('after is not the next of an earlier page')
   const done = answering(ownNode, request, (outcome: Outcome<number>) => {
     if ('error' in outcome) throw outcome.error
-    const all = ownNode.metadata().topics()
+    // Programs go on to describe or delete what is listed, and older clients refuse `$dlq.<group>`.
+    const all = ownNode
+      .metadata()
+      .topics()
+      .filter(({ name }) => validTopicName(name))
     if (pattern === undefined) {
       // Who knows no pages needs all topics in one payload: a default takes no room there.
       const topics = all.map((topic) => ({

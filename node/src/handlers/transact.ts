@@ -1,6 +1,7 @@
 // `transact` and `clock`: operations on the held batches of a partition that this node leads, from the
 // client library or from the leader of another partition. Checks batches and names, and who may say what.
 // Never forwarded. Previous stop: a door's connection or the mesh; next: partition/held/held-service.ts.
+
 import {
   type ClockReply,
   decodeTransactRequest,
@@ -20,6 +21,7 @@ import { atLevel } from './groups-level.ts'
 import { isDeleted } from './is-deleted.ts'
 import { invalidRequest } from './json-body.ts'
 import { leaderHint } from './leader-hint.ts'
+import { hasNoRoom, writeRefusal } from './letters/guard.ts'
 import type { OwnNode } from './own-node.ts'
 import { nodeAddresses } from './route.ts'
 
@@ -71,12 +73,13 @@ export function transactHere(
   else if (led === undefined) done(allRefused(operations, 'QUORATE_NOT_LEADER'))
   // Another node may have heard of the level a moment earlier.
   else if (!ownNode.level.has(heldLevel)) done(allRefused(operations, 'QUORATE_OVERLOADED'))
+  else if (hasNoRoom(ownNode, shard, operations)) done(allRefused(operations, 'QUORATE_HELD_FULL'))
   else led.transact(operations, done)
 }
 
 /** Nodes name the home of a hold as the cluster's inside does. */
 export function ofPeer(operation: TransactOperation): HeldOperation {
-  if (operation.kind === 'hold') validateBatch(operation.batch)
+  if (operation.kind === 'hold') validateBatch(operation.batch, true)
   return operation.kind === 'release'
     ? { kind: 'release', id: operation.id, byHome: true }
     : operation
@@ -90,6 +93,8 @@ function ofClient(
   if (operation.kind === 'close')
     throw new QuorateError('QUORATE_PERMISSION', 'a topic closes when it is deleted')
   if (!('batch' in operation)) return operation
+  const refusal = operation.batch.byteLength > 0 ? writeRefusal(ownNode, topicId) : undefined
+  if (refusal !== undefined) throw refusal
   if (operation.kind !== 'commit' || operation.batch.byteLength > 0) validateBatch(operation.batch)
   if (operation.kind === 'half') return operation
   if (operation.kind === 'hold') return { ...operation, home: shardOf(ownNode, operation.home) }

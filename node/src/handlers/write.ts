@@ -18,6 +18,7 @@ import type { WriteCommand } from '../partition/partition-message.ts'
 import { isDeleted } from './is-deleted.ts'
 import { invalidRequest } from './json-body.ts'
 import { leaderHint } from './leader-hint.ts'
+import { writeRefusal } from './letters/guard.ts'
 import type { OwnNode } from './own-node.ts'
 
 export function handleWrite(ownNode: OwnNode, request: ApiRequest): void {
@@ -55,6 +56,8 @@ export function writeBatch(
     return
   }
   try {
+    const refusal = writeRefusal(ownNode, item.topicId)
+    if (refusal !== undefined) throw refusal
     const { batch } = item
     const command: WriteCommand = item.bundle
       ? { type: 'write', ...checkedBundle(ownNode, item), batch, respond }

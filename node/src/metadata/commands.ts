@@ -25,9 +25,13 @@ export type { TopicConfig, TopicConfigInput } from './topic-config.ts'
 export interface CreateTopic {
   /**
    * The second, from level 3 on: the topic gets `unsettled: 'expire'`. The third, from level 4 on:
-   * `config` has an idempotency window, and says `unsettled` itself.
+   * `config` has an idempotency window, and says `unsettled` itself. The fourth: letter-topics.ts.
    */
-  readonly kind: 'create-topic' | 'create-expiring-topic' | 'create-windowed-topic'
+  readonly kind:
+    | 'create-topic'
+    | 'create-expiring-topic'
+    | 'create-windowed-topic'
+    | 'create-letter-topic'
   readonly requestId: string
   readonly name: string
   readonly replicas: number
@@ -117,7 +121,7 @@ const config = z.strictObject({
   segmentMs: z.int(),
 })
 const creation = z.strictObject({
-  kind: z.literal(['create-topic', 'create-expiring-topic']),
+  kind: z.literal(['create-topic', 'create-expiring-topic', 'create-letter-topic']),
   requestId,
   name: z.string(),
   replicas: count,

@@ -1,12 +1,15 @@
 // What the commands about groups of consumers do, and when they are refused. Pure, as execute.ts, which
 // hands them here. It knows nothing of members or positions: those are at the leaders of partitions.
+
 import { type GroupSettings, subjectMatches } from '@quorate/protocol'
 import { limits } from '../limits.ts'
+import { closeOrDelete } from './execute-removal.ts'
 import { type EntryPlace, type Execution, refused, unchanged } from './execution.ts'
-import type { GroupCommand, JoinGroup, OrderGroup } from './group-commands.ts'
+import type { GroupCommand, JoinGroup, OrderGroup, ShareRate } from './group-commands.ts'
 import type { GroupRecord } from './group-record.ts'
 import { sameSettings, settingsOf } from './group-settings.ts'
 import { type Group, growthBytes } from './group-table.ts'
+import { letterTopicOf } from './letter-topics.ts'
 import type { MetadataState, Topic } from './state.ts'
 
 export type JoinWish = Omit<JoinGroup, 'kind' | 'requestId'>
@@ -18,18 +21,29 @@ export function executeGroup(
   command: GroupCommand,
   entry: EntryPlace,
 ): Execution {
-  if (command.kind === 'join-group') return join(state, command, entry)
+  if ('pattern' in command) return join(state, command, entry)
   const group = state.groups.all.get(command.name)
   if (group === undefined) return refused('QUORATE_UNKNOWN_GROUP', command.name)
   switch (command.kind) {
     case 'order-group':
       return order(state, command, entry)
+    case 'share-rate':
+      return shareRate(state, command, entry)
     case 'pause-group':
       return pause(state, group, command.paused, entry)
     case 'remove-group':
       state.groups.removeGroup(group, entry.index)
       return changed
+    case 'remove-group-and-letters':
+      return removeWithLetters(state, group, entry)
   }
+}
+
+function removeWithLetters(state: MetadataState, group: Group, entry: EntryPlace): Execution {
+  const topic = letterTopicOf(state, group.name)
+  const removal = topic === undefined ? changed : closeOrDelete(state, topic.id, entry)
+  if (removal.reply.error === undefined) state.groups.removeGroup(group, entry.index)
+  return removal
 }
 
 /** The answer to a join that is refused or changes nothing. Also asked before one is proposed. */
@@ -113,6 +127,14 @@ function order(state: MetadataState, command: OrderGroup, entry: EntryPlace): Ex
   const record = revised(known, { ...known, orderBy }, entry)
   state.groups.setRecord(record)
   return settingsChanged(known, record)
+}
+
+function shareRate(state: MetadataState, command: ShareRate, entry: EntryPlace): Execution {
+  const known = state.groups.recordOf(command.name, command.topicId)
+  if (known === undefined || (known.sharesRate ?? false) === command.shares) return unchanged
+  const record = revised(known, known, entry)
+  state.groups.setRecord(command.shares ? { ...record, sharesRate: true } : record)
+  return changed
 }
 
 function pause(state: MetadataState, group: Group, paused: boolean, entry: EntryPlace): Execution {

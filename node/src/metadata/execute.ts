@@ -2,7 +2,7 @@
 // index and time of its entry go in. A wish that cannot be granted is an answer with a code, the
 // same on every replica; a command that cannot follow from this state at all (ids or nodes its
 // leader could not have chosen) throws, and its replica halts. machine.ts calls it once per command.
-import { validTopicName } from '@quorate/protocol'
+import { isLetterTopic, validTopicName } from '@quorate/protocol'
 import { limits } from '../limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import type {
@@ -47,6 +47,7 @@ export function execute(
   switch (command.kind) {
     case 'create-topic':
     case 'create-windowed-topic':
+    case 'create-letter-topic':
       return createTopic(state, command, entry)
     case 'create-expiring-topic': {
       const config = { ...command.config, unsettled: 'expire' } as const
@@ -95,7 +96,8 @@ export function execute(
 
 function createTopic(state: MetadataState, command: CreateTopic, entry: EntryPlace): Execution {
   const { name, replicas, config, placement } = command
-  if (!validTopicName(name)) return refused('QUORATE_INVALID_TOPIC', name)
+  const isValid = command.kind === 'create-letter-topic' ? isLetterTopic : validTopicName
+  if (!isValid(name)) return refused('QUORATE_INVALID_TOPIC', name)
   if (state.closingTopics.has(state.topicIds.get(name) ?? 0)) {
     return refused('QUORATE_TOPIC_EXISTS', `${name} is closing; its name is free when it is gone`)
   }

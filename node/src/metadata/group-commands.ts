@@ -3,6 +3,7 @@
 import {
   type GroupSettings,
   type GroupStart,
+  isLetterTopic,
   type OrderBy,
   validGroupName,
   validTopicPattern,
@@ -12,7 +13,8 @@ import { orderBySchema, settingsShape, startSchema } from './group-settings.ts'
 
 /** Registers the group at one topic, or changes its settings there. */
 export interface JoinGroup {
-  readonly kind: 'join-group'
+  /** The second, from level 4 on: at the dead letters of another group. */
+  readonly kind: 'join-group' | 'join-letters'
   readonly requestId: string
   readonly name: string
   /** The name or pattern that the member consumes. */
@@ -42,29 +44,43 @@ export interface PauseGroup {
 }
 
 export interface RemoveGroup {
-  readonly kind: 'remove-group'
+  /** The second is what the leader makes of the first for a group that has a topic of dead letters. */
+  readonly kind: 'remove-group' | 'remove-group-and-letters'
   readonly requestId: string
   readonly name: string
 }
 
-export type GroupCommand = JoinGroup | OrderGroup | PauseGroup | RemoveGroup
+/** From level 4 on, by the leader of `$dlq.<group>`: for as long as replayed records are open. */
+export interface ShareRate {
+  readonly kind: 'share-rate'
+  readonly requestId: string
+  readonly name: string
+  readonly topicId: number
+  readonly shares: boolean
+}
+
+export type GroupCommand = JoinGroup | OrderGroup | PauseGroup | RemoveGroup | ShareRate
 
 const named = { requestId: z.string().min(1).max(128), name: z.string().refine(validGroupName) }
 const topicId = z.int().min(0)
+const join = z.strictObject({
+  kind: z.literal('join-group'),
+  ...named,
+  pattern: z.string().refine(validTopicPattern),
+  topicId: z.exactOptional(topicId),
+  from: startSchema,
+  settings: z.strictObject(settingsShape),
+  keepSettings: z.boolean(),
+})
 
 export const groupSchemas = [
-  z.strictObject({
-    kind: z.literal('join-group'),
-    ...named,
-    pattern: z.string().refine(validTopicPattern),
-    topicId: z.exactOptional(topicId),
-    from: startSchema,
-    settings: z.strictObject(settingsShape),
-    keepSettings: z.boolean(),
-  }),
+  join,
+  join.extend({ kind: z.literal('join-letters'), pattern: z.string().refine(isLetterTopic) }),
   z.strictObject({ kind: z.literal('order-group'), ...named, topicId, orderBy: orderBySchema }),
   z.strictObject({ kind: z.literal('pause-group'), ...named, paused: z.boolean() }),
   z.strictObject({ kind: z.literal('remove-group'), ...named }),
+  z.strictObject({ kind: z.literal('remove-group-and-letters'), ...named }),
+  z.strictObject({ kind: z.literal('share-rate'), ...named, topicId, shares: z.boolean() }),
 ] as const
 
 const kinds: ReadonlySet<string> = new Set(groupSchemas.map(({ shape }) => shape.kind.value))

@@ -15,4 +15,6 @@ export interface GroupRecord extends GroupSettings {
   readonly paused: boolean
   /** Index of the metadata entry that changed it last. */
   readonly revision: number
+  /** Replayed dead letters have a share of its rate, as one more partition. */
+  readonly sharesRate?: true
 }

@@ -74,6 +74,7 @@ const groups: z.ZodType<GroupFields> = z.strictObject({
       paused: z.boolean(),
       revision: z.int(),
       ...settingsShape,
+      sharesRate: z.exactOptional(z.literal(true)),
     }),
   ),
   revisions: z.array(z.tuple([z.int(), z.int()])),

@@ -2,6 +2,7 @@
 // is a wish ("six partitions, three replicas"); the command carries the decision (which replica on
 // which node, under which id), computed from a machine that has applied everything before it.
 // Previous stop: metadata-actor.ts of the leader; next: commands.ts and the log.
+
 import { QuorateError, validTopicName } from '@quorate/protocol'
 import { z } from 'zod'
 import { groupsLevel, heldLevel } from '../level.ts'
@@ -21,6 +22,12 @@ import type {
 import { stayingNodes } from './execute-nodes.ts'
 import { topicToDelete } from './execute-removal.ts'
 import { type GroupCommand, groupSchemas, isGroupCommand } from './group-commands.ts'
+import {
+  type LetterTopicRequest,
+  letterTopicOf,
+  letterTopicSchema,
+  letterTopicShape,
+} from './letter-topics.ts'
 import type { MetadataMachine } from './machine.ts'
 import {
   isMembershipRequest,
@@ -57,6 +64,7 @@ export type MetadataRequest =
   | AlterTopicRequest
   | DeleteTopicRequest
   | MarkDeciding
+  | LetterTopicRequest
   | RegisterNode
   | SetAddress
   | AllocateProducerIds
@@ -73,6 +81,7 @@ const option = z.int().min(-1).optional()
 const requestSchema: z.ZodType<MetadataRequest> = z.discriminatedUnion('kind', [
   alterRequestSchema,
   markSchema,
+  letterTopicSchema,
   ...membershipRequestSchemas,
   ...groupSchemas,
   z.strictObject({
@@ -157,6 +166,13 @@ export function commandFor(
   if (isCreation(request)) return withWindow(createTopic(request, machine, isUp), request)
   if (request.kind === 'alter-topic') return alterCommandFor(request, machine.state)
   if (request.kind === 'delete-topic') return removal(request, machine)
+  if (request.kind === 'create-letter-topic') {
+    const shape = letterTopicShape(machine.state, request.groupId)
+    return createTopic({ ...request, ...shape }, machine, isUp)
+  }
+  if (request.kind === 'remove-group' && letterTopicOf(machine.state, request.name)) {
+    return { ...request, kind: 'remove-group-and-letters' }
+  }
   if (isGroupCommand(request) && machine.state.level < groupsLevel) {
     throw new QuorateError('QUORATE_UNSUPPORTED', 'groups, until every node is upgraded')
   }
@@ -165,7 +181,7 @@ export function commandFor(
 
 function needsHeldLevel(request: MetadataRequest): boolean {
   if ('idempotencyWindowMs' in request) return request.idempotencyWindowMs !== undefined
-  return request.kind === 'mark-deciding'
+  return request.kind === 'mark-deciding' || request.kind === 'create-letter-topic'
 }
 
 /** No mark can come between this and its entry: the leader has one command in the log at a time. */
@@ -190,12 +206,13 @@ function isCreation(request: MetadataRequest): request is CreateTopicRequest {
 }
 
 function createTopic(
-  request: CreateTopicRequest,
+  request: Omit<CreateTopicRequest, 'kind'> & Pick<CreateTopic, 'kind'>,
   machine: MetadataMachine,
   isUp: (nodeId: string) => boolean,
 ): CreateTopic {
   const { kind, name, partitions, replicas } = request
-  if (!validTopicName(name)) throw new QuorateError('QUORATE_INVALID_TOPIC', name)
+  if (kind !== 'create-letter-topic' && !validTopicName(name))
+    throw new QuorateError('QUORATE_INVALID_TOPIC', name)
   const config = topicConfig(request.config)
   const { state } = machine
   const problem = topicShapeProblem(state, replicas, partitions)

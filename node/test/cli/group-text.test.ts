@@ -39,7 +39,7 @@ test('a description tells what is unknown, what holds the log, and what to run n
     '! partition 0: window-full',
     '! 1 dead letter: quorate dlq ls billing',
     '! retention took 5 unsettled records',
-    '! billing holds 1GiB of log past its retention, most in partition 0, for unsettled records from offset 17 on and dead letters',
+    '! billing holds 1GiB of log past its retention, most in partition 0, for unsettled records from offset 17 on and any dead letters that wait for their move',
     '',
   ])
   expect(summaryRow(billing, 0)).toMatchObject({ lag: '?', age: '?', deadLetters: '?', lost: '?' })

@@ -23,7 +23,7 @@ function leading(
       { length: partitions },
       (_, partition): LedGroup => ({
         group: ownNode.metadata().groupById(groupId)!,
-        ...{ partition, term: 2, seenMs: groupId, failures: 0, concern: 1 },
+        ...{ partition, term: 2, seenMs: groupId, failures: 0, concern: 1, moved: 0, unmoved: 0 },
         state: () => ({
           partition,
           offset: 0,
@@ -43,7 +43,8 @@ function leading(
     )
   const allLed = () => [...ownNode.metadata().state.groups.records.keys()].flatMap(ledOf)
   const { plain, counts } = ownNode.groups
-  ownNode.groups = { ...ownNode.groups, plain, counts, ledOf, allLed, membersOf }
+  const noLetters = { shelfOf: () => undefined, replaysOf: () => undefined }
+  ownNode.groups = { ...ownNode.groups, ...noLetters, plain, counts, ledOf, allLed, membersOf }
   return ownNode
 }
 
@@ -135,7 +136,8 @@ describe('a description', () => {
 describe('a join', () => {
   test('waits 3 s for a start that does not come; later, or without the nodes, not at all', () => {
     const ownNode = leading(1)
-    ownNode.groups = { ...ownNode.groups, ledOf: () => [] }
+    const noLetters = { shelfOf: () => undefined, replaysOf: () => undefined }
+    ownNode.groups = { ...ownNode.groups, ...noLetters, ledOf: () => [] }
     expect(call(ownNode, 'join', { topic: 'orders' }, 'alone').json.topics).toHaveLength(1)
     ownNode.down.clear()
     const request = call(ownNode, 'join', { topic: 'orders' }, 'new')

@@ -50,6 +50,13 @@ const alter: Table['alter'] = {
 
 const each = (words: string, ...values: unknown[]): Row[] => values.map((value) => [value, words])
 const after = each('after is not the next of an earlier page', 7, '', '1-2', '1e3', '9'.repeat(20))
+const letters = {
+  ids: each('such as "orders/3/17"', 'orders/3/17', [17], ['orders/3']),
+  topic: each('topic is the name of a topic', 1, 'logs.*'),
+  key: [...each('key is a text', 1), ['', passed]],
+  error: each('error is a text', 1),
+} satisfies Record<string, Row[]>
+const taken = { ...letters, after, dryRun: each('dryRun is true or false', 'true', 1) }
 const orderBy = each('orderBy is "key", "partition" or "none"', 'Key', null, 1)
 
 const id = each('id is 32 hex digits', undefined, 7, '7f3a', 'A'.repeat(32))
@@ -106,13 +113,12 @@ const table: Table = {
     dryRun: each('dryRun is true or false', 'true', 1),
   },
   'dlq-list': {
-    ids: each('such as "orders/3/17"', 'orders/3/17', [17], ['orders/3']),
-    topic: each('topic is the name of a topic', 1, 'logs.*'),
-    key: [...each('key is a text', 1), ['', passed]],
-    error: each('error is a text', 1),
+    ...letters,
     limit: each('limit is a whole number from 1 on', 0, '5', 1.5),
     after,
   },
+  'dlq-replay': taken,
+  'dlq-delete': taken,
   route: { create: [['yes', passed]] },
   offsets: {
     partition: [...number('partition'), [undefined, 'partition is missing']],
@@ -184,6 +190,8 @@ const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   'group-describe': {},
   'group-reset': { to: 'latest' },
   'dlq-list': {},
+  'dlq-replay': {},
+  'dlq-delete': {},
   offsets: { partition: 0, at: 'latest' },
   create: {},
   alter: { replicas: 3 },
@@ -254,7 +262,11 @@ describe('a request with an odd field', () => {
     '%s takes fields of newer versions, and the topic that its subject names',
     (verb) => {
       const newer = { colour: 'red', topic: 'orders', x: { dryrun: 1 } }
-      expect(refusal(verb, { ...usual[verb], ...newer })).toBe(refusal(verb, usual[verb]))
+      // But for these: a filter that is passed over would take more than was meant.
+      const isStrict = verb === 'dlq-replay' || verb === 'dlq-delete'
+      expect(refusal(verb, { ...usual[verb], ...newer })).toBe(
+        isStrict ? `${verb} has no field "colour"` : refusal(verb, usual[verb]),
+      )
       const names = Object.keys(requestFields[verb])
       for (const name of names) {
         const others = names.filter((each) => each !== name)

@@ -1,6 +1,7 @@
 // Simulated nodes of the laboratory without its plans and checkers, with clients that speak NATS as
 // bytes. Nothing runs by itself: a test lets time pass. What a node must never do (fail an actor, halt
 // a replica, end by itself) is collected and looked at by the test.
+
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import type { NodeOptions } from '../../src/assembly/node-environment.ts'
@@ -10,6 +11,7 @@ import {
   type NodeSurroundings,
   SimulatedNode,
 } from '../../src/laboratory/cluster/simulated-node.ts'
+import { latestLevel } from '../../src/level.ts'
 import type { LogRecord } from '../../src/observe/log.ts'
 import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
@@ -25,6 +27,8 @@ export interface TestClusterOptions {
   readonly cacheBytesMax?: number
   /** At which the cluster was formed. */
   readonly level?: number
+  /** That its nodes know, until one is started with another. */
+  readonly levelMax?: number
   /** Of one node's name. */
   readonly probe?: (name: string) => Probe
 }
@@ -125,6 +129,7 @@ export class TestCluster {
       options: () => ({
         autoCreateTopics: this.#options.autoCreateTopics ?? false,
         version: '0.0.0-test',
+        levelMax: this.#options.levelMax ?? latestLevel,
         timing: { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 },
         storage: {
           walFileBytes: 1024 * kib,

@@ -466,11 +466,11 @@ describe('retention', () => {
     expect(rig.state).toMatchObject({ lag: 1, lost: 0 })
   })
 
-  test('case 28: a full disk names the group whose dead letter holds the log', () => {
+  test('case 28: a full disk names the group whose failing record holds the log', () => {
     rig = new GroupRig({}, { topic: { retentionMs: 1000 } })
     rig.send('a')
     const member = rig.member()
-    member.settle(member.take(), { kind: 'terminal' })
+    member.settle(member.take(), { kind: 'fail' })
     rig.cluster.stop('n1')
     rig.cluster.node('n1').disk.capacityBytes = 2 ** 29
     rig.cluster.start('n1', {

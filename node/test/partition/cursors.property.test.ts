@@ -81,10 +81,12 @@ describe('a set of offsets', () => {
           const steps = [
             { set: new OffsetSet(base + floor), flags: new Uint8Array(span + 1).fill(1, 0, floor) },
           ]
-          for (const each of added) {
+          for (const [turn, each] of added.entries()) {
+            const call = turn % 3 === 1 ? 'without' : 'with'
             const flags = steps.at(-1)!.flags.slice()
-            for (let at = 0; at < each.length; at += 2) flags.fill(1, each[at], each[at + 1])
-            steps.push({ set: steps.at(-1)!.set.with(each.map((end) => base + end)), flags })
+            for (let at = 0; at < each.length; at += 2)
+              flags.fill(call === 'with' ? 1 : 0, each[at], each[at + 1])
+            steps.push({ set: steps.at(-1)!.set[call](each.map((end) => base + end)), flags })
           }
           for (const { set, flags } of steps) {
             const countBelow = (end: number) =>

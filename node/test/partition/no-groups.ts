@@ -1,6 +1,8 @@
 // The groups of a node in which none is registered, for tests of single parts.
+
 import { type Host, noProbe } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
+import { moveSurroundings } from '../../src/handlers/letters/moves.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
 import { NodeGroups } from '../../src/partition/delivery/node-groups.ts'
 import { newPlan } from '../../src/storage/folder/plan.ts'
@@ -11,6 +13,9 @@ export function noGroups(host: Host = new Simulation('no groups').host('n1')): N
   const machine = initialMetadata(plan)
   return new NodeGroups({
     host,
+    moves: moveSurroundings(() => {
+      throw new Error('without groups nothing moves')
+    }),
     probe: noProbe,
     level: atLevel(),
     contactMs: 600,

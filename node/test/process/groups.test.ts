@@ -24,6 +24,21 @@ test('an operator finds a dead letter, takes records from its group, pauses, mov
 
   const letters = await quorate('dlq ls shipping --error country -o jsonl')
   expect(JSON.parse(letters.stdout)).toMatchObject({ id: 'parcels/0/0', value: 'a', attempts: 1 })
+  expect(
+    await Promise.all(
+      [
+        'dlq replay shipping --dry-run',
+        'dlq replay shipping',
+        'dlq rm shipping --yes',
+        'dlq rm shipping --id parcels/0/9 --yes -o jsonl',
+      ].map((line) => quorate(line)),
+    ),
+  ).toMatchObject([
+    { stdout: 'would replay 1 dead letter of shipping\n' },
+    { exitCode: 2, stderr: expect.stringContaining('nothing was replayed') },
+    { exitCode: 2, stderr: expect.stringContaining('--all') },
+    { stdout: '{"group":"shipping","count":0,"dryRun":false}\n' },
+  ])
   const unasked = await quorate('consume parcels --group shipping')
   expect(unasked).toMatchObject({
     exitCode: 2,

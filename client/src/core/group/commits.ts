@@ -1,11 +1,19 @@
 // The acks of one consumer that come with records, each a transaction whose home is the partition of its
 // message. One begins when its record is the first of its run, and the next record of that run is started
 // after it, so the outputs of a key keep their order. Previous stop: hand.ts; next: transact/transaction.ts.
-import { keptError, QuorateError } from '@quorate/protocol'
+
+import {
+  decodeLetterCopy,
+  keptError,
+  letterTopicName,
+  QuorateError,
+  replayPartition,
+} from '@quorate/protocol'
 import type { TransactionRecord } from '../transact/shares.ts'
+import type { Target } from '../transact/submission.ts'
 import { Transaction, type TransactionParts } from '../transact/transaction.ts'
 import { Waiters } from '../transact/waiters.ts'
-import type { ConsumerListener } from './consumer-settings.ts'
+import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import type { Hand } from './hand.ts'
 import { isCommitting, type Lease, type Verdict, type Work } from './lease.ts'
 
@@ -19,6 +27,7 @@ interface Commit {
 
 export class Commits {
   readonly #parts: TransactionParts
+  readonly #group: string
   readonly #timeoutMs: number
   readonly #hand: Hand
   readonly #listener: ConsumerListener
@@ -29,10 +38,15 @@ export class Commits {
   /** Their handlers have ended. They keep their places, so `concurrency` bounds the transactions. */
   readonly #returned = new Set<Work>()
 
-  /** `timeoutMs` is that of an attempt. */
-  constructor(parts: TransactionParts, timeoutMs: number, hand: Hand, listener: ConsumerListener) {
+  constructor(
+    parts: TransactionParts,
+    { group, timeoutMs }: ConsumerSettings,
+    hand: Hand,
+    listener: ConsumerListener,
+  ) {
     this.#hand = hand
     this.#parts = parts
+    this.#group = group
     this.#timeoutMs = timeoutMs
     this.#listener = listener
     this.#withoutRecords = new Waiters(parts.environment.host, ({ lease }) => {
@@ -104,17 +118,24 @@ export class Commits {
 
   #begin(commit: Commit, records: readonly TransactionRecord[]): void {
     const { lease } = commit
-    const { member, partition, term, token, offset } = lease
-    const { session, joined } = lease.run.member
+    const { member, term, token, offset } = lease
+    const { session } = lease.run.member
     const { host, limits } = this.#parts.environment
     const message = {
-      home: { topic: joined.topic, topicId: joined.topicId, partition },
+      home: this.#homeOf(lease),
       ack: { session: session.id, member, term, token, offset },
     }
     const untilMs = host.monotonicMs() + limits.callDeadlineMs
     const request = { records, compression: 'none', untilMs, message } as const
     commit.transaction = new Transaction(this.#parts, request, (error) => this.#ended(lease, error))
     commit.transaction.begin()
+  }
+
+  #homeOf({ run, partition, taken }: Lease): Target {
+    const { topic, topicId } = run.member.joined
+    if (partition !== replayPartition) return { topic, topicId, partition }
+    const { homeId } = decodeLetterCopy(taken.record)
+    return { topic: letterTopicName(this.#group), topicId: homeId, partition: 0 }
   }
 
   #ended(lease: Lease, error: QuorateError | undefined): void {

@@ -12,6 +12,8 @@ export interface Subscription {
   readonly topic: ConsumedTopic
   /** By address. */
   readonly members: Map<string, Member>
+  /** Nodes that have the group's dead letters and nothing of the topic, and the highest term of those. */
+  readonly replays: { addresses: readonly string[]; term: number }
   moved(): void
   failed(error: QuorateError): void
 }

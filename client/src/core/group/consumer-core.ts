@@ -57,7 +57,7 @@ export class ConsumerCore {
     this.#gone = gone
     this.#alarm = new Alarm(environment.host, wake)
     this.#hand = new Hand(settings, stragglers, (lease, reason) => this.#abort(lease, reason))
-    this.commits = new Commits(parts, settings.timeoutMs, this.#hand, listener)
+    this.commits = new Commits(parts, settings, this.#hand, listener)
     this.#tempo = new Tempo(settings.concurrency * settings.batch)
     this.#watch = new WorkWatch(environment, settings, {
       timedOut: (work, error) => this.#timedOut(work, error),
@@ -204,6 +204,7 @@ export class ConsumerCore {
         orderBy,
         concurrency,
         working: this.running.size,
+        replays: true,
         ...(batch > 1 ? { batch } : {}),
         ...(this.#isPaused ? { paused: true } : {}),
       }),
@@ -223,6 +224,7 @@ export class ConsumerCore {
         this.#wake()
       },
       wake: () => this.#wake(),
+      further: (member, addresses) => this.#membership.further(member, addresses),
       refused: (joined, error) => this.#membership.refused(joined, error),
     }
   }

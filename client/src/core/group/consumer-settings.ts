@@ -34,3 +34,7 @@ export interface ConsumerListener {
   /** Called once; with an error when trying again cannot help. */
   ended(error?: QuorateError): void
 }
+
+export function hasPattern({ topic }: ConsumerSettings): boolean {
+  return /[*>]/.test(topic)
+}

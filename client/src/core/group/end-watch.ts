@@ -77,7 +77,7 @@ export class EndWatch {
     })
   }
 
-  #judge(partitions: readonly (GroupPartition | undefined)[]): void {
+  #judge(partitions: readonly (Partial<GroupPartition> | undefined)[]): void {
     if (!partitions.every((each) => isDrained(each, this.#holdsRecords))) {
       this.#state = 'idle'
       return
@@ -91,17 +91,19 @@ export class EndWatch {
   }
 
   /** Undefined stands for those of a topic that nothing is known of. */
-  #partitionsOf(topics: readonly GroupDescription[]): (GroupPartition | undefined)[] {
+  #partitionsOf(topics: readonly GroupDescription[]): (Partial<GroupPartition> | undefined)[] {
     const byName = new Map(topics.map((each) => [each.topic, each]))
     return this.#membership.topics.flatMap((name) => {
       const described = byName.get(name)
-      if (!described?.paused) return described?.partitions
-      return described.partitions.map((each) => ({ ...each, stopped: 'the group is paused' }))
+      if (described === undefined) return undefined
+      const all = [...described.partitions, ...(described.replayed ? [described.replayed] : [])]
+      if (!described.paused) return all
+      return all.map((each) => ({ ...each, stopped: 'the group is paused' }))
     })
   }
 }
 
-function isDrained(partition: GroupPartition | undefined, holdsRecords: boolean): boolean {
+function isDrained(partition: Partial<GroupPartition> | undefined, holdsRecords: boolean): boolean {
   if (partition?.stopped !== undefined) return true
   if (partition?.lag === undefined) return false
   const { lag, leased = 0, waiting = 0, blocked = 0 } = partition

@@ -6,11 +6,10 @@ import {
   type JoinReply,
   type JoinRequest,
   QuorateError,
-  validTopicName,
 } from '@quorate/protocol'
 import { Backoff } from '../backoff.ts'
 import { Alarm } from './alarm.ts'
-import type { ConsumerSettings } from './consumer-settings.ts'
+import { type ConsumerSettings, hasPattern } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
 import type { SharedParts } from './shared-parts.ts'
 
@@ -72,14 +71,14 @@ export class Joining {
 
   #joined({ topics }: JoinReply): void {
     this.#isJoined = true
-    if (!validTopicName(this.#settings.topic)) this.#askAfter(groupLimits.patternEveryMs)
+    if (hasPattern(this.#settings)) this.#askAfter(groupLimits.patternEveryMs)
     this.#listener.joined(topics)
   }
 
   #refused(error: QuorateError): void {
     const { group, topic } = this.#settings
     // A topic of a pattern may be deleted while it is registered.
-    const isRace = error.code === 'QUORATE_UNKNOWN_TOPIC' && !validTopicName(topic)
+    const isRace = error.code === 'QUORATE_UNKNOWN_TOPIC' && hasPattern(this.#settings)
     if (error.code === 'QUORATE_UNKNOWN_SUBJECT') this.#oldAnswers += 1
     else if (!error.retriable && !isRace) {
       this.#listener.failed(error)

@@ -1,6 +1,13 @@
 // One record in the hand of a consumer, the run that it belongs to, and the call of a handler that works
 // on it. Made and changed by hand.ts; a lease that is decided is its own settlement (settlements.ts).
-import type { Settlement, SettlementKind, TakenRecord } from '@quorate/protocol'
+import {
+  messageIdOf,
+  originalOf,
+  type PlacedRecord,
+  type Settlement,
+  type SettlementKind,
+  type TakenRecord,
+} from '@quorate/protocol'
 import type { TransactionRecord } from '../transact/shares.ts'
 import type { Member } from './member.ts'
 
@@ -71,8 +78,13 @@ export class Lease implements Settlement {
     return this.run.member.joined.topic
   }
 
+  /** What programs see: a replayed record is settled under another partition and offset. */
+  get original(): PlacedRecord {
+    return originalOf(this.topic, this.partition, this.taken.record)
+  }
+
   get id(): string {
-    return `${this.topic}/${this.partition}/${this.offset}`
+    return messageIdOf(this.original)
   }
 }
 

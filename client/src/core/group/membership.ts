@@ -1,13 +1,13 @@
 // Where one consumer is a member: at each of its topics, with each node that has a replica of it. Follows
 // topics that come and go and replicas that move. Previous stops: joining.ts, consumed-topic.ts; next
 // stop: session.ts.
-import { type JoinedTopic, QuorateError, validTopicName } from '@quorate/protocol'
+import { type JoinedTopic, QuorateError, replayPartition } from '@quorate/protocol'
 import type { ConsumedTopic, Subscription } from './consumed-topic.ts'
-import type { ConsumerSettings } from './consumer-settings.ts'
+import { type ConsumerSettings, hasPattern } from './consumer-settings.ts'
 import { CreditPlan } from './credit-plan.ts'
 import { groupLimits } from './group-limits.ts'
 import { Joining } from './joining.ts'
-import { Member, type MemberOwner } from './member.ts'
+import { Member, type MemberOwner, type Terms } from './member.ts'
 import type { Session } from './session.ts'
 import type { SharedParts } from './shared-parts.ts'
 
@@ -73,12 +73,24 @@ export class Membership {
     const subscription = this.#subscriptions.get(topicId)
     if (subscription === undefined) return
     const isGone = error.code === 'QUORATE_UNKNOWN_TOPIC' || error.code === 'QUORATE_UNKNOWN_GROUP'
-    if (isGone && !validTopicName(this.#settings.topic))
-      this.#unsubscribe(subscription, error.message)
+    if (isGone && hasPattern(this.#settings)) this.#unsubscribe(subscription, error.message)
     else {
       const detail = `${this.#settings.group} at ${topic}: ${error.detail ?? 'refused'}`
       this.fail(new QuorateError(error.code, detail))
     }
+  }
+
+  /** A node that is behind names too few, so another is kept until it says so itself or is away. */
+  further({ joined, session }: Member, named: readonly string[]): void {
+    const subscription = this.#subscriptions.get(joined.topicId)
+    if (subscription === undefined) return
+    const { replays, members } = subscription
+    if (named.length + replays.addresses.length === 0) return
+    const kept = replays.addresses.filter((address) => {
+      return address !== session.address && members.get(address)?.session.trouble === undefined
+    })
+    replays.addresses = [...new Set([...kept, ...named])]
+    this.#place(subscription)
   }
 
   leave(why: string): void {
@@ -100,6 +112,7 @@ export class Membership {
         joined,
         topic: this.#parts.topicOf(joined),
         members: new Map(),
+        replays: { addresses: [], term: 0 },
         moved: () => this.#place(subscription),
         failed: (error) => this.refused(joined, error),
       }
@@ -112,15 +125,22 @@ export class Membership {
     this.#owner.wake()
   }
 
-  #place({ joined, topic, members }: Subscription): void {
+  #place(subscription: Subscription): void {
+    const { joined, topic, members, replays } = subscription
+    const addresses = new Set([...topic.addresses, ...replays.addresses])
     for (const [address, member] of members) {
-      if (topic.addresses.has(address) || member.inHand + member.unanswered > 0) continue
+      if (addresses.has(address) || member.inHand + member.unanswered > 0) continue
       members.delete(address)
       this.#remove(member)
     }
-    for (const address of topic.addresses) {
+    for (const address of addresses) {
       if (members.has(address)) continue
-      const member = new Member(this.#owner, joined, topic, this.#parts.sessionAt(address))
+      const member = new Member(
+        this.#owner,
+        joined,
+        termsOf(subscription),
+        this.#parts.sessionAt(address),
+      )
       members.set(address, member)
       this.members.add(member)
       this.credits.add(member)
@@ -144,5 +164,18 @@ export class Membership {
     this.credits.remove(member)
     member.session.remove(member)
     this.#owner.wake()
+  }
+}
+
+/** Groups share the terms of a topic, and each has its own for replays. */
+function termsOf({ topic, members, replays }: Subscription): Terms {
+  return {
+    admit: (partition, term) => {
+      if (partition !== replayPartition) return topic.admit(partition, term)
+      if (term <= replays.term) return term === replays.term
+      replays.term = term
+      for (const member of members.values()) member.loseBefore(partition, term)
+      return true
+    },
   }
 }

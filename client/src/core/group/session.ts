@@ -202,7 +202,8 @@ export class Session {
     })
   }
 
-  #confirmed({ answers, refused }: SessionReply, sequence: number, sentMs: number): void {
+  #confirmed(reply: SessionReply, sequence: number, sentMs: number): void {
+    const { answers, refused, further = [] } = reply
     if (!this.#isBound) this.#received = answers
     this.#isBound = true
     this.#endsMs = sentMs + groupLimits.silenceMs
@@ -222,6 +223,14 @@ export class Session {
       const member = this.#members.get(number)
       const error = new QuorateError(isErrorCode(code) ? code : 'QUORATE_UNSUPPORTED', detail)
       member?.owner.refused(member.joined, error)
+    }
+    for (const member of [...this.#members.values()]) {
+      if (member.announced > sequence) continue
+      const nodes = further.filter(({ members }) => members.includes(member.number))
+      member.owner.further(
+        member,
+        nodes.map(({ address }) => address),
+      )
     }
   }
 

@@ -19,13 +19,21 @@ import { firstWithin, pageStart } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
 import { type GroupAtTopic, synchronized, withGroup, withTopic } from './known-group.ts'
 import { askAll } from './question.ts'
-import { type GroupHere, lacksAge, listBytesMax, statesQuestion } from './states.ts'
+import {
+  type GroupHere,
+  type LedHere,
+  lacksAge,
+  listBytesMax,
+  type ShelfHere,
+  statesQuestion,
+} from './states.ts'
 
 /** Partitions that nodes are asked about for one page. */
 const pagePartitionsMax = 2 * limits.partitionsPerTopicMax
 
 interface Gathered extends GroupAtTopic {
   readonly partitions: readonly GroupPartition[]
+  readonly replayed: GroupDescription['replayed']
   readonly members: number
   readonly connected: readonly GroupMember[]
 }
@@ -87,10 +95,15 @@ function merged(ownNode: OwnNode, group: GroupAtTopic, views: readonly GroupHere
   const { topic } = group
   const byTerm = views.flatMap(({ led }) => led).sort((one, other) => one.term - other.term)
   const latest = new Map(byTerm.map((led) => [led.state.partition, led]))
+  const [shelf] = views
+    .flatMap((view) => view.shelf ?? [])
+    .sort((one, other) => other.term - one.term)
+  const isSilent = shelf === undefined && byTerm.some(({ moved = 0 }) => moved > 0)
+  const replayed = isSilent ? {} : replayedOf(shelf?.replayed)
   const partitions = topic.partitions.map(({ partition }): GroupPartition => {
     const led = latest.get(partition)
     const knownTerm = ownNode.leaders.get({ topicId: topic.id, partition })?.term ?? 0
-    return led === undefined || led.term < knownTerm ? { partition } : led.state
+    return led === undefined || led.term < knownTerm ? { partition } : withMoved(led, shelf)
   })
   // A member tells each node the same, but not at the same time.
   const told = views.flatMap((view) => view.connected)
@@ -98,16 +111,38 @@ function merged(ownNode: OwnNode, group: GroupAtTopic, views: readonly GroupHere
   const connected = [...new Map(told.map((each) => [each.member, each])).values()]
   connected.sort((one, other) => (one.member < other.member ? -1 : 1))
   const members = Math.max(connected.length, ...views.map((view) => view.members))
-  return { ...group, partitions, members, connected: firstWithin(connected, listBytesMax) }
+  return {
+    ...group,
+    partitions,
+    replayed,
+    members,
+    connected: firstWithin(connected, listBytesMax),
+  }
 }
 
-function summaryOf({ record, topic, partitions, members }: Gathered): GroupSummary {
+function withMoved({ state, moved = 0 }: LedHere, shelf: ShelfHere | undefined): GroupPartition {
+  if (moved === 0) return state
+  const { deadLetters = 0, ...others } = state
+  const gone = shelf?.gone[state.partition]
+  if (gone === undefined) return others
+  return { ...state, deadLetters: Math.max(0, deadLetters + moved - gone) }
+}
+
+/** One that has died again is a dead letter when it has its new copy, and unsettled until then. */
+function replayedOf(state: GroupPartition | undefined): Gathered['replayed'] {
+  if (state === undefined) return undefined
+  const { partition: _partition, offset: _offset, deadLetters = 0, lag = 0, ...others } = state
+  return lag + deadLetters > 0 || others.lost ? { lag: lag + deadLetters, ...others } : undefined
+}
+
+function summaryOf({ record, topic, partitions, replayed, members }: Gathered): GroupSummary {
+  const states = [...partitions, ...(replayed ? [{ ...replayed, deadLetters: 0 }] : [])]
   const sum = (name: 'lag' | 'deadLetters' | 'lost'): Partial<GroupSummary> =>
-    partitions.some((state) => state[name] === undefined)
+    states.some((state) => state[name] === undefined)
       ? {}
-      : { [name]: partitions.reduce((total, state) => total + state[name]!, 0) }
-  const times = partitions.flatMap(({ oldestTimestampMs }) => oldestTimestampMs ?? [])
-  const hasAge = times.length > 0 && !partitions.some(lacksAge)
+      : { [name]: states.reduce((total, state) => total + state[name]!, 0) }
+  const times = states.flatMap(({ oldestTimestampMs }) => oldestTimestampMs ?? [])
+  const hasAge = times.length > 0 && !states.some(lacksAge)
   return {
     group: record.name,
     topic: topic.name,
@@ -122,6 +157,12 @@ function summaryOf({ record, topic, partitions, members }: Gathered): GroupSumma
 }
 
 function descriptionOf(gathered: Gathered): GroupDescription {
-  const { record, partitions, connected } = gathered
-  return { ...summaryOf(gathered), ...settingsOf(record), partitions, connected }
+  const { record, partitions, replayed, connected } = gathered
+  return {
+    ...summaryOf(gathered),
+    ...settingsOf(record),
+    partitions,
+    ...(replayed && { replayed }),
+    connected,
+  }
 }

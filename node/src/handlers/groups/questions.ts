@@ -2,11 +2,14 @@
 // Previous stop: ../node-requests.ts.
 import type { Respond } from '../../metadata/metadata-message.ts'
 import { invalidRequest, type JsonBody } from '../json-body.ts'
+import { forgetQuestion } from '../letters/forget.ts'
+import { cursorSearchQuestion, shelfSearchQuestion } from '../letters/search-questions.ts'
+import { sweepQuestion } from '../letters/sweep.ts'
+import { givenQuestion } from '../letters/take.ts'
 import type { OwnNode } from '../own-node.ts'
 import { undecidedQuestion } from '../transactions/list.ts'
 import { decideQuestion, placesQuestion } from '../transactions/places.ts'
 import { catchUpQuestion, processesQuestion } from './change.ts'
-import { deadLettersQuestion } from './dead-letter-search.ts'
 import { seenQuestion } from './idle.ts'
 import type { Question } from './question.ts'
 import { resetQuestion } from './reset-partitions.ts'
@@ -15,12 +18,16 @@ import { statesQuestion } from './states.ts'
 
 const questions: readonly Question<unknown, unknown>[] = [
   catchUpQuestion,
-  deadLettersQuestion,
+  cursorSearchQuestion,
+  forgetQuestion,
+  givenQuestion,
   processesQuestion,
   resetQuestion,
   seenQuestion,
+  shelfSearchQuestion,
   startedQuestion,
   statesQuestion,
+  sweepQuestion,
   decideQuestion,
   placesQuestion,
   undecidedQuestion,

@@ -1,7 +1,7 @@
 // Brings a reset, or its dry run, to the leader of each partition: all nodes are asked, and each does it
 // where it leads. Partitions that nobody led are asked for again; a reset that may have been done is
 // not, since members would get its records a third time. Previous stop: reset.ts.
-import { type ErrorCode, type GroupReset, isErrorCode, QuorateError } from '@quorate/protocol'
+import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import type { ApiRequest } from '../../api.ts'
 import { limits } from '../../limits.ts'
@@ -48,7 +48,14 @@ export const resetQuestion: Question<ResetWanted, Result[]> = {
   }),
   answer: z.array(
     z.union([
-      z.object({ partition: whole, from: whole, to: whole, repeated: whole, skipped: whole }),
+      z.object({
+        partition: whole,
+        from: whole,
+        to: whole,
+        repeated: whole,
+        skipped: whole,
+        moved: z.exactOptional(whole),
+      }),
       z.object({ partition: whole, code: z.string().refine(isErrorCode), detail: z.string() }),
     ]),
   ),
@@ -74,7 +81,7 @@ export function resetPartitions(
   { record, topic }: GroupAtTopic,
   targets: readonly PartitionTarget[],
   dryRun: boolean,
-  done: (reset: GroupReset) => void,
+  done: (resets: readonly PartitionReset[]) => void,
 ): void {
   const longestMs = ownNode.monotonicMs() + limits.groupStartWaitMs
   const untilMs = Math.min(longestMs, adminDeadlineMs(ownNode, request))
@@ -92,9 +99,7 @@ export function resetPartitions(
     const results = answers.flat()
     for (const result of results) if (!('code' in result)) moved.set(result.partition, result)
     if (moved.size === targets.length) {
-      done({
-        partitions: [...moved.values()].sort((one, other) => one.partition - other.partition),
-      })
+      done([...moved.values()].sort((one, other) => one.partition - other.partition))
       return
     }
     for (const result of results) {
@@ -116,6 +121,6 @@ export function resetPartitions(
     const wanted = { groupId: record.id, targets: open(), dryRun }
     askAll(ownNode, resetQuestion, wanted, answering(ownNode, request, answered))
   }
-  if (targets.length === 0) done({ partitions: [] })
+  if (targets.length === 0) done([])
   else attempt()
 }

@@ -1,12 +1,14 @@
 // `group-reset`: moves a group at one topic, changes its order, or both. Partitions share no log, so every
 // one is asked for a dry run first: a wrong offset, a missing leader or a member in the way changes
 // nothing anywhere. Next stop: reset-partitions.ts.
+
 import { type GroupReset, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import { type ApiRequest, jsonReply } from '../../api.ts'
 import { checked, orderBySchema } from '../../metadata/group-settings.ts'
 import type { Topic } from '../../metadata/machine.ts'
 import { optionalFlag } from '../json-body.ts'
+import { forgetLetters } from '../letters/forget.ts'
 import type { OwnNode } from '../own-node.ts'
 import { requestBody } from '../request-fields.ts'
 import { changeGroup, withoutMembers } from './change.ts'
@@ -45,9 +47,11 @@ export function handleGroupReset(ownNode: OwnNode, request: ApiRequest): void {
         changeGroup(ownNode, request, command, reply, to === undefined ? undefined : halfDone)
       } else request.respond(jsonReply(reply))
     }
-    const move = (): void => resetPartitions(ownNode, request, group, targets, false, finish)
-    const check = (): void =>
-      resetPartitions(ownNode, request, group, targets, true, dryRun ? finish : move)
+    const reset = (isDry: boolean, then: (reply: GroupReset) => void): void =>
+      resetPartitions(ownNode, request, group, targets, isDry, (resets) =>
+        forgetLetters(ownNode, request, group.record, resets, isDry, then),
+      )
+    const check = (): void => reset(true, dryRun ? finish : () => reset(false, finish))
     if (reorders) withoutMembers(ownNode, request, [group], check)
     else check()
   })

@@ -14,8 +14,24 @@ export interface StatesWanted {
   readonly inDetail: boolean
 }
 
+export interface LedHere {
+  readonly term: number
+  /** Its dead letters are those that have not moved. */
+  readonly state: GroupPartition
+  readonly moved?: number | undefined
+}
+
+export interface ShelfHere {
+  readonly term: number
+  /** By partition: moved, and not dead any more. No move changes it, so nodes may answer at any time. */
+  readonly gone: readonly number[]
+  readonly replayed?: GroupPartition | undefined
+}
+
 export interface GroupHere {
-  readonly led: readonly { readonly term: number; readonly state: GroupPartition }[]
+  readonly led: readonly LedHere[]
+  /** Where this node leads `$dlq.<group>`. */
+  readonly shelf?: ShelfHere | undefined
   readonly members: number
   readonly connected: readonly GroupMember[]
 }
@@ -58,7 +74,10 @@ export const statesQuestion: Question<StatesWanted, GroupHere[]> = {
   answer: z
     .array(
       z.object({
-        led: z.array(z.object({ term: z.int(), state: stateSchema })),
+        led: z.array(z.object({ term: z.int(), state: stateSchema, moved: count })),
+        shelf: z
+          .object({ term: z.int(), gone: z.array(z.int()), replayed: stateSchema.optional() })
+          .optional(),
         members: z.int(),
         connected: z.array(memberSchema),
       }),
@@ -66,14 +85,17 @@ export const statesQuestion: Question<StatesWanted, GroupHere[]> = {
     .min(1),
   here: (ownNode, { groupIds, inDetail }, done) => {
     const ledByGroup = groupIds.map((groupId) => [...ownNode.groups.ledOf(groupId)])
-    readStates(ownNode, ledByGroup.flat(), inDetail, (states) => {
+    const replays = groupIds.flatMap((groupId) => ownNode.groups.replaysOf(groupId) ?? [])
+    readStates(ownNode, [...ledByGroup.flat(), ...replays], inDetail, (states) => {
       const groups = groupIds.map((groupId, index): GroupHere => {
         const members = ownNode.groups.membersOf(groupId)
         return {
           led: ledByGroup[index]!.map((led) => ({
             term: led.term,
-            state: bounded(ownNode, led, states.get(led)!),
+            state: bounded(ownNode, led, { ...states.get(led)!, deadLetters: led.unmoved }),
+            moved: led.moved,
           })),
+          shelf: shelfHere(ownNode, groupId),
           members: members.length,
           connected: inDetail ? firstWithin(members.map(boundedMember), listBytesMax) : [],
         }
@@ -81,6 +103,19 @@ export const statesQuestion: Question<StatesWanted, GroupHere[]> = {
       done({ value: firstWithin(groups) })
     })
   },
+}
+
+function shelfHere(ownNode: OwnNode, groupId: number): ShelfHere | undefined {
+  const record = ownNode.metadata().groupById(groupId)
+  const shelf = record && ownNode.groups.shelfOf(record.name)
+  if (record === undefined || shelf === undefined) return undefined
+  const { partitions } = ownNode.metadata().topicById(record.topicId)!
+  const tallies = partitions.map(({ partition }) => shelf.letters.tallyOf(groupId, partition))
+  return {
+    term: shelf.leadership.host.term,
+    gone: tallies.map(({ arrived, dead }) => arrived - dead),
+    replayed: ownNode.groups.replaysOf(groupId)?.state(),
+  }
 }
 
 function readStates(
@@ -110,7 +145,7 @@ function readStates(
   if (!isOver) ownNode.after(inDetail ? readMs.inDetail : readMs.inShort, end)
 }
 
-export function lacksAge({ lag, oldestTimestampMs }: GroupPartition): boolean {
+export function lacksAge({ lag, oldestTimestampMs }: Partial<GroupPartition>): boolean {
   return lag !== 0 && oldestTimestampMs === undefined
 }
 

@@ -14,6 +14,13 @@ export interface GroupRules {
 export interface StoredRecord {
   readonly key: string | undefined
   readonly marked: boolean
+  /** In `$dlq.<group>`: what it says of its original. */
+  readonly copy?: {
+    readonly partition: number
+    readonly offset: number
+    readonly attempts: number
+    readonly hasDiedAgain?: boolean
+  }
 }
 
 /** One sending of one record. */
@@ -44,8 +51,8 @@ export interface Lease extends LeaseName {
 }
 
 export interface RecordAccount {
-  /** By a committed entry of this term. */
-  closed?: { readonly as: 'settled' | 'failed' | 'lost'; readonly term: number }
+  /** By a committed entry of this term. `dead`: a copy that is not replayed. */
+  closed?: { readonly as: 'settled' | 'failed' | 'moved' | 'dead' | 'lost'; readonly term: number }
   attempts: number
   crashes: number
   notBeforeMs: number
@@ -101,6 +108,10 @@ export class GroupAccount {
   /** The last one that the leader of this term gave. */
   leaseOf(offset: number, term: number): Lease | undefined {
     return this.at(offset).leases.findLast((lease) => lease.term === term)
+  }
+
+  storedAt(offset: number): StoredRecord {
+    return this.#stored[offset]!
   }
 
   isWanted(offset: number): boolean {

@@ -81,7 +81,7 @@ export function judgeLogStart(account: GroupAccount, offset: number): string[] {
   return at < 0 ? [] : [`${account.nameOf(account.from + at)} is taken by retention in silence`]
 }
 
-function isNeeded({ closed }: RecordAccount): boolean {
+export function isNeeded({ closed }: RecordAccount): boolean {
   return closed === undefined || closed.as === 'failed'
 }
 

@@ -2,7 +2,8 @@
 // what passes between leaders and members, and what handlers do; it keeps an account of each record
 // (group-account.ts) and has each step judged at once (group-entries.ts, group-leases.ts). Knows nothing
 // of the simulation: cluster/group-witness.ts and the members tell it.
-import type { GroupPartition, SettlementKind } from '@quorate/protocol'
+
+import { type GroupPartition, replayPartition, type SettlementKind } from '@quorate/protocol'
 import type { CursorChange } from '../../partition/parts/cursor-entry.ts'
 import {
   GroupAccount,
@@ -12,8 +13,15 @@ import {
   type LeaseName,
   type StoredRecord,
 } from './group-account.ts'
-import { judgeLogStart, judgeOvertake, judgeProgress, judgeStates } from './group-entries.ts'
+import {
+  isNeeded,
+  judgeLogStart,
+  judgeOvertake,
+  judgeProgress,
+  judgeStates,
+} from './group-entries.ts'
 import { type Handlers, judgeSending, judgeStart } from './group-leases.ts'
+import { LetterJudge } from './group-letters.ts'
 
 /** What a committed entry means to groups. */
 export interface GroupEntry {
@@ -35,10 +43,22 @@ export class GroupLedger {
   /** By group id. */
   readonly rules = new Map<number, GroupRules>()
   /** How much was judged. */
-  readonly counts = { sent: 0, started: 0, attempts: 0, failed: 0, resets: 0, overtaken: 0 }
+  readonly counts = {
+    sent: 0,
+    started: 0,
+    attempts: 0,
+    failed: 0,
+    resets: 0,
+    overtaken: 0,
+    copies: 0,
+    replays: 0,
+  }
   /** The topic has, or may have had, `unsettled: 'expire'`. */
   mayExpire = false
   readonly #partitions = new Map<number, Partition>()
+  /** `$dlq.<group>`, by group id. */
+  readonly #shelves = new Map<number, Partition>()
+  readonly #letters = new LetterJudge()
   /** By group, partition, term and token. */
   readonly #runs = new Map<string, Lease[]>()
 
@@ -58,6 +78,21 @@ export class GroupLedger {
     }
   }
 
+  /** The same of `$dlq.<group>`. */
+  shelved(groupId: number, { term, records = [], changes = [], logStart }: GroupEntry): void {
+    const own: Partition = this.#shelves.get(groupId) ?? { term, stored: [], accounts: new Map() }
+    if (own.accounts.size === 0)
+      this.#changed(replayPartition, own, { kind: 'start', groupId, offset: 0 })
+    this.#shelves.set(groupId, Object.assign(own, { term }))
+    const account = own.accounts.get(groupId)![0]!
+    for (const change of changes) this.#changed(replayPartition, own, change)
+    for (const record of records) {
+      this.violations.push(...this.#letters.copied(account, own.stored.push(record) - 1))
+    }
+    this.counts.copies += records.length
+    if (logStart !== undefined) this.violations.push(...judgeLogStart(account, logStart))
+  }
+
   #changed(partition: number, { term, stored, accounts }: Partition, change: CursorChange): void {
     const all = accounts.get(change.groupId) ?? []
     const account = all.at(-1)!
@@ -75,7 +110,12 @@ export class GroupLedger {
       this.violations.push(...judgeOvertake(account, term, change))
       const wrong = 'is where retention goes, over records that the topic keeps'
       if (!this.mayExpire) this.#tell({ account, offset: change.offset }, wrong)
-    } else if (change.kind === 'drop')
+    } else if (change.kind === 'moved') {
+      this.violations.push(...this.#letters.moved(account, change.ranges))
+    } else if (change.kind === 'replay' || change.kind === 'discard') {
+      if (change.kind === 'replay') this.counts.replays += 1
+      this.violations.push(...this.#letters.taken(account, change.kind, change.ranges))
+    } else if (change.kind === 'drop' || change.kind === 'forget')
       this.violations.push('a group is dropped that nobody removed')
   }
 
@@ -85,7 +125,8 @@ export class GroupLedger {
     nowMs?: number,
   ): Lease | undefined {
     const { groupId, partition, term, offset } = sending
-    const own = this.#partitions.get(partition)
+    const own =
+      partition === replayPartition ? this.#shelves.get(groupId) : this.#partitions.get(partition)
     const account = own?.accounts.get(groupId)?.findLast((each) => each.term <= term)
     if (account?.has(offset) !== true) {
       this.violations.push(`${partition}@${offset} is sent outside of what the group reads`)
@@ -161,6 +202,19 @@ export class GroupLedger {
         return at < 0 ? [] : [`${account.nameOf(account.from + at)} is never settled`]
       }),
     )
+  }
+
+  /** Dead letters that have no copy yet, and replayed ones that are not settled. */
+  unfinishedLetters(): string[] {
+    const all = [...this.#partitions.values(), ...this.#shelves.values()]
+    const accounts = all.flatMap(({ accounts }) =>
+      [...accounts.values()].map((each) => each.at(-1)!),
+    )
+    const left = accounts.flatMap((account) => {
+      const at = account.records().findIndex(isNeeded)
+      return at < 0 ? [] : `${account.nameOf(account.from + at)} is never settled or moved`
+    })
+    return [...left, ...this.#letters.missing()]
   }
 
   #tell({ account, offset }: Pick<Lease, 'account' | 'offset'>, wrong: string | undefined): void {

@@ -1,7 +1,7 @@
 // The consumers of a run: a member of each group of the plan in each client, and what people do to members,
-// groups and their topic. In the end it waits until every record is settled or has failed. What happens
+// groups and their topic. In the end it waits until every record is settled or has its copy. What happens
 // meanwhile is judged by checkers/group-ledger.ts; a plan without groups has nothing of all this.
-import { apiSubject, type Verb } from '@quorate/protocol'
+import { apiSubject, type DeadLettersTaken, type Verb } from '@quorate/protocol'
 import type { Step } from '../plan/plan.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { GroupWork } from './group-work.ts'
@@ -12,7 +12,7 @@ import { topicName, type Workload } from './workload.ts'
 
 const groupStrikes = [
   ...(['close-member', 'abort-member', 'pause-member'] as const),
-  ...(['pause-group', 'reset-group', 'alter-topic'] as const),
+  ...(['pause-group', 'reset-group', 'replay-letters', 'alter-topic'] as const),
 ]
 export type GroupStrike = (typeof groupStrikes)[number]
 
@@ -65,6 +65,7 @@ export class GroupTraffic {
     if (fault === 'alter-topic') return this.#alter()
     if (this.#works.length === 0) return undefined
     if (fault === 'reset-group') return this.#reset(detail)
+    if (fault === 'replay-letters') return this.#replay()
     if (fault === 'pause-group') {
       this.#wasPaused = true
       return { met: this.#askOfAll('group-pause'), undo: () => this.#askOfAll('group-resume') }
@@ -92,6 +93,7 @@ export class GroupTraffic {
     while (!this.#cluster.violated) {
       const unknown = this.#works.filter(({ groupId }) => groupId === undefined)
       const open = groups.ledger.unsettled()
+      if (open.length === 0) open.push(...groups.ledger.unfinishedLetters())
       open.push(...unknown.map(({ name }) => `${name} is never registered`))
       if (open.join() !== last.text) last = { text: open.join(), sinceMs: simulation.nowMs }
       if (open.length === 0 || simulation.nowMs - last.sinceMs > stuckMs) return open
@@ -111,6 +113,23 @@ export class GroupTraffic {
     const targets = backMs === undefined ? ['earliest', 'latest'] : [{ timeMs }]
     const to = targets[this.#cluster.simulation.random.integer('reset-group', targets.length)]
     return { met: this.#askOfAll('group-reset', topicName, { to }), undo: () => {} }
+  }
+
+  /** Each page is asked for twice at once, as by two people. */
+  #replay(): Struck {
+    const { core, name: client } = this.#workload.reader
+    let isDone = false
+    const ask = (subject: string, after?: string): void => {
+      if (after !== undefined) this.#ask(subject, { after })
+      core.call(subject, { after }, { ...callOptions, repeatable: true }, (error, reply) => {
+        const next = (reply as DeadLettersTaken | undefined)?.next
+        this.#cluster.trace('call.operator', { client, subject, reply, error: error?.message })
+        if (next !== undefined) ask(subject, next)
+        else isDone ||= error === undefined
+      })
+    }
+    for (const { name } of this.#works) ask(apiSubject('dlq-replay', undefined, name))
+    return { met: () => isDone, undo: () => {} }
   }
 
   #alter(): Struck {

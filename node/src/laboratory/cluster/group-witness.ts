@@ -1,18 +1,18 @@
 // Stands beside each node of a plan with groups, and tells their judge (checkers/group-ledger.ts) what the
 // node commits, what it says to members, and after each such step which states it sees its records in.
 // Changes nothing. Sessions are read by session-watch.ts, plain NATS consumers by plain-watch.ts.
+
 import { eventClass } from '@quorate/actors/testing'
-import { headerNames, joinChunks, WalkedBatch } from '@quorate/protocol'
+import { headerNames, joinChunks, letterTopicName } from '@quorate/protocol'
 import type { ApiReply, ApiRequest } from '../../api.ts'
 import type { Witness } from '../../assembly/node-environment.ts'
 import type { OwnNode } from '../../handlers/own-node.ts'
 import { groupsLevel } from '../../level.ts'
-import { decodeCursorEntry } from '../../partition/parts/cursor-entry.ts'
-import { decodeLogStart } from '../../replication/log-start.ts'
-import { EntryType, type LogEntry, type ShardId } from '../../storage/log/log-entry.ts'
-import { type GroupEntry, GroupLedger } from '../checkers/group-ledger.ts'
-import { groupNameOf, passingValue } from '../plan/plan-consumers.ts'
+import type { LogEntry, ShardId } from '../../storage/log/log-entry.ts'
+import { GroupLedger } from '../checkers/group-ledger.ts'
+import { groupNameOf } from '../plan/plan-consumers.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import { meaningOf } from './group-meaning.ts'
 import { PlainWatch } from './plain-watch.ts'
 import { SessionWatch, type WatchedNode } from './session-watch.ts'
 
@@ -25,8 +25,6 @@ interface Watched {
   isLookDue: boolean
 }
 
-const decoder = new TextDecoder()
-
 export class GroupWitness {
   readonly ledger = new GroupLedger()
   readonly #cluster: SimulatedCluster
@@ -34,6 +32,10 @@ export class GroupWitness {
   readonly #watched = new Map<string, Watched>()
   /** By partition: the last entry that any node has applied. */
   readonly #applied = new Map<number, LogEntry>()
+  /** By topic id: the index of the last one in each topic of dead letters. */
+  readonly #shelved = new Map<number, number>()
+  /** By id. A node that has just started may apply entries before it has read its metadata. */
+  readonly #topicNames = new Map<number, string>()
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
@@ -93,7 +95,10 @@ export class GroupWitness {
   }
 
   #entryApplied(watched: Watched, { topicId, partition }: ShardId, entry: LogEntry): void {
-    if (topicId !== this.#cluster.topic?.id) return
+    if (topicId !== this.#cluster.topic?.id) {
+      this.#otherApplied(watched, topicId, entry)
+      return
+    }
     watched.applied.set(partition, entry.index)
     if (entry.index <= (this.#applied.get(partition)?.index ?? 0)) return
     this.#applied.set(partition, entry)
@@ -105,6 +110,20 @@ export class GroupWitness {
     }
     this.ledger.committed(partition, meaning)
     this.#lookSoon(watched)
+  }
+
+  #otherApplied({ ownNode }: Watched, topicId: number, entry: LogEntry): void {
+    if (entry.index <= (this.#shelved.get(topicId) ?? 0)) return
+    const topic = this.#topicNames.get(topicId) ?? ownNode.metadata().topicById(topicId)?.name
+    if (topic !== undefined) this.#topicNames.set(topicId, topic)
+    for (const [groupId, { name }] of this.ledger.rules) {
+      if (topic !== letterTopicName(name)) continue
+      this.#shelved.set(topicId, entry.index)
+      this.#findEnded()
+      const meaning = meaningOf(entry)
+      this.#cluster.trace('call.letters', { consumerGroup: name, ...meaning })
+      this.ledger.shelved(groupId, meaning)
+    }
   }
 
   #findEnded(): void {
@@ -138,17 +157,4 @@ export class GroupWitness {
       }
     })
   }
-}
-
-function meaningOf({ type, term, payload, baseOffset, nextOffset }: LogEntry): GroupEntry {
-  if (type === EntryType.cursor) return { term, changes: decodeCursorEntry(payload) }
-  if (type === EntryType.logStart) return { term, logStart: decodeLogStart(payload).offset }
-  if (type !== EntryType.records) return { term }
-  const batch = new WalkedBatch(payload)
-  const records = Array.from({ length: nextOffset - baseOffset }, (_, at) => {
-    const { key, headers } = batch.recordAt(baseOffset + at)
-    const marked = headers.some(({ value }) => value && decoder.decode(value) === passingValue)
-    return { key: key === null ? undefined : decoder.decode(key), marked }
-  })
-  return { term, records }
 }

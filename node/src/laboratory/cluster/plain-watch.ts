@@ -19,8 +19,8 @@ const decoder = new TextDecoder()
 /** Of a reply to `next` that holds a record. */
 export function plainLeaseName(headers: Headers): LeaseName {
   const numbers = headers[nextHeaders.ack]!.split('.').at(-1)!.split('-').map(Number)
-  const [groupId = 0, partition = 0, term = 0, token = 0] = numbers
-  return { groupId, partition, term, token, offset: Number(headers[nextHeaders.offset]) }
+  const [groupId = 0, partition = 0, term = 0, token = 0, offset = 0] = numbers
+  return { groupId, partition, term, token, offset }
 }
 
 export class PlainWatch {

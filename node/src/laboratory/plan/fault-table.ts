@@ -297,6 +297,7 @@ export const faultTable = {
     meaning:
       'all groups go back by so many milliseconds; without detail to the earliest or the latest',
   },
+  'replay-letters': { targets: ['all'], meaning: 'all dead letters are replayed, by two at once' },
   'alter-topic': {
     targets: ['all'],
     meaning: 'the topic gets small segments, and the other rule for unsettled records',

@@ -65,6 +65,14 @@ const lostSession = scene(
 )
 const killers = scene({ killEvery: 37, attempts: 3, plainMembers: 1 })
 
+/** Resets meet moves that are under way, and what is replayed dies again. */
+const deadLetters = scene(
+  { ...quick, terminalPerMille: 400 },
+  ...[1_500, 2_500, 4_600, 5_800].map((atMs) => at(atMs, 'replay-letters', 0)),
+  ...[3_000, 3_060, 3_120].map((atMs) => ({ ...resets[0]!, atMs })),
+  at(4_650, 'kill', 500, 'leader:0'),
+)
+
 const cutKeys: Scene = (plan) => ({
   ...scene({ ...failing, backoffMs: 200 }, at(4_000, 'transfer-storm', 1_500))(plan),
   provoke: ['delivery.window-tiny'],
@@ -75,6 +83,7 @@ function retiring(unsettled: NonNullable<Plan['unsettled']>): Scene {
   return (plan) => ({
     ...scene({ terminalPerMille: 50 }, at(2_500, 'pause-group', 4_000))(plan),
     unsettled,
+    provoke: [...(plan.provoke ?? []), 'delivery.move-late'],
     settings: { ...plan.settings, segmentMs: 500, retentionMs: 1_000 },
   })
 }
@@ -91,5 +100,5 @@ function silent(fault: FaultName, target: string): Scene {
 export const scenes: readonly Scene[] = [
   ...[lateWords, lateAfterResets, lateAfterTerms, lostAnswers, lostLeader, lostSession, cutKeys],
   ...[retiring('keep'), (plan: Plan) => retiring('expire')(cutKeys(plan)), killers],
-  ...[silent('pause-client', 'client:0'), silent('cut', ownLink)],
+  ...[silent('pause-client', 'client:0'), silent('cut', ownLink), deadLetters],
 ]

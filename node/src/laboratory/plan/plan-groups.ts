@@ -38,6 +38,7 @@ const swarms: readonly (readonly FaultName[])[] = [
   ['repeat-settlements', 'delay-settlements', 'reset-group'],
   ['transfer-storm', 'isolate-peers', 'delay-settlements', 'cut'],
   ['crash-client', 'abort-member', 'reset', 'reset-group', 'kill', 'alter-topic'],
+  ['replay-letters', 'replay-letters', 'kill', 'transfer-storm', 'reset-group'],
 ]
 /** No quicker: a run may wait half a minute for a lease, and heartbeats are most of what that costs. */
 export const quickTiming = { heartbeatMs: 60, electionTimeoutMinMs: 360, electionTimeoutMaxMs: 720 }

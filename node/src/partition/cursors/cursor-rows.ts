@@ -5,6 +5,7 @@
 //          | 2:uint8 from:uint64 128*uint32       ; a page, lowest bit first
 //          | 3:uint8 text:string                  ; an error, numbered from 0 in its cursor
 //          | 4:uint8 failure | 5:uint8 cut        ; cursor-fields.ts
+//          | 6:uint8 moved:uint64                 ; unless it is 0
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
 import type { Cursor, Cut } from './cursor.ts'
@@ -25,12 +26,14 @@ export interface CursorRow {
   write(writer: FieldWriter): void
 }
 
-const Kind = { cursor: 0, full: 1, page: 2, error: 3, failure: 4, cut: 5 } as const
+const Kind = { cursor: 0, full: 1, page: 2, error: 3, failure: 4, cut: 5, moved: 6 } as const
 const [cursorBytes, fullBytes, pageBytes, errorBytes] = [32, 16, 8 + 4 * pageWords, 2]
+const movedBytes = 8
 export const cursorRowBytesMax = 1024
 
-export function rowCountOf({ passed, failures, cuts }: Cursor): number {
-  return 1 + passed.spans.length + failures.errors.length + failures.all.length + cuts.length
+export function rowCountOf({ passed, failures, cuts, moved }: Cursor): number {
+  const own = moved > 0 ? 2 : 1
+  return own + passed.spans.length + failures.errors.length + failures.all.length + cuts.length
 }
 
 export function byteLengthOf(cursor: Cursor): number {
@@ -38,7 +41,8 @@ export function byteLengthOf(cursor: Cursor): number {
   const ofSpans = passed.pages * pageBytes + (passed.spans.length - passed.pages) * fullBytes
   const ofTexts = failures.errors.length * errorBytes + failures.textBytes
   const ofOthers = failures.all.length * failureBytes + cuts.length * cutBytes
-  return rowCountOf(cursor) + cursorBytes + ofSpans + ofTexts + ofOthers
+  const own = cursorBytes + (cursor.moved > 0 ? movedBytes : 0)
+  return rowCountOf(cursor) + own + ofSpans + ofTexts + ofOthers
 }
 
 export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
@@ -59,6 +63,7 @@ export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
     yield row(Kind.failure, byteLength, (writer) => writeFailure(writer, failure, error))
   }
   for (const cut of cursor.cuts) yield row(Kind.cut, cutBytes, (writer) => writeCut(writer, cut))
+  if (cursor.moved > 0) yield row(Kind.moved, movedBytes, (writer) => writer.uint64(cursor.moved))
   yield row(Kind.cursor, cursorBytes, (writer) => {
     for (const field of [cursor.groupId, passed.floor, cursor.seenMs, cursor.lost])
       writer.uint64(field)
@@ -80,6 +85,7 @@ export class CursorReader {
   readonly #errors: ErrorText[] = []
   readonly #failures: Failure[] = []
   readonly #cuts: Cut[] = []
+  #moved = 0
 
   /** Takes one row; gives the cursor that it ends. */
   read(reader: FieldReader): Cursor | undefined {
@@ -90,12 +96,15 @@ export class CursorReader {
     else if (kind === Kind.error) this.#errors.push(errorText(reader.string()))
     else if (kind === Kind.failure) this.#failures.push(readFailure(reader, this.#errors))
     else if (kind === Kind.cut) this.#cuts.push(readCut(reader))
+    else if (kind === Kind.moved) this.#moved = reader.uint64()
     else throw unreadable(`row of kind ${kind}`)
     return undefined
   }
 
   #cursor(reader: FieldReader): Cursor {
     const [all, errors] = [this.#failures.splice(0), this.#errors.splice(0)]
+    const moved = this.#moved
+    this.#moved = 0
     return {
       groupId: reader.uint64(),
       passed: new OffsetSet(reader.uint64(), this.#spans.splice(0)),
@@ -103,6 +112,7 @@ export class CursorReader {
       cuts: this.#cuts.splice(0),
       seenMs: reader.uint64(),
       lost: reader.uint64(),
+      moved,
     }
   }
 }

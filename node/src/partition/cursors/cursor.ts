@@ -13,6 +13,8 @@ export interface Cursor {
   readonly seenMs: number
   /** Records that retention took before they were settled. */
   readonly lost: number
+  /** Dead letters that have gone to `$dlq.<group>`; no reset changes it. */
+  readonly moved: number
 }
 
 /**
@@ -43,7 +45,7 @@ export interface Progress {
 
 export function cursorAt(groupId: number, offset: number, seenMs: number): Cursor {
   const passed = new OffsetSet(offset)
-  return { groupId, passed, failures: Failures.none, cuts: [], seenMs, lost: 0 }
+  return { groupId, passed, failures: Failures.none, cuts: [], seenMs, lost: 0, moved: 0 }
 }
 
 export function progressed(cursor: Cursor, progress: Progress, seenMs: number): Cursor {
@@ -58,6 +60,23 @@ function cutsAfter(cuts: readonly Cut[], changed: readonly Cut[]): readonly Cut[
   if (changed.length === 0) return cuts
   const byKey = new Map(cuts.concat(changed).map((cut) => [cut.keyHash, cut]))
   return [...byKey.values()].filter(({ from, to }) => from < to)
+}
+
+/** Their copies stand for these dead letters. */
+export function afterMove(cursor: Cursor, ranges: Ranges): Cursor {
+  const failures = cursor.failures.without(ranges)
+  const moved = cursor.moved + cursor.failures.dead.length - failures.dead.length
+  return { ...cursor, failures, moved }
+}
+
+/**
+ * In `$dlq.<group>` the group has a cursor for each of its topics, which begins behind every offset: only
+ * what is replayed is open there and holds the log, and no key is cut.
+ */
+export const replaysStart: number = 2 ** 52
+
+export function isOfReplays({ passed }: Cursor): boolean {
+  return passed.end === replaysStart
 }
 
 /** Retention takes what is below this offset. */

@@ -74,6 +74,31 @@ export class OffsetSet {
     const above = spans.filter(({ from, count }) => from + count > raised)
     return new OffsetSet(raised, above)
   }
+
+  /** Costs a step for each offset. */
+  without(ranges: Ranges): OffsetSet {
+    if (ranges.length === 0) return this
+    const whole = new Merger(this.spans)
+    whole.add(0, this.floor)
+    const cleared = Map.groupBy(offsetsOf(ranges), pageOf)
+    const pages = [...cleared.keys()]
+    const spans = whole.finish().flatMap((span) => {
+      const parts: Span[] = []
+      let { from } = span
+      for (let at = firstThat(pages, (page) => page >= from); pages[at]! < span.to; at += 1) {
+        const page = pages[at]!
+        const bits = span.bits?.slice() ?? new Uint32Array(pageWords).fill(0xffff_ffff)
+        for (const offset of cleared.get(page)!)
+          bits[(offset - page) >>> 5]! &= ~(1 << (offset - page))
+        parts.push(fullSpan(from, page), pageSpan(page, bits))
+        from = page + pageOffsets
+      }
+      return parts.length === 0 ? [span] : [...parts, fullSpan(from, span.to)]
+    })
+    const floor = Math.min(this.floor, ranges[0]!)
+    const above = spans.filter(({ from, count }) => count > 0 && from + count > floor)
+    return new OffsetSet(floor, above)
+  }
 }
 
 export function pageSpan(from: number, bits: Uint32Array): Span {
@@ -98,6 +123,12 @@ export function rangesOf(offsets: readonly number[]): Ranges {
     else ranges.push(offset, offset + 1)
   }
   return ranges
+}
+
+export function* offsetsOf(ranges: Ranges): Generator<number> {
+  for (let at = 0; at < ranges.length; at += 2) {
+    for (let offset = ranges[at]!; offset < ranges[at + 1]!; offset += 1) yield offset
+  }
 }
 
 function pageOf(offset: number): number {

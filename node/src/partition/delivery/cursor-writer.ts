@@ -22,6 +22,8 @@ class Round {
 
 export class CursorWriter {
   readonly #proposeSoon: () => void
+  /** Told of each group for which dead letters were committed. */
+  died: ((groupId: number) => void) | undefined
   #gathering: Round | undefined
   /** Oldest first. More than one only after `flush`. */
   readonly #outstanding: Round[] = []
@@ -90,7 +92,11 @@ export class CursorWriter {
 
   applied(index: number): void {
     while (this.#outstanding.length > 0 && this.#outstanding[0]!.index <= index) {
-      for (const done of this.#outstanding.shift()!.waiting) done(true)
+      const { waiting, progress } = this.#outstanding.shift()!
+      for (const done of waiting) done(true)
+      for (const [groupId, { failures }] of progress) {
+        if (failures.some(({ dead }) => dead)) this.died?.(groupId)
+      }
       if (this.#gathering !== undefined) this.#proposeSoon()
     }
   }

@@ -3,7 +3,7 @@
 // all partitions of the node, so handing out and settling happen in the turn of node-groups.ts; only what
 // enters or leaves the log runs in the partition's own. Part of partition-leader.ts.
 
-import type { GroupStart } from '@quorate/protocol'
+import { type GroupStart, isLetterTopic } from '@quorate/protocol'
 import { groupsLevel } from '../../level.ts'
 import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
@@ -13,13 +13,15 @@ import type { TellEvent } from '../../replication/replica-events.ts'
 import type { Admission } from '../admission.ts'
 import { type Cursor, firstNeeded, firstOpen, neededBelow } from '../cursors/cursor.ts'
 import type { LeaderService, Leadership } from '../leader-service.ts'
+import { Mover } from '../letters/mover.ts'
+import { Shelf } from '../letters/shelf.ts'
 import { cursors } from '../parts/cursors.ts'
 import { AppendTimes } from './append-times.ts'
 import { CursorWriter } from './cursor-writer.ts'
-import type { GroupContext, NodeCounts } from './group-context.ts'
+import type { NodeCounts } from './group-context.ts'
 import { GroupDelivery } from './group-delivery.ts'
 import { findStart } from './group-reset.ts'
-import type { LedPartition } from './led-partition.ts'
+import type { LedPartition, Sleeper } from './led-partition.ts'
 import type { NodeGroups } from './node-groups.ts'
 import { PartitionBatches } from './partition-batches.ts'
 
@@ -37,12 +39,16 @@ export class DeliveryService implements LeaderService, LedPartition {
   readonly appendTimes: AppendTimes
   readonly counts: NodeCounts
   readonly event: TellEvent
+  readonly shareRate: LedPartition['shareRate']
   readonly #node: NodeGroups
   /** By group id. */
   readonly #groups = new Map<number, GroupDelivery>()
   /** Of groups without a delivery, how many changes are on their way into the log. */
   readonly #changing = new Map<number, number>()
-  readonly #sleeping = new Map<GroupContext, number>()
+  readonly #sleeping = new Map<Sleeper, number>()
+  readonly #mover: Mover
+  /** Where this partition is `$dlq.<group>`. */
+  #shelf: Shelf | undefined
   /** Of the topic's groups, as they were acted on; undefined while something is left to do. */
   #revision: number | undefined
   #metadataIndex = 0
@@ -59,9 +65,12 @@ export class DeliveryService implements LeaderService, LedPartition {
     this.leadership = leadership
     this.#node = node
     this.event = event
+    this.shareRate = node.moves.shareRate
     this.counts = node.counts
     this.appendTimes = new AppendTimes(leadership)
     this.writer = new CursorWriter(() => leadership.proposeSoon())
+    this.#mover = new Mover(this, node, this.#groups)
+    this.writer.died = (groupId) => this.#mover.add(groupId)
     this.batches = new PartitionBatches(leadership, node.batchBudget, () => this.#wakeAll())
   }
 
@@ -111,10 +120,10 @@ export class DeliveryService implements LeaderService, LedPartition {
     this.writer.propose(run, admission)
   }
 
-  wakeAt(group: GroupContext, monotonicMs: number): void {
-    if (monotonicMs >= (this.#sleeping.get(group) ?? Number.POSITIVE_INFINITY)) return
+  wakeAt(sleeper: Sleeper, monotonicMs: number): void {
+    if (monotonicMs >= (this.#sleeping.get(sleeper) ?? Number.POSITIVE_INFINITY)) return
     const untilMs = Math.min(monotonicMs, this.leadership.clock.monotonicMs() + sleepMsMax)
-    this.#sleeping.set(group, untilMs)
+    this.#sleeping.set(sleeper, untilMs)
     this.leadership.runLater(() => {
       if (!this.#closed) this.leadership.wakeAt(untilMs)
     })
@@ -122,11 +131,11 @@ export class DeliveryService implements LeaderService, LedPartition {
 
   woken(): void {
     const nowMs = this.leadership.clock.monotonicMs()
-    for (const [group, untilMs] of this.#sleeping) {
+    for (const [sleeper, untilMs] of [...this.#sleeping]) {
       if (untilMs > nowMs) this.leadership.wakeAt(untilMs)
       else {
-        this.#sleeping.delete(group)
-        group.wake()
+        this.#sleeping.delete(sleeper)
+        sleeper.wake()
       }
     }
   }
@@ -156,6 +165,9 @@ export class DeliveryService implements LeaderService, LedPartition {
   close(): void {
     this.#closed = true
     this.#node.leading.delete(this)
+    this.#shelf?.close()
+    if (this.#shelf !== undefined) this.#node.shelves.delete(this.leadership.host.shard.topicId)
+    this.#shelf = undefined
     for (const group of this.#groups.values()) group.close()
     this.#groups.clear()
     this.writer.close()
@@ -165,6 +177,8 @@ export class DeliveryService implements LeaderService, LedPartition {
   /** Now and then. */
   look(): void {
     this.followMetadata()
+    this.#mover.wake()
+    this.#shelf?.look(this.#node.metadata())
     this.batches.tidy()
     const nowMs = this.leadership.clock.monotonicMs()
     if (this.#groups.size === 0 || nowMs < this.#restsUntilMs) return
@@ -182,28 +196,46 @@ export class DeliveryService implements LeaderService, LedPartition {
     // Metadata that are read back go through older states again.
     if (topic === undefined || index < this.#metadataIndex) return
     this.#metadataIndex = index
-    const revision = metadata.groupsRevisionOf(topic.id)
+    if (this.#shelf === undefined && isLetterTopic(topic.name)) this.#openShelf()
+    // Replays follow the settings of the topics that they come from.
+    const revision = this.#shelf === undefined ? metadata.groupsRevisionOf(topic.id) : index
     if (revision === this.#revision) return
     this.#revision = revision
     const stored = machine.part(cursors)
     let registered = 0
     for (const record of metadata.groupsOfTopic(topic.id)) {
-      this.#follow(record, topic.partitions.length)
+      this.#follow(record)
       if (stored.get(record.id) !== undefined) registered += 1
     }
     for (const { groupId } of registered < stored.size ? stored.all() : []) {
+      const record = metadata.groupById(groupId)
       if (groupId > index) this.#revision = undefined
-      else if (metadata.groupById(groupId) === undefined) this.#drop(groupId)
+      else if (record === undefined) this.#drop(groupId)
+      else this.#follow(record)
     }
   }
 
-  #follow(record: GroupRecord, partitions: number): void {
+  #openShelf(): void {
+    this.#shelf = new Shelf(this.leadership, this.writer, (groupId, offset) => {
+      if (!this.#groups.has(groupId)) this.#revision = undefined
+      this.followMetadata()
+      this.#groups.get(groupId)?.replayed(offset)
+    })
+    this.#node.shelves.set(this.leadership.host.shard.topicId, this.#shelf)
+  }
+
+  #follow(record: GroupRecord): void {
     const { id } = record
     const group = this.#groups.get(id)
     if (group !== undefined) group.changed(record)
     else if (this.#changing.has(id)) return
     else if (this.leadership.machine.part(cursors).get(id) === undefined) this.#start(record)
-    else this.#groups.set(id, new GroupDelivery(this, record, this.#node.rosterOf(id), partitions))
+    else {
+      const { length } = this.#node.metadata().topicById(record.topicId)!.partitions
+      const delivery = new GroupDelivery(this, record, this.#node.rosterOf(id), length)
+      this.#groups.set(id, delivery)
+      if (delivery.unmoved > 0) this.#mover.add(id)
+    }
   }
 
   #start(record: GroupRecord): void {
@@ -244,7 +276,7 @@ export class DeliveryService implements LeaderService, LedPartition {
       const record = metadata.groupById(groupId)
       if (this.#closed || record === undefined || metadata.applied.index < this.#metadataIndex)
         this.#revision = undefined
-      else this.#follow(record, metadata.topicById(record.topicId)!.partitions.length)
+      else this.#follow(record)
     })
   }
 

@@ -8,6 +8,7 @@ import {
   type GroupPartition,
   QuorateError,
   rateStepMs,
+  replayPartition,
   type Settlement,
   type SettlementResult,
 } from '@quorate/protocol'
@@ -15,6 +16,7 @@ import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Outcome } from '../../metadata/metadata-message.ts'
 import type { NodeProbe } from '../../probes.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import { type Cursor, firstNeeded, firstOpen } from '../cursors/cursor.ts'
 import { cursors } from '../parts/cursors.ts'
 import type { CursorWriter } from './cursor-writer.ts'
@@ -54,6 +56,8 @@ export class GroupDelivery implements GroupContext, LedGroup {
   #pace: Pace | undefined
   /** Commits that a new window has to wait for: it begins from the applied cursor. */
   #awaited = 0
+  /** Records before those of the window were replayed: it ends when members are through with theirs. */
+  #isOutdated = false
   #lookedMs: number
   #closed = false
 
@@ -61,7 +65,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
     const { host, clock, probe, machine } = led.leadership
     this.#led = led
     this.#roster = roster
-    this.partition = host.shard.partition
+    this.partition = group.topicId === host.shard.topicId ? host.shard.partition : replayPartition
     this.partitions = partitions
     this.term = host.term
     this.writer = led.writer
@@ -92,6 +96,15 @@ export class GroupDelivery implements GroupContext, LedGroup {
   }
   get seenMs(): number {
     return this.cursor.seenMs
+  }
+  get shard(): ShardId {
+    return this.#led.leadership.host.shard
+  }
+  get moved(): number {
+    return this.cursor.moved
+  }
+  get unmoved(): number {
+    return this.cursor.failures.dead.length
   }
   get concern(): number {
     return this.#report.concern
@@ -127,23 +140,39 @@ export class GroupDelivery implements GroupContext, LedGroup {
   changed(group: GroupRecord): void {
     if (group.revision === this.group.revision) return
     if (group.orderBy !== this.group.orderBy) this.beginAnew()
-    if (group.rate !== this.group.rate) this.#pace = this.#paceOf(group)
+    if (group.rate !== this.group.rate || group.sharesRate !== this.group.sharesRate)
+      this.#pace = this.#paceOf(group)
     this.group = group
     this.wake()
   }
 
-  #paceOf({ rate }: GroupRecord): Pace | undefined {
-    return rate && new Pace(rateStepMs(rate)!, this.partition, this.partitions)
+  #paceOf({ rate, sharesRate }: GroupRecord): Pace | undefined {
+    const shares = this.partitions + (sharesRate ? 1 : 0)
+    return rate && new Pace(rateStepMs(rate)!, Math.min(this.partition, this.partitions), shares)
+  }
+
+  /** Dead letters from this offset on have become ready. */
+  replayed(offset: number): void {
+    this.#isOutdated ||= this.#handOut?.filler.goBack(offset) === false
+    this.wake()
   }
 
   /** True: there may be more, and it is to be asked again. */
   fill(takers: Takers): boolean {
     if (this.#closed || this.#awaited > 0 || this.group.paused) return false
+    if (this.#isOutdated) {
+      if (!this.hasRuns) this.beginAnew()
+      return true
+    }
     if (this.#handOut === undefined) {
       if (firstOpen(this.cursor) >= this.endOffset) return false
       if (takers.withRoom.length === 0) return true
     }
     if (!this.#led.mayHandOut(takers.nowMs)) return true
+    if (this.partition === replayPartition && this.group.rate && !this.group.sharesRate) {
+      this.#led.shareRate(this.group, true)
+      return true
+    }
     try {
       this.#handOut ??= this.#open()
       return this.#handOut?.fill(takers, this.#pace) ?? false
@@ -191,6 +220,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
   #endWindow(): void {
     const handOut = this.#handOut
     this.#handOut = undefined
+    this.#isOutdated = false
     handOut?.close()
     this.#roster.stir()
   }
@@ -213,6 +243,10 @@ export class GroupDelivery implements GroupContext, LedGroup {
       this.#handOut && (!isUsed || this.group.paused || this.#handOut.window.isIllSized)
     if (isSpare && !this.hasRuns) this.beginAnew()
     this.#report.look()
+    if (this.partition === replayPartition && this.group.sharesRate) {
+      if (firstOpen(this.cursor) >= this.endOffset) this.#led.shareRate(this.group, false)
+      return false
+    }
     return this.#handOut === undefined && firstOpen(this.cursor) >= this.endOffset
   }
 
@@ -239,14 +273,20 @@ export class GroupDelivery implements GroupContext, LedGroup {
   reset(to: ResetTarget, dryRun: boolean, done: (outcome: Outcome<PartitionReset>) => void): void {
     planReset(this.#led.leadership, this, to, (plan) => {
       if (this.#closed) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
-      else if (dryRun || 'error' in plan) done(plan)
+      else if ('error' in plan) done(plan)
+      else if (dryRun) done(this.#withMoved(plan.value))
       else {
         this.#startAt(plan.value.to)
         this.writer.afterCommit((isCommitted) => {
-          done(isCommitted ? plan : { error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })
+          if (isCommitted) done(this.#withMoved(plan.value))
+          else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })
         })
       }
     })
+  }
+
+  #withMoved(reset: PartitionReset): Outcome<PartitionReset> {
+    return { value: this.moved === 0 ? reset : { ...reset, moved: this.moved } }
   }
 
   deadLetters(): readonly FailedRecord[] {

@@ -28,8 +28,8 @@ export class HandOut {
   readonly window: Window
   readonly cuts: CutKeys
   readonly leases: Leases
+  readonly filler: WindowFiller
   readonly #context: GroupContext
-  readonly #filler: WindowFiller
   readonly #hot: HotKey
   /** Used for every record. */
   readonly #fields: { -readonly [Name in keyof DeliveryFields]: DeliveryFields[Name] }
@@ -47,7 +47,7 @@ export class HandOut {
     this.#hot = new HotKey(this.window)
     this.cuts = new CutKeys(context)
     this.leases = new Leases(context, this.window, this.cuts)
-    this.#filler = new WindowFiller(context, this.window, this.leases, this.cuts, bounds)
+    this.filler = new WindowFiller(context, this.window, this.leases, this.cuts, bounds)
     this.#fields = {
       partition,
       term,
@@ -100,7 +100,7 @@ export class HandOut {
       if (takers.withRoom.length === 0) return true
       // Behind a record that cannot go, the one key of a partition has nothing that could.
       if (this.#context.group.orderBy === 'partition' && window.size > leases.leased) return false
-      const walk = this.#filler.step()
+      const walk = this.filler.step()
       this.#wantsMore = walk === 'later'
       if (walk !== 'walked') return this.#wantsMore
     }
@@ -111,9 +111,9 @@ export class HandOut {
   /** A few keys could use up all credit, and the log would never be walked for the others. */
   #lookAhead(): void {
     this.#beginTurn()
-    if (this.#hot.runsShort) this.#filler.step()
+    if (this.#hot.runsShort) this.filler.step()
     for (let step = 0; step < stepsPerTurn && this.window.isFlooded; step += 1) {
-      if (this.#isTurnOver() || this.#filler.step() !== 'walked') return
+      if (this.#isTurnOver() || this.filler.step() !== 'walked') return
     }
   }
 

@@ -34,7 +34,9 @@ export interface Run {
 
 type Cause = 'fail' | 'terminal' | 'crash'
 
-const sessionEnded = errorText('its consumer ended or fell silent before it was settled')
+export const sessionEnded: ErrorText = errorText(
+  'its consumer ended or fell silent before it was settled',
+)
 /** Keeps a time a safe integer, whatever pause a client asks for. */
 const pauseMsMax = 2 ** 48
 

@@ -1,12 +1,17 @@
 // What all groups of a partition share at its leader. Types only: delivery-service.ts is it, and gives
 // itself to each group-delivery.ts.
 
+import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { Leadership } from '../leader-service.ts'
 import type { AppendTimes } from './append-times.ts'
 import type { CursorWriter } from './cursor-writer.ts'
-import type { GroupContext, NodeCounts } from './group-context.ts'
+import type { NodeCounts } from './group-context.ts'
 import type { PartitionBatches } from './partition-batches.ts'
+
+export interface Sleeper {
+  wake(): void
+}
 
 export interface LedPartition {
   readonly leadership: Leadership
@@ -15,9 +20,11 @@ export interface LedPartition {
   readonly appendTimes: AppendTimes
   readonly counts: NodeCounts
   readonly event: TellEvent
+  /** Asks the metadata once for `sharesRate`. */
+  readonly shareRate: (group: GroupRecord, shares: boolean) => void
   /** Not while leadership is about to move, or may have moved. */
   mayHandOut(nowMs: number): boolean
-  wakeAt(group: GroupContext, monotonicMs: number): void
+  wakeAt(sleeper: Sleeper, monotonicMs: number): void
   /** Of the log that is past its retention and stays for this group. */
   heldBytesOf(groupId: number): number
   /** A defect showed outside of the partition's turn: its actor begins anew. */

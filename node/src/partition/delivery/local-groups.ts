@@ -13,6 +13,7 @@ import type {
 } from '@quorate/protocol'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Outcome } from '../../metadata/metadata-message.ts'
+import type { Shelf } from '../letters/shelf.ts'
 import type { Sessions } from './sessions.ts'
 
 export interface LocalGroups {
@@ -20,6 +21,11 @@ export interface LocalGroups {
   ledOf(groupId: number): readonly LedGroup[]
   /** The same of all groups. */
   allLed(): Iterable<LedGroup>
+  /** By topic id: the topics of dead letters that are led here. */
+  readonly shelves: ReadonlyMap<number, Shelf>
+  shelfOf(group: string): Shelf | undefined
+  /** There, once some were replayed. */
+  replaysOf(groupId: number): LedGroup | undefined
   /** Those with a session here. A member has one with every node that has a replica of its topic. */
   membersOf(groupId: number): readonly GroupMember[]
   readonly sessions: Pick<Sessions, 'renew' | 'get' | 'has' | 'acknowledge'>
@@ -37,6 +43,9 @@ export interface LedGroup {
   readonly seenMs: number
   /** Attempts that have failed under this leader. */
   readonly failures: number
+  /** Dead letters that have gone to `$dlq.<group>`, and those that are still here. */
+  readonly moved: number
+  readonly unmoved: number
   /** Cheap. Its lag; above every lag when it is stopped, or has failures or losses. */
   readonly concern: number
   /** Reads nothing: `oldestTimestampMs` may be absent or some seconds old, `stopped` names no keys. */
@@ -47,7 +56,7 @@ export interface LedGroup {
    * QUORATE_OFFSET_OUT_OF_RANGE, QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME, those of reading.
    */
   reset(to: ResetTarget, dryRun: boolean, done: (outcome: Outcome<PartitionReset>) => void): void
-  /** By offset. */
+  /** Those that are still here, by offset. */
   deadLetters(): readonly FailedRecord[]
   /** Neither record nor error: its batch cannot be decoded. */
   read(offset: number, done: (error?: QuorateError, record?: DecodedRecord) => void): void
@@ -63,6 +72,8 @@ export interface PartitionReset {
   readonly repeated: number
   /** Records that were not settled or were dead letters, and never come. */
   readonly skipped: number
+  /** Dead letters that had moved by then; `skipped` knows nothing of them. */
+  readonly moved?: number
 }
 
 export interface FailedRecord {

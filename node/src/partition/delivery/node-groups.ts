@@ -1,23 +1,41 @@
 // All that one node knows of consumers beside its logs: sessions, who meets whom, and the memory that
 // windows and batches share. Nothing here outlives the process, and no other node is told of it. Made by
 // assembly/node-parts.ts; used by handlers and by the delivery service of each leader.
+
 import type { Host } from '@quorate/actors'
-import type { GroupMember } from '@quorate/protocol'
+import { type GroupMember, type QuorateError, replayPartition } from '@quorate/protocol'
 import type { ClusterLevel } from '../../level.ts'
 import { limits } from '../../limits.ts'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import type { NodeHolds } from '../held/node-holds.ts'
+import type { Shelf } from '../letters/shelf.ts'
 import { BatchBudget } from './batch-budget.ts'
 import { Dispatcher } from './dispatcher.ts'
 import type { NodeCounts } from './group-context.ts'
+import type { LedPartition } from './led-partition.ts'
 import type { LedGroup, LocalGroups } from './local-groups.ts'
 import { LogHolds } from './log-holds.ts'
 import { PlainLeases } from './plain-consumers.ts'
 import type { Roster } from './roster.ts'
 import { Sessions } from './sessions.ts'
 
+/** For moves and replays of dead letters. */
+export interface MoveSurroundings {
+  held(): NodeHolds
+  clientIdOf(topicId: number): number
+  /** 32 random bits. */
+  readonly draw: () => number
+  /** `$dlq.<group>`. */
+  createTopic(group: GroupRecord, done: (error?: QuorateError) => void): void
+  readonly shareRate: LedPartition['shareRate']
+}
+
 export interface GroupsSurroundings {
+  readonly moves: MoveSurroundings
   readonly host: Host
   readonly probe: NodeProbe
   readonly level: Pick<ClusterLevel, 'has'>
@@ -42,16 +60,28 @@ export class NodeGroups implements LocalGroups {
   readonly batchBudget = new BatchBudget(this.counts)
   /** The delivery services of the partitions that are led here. */
   readonly leading = new Set<{ followMetadata(): void }>()
+  readonly shelves = new Map<number, Shelf>()
   readonly sessions: Sessions
   readonly plain: PlainLeases
   readonly holds: LogHolds
+  readonly moves: MoveSurroundings
   readonly level: GroupsSurroundings['level']
   readonly contactMs: number
   readonly metadata: () => MetadataMachine
   readonly #dispatcher: Dispatcher
   #leavingSinceMs: number | undefined
 
-  constructor({ host, probe, level, contactMs, event, metadata, defect }: GroupsSurroundings) {
+  constructor({
+    moves,
+    host,
+    probe,
+    level,
+    contactMs,
+    event,
+    metadata,
+    defect,
+  }: GroupsSurroundings) {
+    this.moves = moves
     this.level = level
     this.contactMs = contactMs
     this.metadata = metadata
@@ -74,11 +104,21 @@ export class NodeGroups implements LocalGroups {
   }
 
   ledOf(groupId: number): readonly LedGroup[] {
-    return [...(this.#dispatcher.rosters.get(groupId)?.led.values() ?? [])]
+    const all = [...(this.#dispatcher.rosters.get(groupId)?.led.values() ?? [])]
+    return all.filter(({ partition }) => partition !== replayPartition)
   }
 
   *allLed(): Iterable<LedGroup> {
-    for (const { led } of this.#dispatcher.rosters.values()) yield* led.values()
+    for (const groupId of this.#dispatcher.rosters.keys()) yield* this.ledOf(groupId)
+  }
+
+  shelfOf(group: string): Shelf | undefined {
+    const topic = letterTopicOf(this.metadata().state, group)
+    return topic && this.shelves.get(topic.id)
+  }
+
+  replaysOf(groupId: number): LedGroup | undefined {
+    return this.#dispatcher.rosters.get(groupId)?.led.get(replayPartition)
   }
 
   membersOf(groupId: number): readonly GroupMember[] {

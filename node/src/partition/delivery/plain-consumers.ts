@@ -148,6 +148,7 @@ class PlainRequest implements Recipient {
       name: 'nats',
       concurrency: 1,
       working: 0,
+      replays: true,
     })
     this.member.credit = { records: 1, bytes: 1, run: 1 }
   }
@@ -165,7 +166,7 @@ class PlainRequest implements Recipient {
     const taken = this.#taken!
     this.#taken = undefined
     run.leases.end(run)
-    const lease = [this.member.groupId, partition, term, token].join('-')
+    const lease = [this.member.groupId, partition, term, token, offset].join('-')
     taken(
       run,
       { member, partition, term, token, offset },

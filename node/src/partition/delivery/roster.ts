@@ -1,6 +1,7 @@
 // Where the members of one group and topic meet the partitions that this node leads of it. Only
 // partitions that have something are asked, so an idle group costs nothing; and one that has given
 // goes to the back, so none starves. Kept by node-groups.ts; next stop: group-delivery.ts.
+import { replayPartition } from '@quorate/protocol'
 import type { GroupDelivery } from './group-delivery.ts'
 import type { Member } from './member.ts'
 import { owners } from './preference.ts'
@@ -10,7 +11,7 @@ const asks = (member: Member): boolean => member.asks
 
 export class Roster {
   readonly members = new Set<Member>()
-  /** By partition. */
+  /** By partition; replayed dead letters are one more. */
   readonly led = new Map<number, GroupDelivery>()
   /** Monotonic time at which a member left last. */
   leftMs: number = Number.NEGATIVE_INFINITY
@@ -57,7 +58,10 @@ export class Roster {
     for (const delivery of [...this.#offering]) {
       const owner = owning[delivery.partition]
       const before = counts.delivered
-      const hasMore = delivery.fill(owner === undefined ? all : new Takers([owner], nowMs, owner))
+      const hasMore =
+        delivery.partition === replayPartition
+          ? replay(delivery, present, all)
+          : delivery.fill(owner === undefined ? all : new Takers([owner], nowMs, owner))
       if (counts.delivered > before) this.servedAt = counts.delivered
       if (!hasMore || counts.delivered > before) this.#offering.delete(delivery)
       if (hasMore) this.#offering.add(delivery)
@@ -100,4 +104,12 @@ export class Roster {
       else run.leases.giveBack(run, 0)
     }
   }
+}
+
+/** A client that knows no replays would show the copy for the record. */
+function replay(delivery: GroupDelivery, present: readonly Member[], all: Takers): boolean {
+  const able = present.filter(({ told }) => told.replays === true)
+  const hasMore = delivery.fill(new Takers(able, all.nowMs))
+  for (const member of able) all.check(member)
+  return hasMore
 }

@@ -2,20 +2,21 @@
 // Whatever comes over an older connection, or late, changes nothing. Previous stop: sessions.ts; next
 // stops: the rosters of its members' groups.
 
-import type {
-  DeliveryFields,
-  RunName,
-  SessionHead,
-  SessionMember,
-  SessionRequest,
-  SettlementResult,
-  SettleReply,
-  SettleRequestReader,
-  TakeRequest,
-  TransactionAck,
-  WalkedBatch,
+import {
+  type DeliveryFields,
+  QuorateError,
+  type RunName,
+  replayPartition,
+  type SessionHead,
+  type SessionMember,
+  type SessionRequest,
+  type SettlementResult,
+  type SettleReply,
+  type SettleRequestReader,
+  type TakeRequest,
+  type TransactionAck,
+  type WalkedBatch,
 } from '@quorate/protocol'
-import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../caller.ts'
 import { limits } from '../../limits.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
@@ -175,8 +176,10 @@ export class Session implements Recipient {
   acknowledge({ topicId, partition }: ShardId, ack: TransactionAck): SettlementResult {
     const member = this.#members.get(ack.member)
     const roster = member && this.#dispatcher.rosterOf(member.groupId)
-    const delivery = roster?.led.get(partition)
-    if (delivery?.group.topicId !== topicId) return 'lost'
+    const delivery = [partition, replayPartition]
+      .map((each) => roster?.led.get(each))
+      .find((each) => each?.shard.topicId === topicId)
+    if (delivery === undefined) return 'lost'
     const result = delivery.acknowledgeOnce(member!, { ...ack, partition, kind: 'ack' })
     delivery.wake()
     roster!.stir()

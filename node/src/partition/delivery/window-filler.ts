@@ -3,7 +3,7 @@
 // read it. A second walk fetches deferred records when their key goes on. Called by hand-out.ts; next
 // stop: leases.ts.
 
-import { maxBatchBytes, type WalkedBatch } from '@quorate/protocol'
+import { maxBatchBytes, replayPartition, type WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Cursor } from '../cursors/cursor.ts'
@@ -49,6 +49,8 @@ export class WindowFiller {
   readonly #cutsFrom: number
   /** Invariant: each open record below it has a place, or belongs to a cut. */
   #position = 0
+  /** Behind the last record that it has met. */
+  #metTo = 0
   #filter: { readonly of: GroupRecord; readonly test: RecordTest } | undefined
 
   constructor(
@@ -75,12 +77,19 @@ export class WindowFiller {
   step(): Walk {
     const { cursor, endOffset, writer, group, probe } = this.#context
     this.#position = cursor.passed.nextMissing(this.#position)
-    this.#window.isCatchingUp = this.#position < this.#cutsFrom
+    this.#window.isCatchingUp = this.#position < this.#cutsFrom && this.#cutsFrom <= endOffset
     const wanting = this.#cuts.size === 0 ? undefined : this.#firstWanting()
     if (wanting === undefined && this.#position >= endOffset) return 'at-end'
     if (this.#window.isFull) probe.reached('delivery.window-full')
     if (this.#window.isFull || writer.isFull(group.id)) return 'later'
     return wanting === undefined ? this.#walkOn() : this.#fetchBack(wanting)
+  }
+
+  /** Records from this offset on have become open. False: later ones have their places already. */
+  goBack(offset: number): boolean {
+    if (offset < this.#metTo) return false
+    this.#position = Math.min(this.#position, offset)
+    return true
   }
 
   #walkOn(): Walk {
@@ -96,6 +105,7 @@ export class WindowFiller {
     while (this.#position < end && !this.#window.isFull) {
       this.#meet(batch, this.#position, test)
       this.#position += 1
+      this.#metTo = this.#position
       if (this.#position < known) this.#position = passed.nextMissing(this.#position)
     }
     return 'walked'
@@ -107,7 +117,7 @@ export class WindowFiller {
     if (records === undefined && offset === from) this.#giveUp(offset, undecodable)
     else if (records === undefined || !test(records, offset))
       writer.progressOf(group.id).settled.push(offset)
-    else if (records.byteLengthOf(offset) > maxBatchBytes) this.#giveUp(offset, tooLarge)
+    else if (records.isTooLarge(offset)) this.#giveUp(offset, tooLarge)
     else if (group.orderBy === 'key') {
       const hash = records.keyHashOf(offset)
       if (this.#isDeferred(hash, offset)) this.#cuts.defer(hash, offset)
@@ -181,7 +191,7 @@ export class WindowFiller {
     for (; cut.walked < end; cut.walked += 1) {
       const offset = cut.walked
       if (records?.keyHashOf(offset) !== cut.keyHash || !test(records, offset)) continue
-      if (records.byteLengthOf(offset) > maxBatchBytes) continue
+      if (records.isTooLarge(offset)) continue
       if (this.#window.isFull || this.#window.placesOf(cut.keyHash) >= this.#keyRecordsMax) return
       if (this.#place(cut.keyHash, records, offset)) cut.placed += 1
       else this.#cuts.passedOver(cut)
@@ -189,7 +199,9 @@ export class WindowFiller {
   }
 
   #test(): RecordTest {
-    const { group } = this.#context
+    const { group, partition } = this.#context
+    // It has passed a filter once, and a later one would drop it without a word.
+    if (partition === replayPartition) return () => true
     if (this.#filter?.of !== group) this.#filter = { of: group, test: recordTest(group.filter) }
     return this.#filter.test
   }

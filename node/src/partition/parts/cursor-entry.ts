@@ -5,6 +5,7 @@
 //   entry    = *(kind:uint8 group:number change)
 //   change   = progress | offset:number | | | offset:number lost:number
 //                                           ; kind 1, 2 start, 3 seen, 4 drop, 5 overtake
+//            | ranges | ranges | ranges |   ; from level 4 on: 6 moved, 7 replay, 8 discard, 9 forget
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
 //              count:number *cut count:number *session:string        ; cursors/cursor-fields.ts
 //   ranges   = count:number *(gap:number [length:number])   ; twice the gap, + 1 if a length follows
@@ -30,9 +31,26 @@ export type CursorChange = { readonly groupId: number } & (
   | { readonly kind: 'drop' }
   /** Retention is about to take what is below the offset, so many records of it unsettled. */
   | { readonly kind: 'overtake'; readonly offset: number; readonly lost: number }
+  /** These dead letters have copies in `$dlq.<group>`, by the commit in this entry. */
+  | { readonly kind: 'moved'; readonly ranges: Ranges }
+  /** In `$dlq.<group>`: these dead ones are ready, or settled. */
+  | { readonly kind: 'replay' | 'discard'; readonly ranges: Ranges }
+  /** There too: their topic is gone, and all that is known of them goes. */
+  | { readonly kind: 'forget' }
 )
 
-const kinds = [undefined, 'progress', 'start', 'seen', 'drop', 'overtake'] as const
+const kinds = [
+  undefined,
+  'progress',
+  'start',
+  'seen',
+  'drop',
+  'overtake',
+  'moved',
+  'replay',
+  'discard',
+  'forget',
+] as const
 
 /** An entry is any number of these, one behind the other. */
 export function encodeCursorChange(change: CursorChange): Uint8Array {
@@ -40,6 +58,7 @@ export function encodeCursorChange(change: CursorChange): Uint8Array {
   writer.uint8(kinds.indexOf(change.kind))
   writeNumber(writer, change.groupId)
   if (change.kind === 'progress') writeProgress(writer, change)
+  if ('ranges' in change) writeRanges(writer, change.ranges)
   if ('offset' in change) writeNumber(writer, change.offset)
   if ('lost' in change) writeNumber(writer, change.lost)
   return writer.finish()
@@ -58,7 +77,8 @@ function readChange(reader: FieldReader): CursorChange {
   if (kind === undefined) throw unreadable('unknown kind of change')
   const groupId = readNumber(reader)
   if (kind === 'progress') return { kind, groupId, ...readProgress(reader) }
-  if (kind === 'seen' || kind === 'drop') return { kind, groupId }
+  if (kind === 'seen' || kind === 'drop' || kind === 'forget') return { kind, groupId }
+  if (kind !== 'start' && kind !== 'overtake') return { kind, groupId, ranges: readRanges(reader) }
   const offset = readNumber(reader)
   if (kind === 'start') return { kind, groupId, offset }
   return { kind, groupId, offset, lost: readNumber(reader) }

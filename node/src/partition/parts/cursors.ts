@@ -4,7 +4,15 @@
 
 import { chunksOf, type FieldReader, QuorateError } from '@quorate/protocol'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
-import { type Cursor, cursorAt, firstNeeded, overtaken, progressed } from '../cursors/cursor.ts'
+import {
+  afterMove,
+  type Cursor,
+  cursorAt,
+  firstNeeded,
+  overtaken,
+  progressed,
+  replaysStart,
+} from '../cursors/cursor.ts'
 import {
   byteLengthOf,
   CursorReader,
@@ -82,8 +90,10 @@ export class Cursors implements Part<void> {
     const exists = new Map<number, boolean>()
     for (const change of changes) {
       const { kind, groupId } = change
+      if (kind === 'discard' || kind === 'forget') continue
       const isKnown = exists.get(groupId) ?? this.get(groupId) !== undefined
-      if (kind !== 'start' && !isKnown) return `${kind} of group ${groupId}, which has no start`
+      const mayBegin = kind === 'start' || kind === 'replay'
+      if (!mayBegin && !isKnown) return `${kind} of group ${groupId}, which has no start`
       if (endOf(change) > step.endOffset) return `${kind} of group ${groupId} is beyond the log`
       if (kind === 'start' && change.offset < step.startOffset) {
         return `group ${groupId} starts below the log`
@@ -106,14 +116,22 @@ export class Cursors implements Part<void> {
 
   #obey(changes: readonly CursorChange[], nowMs: number): void {
     for (const change of changes) {
+      if (change.kind === 'discard' || change.kind === 'forget') continue
       if (change.kind === 'drop') this.#rows.delete(change.groupId)
       else this.#rows.set(change.groupId, this.#after(change, nowMs))
     }
   }
 
   #after(change: CursorChange, nowMs: number): Cursor {
-    if (change.kind === 'start') return cursorAt(change.groupId, change.offset, nowMs)
-    const cursor = this.get(change.groupId)!
+    const { groupId } = change
+    const cursor = this.get(groupId) ?? cursorAt(groupId, replaysStart, nowMs)
+    if (change.kind === 'start') {
+      return { ...cursorAt(groupId, change.offset, nowMs), moved: cursor.moved }
+    }
+    if (change.kind === 'replay') {
+      return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }
+    }
+    if (change.kind === 'moved') return afterMove(cursor, change.ranges)
     if (change.kind === 'progress') return progressed(cursor, change, nowMs)
     if (change.kind === 'overtake') return overtaken(cursor, change.offset, change.lost)
     return { ...cursor, seenMs: nowMs }
@@ -152,6 +170,7 @@ export class Cursors implements Part<void> {
 
 /** Behind the last record that it speaks of. */
 function endOf(change: CursorChange): number {
+  if ('ranges' in change) return change.ranges.at(-1) ?? 0
   if (change.kind !== 'progress') return 'offset' in change ? change.offset : 0
   let end = Math.max(change.settled.at(-1) ?? 0, change.deferred.at(-1) ?? 0)
   for (const { offset } of change.failures) end = Math.max(end, offset + 1)

@@ -7,6 +7,7 @@ import { cursors } from './cursors.ts'
 import { delays } from './delays.ts'
 import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
+import { letters } from './letters.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
@@ -21,4 +22,5 @@ export const partKinds: readonly PartKind[] = [
   receipts,
   holds,
   commits,
+  letters,
 ]

@@ -1,0 +1,77 @@
+// The way of a question to the leader of `$dlq.<group>`. A dead letter is in its partition, on its way, or
+// there; so partitions are asked first and say how many they have given, and the leader answers when that
+// many have arrived. Previous stops: list.ts, take.ts and forget.ts.
+import { letterTopicName, QuorateError } from '@quorate/protocol'
+import { z } from 'zod'
+import { limits } from '../../limits.ts'
+import { letterTopicOf } from '../../metadata/letter-topics.ts'
+import type { Respond } from '../../metadata/metadata-message.ts'
+import type { Shelf } from '../../partition/letters/shelf.ts'
+import { ask, type Question } from '../groups/question.ts'
+import type { OwnNode } from '../own-node.ts'
+
+export type Given = readonly [groupId: number, partition: number, count: number]
+export const givenSchema: z.ZodType<readonly Given[]> = z.array(
+  z.tuple([z.int(), z.int(), z.int()]),
+)
+
+export interface OfShelf {
+  readonly group: string
+  /** Moved. */
+  readonly given: readonly Given[]
+  /** Moved or about to be; not waited for where there is no room. */
+  readonly promised?: readonly Given[] | undefined
+}
+
+export const ofShelfShape = {
+  group: z.string(),
+  given: givenSchema,
+  promised: givenSchema.optional(),
+}
+
+const waitMs = limits.peerQuestionTimeoutMs / 4
+const lookMs = 10
+
+export function askShelf<Body extends OfShelf, Answer>(
+  ownNode: OwnNode,
+  question: Question<Body, Answer>,
+  body: Body,
+  done: Respond<Answer>,
+): void {
+  const topic = letterTopicOf(ownNode.metadata().state, body.group)
+  const node = topic && ownNode.leaders.get({ topicId: topic.id, partition: 0 })?.node
+  if (node === undefined || !ownNode.isUp(node)) done({ error: noLeader(body.group) })
+  else ask(ownNode, node, question, body, done)
+}
+
+/** At the node that is asked. */
+export function withShelf(
+  ownNode: OwnNode,
+  { group, given, promised = [] }: OfShelf,
+  failed: Respond<never>,
+  then: (shelf: Shelf) => void,
+): void {
+  const shelf = ownNode.groups.shelfOf(group)
+  const askedMs = shelf?.leadership.host.logTimeMs() ?? 0
+  const untilMs = ownNode.monotonicMs() + waitMs
+  const hasArrived = ([groupId, partition, count]: Given): boolean =>
+    shelf!.letters.tallyOf(groupId, partition).arrived >= count
+  const isWhole = (): boolean =>
+    given.every(hasArrived) &&
+    (shelf!.isFull || promised.every(hasArrived)) &&
+    (given.length === 0 || !shelf!.lacksCopy(askedMs))
+  const look = (): void => {
+    if (!shelf || shelf !== ownNode.groups.shelfOf(group)) failed({ error: noLeader(group) })
+    else if (isWhole()) then(shelf)
+    else if (ownNode.monotonicMs() < untilMs) ownNode.after(lookMs, look)
+    else {
+      const detail = `dead letters are on their way to ${letterTopicName(group)}`
+      failed({ error: new QuorateError('QUORATE_OVERLOADED', detail) })
+    }
+  }
+  look()
+}
+
+function noLeader(group: string): QuorateError {
+  return new QuorateError('QUORATE_NO_LEADER', `${letterTopicName(group)}/0`)
+}

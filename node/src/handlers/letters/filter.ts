@@ -1,0 +1,82 @@
+// Which dead letters a request means: the same for listing, replaying and deleting. Ids are judged
+// without the log, keys and errors need the record.
+import { isLetterTopic, type LetterCopy, QuorateError, validTopicName } from '@quorate/protocol'
+import { z } from 'zod'
+import { type GroupAtTopic, some } from '../groups/known-group.ts'
+import type { OwnNode } from '../own-node.ts'
+
+const idsRule = { error: 'ids are at most 1000 ids of messages, such as "orders/3/17"' }
+const topicRule = { error: 'topic is the name of a topic' }
+const isTopic = (name: string): boolean => validTopicName(name) || isLetterTopic(name)
+
+export const filterSchema = z.object({
+  ids: z
+    .array(z.string(idsRule).regex(/^\$?[\w.-]{1,200}\/\d{1,4}\/\d{1,16}$/), idsRule)
+    .max(1000)
+    .optional(),
+  topic: z.string(topicRule).refine(isTopic, topicRule).optional(),
+  key: z.string({ error: 'key is a text of at most 65536 characters' }).max(65_536).optional(),
+  error: z.string({ error: 'error is a text of at most 512 characters' }).max(512).optional(),
+})
+
+/** As nodes tell it to each other. */
+export interface Filter {
+  readonly groupIds: readonly number[]
+  readonly ids?: readonly string[] | undefined
+  readonly key?: string | undefined
+  readonly error?: string | undefined
+}
+
+export const filterShape = {
+  groupIds: z.array(z.int()),
+  ids: z.array(z.string()).optional(),
+  key: z.string().optional(),
+  error: z.string().optional(),
+}
+
+export type OriginTest = (groupId: number, partition: number, offset: number) => boolean
+export type Content = Pick<LetterCopy, 'record' | 'error'>
+
+export function originTest(ownNode: OwnNode, { groupIds, ids }: Filter): OriginTest {
+  const topics = new Map(groupIds.map((groupId) => [groupId, topicOf(ownNode, groupId)]))
+  if (ids === undefined) return (groupId) => topics.has(groupId)
+  const byOffset = Map.groupBy(ids, (id) => Number(id.split('/')[2]))
+  return (groupId, partition, offset) => {
+    const named = topics.has(groupId) ? byOffset.get(offset) : undefined
+    return named?.some((id) => id.startsWith(`${topics.get(groupId)}/${partition}/`)) === true
+  }
+}
+
+/** Undefined: all will do. */
+export function contentTest({ key, error = '' }: Filter): ((of: Content) => boolean) | undefined {
+  if (key === undefined && error === '') return undefined
+  const wanted = key === undefined ? undefined : Buffer.from(key)
+  return ({ record, error: text }) =>
+    text.includes(error) && (!wanted || (record.key !== null && wanted.equals(record.key)))
+}
+
+export function topicOf(ownNode: OwnNode, groupId: number): string | undefined {
+  const metadata = ownNode.metadata()
+  return metadata.topicById(metadata.groupById(groupId)?.topicId ?? -1)?.name
+}
+
+/** For each group of a question, the partitions that a node has answered for. */
+export interface Covering {
+  readonly led: readonly (readonly number[])[]
+}
+
+/** An answer that lacks a partition would look complete, and is an error instead. */
+export function checkCovered(
+  groups: readonly GroupAtTopic[],
+  answers: readonly Covering[],
+  failures: readonly QuorateError[],
+): void {
+  const missing = groups.flatMap(({ topic }, index) => {
+    const covered = new Set(answers.flatMap(({ led }) => led[index] ?? []))
+    const left = topic.partitions.filter(({ partition }) => !covered.has(partition))
+    return left.map(({ partition }) => `${topic.name}/${partition}`)
+  })
+  if (missing.length === 0) return
+  const final = failures.find(({ retriable }) => !retriable)
+  throw final ?? new QuorateError('QUORATE_NO_LEADER', some(missing))
+}

@@ -1,0 +1,41 @@
+// What the leaders that move and replay dead letters ask of their node. Who wants a change of the
+// metadata that is under way already shares its request. Previous stop: partition/letters/mover.ts.
+
+import { QuorateError } from '@quorate/protocol'
+import type { MetadataRequest } from '../../metadata/metadata-request.ts'
+import type { MoveSurroundings } from '../../partition/delivery/node-groups.ts'
+import type { OwnNode } from '../own-node.ts'
+import { adminDeadlineMs } from '../patience.ts'
+
+type Done = (error?: QuorateError) => void
+
+/** `ownNode`: there is one once the door is open. */
+export function moveSurroundings(ownNode: () => OwnNode): MoveSurroundings {
+  /** By the name of a group for its topic, by its id for its rate. */
+  const underWay = new Map<string | number, Done[]>()
+  const propose = (key: string | number, request: MetadataRequest, done?: Done): void => {
+    const known = underWay.get(key)
+    const waiting = known ?? []
+    if (done !== undefined) waiting.push(done)
+    if (known !== undefined) return
+    underWay.set(key, waiting)
+    ownNode().propose(request, adminDeadlineMs(ownNode(), {}), (outcome) => {
+      const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
+      underWay.delete(key)
+      for (const each of waiting) each(error && new QuorateError(error.code, error.detail))
+    })
+  }
+  return {
+    held: () => ownNode().held,
+    clientIdOf: (topicId) => ownNode().topicIds.toClient(topicId),
+    draw: () => ownNode().draw('move', 2 ** 32),
+    createTopic: ({ id: groupId, name }, done) =>
+      propose(
+        name,
+        { kind: 'create-letter-topic', requestId: ownNode().requestId(), groupId },
+        done,
+      ),
+    shareRate: ({ id, name, topicId }, shares) =>
+      propose(id, { kind: 'share-rate', requestId: ownNode().requestId(), name, topicId, shares }),
+  }
+}

@@ -1,0 +1,115 @@
+// One step of a replay or a deletion at the leader of `$dlq.<group>`: it chooses among a bounded number of
+// dead letters, oldest first, and says where the next step begins. A step that is repeated finds what it
+// took not dead any more. Previous stops: take.ts and forget.ts; next stop: partition/letters/shelf.ts.
+import { decodeLetterCopy, QuorateError } from '@quorate/protocol'
+import { z } from 'zod'
+import { limits } from '../../limits.ts'
+import type { Respond } from '../../metadata/metadata-message.ts'
+import { BatchReader, type ReadBatch } from '../../partition/letters/batch-reader.ts'
+import { type Letter, lettersOf, pageNumberOf } from '../../partition/letters/letter-page.ts'
+import type { Shelf } from '../../partition/letters/shelf.ts'
+import type { Question } from '../groups/question.ts'
+import type { OwnNode } from '../own-node.ts'
+import { type OfShelf, ofShelfShape, withShelf } from './at-shelf.ts'
+import { contentTest, type Filter, filterShape, originTest } from './filter.ts'
+
+/** Id of the topic, the offset to go on from, and the end that the topic had at the first step. */
+export type Place = readonly [topicId: number, from: number, end: number]
+
+export interface Sweep extends Filter, OfShelf {
+  readonly kind: 'replay' | 'discard'
+  readonly dryRun: boolean
+  /** Absent: the step only finds the end, so that no repetition of it can find a later one. */
+  readonly place?: Place | undefined
+}
+
+export interface Swept {
+  readonly count: number
+  readonly next?: Place | undefined
+}
+
+const stepLetters = 8192
+const readMs = limits.peerQuestionTimeoutMs / 4
+const placeSchema = z.tuple([z.int(), z.int(), z.int()]).optional()
+
+export const sweepQuestion: Question<Sweep, Swept> = {
+  name: 'group-letters-sweep',
+  body: z.object({
+    ...filterShape,
+    ...ofShelfShape,
+    kind: z.enum(['replay', 'discard']),
+    dryRun: z.boolean(),
+    place: placeSchema,
+  }),
+  answer: z.object({ count: z.int(), next: placeSchema }),
+  here: (ownNode, sweep, done) =>
+    withShelf(ownNode, sweep, done, (shelf) => {
+      const { host, machine } = shelf.leadership
+      const { topicId } = host.shard
+      const { place } = sweep
+      if (place === undefined) done({ value: { count: 0, next: [topicId, 0, machine.nextOffset] } })
+      else if (place[0] === topicId) step(ownNode, shelf, sweep, place, done)
+      else done({ error: new QuorateError('QUORATE_UNKNOWN_GROUP', 'it was removed meanwhile') })
+    }),
+}
+
+/** Those of one step, and where the next one begins if any are left. */
+export function lettersBetween(shelf: Shelf, from: number, end: number): [Letter[], number?] {
+  const letters: Letter[] = []
+  for (const page of shelf.letters.pages()) {
+    if (page.number < pageNumberOf(from) || page.number > pageNumberOf(end)) continue
+    if (letters.length >= stepLetters) return [letters, letters.at(-1)!.offset + 1]
+    letters.push(...lettersOf(page).filter(({ offset }) => offset >= from && offset < end))
+  }
+  return [letters]
+}
+
+function step(
+  ownNode: OwnNode,
+  shelf: Shelf,
+  sweep: Sweep,
+  [topicId, from, end]: Place,
+  done: Respond<Swept>,
+): void {
+  const [all, rest] = lettersBetween(shelf, from, end)
+  const isMeant = originTest(ownNode, sweep)
+  const meant = all
+    .filter(({ isDecodable }) => isDecodable || sweep.kind === 'discard')
+    .filter((each) => isMeant(each.groupId, each.originPartition, each.originOffset))
+  byContent(ownNode, shelf, sweep, meant, (error, chosen, unread = rest) => {
+    const next = unread === undefined ? undefined : ([topicId, unread, end] as const)
+    const taken: Respond<number> = (outcome) =>
+      done('error' in outcome ? outcome : { value: { count: outcome.value, next } })
+    if (error !== undefined) done({ error })
+    else if (sweep.dryRun) taken({ value: chosen.length })
+    else shelf.take(sweep.kind, chosen, taken)
+  })
+}
+
+/** `unread`: offset of the first one that there was no time for. */
+function byContent(
+  ownNode: OwnNode,
+  shelf: Shelf,
+  filter: Filter,
+  letters: readonly Letter[],
+  done: (error: QuorateError | undefined, chosen: readonly Letter[], unread?: number) => void,
+): void {
+  const test = contentTest(filter)
+  if (test === undefined) {
+    done(undefined, letters)
+    return
+  }
+  const untilMs = ownNode.monotonicMs() + readMs
+  const chosen: Letter[] = []
+  let read = 0
+  const judge = (letter: Letter, { records }: ReadBatch): boolean => {
+    if (test(decodeLetterCopy(records!.recordAt(letter.offset)))) chosen.push(letter)
+    read += 1
+    return ownNode.monotonicMs() < untilMs
+  }
+  new BatchReader(shelf.leadership).each(letters, judge, (error) => {
+    // What retention has taken meanwhile, the next step does not find.
+    const isTaken = error?.code === 'QUORATE_OFFSET_OUT_OF_RANGE'
+    done(isTaken ? undefined : error, chosen, letters[read]?.offset)
+  })
+}

@@ -1,0 +1,96 @@
+// The dead letters of a group at the leader of `$dlq.<group>`: it replays and discards them, each once
+// however many ask, and forgets those whose topic is gone. Part of delivery-service.ts; asked by the
+// files in handlers/letters/. Next stop: the cursor writer, then parts/letters.ts.
+import { QuorateError } from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
+import type { Respond } from '../../metadata/metadata-message.ts'
+import { isOfReplays } from '../cursors/cursor.ts'
+import { rangesOf } from '../cursors/offset-set.ts'
+import type { CursorWriter } from '../delivery/cursor-writer.ts'
+import type { Leadership } from '../leader-service.ts'
+import { cursors } from '../parts/cursors.ts'
+import { type Letters, letters } from '../parts/letters.ts'
+import { type Letter, pageNumberOf } from './letter-page.ts'
+
+/** In the turn in which records of the group have become ready, from this offset on. */
+type Replayed = (groupId: number, offset: number) => void
+
+export class Shelf {
+  readonly leadership: Leadership
+  readonly #writer: CursorWriter
+  readonly #replayed: Replayed
+  /** Offsets of letters whose change is not committed: the log's end may not show it yet. */
+  readonly #leaving = new Set<number>()
+  /** The same of groups, by id. */
+  readonly #forgetting = new Set<number>()
+  #closed = false
+
+  constructor(leadership: Leadership, writer: CursorWriter, replayed: Replayed) {
+    this.leadership = leadership
+    this.#writer = writer
+    this.#replayed = replayed
+  }
+
+  /** As applied. */
+  get letters(): Letters {
+    return this.leadership.machine.part(letters)
+  }
+
+  /** Further ones stay in their partitions. */
+  get isFull(): boolean {
+    return this.letters.byteLength >= limits.deadLetterBytesMax
+  }
+
+  /** A replayed record has died again by this log time, and has no new copy yet. */
+  lacksCopy(logTimeMs: number): boolean {
+    const replays = this.leadership.machine.part(cursors).all().filter(isOfReplays)
+    return replays.some(({ failures }) => failures.dead.some(({ timeMs }) => timeMs <= logTimeMs))
+  }
+
+  /** `chosen`: by offset. After the commit, with the number of those that were still dead. */
+  take(kind: 'replay' | 'discard', chosen: readonly Letter[], done: Respond<number>): void {
+    if (this.#closed) {
+      done({ error: new QuorateError('QUORATE_NOT_LEADER') })
+      return
+    }
+    const dead = this.#stillDead(chosen)
+    const byGroup = Map.groupBy(dead, ({ groupId }) => groupId)
+    for (const { offset } of dead) this.#leaving.add(offset)
+    for (const [groupId, all] of byGroup) {
+      this.#writer.add({ kind, groupId, ranges: rangesOf(all.map(({ offset }) => offset)) })
+    }
+    this.#writer.afterCommit((isCommitted) => {
+      for (const { offset } of dead) this.#leaving.delete(offset)
+      if (isCommitted && kind === 'replay') {
+        for (const [groupId, [first]] of byGroup) this.#replayed(groupId, first!.offset)
+      }
+      if (isCommitted) done({ value: dead.length })
+      else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })
+    })
+  }
+
+  #stillDead(chosen: readonly Letter[]): Letter[] {
+    const atEnd = this.leadership.admission!.part(letters)
+    const offsets = new Set(chosen.map(({ offset }) => offset))
+    return [...new Set([...offsets].map(pageNumberOf))]
+      .flatMap((number) => atEnd.onPage(number))
+      .filter(({ offset }) => offsets.has(offset) && !this.#leaving.has(offset))
+      .filter(({ groupId }) => !this.#forgetting.has(groupId))
+  }
+
+  /** Now and then. */
+  look(metadata: MetadataMachine): void {
+    for (const { groupId } of this.letters.tallies()) {
+      const isGone = groupId <= metadata.applied.index && metadata.groupById(groupId) === undefined
+      if (!isGone || this.#forgetting.has(groupId)) continue
+      this.#forgetting.add(groupId)
+      this.#writer.add({ kind: 'forget', groupId })
+      this.#writer.afterCommit(() => this.#forgetting.delete(groupId))
+    }
+  }
+
+  close(): void {
+    this.#closed = true
+  }
+}
