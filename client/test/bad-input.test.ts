@@ -321,7 +321,7 @@ const calls: Readonly<Record<string, Call>> = {
     },
   },
   'Admin.deleteDeadLetters': {
-    run: admin('deleteDeadLetters', ['a'], {}),
+    run: (rig, given, options = {}) => admin('deleteDeadLetters', ['a'])(rig, given, options),
     arguments: groups,
     options: {
       ids: 'empty-list',

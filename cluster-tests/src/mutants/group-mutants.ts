@@ -142,7 +142,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   },
   {
     name: 'replayed-twice',
-    harm: 'two replays at once both make a dead letter ready',
+    harm: 'two requests at once both replay or discard one dead letter',
     patches: [inLetters('shelf')('this.#stillDead(chosen)', 'chosen')],
     says: /is not dead at its/,
   },
