@@ -67,12 +67,22 @@ export type { MessageStream } from './message-stream.ts'
 export type { ProducerOptions } from './producer.ts'
 export { Producer } from './producer.ts'
 export type { DelayedSendOptions, DelayedSendResult, SendOptions, SendResult } from './send.ts'
+export { memoryStore } from './stores/memory-store.ts'
+export type { OnceOptions } from './stores/once/once-entry.ts'
+export { runOnce } from './stores/once/run-once.ts'
 export type { PostgresPool } from './stores/postgres/postgres-store.ts'
 export { postgresStore } from './stores/postgres/postgres-store.ts'
 export type { DatabaseProducer } from './stores/producer/database-transactions.ts'
 export type { SqliteDatabase } from './stores/sqlite/sqlite-store.ts'
 export { sqliteStore } from './stores/sqlite/sqlite-store.ts'
-export type { DatabaseStore, Store, StoreEntry, StoreOptions, StoreResult } from './stores/store.ts'
+export type {
+  DatabaseStore,
+  Lease,
+  Store,
+  StoreEntry,
+  StoreOptions,
+  StoreResult,
+} from './stores/store.ts'
 export type { StreamFrom, StreamOptions } from './stream.ts'
 export { RecordStream } from './stream.ts'
 export type { StreamRecord } from './stream-record.ts'

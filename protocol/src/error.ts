@@ -215,6 +215,7 @@ const rows = {
   ],
   QUORATE_TRANSACTION_ENDED: [146, 'final', 'not-applied', 'the transaction has ended'],
   QUORATE_ROLLED_BACK: [147, 'final', 'not-applied', 'the half message was rolled back before'],
+  QUORATE_IN_PROGRESS: [148, 'retriable', 'unknown', 'an earlier call is still at work'],
 } as const
 
 export type ErrorCode = keyof typeof rows

@@ -25,6 +25,28 @@ export function processCaller(): Caller {
   return simulated.getStore() ?? real
 }
 
+/** A simulated process that is dead hears of nothing. */
+export function forProcess<Result>(run: (caller: Caller) => Promise<Result>): Promise<Result> {
+  const caller = processCaller()
+  return run(caller).finally(() => (caller.signal?.aborted ? new Promise(() => {}) : undefined))
+}
+
+export function settlesWithin(
+  { host, signal }: Caller,
+  ms: number,
+  promise: Promise<unknown>,
+): Promise<boolean> {
+  return abortable<boolean>(signal, (resolve) => {
+    const timer = host.setTimer(() => resolve(false), ms)
+    const settled = (): void => {
+      host.clearTimer(timer)
+      resolve(true)
+    }
+    promise.then(settled, settled)
+    return () => host.clearTimer(timer)
+  })
+}
+
 export function pause({ host, signal }: Caller, ms: number): Promise<void> {
   return abortable<void>(signal, (resolve) => {
     const timer = host.setTimer(resolve, ms)

@@ -3,27 +3,43 @@
 import { createHash } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
 import { invalid, shown, text, wholeNumber } from '../arguments.ts'
-import { type Caller, inTime, processCaller, unlessAborted } from './caller.ts'
+import { type Caller, forProcess, inTime, unlessAborted } from './caller.ts'
 import { type CalledStore, keptText, repeating } from './sql-store.ts'
-import type { DatabaseStore, StoreEntry, StoreResult } from './store.ts'
+import type { DatabaseStore, Store, StoreEntry, StoreResult } from './store.ts'
 import { storeLimits } from './store-limits.ts'
 import type { Steps } from './table.ts'
 
 const ownStores = new WeakMap<object, CalledStore<unknown>>()
+const ownOnces = new WeakMap<object, CalledOnce<unknown>>()
+
+/** `once` of any store, by the caller's clock and until its signal. */
+export type CalledOnce<Tx> = (
+  entry: StoreEntry,
+  steps: Pick<Steps<Tx>, 'work' | 'turnMs'>,
+  caller: Caller,
+) => Promise<StoreResult>
+
+export function publicOnce<Tx>(called: CalledOnce<Tx>): Store<Tx> {
+  const once: Store<Tx>['once'] = (entry, work) =>
+    forProcess(async (caller) => {
+      const checked = {
+        key: checkedKey(entry?.key),
+        signature: keptText('signature', entry.signature),
+        waitMs: wholeNumber('waitMs', entry.waitMs),
+      }
+      if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+      return called(checked, { work }, caller)
+    })
+  ownOnces.set(once, called)
+  return { once }
+}
 
 export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
   const shownStore: DatabaseStore<Tx> = {
-    once: (entry, work) =>
-      forProcess(async (caller) => {
-        const checked = {
-          key: checkedKey(entry?.key),
-          signature: keptText('signature', entry.signature),
-          waitMs: wholeNumber('waitMs', entry.waitMs),
-        }
-        if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
-        store.refuseNested()
-        return repeating(store, caller, () => store.attempt(checked, { work }, caller))
-      }),
+    ...publicOnce<Tx>(async (entry, steps, caller) => {
+      store.refuseNested()
+      return repeating(store, caller, () => store.attempt(entry, steps, caller))
+    }),
     databaseId: () => forProcess((caller) => store.databaseId(caller)),
     decide: (key) => forProcess(async (caller) => store.decide(checkedKey(key), caller)),
   }
@@ -31,10 +47,22 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
   return shownStore
 }
 
-/** A simulated process that is dead hears of nothing. */
-function forProcess<Result>(run: (caller: Caller) => Promise<Result>): Promise<Result> {
-  const caller = processCaller()
-  return run(caller).finally(() => (caller.signal?.aborted ? new Promise(() => {}) : undefined))
+export function calledOnce<Tx>(call: string, store: Store<Tx>): CalledOnce<Tx> {
+  if (typeof store?.once !== 'function') {
+    // A text may be an address with its password.
+    const given = typeof store === 'string' ? 'a text' : shown(store)
+    throw invalid(`${call}: store is ${given} without \`once\`: pass e.g. postgresStore(pool)`)
+  }
+  const own = ownOnces.get(store.once)
+  if (own !== undefined) return own as CalledOnce<Tx>
+  return async (entry, { work }, { signal }) => {
+    const end = await unlessAborted(signal, () =>
+      store.once(entry, (tx) => unlessAborted(signal, () => work(tx))),
+    )
+    if (end?.state === 'in-progress') return end
+    if (end?.state === 'done' && typeof end.result === 'string') return end
+    throw invalid(`${call}: \`once\` of the store gave ${shown(end)}, not a StoreResult`)
+  }
 }
 
 function checkedKey(given: unknown): string {

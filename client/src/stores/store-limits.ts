@@ -29,6 +29,16 @@ export const storeLimits = {
   /** Who has kept an SQLite file locked for so long leaves it to others for two such tries. */
   lockedMs: 500,
   keyBytes: 1_024,
+  /** Input and result of `runOnce`, as JSON: QUORATE_INVALID_ARGUMENT above them. */
+  inputBytes: 33_554_432,
+  resultBytes: 65_536,
+  jsonDepth: 256,
+  /** Of the message of a TerminalError, so much is kept. */
+  terminalLength: 8_192,
+  /** `runOnce` waits so long for a connection that other keys use, or for `wait`; then QUORATE_TIMEOUT. */
+  onceTurnMs: 30_000,
+  /** Keys of a `memoryStore`: QUORATE_OVERLOADED above it. */
+  memoryKeys: 1_000_000,
   /** While a hold has no answer after so long, no further transaction begins. */
   lateHoldMs: 1_000,
   /** After such a hold has failed, one transaction runs at a time for so long. */

@@ -3,7 +3,7 @@
 import type { Decision } from '@quorate/protocol'
 import type { Duration } from '../duration.ts'
 
-/** Made by `postgresStore` and `sqliteStore`; the interface is for other databases. */
+/** Made by `postgresStore`, `sqliteStore`, `redisStore` and `memoryStore`, or for another database. */
 export interface Store<Tx> {
   /**
    * Unless `entry.key` is there: in one transaction, inserts it (a unique index is the guard), runs
@@ -51,4 +51,10 @@ export interface StoreOptions {
   readonly table?: string
   /** How long a key is remembered at least. Default `'7d'`. */
   readonly keep?: Duration
+}
+
+/** What the work gets of a store without transactions. */
+export interface Lease {
+  /** Rises with each run of a key: what the work writes to can refuse a lower one. Needs 53 bits. */
+  readonly token: number
 }

@@ -84,5 +84,6 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_UNDECIDED: 'do not send it again; see whether it is still open: quorate txn ls',
   QUORATE_TRANSACTION_ENDED: 'look for a missing await',
   QUORATE_ROLLED_BACK: 'undo the work, or send the record again',
+  QUORATE_IN_PROGRESS: 'try again later',
   QUORATE_MOVE_IN_FLIGHT: `wait for earlier moves: ${status}`,
 }

@@ -1,0 +1,42 @@
+// The store for tests: a map. It outlives the simulated processes that share it, and the key of one that
+// crashes is free at once. It rolls nothing back and forgets nothing.
+import { QuorateError } from '@quorate/protocol'
+import { type Caller, unlessAborted } from './caller.ts'
+import { publicOnce } from './public-store.ts'
+import { keptText } from './sql-store.ts'
+import type { Lease, Store, StoreEntry, StoreResult } from './store.ts'
+import { storeLimits } from './store-limits.ts'
+import { keptResult, type Row, type Steps } from './table.ts'
+import { Turns } from './turns.ts'
+
+/** In this process only: for tests. */
+export function memoryStore(): Store<Lease> {
+  const rows = new Map<string, Row>()
+  const running = new Map<string, Turns>()
+  let token = 0
+
+  async function run(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
+    const { key, signature } = entry
+    const known = rows.get(key)
+    if (known !== undefined) return keptResult(key, known)
+    if (rows.size >= storeLimits.memoryKeys) {
+      throw new QuorateError('QUORATE_OVERLOADED', `memoryStore is full with ${rows.size} keys`)
+    }
+    token += 1
+    const result = await unlessAborted(caller.signal, () => steps.work({ token }))
+    const row = { signature, result: keptText('the result', result) }
+    rows.set(key, row)
+    return keptResult(key, row, true)
+  }
+
+  return publicOnce(async (entry, steps, caller) => {
+    caller.signal?.throwIfAborted()
+    const turns = running.get(entry.key) ?? new Turns(1)
+    running.set(entry.key, turns)
+    if (!(await turns.take(caller, entry.waitMs))) return { state: 'in-progress' }
+    return run(entry, steps, caller).finally(() => {
+      turns.give()
+      if (turns.idle) running.delete(entry.key)
+    })
+  })
+}

@@ -1,0 +1,138 @@
+// Writes values as JSON, and refuses by its path what JSON would change or leave out without a word: two
+// different inputs must never look alike. Input is written in the canonical form of RFC 8785, except that
+// half a surrogate pair is escaped and not refused. Next stop: run-once.ts.
+import { createHash } from 'node:crypto'
+import { invalid, shown } from '../../arguments.ts'
+import { storeLimits } from '../store-limits.ts'
+
+const chunkLength = 16_384
+
+/** SHA-256 of the canonical form. Stores keep it, so it stays the same in every version. */
+export function signatureOf(input: unknown): string {
+  const hash = createHash('sha256')
+  let chunk = ''
+  new JsonWriter('input', storeLimits.inputBytes, (piece) => {
+    chunk += piece
+    if (chunk.length < chunkLength) return
+    hash.update(chunk)
+    chunk = ''
+  }).write(input)
+  return hash.update(chunk).digest('hex')
+}
+
+/** Fields keep their order, and those that are `undefined` are left out: they read the same. */
+export function resultJson(result: unknown): string {
+  const pieces: string[] = []
+  new JsonWriter('result', storeLimits.resultBytes, (piece) => pieces.push(piece)).write(result)
+  return pieces.join('')
+}
+
+class JsonWriter {
+  readonly #root: 'input' | 'result'
+  readonly #mostBytes: number
+  readonly #take: (piece: string) => void
+  /** Invariant: `#parents[n]` is what the first n steps of `#steps` lead to. */
+  readonly #parents: object[] = []
+  readonly #steps: (string | number)[] = []
+  #bytes = 0
+
+  constructor(root: 'input' | 'result', mostBytes: number, take: (piece: string) => void) {
+    this.#root = root
+    this.#mostBytes = mostBytes
+    this.#take = take
+  }
+
+  write(value: unknown): void {
+    if (typeof value === 'string') this.#text(value)
+    else if (value === null || typeof value === 'boolean' || Number.isFinite(value)) {
+      this.#put(String(value))
+    } else if (Array.isArray(value)) this.#array(value)
+    else if (isPlainObject(value)) this.#object(value)
+    else if (value instanceof URLSearchParams && this.#root === 'input') this.#parameters(value)
+    else throw invalid(`${this.#path()} is ${kindOf(value)}, not plain JSON`)
+  }
+
+  #array(array: readonly unknown[]): void {
+    this.#put('[')
+    this.#enter(array)
+    for (let index = 0; index < array.length; index += 1) {
+      if (index > 0) this.#put(',')
+      this.#child(index, array[index])
+    }
+    this.#parents.pop()
+    this.#put(']')
+  }
+
+  #object(object: Readonly<Record<string, unknown>>): void {
+    const all = Object.keys(object)
+    const names =
+      this.#root === 'input' ? all.sort() : all.filter((name) => object[name] !== undefined)
+    this.#put('{')
+    this.#enter(object)
+    for (const [index, name] of names.entries()) {
+      if (index > 0) this.#put(',')
+      this.#text(name)
+      this.#put(':')
+      this.#child(name, object[name])
+    }
+    this.#parents.pop()
+    this.#put('}')
+  }
+
+  /** No JSON begins with the mark, so they differ from an array of the same pairs. */
+  #parameters(parameters: URLSearchParams): void {
+    const sorted = new URLSearchParams(parameters)
+    sorted.sort()
+    this.#put('?')
+    this.#array([...sorted])
+  }
+
+  #enter(parent: object): void {
+    const depth = this.#parents.indexOf(parent)
+    if (depth >= 0) throw invalid(`${this.#path()} is ${this.#path(depth)} again: a cycle`)
+    if (this.#parents.push(parent) <= storeLimits.jsonDepth) return
+    throw invalid(`${this.#path(8)}… is nested deeper than ${storeLimits.jsonDepth} levels`)
+  }
+
+  #child(step: string | number, value: unknown): void {
+    this.#steps.push(step)
+    this.write(value)
+    this.#steps.pop()
+  }
+
+  /** One that is too long anyway is not copied first. */
+  #text(text: string): void {
+    this.#put(text.length > this.#mostBytes ? text : JSON.stringify(text))
+  }
+
+  #put(piece: string): void {
+    this.#bytes += Buffer.byteLength(piece)
+    if (this.#bytes > this.#mostBytes) {
+      const size = `more than ${this.#mostBytes} bytes as JSON`
+      throw invalid(`${this.#root} has ${size}, at ${this.#path()}: give an id or a hash instead`)
+    }
+    this.#take(piece)
+  }
+
+  #path(depth?: number): string {
+    const written = (step: string | number): string =>
+      /^[A-Za-z_$][\w$]{0,59}$/.test(String(step)) ? `.${step}` : `[${shown(step)}]`
+    return this.#root + this.#steps.slice(0, depth).map(written).join('')
+  }
+}
+
+/** Also one of another realm, as under Jest, and one without a prototype, as query parsers give. */
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (Object.prototype.toString.call(value) !== '[object Object]') return false
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (prototype === null || prototype === Object.prototype) return true
+  return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0
+}
+
+function kindOf(value: unknown): string {
+  if (typeof value === 'bigint') return 'a bigint'
+  const kind = shown(value)
+  if (kind !== 'an object') return kind
+  const name: unknown = Object.getPrototypeOf(value).constructor?.name
+  return name && name !== 'Object' ? `of the class ${shown(name)}` : 'an object that inherits'
+}

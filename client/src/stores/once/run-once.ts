@@ -1,0 +1,108 @@
+// The guard for work that is no message. Calls with one key in one process share one run; between
+// processes the store decides. Previous stop: once-entry.ts; next stop: the store's `once`.
+import { QuorateError } from '@quorate/protocol'
+import { invalid, isGiven, shown } from '../../arguments.ts'
+import { verdictOf } from '../../handler-errors.ts'
+import { type Caller, forProcess, settlesWithin } from '../caller.ts'
+import { type CalledOnce, calledOnce } from '../public-store.ts'
+import type { Store, StoreEntry, StoreResult } from '../store.ts'
+import { storeLimits } from '../store-limits.ts'
+import { entryOf, keptTerminal, keptValue, type OnceOptions, replay } from './once-entry.ts'
+
+/**
+ * Does the work once, however often and wherever it is called, and gives every caller the first
+ * result, which is plain JSON of at most 64 KiB. When the work throws it may be done again, unless
+ * it throws a TerminalError: later callers get one with the same message. Only what it does with the
+ * `tx` of a database is rolled back, so pass a key on to any other service that it calls.
+ */
+export function runOnce<Tx, Result>(
+  store: Store<Tx>,
+  options: OnceOptions,
+  work: (tx: Tx) => Result | Promise<Result>,
+): Promise<Result> {
+  return forProcess(async (caller) => {
+    const once = calledOnce('runOnce', store)
+    const entry = entryOf(options)
+    if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+    const { operation, key } = options
+    const end = await share(runsOf(caller, store), { once, entry, work, caller })
+    const name = shown(operation) + (isGiven(key) ? ` with the key ${shown(key)}` : '')
+    if (end.state === 'in-progress') {
+      throw new QuorateError('QUORATE_IN_PROGRESS', `${name}, after ${entry.waitMs} ms`)
+    }
+    if (end.state === 'other-input' || end.signature !== entry.signature) {
+      throw new QuorateError('QUORATE_IDEMPOTENCY_MISMATCH', `${name} had other input at first`)
+    }
+    return replay(end.result) as Result
+  })
+}
+
+interface Call<Tx> {
+  readonly once: CalledOnce<Tx>
+  readonly entry: StoreEntry
+  readonly work: (tx: Tx) => unknown
+  readonly caller: Caller
+}
+
+interface Run {
+  readonly signature: string
+  /** Until its work has begun, it may itself be the call with the wrong input. */
+  readonly hasBegun: () => boolean
+  readonly end: Promise<StoreResult>
+}
+
+/** By caller too: simulated processes have one store, and die one by one. */
+const allRuns = new WeakMap<Caller, WeakMap<object, Map<string, Run>>>()
+
+function runsOf(caller: Caller, store: object): Map<string, Run> {
+  const ofCaller = allRuns.get(caller) ?? new WeakMap<object, Map<string, Run>>()
+  const runs = ofCaller.get(store) ?? new Map<string, Run>()
+  allRuns.set(caller, ofCaller.set(store, runs))
+  return runs
+}
+
+async function share<Tx>(
+  runs: Map<string, Run>,
+  call: Call<Tx>,
+): Promise<StoreResult | { readonly state: 'other-input' }> {
+  const { entry, caller } = call
+  const { key, signature } = entry
+  const deadlineMs = caller.host.monotonicMs() + entry.waitMs
+  let { waitMs } = entry
+  for (let run = runs.get(key); run !== undefined; run = runs.get(key)) {
+    const isSame = run.signature === signature
+    if (!isSame && run.hasBegun()) return { state: 'other-input' }
+    // A short wait is no reason to miss a result that the run is only fetching.
+    const leastMs = run.hasBegun() ? 0 : storeLimits.shortestLockMs
+    if (!(await settlesWithin(caller, Math.max(waitMs, leastMs), run.end))) {
+      return { state: 'in-progress' }
+    }
+    const end = await (isSame ? run.end : run.end.catch(() => undefined))
+    waitMs = Math.max(0, deadlineMs - caller.host.monotonicMs())
+    if (end !== undefined && (end.state === 'done' || waitMs === 0)) return end
+  }
+  let hasBegun = false
+  const work = (tx: Tx): unknown => {
+    hasBegun = true
+    return call.work(tx)
+  }
+  const end = runAtStore({ ...call, work, entry: { ...entry, waitMs } }).finally(() =>
+    runs.delete(key),
+  )
+  runs.set(key, { signature, hasBegun: () => hasBegun, end })
+  return end
+}
+
+async function runAtStore<Tx>({ once, entry, work, caller }: Call<Tx>): Promise<StoreResult> {
+  const turnMs = Math.max(entry.waitMs, storeLimits.onceTurnMs)
+  try {
+    return await once(entry, { turnMs, work: async (tx) => keptValue(await work(tx)) }, caller)
+  } catch (error) {
+    if (verdictOf(error, 0).kind !== 'terminal') throw error
+    // The key was free in between: whoever has taken it decides what every caller hears.
+    const kept = keptTerminal(error as Error)
+    const end = await once(entry, { turnMs, work: async () => kept }, caller)
+    if (end.state === 'done' && end.first) throw error
+    return end
+  }
+}
