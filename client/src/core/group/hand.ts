@@ -225,6 +225,8 @@ export class Hand {
       this.#release(lease)
       lease.state = 'void'
       lease.done?.(false)
+      // Else it would hear of its giving back too, as if its ack had counted.
+      lease.done = undefined
       if (state === 'started' || state === 'committing')
         this.#abort(lease, new QuorateError('QUORATE_LEASE_LOST', `${lease.id}: ${why}`))
       lease = next
