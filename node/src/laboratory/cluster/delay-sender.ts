@@ -4,7 +4,7 @@
 import type { ProducerCore } from '@quorate/client/testing'
 import type { IdempotencyHashes } from '@quorate/protocol'
 import type { Call } from '../checkers/held-account.ts'
-import type { HeldProcess } from './held-process.ts'
+import type { SenderLife } from './sender-life.ts'
 import { topicName } from './workload.ts'
 
 /** A key is in use for so many turns of the clients. */
@@ -12,29 +12,29 @@ const keyTurns = 6
 const raceMs = 10
 
 export class DelaySender {
-  readonly #process: HeldProcess
+  readonly #life: SenderLife
   readonly #producer: ProducerCore
 
-  constructor(process: HeldProcess) {
-    const { deliveryTimeoutMs } = process.cluster.plan.settings
-    this.#process = process
-    this.#producer = process.core.producer({
+  constructor(life: SenderLife) {
+    const { deliveryTimeoutMs } = life.cluster.plan.settings
+    this.#life = life
+    this.#producer = life.core.producer({
       ...{ lingerMs: 0, deliveryTimeoutMs, compression: 'none' },
-      ...{ maxBatchBytes: 16 * 1024 + process.plan.valueBytes, maxBufferedBytes: 4 * 1024 * 1024 },
+      ...{ maxBatchBytes: 16 * 1024 + life.plan.valueBytes, maxBufferedBytes: 4 * 1024 * 1024 },
     })
   }
 
   sendDelayed(): void {
-    const process = this.#process
-    this.#send(process.below('delayed-to', process.cluster.plan.workload.partitions), true)
+    const life = this.#life
+    this.#send(life.below('delayed-to', life.cluster.plan.workload.partitions), true)
   }
 
   sendKeyed(): void {
-    const process = this.#process
-    const { simulation, plan } = process.cluster
+    const life = this.#life
+    const { simulation, plan } = life.cluster
     const number =
-      Math.floor(simulation.nowMs / process.plan.keyEveryMs) + process.below('keyed', keyTurns)
-    const payload = hashOf(process.below('payload', 5) === 0 ? 1 : 0)
+      Math.floor(simulation.nowMs / life.plan.keyEveryMs) + life.below('keyed', keyTurns)
+    const payload = hashOf(life.below('payload', 5) === 0 ? 1 : 0)
     this.#send(number % plan.workload.partitions, number % 3 === 0, {
       key: hashOf(number),
       payload,
@@ -42,40 +42,37 @@ export class DelaySender {
   }
 
   #send(partition: number, isDelayed: boolean, idempotency?: IdempotencyHashes): void {
-    const process = this.#process
-    const afterMs = process.below('delay', process.plan.delayMs + 1)
-    const earliestMs = process.trueWallMs + afterMs
-    const delay = process.below('dated', 3) === 0 ? { atMs: earliestMs } : { afterMs }
-    const call = process.begin(
+    const life = this.#life
+    const afterMs = life.below('delay', life.plan.delayMs + 1)
+    const earliestMs = life.trueWallMs + afterMs
+    const delay = life.below('dated', 3) === 0 ? { atMs: earliestMs } : { afterMs }
+    const call = life.begin(
       { kind: 'send', ...(isDelayed && { earliestMs }), ...(idempotency && { idempotency }) },
       [{ topic: topicName, partition, key: 'sent' }],
     )
     this.#producer.send({
-      ...process.recordsOf(call)[0]!,
+      ...life.recordsOf(call)[0]!,
       terms: { delay: isDelayed ? delay : undefined, idempotency },
       settled: (error, _partition, _offset, receipt) => {
-        process.end(call, error?.code ?? 'stored')
-        process.ledger.receipted(call, error, receipt)
+        life.end(call, error?.code ?? 'stored')
+        life.ledger.receipted(call, error, receipt)
         if (receipt === undefined || call.delayed === undefined) return
-        const way = process.below('cancel', 6)
-        const leftMs = earliestMs - process.trueWallMs + process.below('race', raceMs)
+        const way = life.below('cancel', 6)
+        const leftMs = earliestMs - life.trueWallMs + life.below('race', raceMs)
         if (way < 2)
-          process.host.setTimer(
-            () => this.#cancel(call, receipt.topicId),
-            way * Math.max(0, leftMs),
-          )
+          life.host.setTimer(() => this.#cancel(call, receipt.topicId), way * Math.max(0, leftMs))
       },
     })
   }
 
   #cancel(call: Call, topicId: number): void {
-    const process = this.#process
+    const life = this.#life
     const { topic, partition } = call.records[0]!
     const name = { topic, topicId, partition, number: call.delayed!.number }
-    process.open.add(call)
-    this.#producer.cancellations.add(name, process.plan.timeoutMs, (result) => {
-      process.end(call, typeof result === 'boolean' ? `cancelled: ${result}` : result.code)
-      if (typeof result === 'boolean') process.ledger.cancelled(call, result)
+    life.open.add(call)
+    this.#producer.cancellations.add(name, life.plan.timeoutMs, (result) => {
+      life.end(call, typeof result === 'boolean' ? `cancelled: ${result}` : result.code)
+      if (typeof result === 'boolean') life.ledger.cancelled(call, result)
     })
   }
 }

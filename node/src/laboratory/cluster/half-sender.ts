@@ -3,9 +3,9 @@
 // first, sender or checker, has decided. Tells the judge of held records how each call ends.
 import type { Decision } from '@quorate/protocol'
 import type { Call } from '../checkers/held-account.ts'
-import type { HeldProcess } from './held-process.ts'
+import type { SenderLife } from './sender-life.ts'
 
-type Member = ReturnType<HeldProcess['core']['halfMember']>
+type Member = ReturnType<SenderLife['core']['halfMember']>
 type Half = ReturnType<Member['begin']>
 
 const toldOf = {
@@ -17,70 +17,70 @@ const toldOf = {
 const answerMsMax = 200
 
 export class HalfSender {
-  readonly #process: HeldProcess
+  readonly #life: SenderLife
   /** By the key of their half message. */
   readonly #database: Map<string, Call>
   readonly #member: Member
 
-  constructor(process: HeldProcess, database: Map<string, Call>) {
-    const { core, host, producerGroup } = process
-    this.#process = process
+  constructor(life: SenderLife, database: Map<string, Call>) {
+    const { core, host, producerGroup } = life
+    this.#life = life
     this.#database = database
     this.#member = core.halfMember({ producerGroup }, ({ key }, answer) => {
-      host.setTimer(() => answer(this.#check(key)), process.below('answer', answerMsMax))
+      host.setTimer(() => answer(this.#check(key)), life.below('answer', answerMsMax))
     })
   }
 
   send(): void {
-    const process = this.#process
-    const { host, ledger, plan } = process
-    const [call, half] = [process.begin({ kind: 'half' }), this.#member.begin()]
-    const workMs = process.below('work', plan.workMs + 1)
+    const life = this.#life
+    const { host, ledger, plan } = life
+    const [call, half] = [life.begin({ kind: 'half' }), this.#member.begin()]
+    const workMs = life.below('work', plan.workMs + 1)
     this.#database.set(half.key, call)
-    half.hold(process.recordsOf(call), { timeoutMs: plan.timeoutMs, ordered: true }, (error) => {
+    half.hold(life.recordsOf(call), { timeoutMs: plan.timeoutMs, ordered: true }, (error) => {
       if (error !== undefined) {
         call.row ??= 'rollback'
-        process.end(call, error.code)
+        life.end(call, error.code)
         ledger.told(call, 'refused')
         return
       }
       ledger.told(call, 'held')
       host.setTimer(() => this.#worked(call, half), workMs)
-      if (process.below('overruled', 1000) >= plan.overrulePerMille) return
-      host.setTimer(() => this.#overrule(call), process.below('overruled-after', 2 * workMs + 1))
+      if (life.below('overruled', 1000) >= plan.overrulePerMille) return
+      host.setTimer(() => this.#overrule(call), life.below('overruled-after', 2 * workMs + 1))
     })
-    process.mayDie(workMs)
+    life.mayDie(workMs)
   }
 
   #worked(call: Call, half: Half): void {
-    const process = this.#process
-    call.row ??= process.below('fails', 4) === 0 ? 'rollback' : 'commit'
-    if (process.below('unsure', 6) === 0) {
+    const life = this.#life
+    call.row ??= life.below('fails', 4) === 0 ? 'rollback' : 'commit'
+    if (life.below('unsure', 6) === 0) {
       // The answer of the database is lost.
       half.leave()
-      process.end(call, 'left')
-    } else if (call.row === 'rollback') half.rollback(() => process.end(call, 'rollback'))
+      life.end(call, 'left')
+    } else if (call.row === 'rollback') half.rollback(() => life.end(call, 'rollback'))
     else {
       half.commit((outcome) => {
-        process.end(call, outcome)
-        process.ledger.told(call, toldOf[outcome])
+        life.end(call, outcome)
+        life.ledger.told(call, toldOf[outcome])
       })
     }
   }
 
   #check(key: string): Decision {
-    if (!this.#process.isCalm && this.#process.below('unknown', 3) === 0) return 'unknown'
+    if (!this.#life.isCalm && this.#life.below('unknown', 3) === 0) return 'unknown'
     const call = this.#database.get(key)!
     call.row ??= 'rollback'
     return call.row
   }
 
   #overrule(call: Call): void {
-    const { cluster, core, host, plan, isCalm } = this.#process
+    const { cluster, core, host, plan, isCalm } = this.#life
     const { topic, partition, share } = call.records[0]!
     if (isCalm || share === undefined) return
     const target = { topic, partition, topicId: cluster.held.toClient(share.log.topicId) }
-    const kind = this.#process.below('overruled-as', 2) === 0 ? 'release' : 'drop'
+    const kind = this.#life.below('overruled-as', 2) === 0 ? 'release' : 'drop'
     call.isOverruled = true
     core.line.submit(target, { kind, id: share.id }, host.monotonicMs() + plan.timeoutMs, () => {})
   }

@@ -8,7 +8,7 @@ import type { PlanSettings } from '../plan/plan.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { DelaySender } from './delay-sender.ts'
 import { HalfSender } from './half-sender.ts'
-import { HeldProcess } from './held-process.ts'
+import { SenderLife } from './sender-life.ts'
 import { SideTopic } from './side-topic.ts'
 import type { SimulatedClient } from './simulated-client.ts'
 import { consumeAndSend, sendTransaction } from './transaction-sender.ts'
@@ -25,7 +25,7 @@ export class HeldTraffic {
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
   readonly #database = new Map<string, Call>()
-  readonly #processes: HeldProcess[] = []
+  readonly #lives: SenderLife[] = []
   /** Since when each is owed; undefined until the cluster is held to its bounds. */
   #debts: ReadonlyMap<string, number> | undefined
   #isCalm = false
@@ -43,7 +43,7 @@ export class HeldTraffic {
 
   stop(): void {
     this.#isCalm = true
-    for (const process of this.#processes) process.isCalm = true
+    for (const life of this.#lives) life.isCalm = true
   }
 
   /** From this moment on, unless they count already. */
@@ -73,18 +73,18 @@ export class HeldTraffic {
   }
 
   #startIn(client: SimulatedClient): void {
-    const process = new HeldProcess(this.#cluster, this.#workload, client, this.#processes.length)
-    const { transactionEveryMs, halfEveryMs, delayEveryMs, keyEveryMs, outputEvery } = process.plan
-    const sends = new DelaySender(process)
-    this.#processes.push(process)
-    process.isCalm = this.#isCalm
-    process.every(transactionEveryMs, () => sendTransaction(process))
-    process.every(delayEveryMs, () => sends.sendDelayed())
-    process.every(keyEveryMs, () => sends.sendKeyed())
-    if (outputEvery > 0) consumeAndSend(process)
+    const life = new SenderLife(this.#cluster, this.#workload, client, this.#lives.length)
+    const { transactionEveryMs, halfEveryMs, delayEveryMs, keyEveryMs, outputEvery } = life.plan
+    const sends = new DelaySender(life)
+    this.#lives.push(life)
+    life.isCalm = this.#isCalm
+    life.every(transactionEveryMs, () => sendTransaction(life))
+    life.every(delayEveryMs, () => sends.sendDelayed())
+    life.every(keyEveryMs, () => sends.sendKeyed())
+    if (outputEvery > 0) consumeAndSend(life)
     if (halfEveryMs === 0) return
-    const halves = new HalfSender(process, this.#database)
-    process.every(halfEveryMs, () => halves.send())
+    const halves = new HalfSender(life, this.#database)
+    life.every(halfEveryMs, () => halves.send())
   }
 
   #look(): void {
@@ -102,7 +102,7 @@ export class HeldTraffic {
   *#owed(): Generator<Debt> {
     const { held, plan, topic } = this.#cluster
     const { workMs, timeoutMs, outputEvery } = plan.held!
-    const living = this.#processes.filter(({ host }) => !host.crashed)
+    const living = this.#lives.filter(({ host }) => !host.crashed)
     const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
     for (const { open } of living)
       for (const { name } of open) yield [`${name} does not end`, givenMs + callMs]

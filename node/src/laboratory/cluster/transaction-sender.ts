@@ -1,28 +1,28 @@
 // The transactions of one simulated process, by the core of the real library: its own, and those of a consumer
 // whose handlers send with their acks. Tells the judge of held records how each call ends.
 import type { Lease } from '@quorate/client/testing'
-import type { HeldProcess } from './held-process.ts'
+import type { SenderLife } from './sender-life.ts'
 import { topicName } from './workload.ts'
 
 const handlerMsMax = 20
 
-export function sendTransaction(process: HeldProcess): void {
-  const { core, host, ledger, plan } = process
-  const call = process.begin({ kind: 'transaction' })
+export function sendTransaction(life: SenderLife): void {
+  const { core, host, ledger, plan } = life
+  const call = life.begin({ kind: 'transaction' })
   const untilMs = host.monotonicMs() + plan.timeoutMs
   core.transaction(
-    { records: process.recordsOf(call), compression: 'none', untilMs },
+    { records: life.recordsOf(call), compression: 'none', untilMs },
     (error, readable) => {
-      process.end(call, error?.code ?? 'committed')
+      life.end(call, error?.code ?? 'committed')
       if (error === undefined) ledger.told(call, readable ? 'committed' : 'decided')
       else ledger.told(call, error.outcome === 'not-applied' ? 'refused' : 'unknown')
     },
   )
-  process.mayDie(0)
+  life.mayDie(0)
 }
 
-export function consumeAndSend(process: HeldProcess): void {
-  const { cluster, core, host, ledger } = process
+export function consumeAndSend(life: SenderLife): void {
+  const { cluster, core, host, ledger } = life
   const handle = (lease: Lease): void => {
     if (lease.state !== 'started') return
     const log = ledger.logOf({ topicId: cluster.topic!.id, partition: lease.partition })
@@ -31,12 +31,12 @@ export function consumeAndSend(process: HeldProcess): void {
       consumer.settle(lease, { kind: 'ack' })
       return
     }
-    const call = process.begin({ kind: 'transaction', input })
-    consumer.settle(lease, { kind: 'ack', records: process.recordsOf(call) }, (isCommitted) => {
-      process.end(call, isCommitted ? 'committed' : 'not confirmed')
+    const call = life.begin({ kind: 'transaction', input })
+    consumer.settle(lease, { kind: 'ack', records: life.recordsOf(call) }, (isCommitted) => {
+      life.end(call, isCommitted ? 'committed' : 'not confirmed')
       ledger.told(call, isCommitted ? 'decided' : 'unknown')
     })
-    process.mayDie(0)
+    life.mayDie(0)
   }
   const startAll = (): void => {
     for (let next = consumer.start(); next !== undefined; next = consumer.start()) {
@@ -46,7 +46,7 @@ export function consumeAndSend(process: HeldProcess): void {
         consumer.finish(work)
         startAll()
       }
-      host.setTimer(returned, process.below('handler', handlerMsMax))
+      host.setTimer(returned, life.below('handler', handlerMsMax))
     }
   }
   const consumer = core.consumer(

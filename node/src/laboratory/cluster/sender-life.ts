@@ -1,4 +1,4 @@
-// One process of a simulated client, as its senders of held records see it: draws the records of each call,
+// One life of a simulated client, as its senders of held records see it: draws the records of each call,
 // tells the judge of it, and may die in the middle. Made by held-traffic.ts; what is called for stands in
 // transaction-sender.ts, half-sender.ts and delay-sender.ts.
 import { eventClass } from '@quorate/actors/testing'
@@ -16,7 +16,7 @@ const keys = 3
 const startAgainMs = 300
 const encoder = new TextEncoder()
 
-export class HeldProcess {
+export class SenderLife {
   readonly cluster: SimulatedCluster
   readonly plan: PlanHeld
   readonly ledger: HeldLedger
@@ -72,7 +72,7 @@ export class HeldProcess {
   }
 
   end(call: Call, how: string): void {
-    this.open.delete(call)
+    if (!this.open.delete(call)) this.ledger.violations.push(`${call.name} ends twice`)
     this.cluster.simulation.note(`${call.name} ${how}`)
     this.cluster.trace('call.ended', { client: this.#client.name, call: call.name, how })
   }
