@@ -25,7 +25,13 @@ export async function withContent(
   const source = topic(hasMoved ? letterTopicName(letter.group) : letter.topic, { codec: 'bytes' })
   const from = hasMoved ? { partition: 0, offset: copyOffset } : { partition, offset }
   const settings = readerSettings(source.name, { from, until: 'end', maxBufferedBytes: 65_536 })
-  const stream = new RecordStream(core, source, settings, signal, () => {})
+  const stream = new RecordStream(
+    core,
+    source,
+    { ...settings, givesExpired: true },
+    signal,
+    () => {},
+  )
   const timer = host.setTimer(() => stream.fail(new QuorateError('QUORATE_TIMEOUT', id)), timeoutMs)
   try {
     const { value: record } = await stream.next()

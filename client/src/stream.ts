@@ -70,7 +70,7 @@ export class RecordStream<Value>
   readonly #topic: Topic<never, Value>
   readonly #reader: BatchSource
   readonly #key: Uint8Array | undefined
-  readonly #expiry: ExpiryFilter
+  readonly #expiry: ExpiryFilter | undefined
   readonly #signal: AbortSignal | undefined
   readonly #gone: () => void
   readonly #waiters: Waiter<Value>[] = []
@@ -97,7 +97,7 @@ export class RecordStream<Value>
     this.#signal = signal
     this.#gone = () => gone(this)
     this.#key = settings.key
-    this.#expiry = new ExpiryFilter(core, () => this.#pump())
+    if (!settings.givesExpired) this.#expiry = new ExpiryFilter(core, () => this.#pump())
     const listener: ReaderListener = {
       started: () => this.#start(),
       ready: () => this.#pump(),
@@ -204,7 +204,8 @@ export class RecordStream<Value>
       const record = this.#records[this.#next]
       if (record !== undefined) {
         const passes =
-          this.#isWanted(record) && this.#expiry.passes(this.#batch!.topic, record.headers)
+          this.#isWanted(record) &&
+          (this.#expiry === undefined || this.#expiry.passes(this.#batch!.topic, record.headers))
         if (passes === undefined) return 'later'
         this.#next += 1
         if (passes) return record

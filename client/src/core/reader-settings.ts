@@ -12,6 +12,8 @@ export interface ReaderSettings extends StartSettings {
   readonly maxBufferedBytes: number
   /** Goes on behind what retention has deleted. Default: that is an error. */
   readonly skipsOvertaken?: boolean
+  /** Its stream also gives the records whose time to live is over. */
+  readonly givesExpired?: boolean
 }
 
 export interface ReaderListener {
