@@ -34,7 +34,8 @@ export const heldLimitTable = {
     value: 360_000,
     unit: 'ms',
     error: 'QUORATE_INVALID_ARGUMENT',
-    about: 'from the log time of a partition to the deadline of a transaction',
+    about: "from the cluster's clock to the deadline of a transaction",
+    replicated: true,
   },
   commitMemoryMs: {
     value: 30_000,
@@ -69,6 +70,13 @@ export const heldLimitTable = {
     error: 'none',
     about: 'answers to delayed and keyed sends that one partition keeps for resends',
     replicated: true,
+  },
+  fullDiskReleaseBytes: {
+    value: 4 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'of committed transactions and dead letters, that one partition still releases on a full disk',
   },
   releaseWaitMs: {
     value: 250,

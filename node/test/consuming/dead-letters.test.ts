@@ -1,7 +1,8 @@
 // Dead letters as programs meet them: their topic, replays and deletion. "case N" is a scenario from a
 // public bug report about another broker.
 import { type Message, TerminalError, topic, topics } from '@quorate/client'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Shelf } from '../../src/partition/letters/shelf.ts'
 import {
   type Job,
   jobs,
@@ -236,4 +237,25 @@ test('case 30: delayed records are handled once, over changes of leaders and mem
   const lateMs = scene.starts.map(({ atMs }) => atMs - dueMs)
   expect(lateMs).toHaveLength(100)
   expect(lateMs.filter((each) => each < 0 || each > acceptedMs + 50)).toEqual([])
+})
+
+test('dead letters move from a log that was stamped a year ahead', async () => {
+  const scene = await sceneOf()
+  await scene.cluster.skewClock('n1', 365 * 86_400_000)
+  await scene.send(1)
+  await scene.cluster.skewClock('n1', -365 * 86_400_000)
+  await bury(scene, 0)
+  expect(await copiesOf(scene)).toHaveLength(1)
+})
+
+test('a large one that waits for its move is listed with its own value when its ttl is over', async () => {
+  const isFull = vi.spyOn(Shelf.prototype, 'isFull', 'get').mockReturnValue(true)
+  onTestFinished(() => isFull.mockRestore())
+  const scene = await sceneOf()
+  const job = { key: 'x'.repeat(200_000), number: 0 }
+  await scene.client.producer().send(jobs, job, { key: 'k', ttl: '2s' })
+  await bury(scene, 1)
+  await scene.cluster.advance('2s')
+  const letters = await scene.client.admin.listDeadLetters('g', { ids: ['jobs/0/0'] })
+  expect(letters.map(({ value }) => value?.length)).toEqual([JSON.stringify(job).length])
 })

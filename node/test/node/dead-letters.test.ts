@@ -237,3 +237,30 @@ test('no client writes to `$dlq`, or a batch of dead letters anywhere', () => {
   ]).toMatchObject(Array(4).fill({ error: 'QUORATE_INVALID_TOPIC' }))
   expect(rig.write(encodeBatch(records, letterBatchFields)).error).toBe('QUORATE_CORRUPT_BATCH')
 })
+
+test('one moves that is more than a small `$dlq` may hold back', () => {
+  rig = new GroupRig()
+  rig.send('a')
+  bury()
+  rig.cluster.pass(1500)
+  rig.any().call('alter', '$dlq.g', { retentionBytes: 65_536 })
+  rig.send('b', { value: new Uint8Array(20_000) })
+  bury()
+  rig.cluster.pass(1500)
+  expect(copies()).toHaveLength(2)
+})
+
+test('one moves that dies on a full disk, where it would hold the log for ever', () => {
+  rig = new GroupRig()
+  rig.send('a')
+  rig.cluster.stop('n1')
+  rig.cluster.node('n1').disk.capacityBytes = 2 ** 29
+  rig.cluster.start('n1', {
+    storage: { walFileBytes: 2 ** 20, walBatchBytesMax: 2 ** 18, diskReserveBytes: 2 ** 30 },
+  })
+  rig.cluster.pass(10_000)
+  expect(rig.send('b').error).toBe('QUORATE_DISK_FULL')
+  bury()
+  rig.cluster.pass(1500)
+  expect([copies().length, listed()]).toEqual([1, [0]])
+})

@@ -1,10 +1,11 @@
-import { chunksOf, emptyChunks } from '@quorate/protocol'
+import { chunksOf, emptyChunks, transactionId } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { changesOf } from '../../src/partition/held/change-codec.ts'
 import { DueHeap } from '../../src/partition/held/due-heap.ts'
 import { heldBytesOf } from '../../src/partition/held/held-bytes.ts'
+import { PassedDeadlines } from '../../src/partition/held/passed-deadlines.ts'
 import { PartitionMachine } from '../../src/partition/machine.ts'
 import { MachineDisagreement } from '../../src/replication/disagreement.ts'
 import { encodeLogStart } from '../../src/replication/log-start.ts'
@@ -142,4 +143,32 @@ test('delayed records leave the heap by due time, then by number', () => {
       )
     }),
   )
+})
+
+const idAt = (deadlineMs: number) => transactionId(deadlineMs, () => 0)
+
+test('however the calendar moves, no deadline becomes less late, and little is remembered', () => {
+  const moves = fc.array(fc.tuple(fc.nat(300), fc.boolean()), { minLength: 30, maxLength: 40 })
+  const property = fc.property(moves, (all) => {
+    const ids = all.map(([minute]) => idAt(60_000 * minute))
+    let passed = PassedDeadlines.none
+    for (const [at, [minute, expires]] of all.entries()) {
+      const next = expires
+        ? passed.after({ kind: 'expire', id: ids[at]! })
+        : passed.at(60_000 * minute)
+      expect(ids.filter((id) => next.lateMs(id) < passed.lateMs(id))).toEqual([])
+      expect(next.spans.length).toBeLessThanOrEqual(8)
+      passed = next
+    }
+  })
+  fc.assert(property)
+})
+
+test('a month of daily transactions a year ahead, and a month after it, close no present deadline', () => {
+  const dayMs = 86_400_000
+  let passed = PassedDeadlines.none.at(1000 * dayMs)
+  for (let day = 1; day < 60; day += 1) {
+    passed = passed.at((1000 + day + (day < 30 ? 365 : 0)) * dayMs)
+    expect(passed.has(idAt(passed.nowMs + 1))).toBe(false)
+  }
 })

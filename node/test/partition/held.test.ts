@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
+import { holds } from '../../src/partition/parts/holds.ts'
 import { batchWith, commit, HeldRig, half, hold, keyed, other } from './held-rig.ts'
 
 const release = (id: string) => ({ kind: 'release', id }) as const
@@ -22,10 +23,9 @@ describe('a holder', () => {
     expect(rig.transact(told(id), told(id))).toEqual(['committed', 'committed'])
     expect(rig.transact(hold(id, 'a', 0, 2), drop(id))).toEqual(['committed', 'committed'])
     rig.run(10_000)
-    rig.write()
-    rig.settle()
+    rig.transact(ask(id))
     expect(rig.transact(hold(id, 'a', 0, 2), told(id))).toEqual(['aborted', 'unknown'])
-    expect(rig.read().slice(0, -1)).toEqual(['a', 'b'])
+    expect(rig.read()).toEqual(['a', 'b'])
   })
 
   test('refuses a hold that its drop has overtaken, and one whose deadline is too far', () => {
@@ -210,4 +210,70 @@ describe('a bundle', () => {
     rig.transact({ kind: 'cancel', number: 2 })
     expect(send()).toMatchObject({ duplicate: false, number: 3 })
   })
+})
+
+describe('a full disk', () => {
+  test('refuses what is new, and tells a repeated request what is stored', () => {
+    const rig = new HeldRig().lead()
+    const stored = [commit(rig.id(), 'a'), half(rig.id(), 'b')]
+    rig.transact(...stored)
+    rig.fake.refusing = 'QUORATE_DISK_FULL'
+    const full = { error: 'QUORATE_DISK_FULL' }
+    expect(rig.transact(...stored, commit(rig.id(), 'c'), half(rig.id(), 'd'))).toEqual([
+      'committed',
+      'open',
+      full,
+      full,
+    ])
+  })
+
+  test('lets the commits that were under way become readable, up to a bound', () => {
+    const rig = new HeldRig().lead()
+    const ids = Array.from({ length: 6 }, () => rig.id())
+    for (const id of ids) rig.transact(hold(id, 'x'.repeat(900_000)))
+    rig.fake.refusing = 'QUORATE_DISK_FULL'
+    for (const id of ids) rig.transact(told(id))
+    expect(rig.describe().endOffset).toBe(5)
+    rig.fake.refusing = undefined
+    rig.run(200)
+    expect(rig.describe().endOffset).toBe(6)
+  })
+})
+
+describe('a calendar that was a year ahead', () => {
+  const yearMs = 365 * 86_400_000
+
+  test('opens nothing again that was forgotten or called too late', () => {
+    const rig = new HeldRig().lead()
+    const [forgotten, late] = [commit(rig.id(), 'a'), commit(rig.id(3_600_000), 'b')]
+    rig.transact(forgotten)
+    rig.host.jumpWall(yearMs)
+    expect(rig.transact(ask(late.id))).toEqual(['unknown'])
+    rig.host.jumpWall(-yearMs)
+    expect(rig.transact(forgotten)).toEqual(['unknown'])
+    rig.host.jumpWall(3_590_000)
+    expect(rig.transact(late, commit(rig.id(5000), 'c'))).toEqual(['unknown', 'committed'])
+    expect(rig.read()).toEqual(['a', 'c'])
+  })
+
+  test('leaves nothing held for that year', () => {
+    const [holder, home] = [new HeldRig().lead(), new HeldRig().lead()]
+    holder.host.jumpWall(yearMs)
+    const id = holder.id()
+    holder.transact(hold(id, 'a'))
+    holder.host.jumpWall(-yearMs)
+    holder.run(1000)
+    holder.asked.shift()!.answer(home.transact(ask(id))[0]!)
+    expect(holder.led.hold(id)).toBeUndefined()
+  })
+})
+
+test('many decisions are forgotten also where only plain records follow', () => {
+  const rig = new HeldRig().lead()
+  rig.transact(...Array.from({ length: 3000 }, () => drop(rig.id(1000))))
+  for (let second = 0; second < 20; second += 1) {
+    rig.write()
+    rig.run(1000)
+  }
+  expect(rig.led.leadership.machine.part(holds).remembered).toBe(0)
 })

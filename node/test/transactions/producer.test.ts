@@ -205,14 +205,26 @@ test.each([
   ])
 })
 
-test('a log that is ahead of the only clock aborts it, and the error says where to look', async () => {
+test('they go on when the only clock was a year ahead, and is set right', async () => {
   const { cluster, producer, readBoth } = await ledgerOf()
-  await producer.send(credits, 1)
-  await cluster.skewClock('n1', -3_600_000)
-  await expect(producer.transaction(both(2))).rejects.toMatchObject(
+  await cluster.skewClock('n1', 365 * 86_400_000)
+  await producer.transaction(both(1))
+  await cluster.skewClock('n1', -365 * 86_400_000)
+  await (await cluster.connect()).producer().transaction(both(2))
+  expect(await readBoth()).toEqual([
+    [1, 2],
+    [1, 2],
+  ])
+})
+
+test('a clock that goes back to deadlines that have passed aborts it, and the error says where to look', async () => {
+  const { cluster, producer, readBoth } = await ledgerOf()
+  await producer.transaction(both(1))
+  await cluster.skewClock('n1', -60_000)
+  await expect((await cluster.connect()).producer().transaction(both(2))).rejects.toMatchObject(
     refusal('TRANSACTION_ABORTED', 'a clock is wrong; see: quorate cluster status'),
   )
-  expect(await readBoth()).toEqual([[], [1]])
+  expect(await readBoth()).toEqual([[1], [1]])
 })
 
 test('a topic that somebody else made again gets its records', async () => {

@@ -2,6 +2,7 @@
 // Records are known by their values, so it rests on no table of a node and forgets nothing. Data only;
 // held-ledger.ts keeps it.
 import type { IdempotencyHashes } from '@quorate/protocol'
+import type { PassedDeadlines } from '../../partition/held/passed-deadlines.ts'
 
 /** Begins the value of each record of a call. */
 export const heldMark = '<h'
@@ -82,6 +83,7 @@ export interface LogAccount {
   index: number
   term: number
   timeMs: number
+  passed: PassedDeadlines
   isClosed: boolean
   /** By offset. */
   readonly records: Readable[]

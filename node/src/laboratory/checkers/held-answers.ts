@@ -1,13 +1,7 @@
 // Judges whether an answer is true by what is committed in the moment in which it is given: verdicts and checks
 // as they leave a node, and what the library tells its caller. Each function gives what is wrong.
 // Called by held-ledger.ts.
-import {
-  deadlineOf,
-  type QuorateError,
-  type Receipt,
-  type TransactOperation,
-  type Verdict,
-} from '@quorate/protocol'
+import type { QuorateError, Receipt, TransactOperation, Verdict } from '@quorate/protocol'
 import { type Call, type HeldAccount, isHeld, type LogAccount, missingOf } from './held-account.ts'
 
 /** For so long beyond its deadline a home knows what became of a transaction. */
@@ -34,7 +28,7 @@ export function judgeVerdict(
       : undefined
   }
   if (verdict === 'unknown') return undefined
-  if (verdict === 'aborted' && 'part' in operation && log.timeMs >= deadlineOf(id)) return undefined
+  if (verdict === 'aborted' && 'part' in operation && log.passed.has(id)) return undefined
   if (decision?.commits !== (verdict !== 'aborted')) return 'and that is not its first decision'
   return verdict === 'committed' && !('part' in operation) && isHeld(share!)
     ? 'before it is readable'
@@ -48,7 +42,7 @@ function ofHome(
   verdict: Verdict,
 ): string | undefined {
   const call = account.commits.get(id)?.call
-  const lateMs = log.timeMs - deadlineOf(id)
+  const lateMs = log.passed.lateMs(id)
   if (verdict === 'open') return undefined
   if (verdict === 'committed' || verdict === 'releasing') {
     if (call === undefined) return 'without a commit'

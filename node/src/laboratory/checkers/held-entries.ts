@@ -1,7 +1,7 @@
 // Judges what one committed entry does to held records: the first decision wins, a commit finds all of its
 // records held and comes with its ack, and nothing is cancelled or checked once it is decided. Writes each
 // change into the account. Called by held-ledger.ts; records that become readable go on to held-releases.ts.
-import { type Chunks, chunksOf, deadlineOf, decodeBatch, joinChunks } from '@quorate/protocol'
+import { type Chunks, chunksOf, decodeBatch, joinChunks } from '@quorate/protocol'
 import type { Checks, HeldChange } from '../../partition/held/held-change.ts'
 import { decodeCursorEntry } from '../../partition/parts/cursor-entry.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
@@ -35,6 +35,7 @@ export class EntryJudge {
 
   change(change: HeldChange): void {
     const log = this.#log
+    log.passed = log.passed.after(change)
     if (change.kind === 'records') {
       // A transaction in one partition is known by these alone.
       const commit = this.#commits.at(-1)
@@ -130,7 +131,7 @@ export class EntryJudge {
   }
 
   #commit({ id, others }: Change<'commit'>): string | undefined {
-    const { index, timeMs, refusals, isClosed } = this.#log
+    const { index, passed, refusals, isClosed } = this.#log
     const commit: Commit = { id, index, others: others.map(shardKey), call: undefined }
     this.#account.commits.set(id, commit)
     this.#commits.push(commit)
@@ -140,7 +141,7 @@ export class EntryJudge {
       for (const sent of share.records) sent.share = share
       this.#join(commit, share.records[0])
     }
-    const isOver = timeMs >= deadlineOf(id) || refusals.has(id) || isClosed
+    const isOver = passed.has(id) || refusals.has(id) || isClosed
     return isOver ? `${id} is committed when it counts as aborted` : undefined
   }
 

@@ -9,6 +9,7 @@
 //          | 8 id commits:uint8 | (9 | 10) name batch                             ; decide; release, carry
 //          | 11 id count:uint16 *partition | (12 | 13) id                         ; commit; refuse, finish
 //          | 14 length:uint32 cursor-entry | 15 | 16 window:uint32                ; cursor, close, window
+//          | 17 now:uint64 | 18 id                                                ; time, expire
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 import {
@@ -46,6 +47,8 @@ const kinds = [
   'cursor',
   'close',
   'window',
+  'time',
+  'expire',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -76,6 +79,7 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
     fields.uint32(change.payload.byteLength)
     fields.bytes(change.payload)
   } else if (change.kind === 'window') fields.uint32(change.windowMs)
+  else if (change.kind === 'time') fields.uint64(change.nowMs)
   if (!('batch' in change)) return
   fields.uint32(change.batch.bytes.byteLength)
   fields.uint32(change.batch.crc)
@@ -168,11 +172,14 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, id: fields.hex128(), others: fields.list(readPartitionName) }
     case 'refuse':
     case 'finish':
+    case 'expire':
       return { kind, id: fields.hex128() }
     case 'cursor':
       return { kind, payload: fields.bytes(fields.uint32()) }
     case 'window':
       return { kind, windowMs: fields.uint32() }
+    case 'time':
+      return { kind, nowMs: fields.uint64() }
     case 'close':
       return { kind }
     default:

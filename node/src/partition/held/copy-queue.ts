@@ -7,6 +7,7 @@ import { delays } from '../parts/delays.ts'
 import { holds } from '../parts/holds.ts'
 import { changeBatch } from './change-codec.ts'
 import type { CompoundDraft } from './compound-draft.ts'
+import { DiskAllowance } from './disk-allowance.ts'
 import type { BatchPlace, HeldName } from './held-change.ts'
 import { readHeld } from './read-held.ts'
 
@@ -30,6 +31,7 @@ export class CopyQueue {
   readonly #leadership: Leadership
   readonly #kind: 'release' | 'carry'
   readonly #uncommittedBytesMax: number
+  readonly #allowance: DiskAllowance
   /** The queue is `#front` from its end, then `#back`. */
   #front: HeldName[] = []
   #back: HeldName[] = []
@@ -37,7 +39,13 @@ export class CopyQueue {
   #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
   #pausedUntilMs = 0
 
-  constructor(leadership: Leadership, kind: 'release' | 'carry', uncommittedBatches: number) {
+  constructor(
+    leadership: Leadership,
+    kind: 'release' | 'carry',
+    uncommittedBatches: number,
+    fullDiskBytes = 0,
+  ) {
+    this.#allowance = new DiskAllowance(leadership.storage, fullDiskBytes)
     this.#uncommittedBytesMax = uncommittedBatches * batchBytesMin
     this.#leadership = leadership
     this.#kind = kind
@@ -69,6 +77,7 @@ export class CopyQueue {
       }
       draft.reserve(bytes.byteLength)
       draft.add({ kind: this.#kind, id: name.id, number: name.number, batch: changeBatch(bytes) })
+      this.#allowance.spend(bytes.byteLength)
       byteLength += Math.max(bytes.byteLength, batchBytesMin)
     }
     if (round.next === names.length) this.#round = undefined
@@ -77,9 +86,9 @@ export class CopyQueue {
   }
 
   #mayGoOn(): boolean {
-    const { clock, machine, storage } = this.#leadership
+    const { clock, machine } = this.#leadership
     // Carrying is what makes room on a full disk.
-    const isFull = this.#kind === 'release' && storage.writable() !== undefined
+    const isFull = this.#kind === 'release' && this.#allowance.refusal() !== undefined
     if (isFull || clock.monotonicMs() < this.#pausedUntilMs) {
       this.#leadership.wakeAt(clock.monotonicMs() + retryMs)
       return false

@@ -3,10 +3,11 @@
 // parts/holds.ts and of parts/commits.ts. Big-endian:
 //
 //   decision = id flags:uint8(1 commit, 2 half message) time:uint64
-import { deadlineOf } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import type { RowFormat } from '../parts/tabled-part.ts'
 import type { Rows } from '../tables/table.ts'
+import type { HeldChange } from './held-change.ts'
+import { PassedDeadlines } from './passed-deadlines.ts'
 
 export interface Decision {
   readonly commits: boolean
@@ -32,27 +33,54 @@ export const decisionFormat: RowFormat<string, Decision> = {
   },
 }
 
-/** `passedMs`: deadlines up to this one need no memory. */
-export function isOldestDue(
-  decisions: Rows<string, Decision>,
-  passedMs: number,
-  steadyMs: number,
-): boolean {
-  const oldest = decisions.oldest()
-  if (oldest === undefined) return false
-  const ageMs = steadyMs - oldest.value.timeMs
-  if (deadlineOf(oldest.key) > passedMs) return ageMs >= turnMs
-  return (
-    !oldest.value.isHalf || ageMs >= limits.decisionMemoryMs || decisions.size > limits.decisionsMax
-  )
-}
+/** With the deadlines that have passed, which take their place. */
+export class Decisions {
+  readonly #rows: Rows<string, Decision>
+  /** One row, from the first transaction on. */
+  readonly #passed: Rows<0, PassedDeadlines>
+  /** A decision is kept so long beyond its deadline. */
+  readonly #memoryMs: number
 
-export function sweepOldest(
-  decisions: Rows<string, Decision>,
-  passedMs: number,
-  steadyMs: number,
-): void {
-  const { key, value } = decisions.oldest()!
-  if (deadlineOf(key) > passedMs) decisions.set(key, { ...value, timeMs: steadyMs })
-  else decisions.delete(key)
+  constructor(rows: Rows<string, Decision>, passed: Rows<0, PassedDeadlines>, memoryMs: number) {
+    this.#rows = rows
+    this.#passed = passed
+    this.#memoryMs = memoryMs
+  }
+
+  get passed(): PassedDeadlines {
+    return this.#passed.get(0) ?? PassedDeadlines.none
+  }
+
+  follow(change: HeldChange): void {
+    if (change.kind === 'time' || change.kind === 'expire')
+      this.#passed.set(0, this.passed.after(change))
+  }
+
+  /** The oldest one stays only because the log has not told this time. */
+  awaitsTime(nowMs: number): boolean {
+    const id = this.#rows.oldest()?.key
+    return id !== undefined && this.#isNeeded(id) && !this.#isNeeded(id, this.passed.at(nowMs))
+  }
+
+  isOldestDue(steadyMs: number): boolean {
+    const oldest = this.#rows.oldest()
+    if (oldest === undefined) return false
+    const ageMs = steadyMs - oldest.value.timeMs
+    if (this.#isNeeded(oldest.key)) return ageMs >= turnMs
+    return (
+      !oldest.value.isHalf ||
+      ageMs >= limits.decisionMemoryMs ||
+      this.#rows.size > limits.decisionsMax
+    )
+  }
+
+  sweepOldest(steadyMs: number): void {
+    const { key, value } = this.#rows.oldest()!
+    if (this.#isNeeded(key)) this.#rows.set(key, { ...value, timeMs: steadyMs })
+    else this.#rows.delete(key)
+  }
+
+  #isNeeded(id: string, passed = this.passed): boolean {
+    return passed.lateMs(id) < this.#memoryMs
+  }
 }

@@ -88,6 +88,10 @@ export type HeldChange =
   | { readonly kind: 'refuse' | 'finish'; readonly id: string }
   /** What the commits of this entry settle, as a cursor entry would say it. */
   | { readonly kind: 'cursor'; readonly payload: Uint8Array }
+  /** The leader's calendar, by which deadlines pass. */
+  | { readonly kind: 'time'; readonly nowMs: number }
+  /** Its deadline has passed, although the calendar has not gone through it. */
+  | { readonly kind: 'expire'; readonly id: string }
   /** The topic is to go: no hold or commit follows. */
   | { readonly kind: 'close' }
 

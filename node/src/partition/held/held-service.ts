@@ -1,8 +1,9 @@
 // The held batches of a partition at its leader. It has the operations of a turn judged, adds the releases
 // that are due, and makes as few entries of all that as it can. Every answer waits for an entry of its own
-// turn, even an empty one: that proves the log time it was judged at, and that this replica still led.
+// turn, even an empty one: that proves the time it was judged at, and that this replica still led.
 // Previous stop: handlers/transact.ts; next stops: the rules, then compound-draft.ts.
-import type { Chunks, TransactResult } from '@quorate/protocol'
+import { type Chunks, holdsLetters, readBatchHeader, type TransactResult } from '@quorate/protocol'
+import { limits } from '../../limits.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
@@ -22,6 +23,8 @@ import { Carrier } from './carrier.ts'
 import { CommitTeller } from './commit-teller.ts'
 import { CompoundDraft } from './compound-draft.ts'
 import { CopyQueue, roundBatches } from './copy-queue.ts'
+import { expireIfLate, tellTime } from './deadline-rules.ts'
+import { DiskAllowance } from './disk-allowance.ts'
 import { DueRecords } from './due-records.ts'
 import type { BatchPlace, Hold } from './held-change.ts'
 import { judgeCancel, judgeCheck, judgeDrop, judgeHold, judgeRelease } from './holder-rules.ts'
@@ -52,6 +55,7 @@ export class HeldService implements LeaderService, LedHolds {
   readonly #queue = new TransactQueue()
   readonly #due: DueRecords
   readonly #releases: CopyQueue
+  readonly #forLetters: DiskAllowance
   readonly #order: ReleaseOrder
   readonly #teller: CommitTeller
   readonly #asker: HomeAsker
@@ -69,7 +73,9 @@ export class HeldService implements LeaderService, LedHolds {
     this.#event = event
     this.carrier = new Carrier(leadership)
     this.#due = new DueRecords(leadership)
-    this.#releases = new CopyQueue(leadership, 'release', roundBatches)
+    this.#releases = new CopyQueue(leadership, 'release', roundBatches, limits.fullDiskReleaseBytes)
+    // Less, so that all of them can be released.
+    this.#forLetters = new DiskAllowance(leadership.storage, limits.fullDiskReleaseBytes / 2)
     this.#order = new ReleaseOrder(({ id, places }) => {
       for (let number = 0; number < places.length; number += 1) this.#releases.add({ id, number })
     })
@@ -143,6 +149,10 @@ export class HeldService implements LeaderService, LedHolds {
     this.#tidies =
       this.#finished.length > 0 ||
       (config !== undefined && idempotencyWindowOf(config) !== keys.windowMs) ||
+      [machine.part(holds), machine.part(commits)].some(
+        (part) =>
+          part.byteLength > worthSweepingBytes && part.awaitsTime(this.leadership.calendarMs()),
+      ) ||
       forgetful.some((kind) => {
         const part = machine.part(kind)
         return part.byteLength > worthSweepingBytes && part.hasExpired(host.logTimeMs())
@@ -193,6 +203,7 @@ export class HeldService implements LeaderService, LedHolds {
   #tidy(draft: CompoundDraft): void {
     this.#tidies = false
     draft.reserve(0)
+    tellTime(draft, this.leadership.calendarMs())
     const config = draft.part(idempotencyKeys).size > 0 ? this.leadership.config() : undefined
     if (config !== undefined) followWindow(draft, config)
     for (const id of this.#finished.splice(0)) {
@@ -202,10 +213,10 @@ export class HeldService implements LeaderService, LedHolds {
   }
 
   #admit(operation: HeldOperation, draft: CompoundDraft): TransactResult {
-    const batchBytes = batchBytesOf(operation)
-    draft.reserve(batchBytes)
-    const error = batchBytes > 0 ? this.leadership.storage.writable() : undefined
-    if (error !== undefined) return { error }
+    draft.reserve(batchBytesOf(operation))
+    expireIfLate(operation, draft)
+    const refusal = this.#unlessWritable(operation, draft)
+    if (refusal !== undefined) return refusal
     if (operation.kind === 'commit') return this.#commit(operation, draft)
     if (operation.kind === 'ask') return judgeAsk(operation.id, draft)
     if (operation.kind === 'close') return judgeClose(draft)
@@ -214,6 +225,23 @@ export class HeldService implements LeaderService, LedHolds {
     const result = this.#judgeAsHolder(operation, draft)
     this.#follow(operation.id, before, this.hold(operation.id))
     return result
+  }
+
+  /** A repeated request stores nothing, and is told what is known. */
+  #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
+    if (!('batch' in operation) || operation.batch.byteLength === 0) return undefined
+    const { id, batch } = operation
+    const isAllowed = this.#forLetters.refusal() === undefined
+    const error = this.leadership.storage.writable()
+    if (error === undefined) return undefined
+    const isKnown =
+      operation.kind === 'commit'
+        ? judgeAsk(id, draft) !== 'open'
+        : this.hold(id)?.places[operation.part] !== undefined
+    if (isKnown) return undefined
+    if (!isAllowed || !holdsLetters(readBatchHeader(batch))) return { error }
+    this.#forLetters.spend(batch.byteLength)
+    return undefined
   }
 
   #commit(operation: HeldOperation & { kind: 'commit' }, draft: CompoundDraft): TransactResult {

@@ -1,6 +1,12 @@
 // What a partition answers about batches that it holds or is to hold, and which changes make that true.
 // Judged at the log's end; held-service.ts gives the answer when the entry is committed. Pure.
-import { deadlineOf, type HeldPart, keptError, type TransactResult } from '@quorate/protocol'
+import {
+  type HeldPart,
+  holdsLetters,
+  keptError,
+  readBatchHeader,
+  type TransactResult,
+} from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { commits } from '../parts/commits.ts'
@@ -28,15 +34,17 @@ export function judgeHold(
     return { error: 'QUORATE_INVALID_REQUEST', detail: `${id} has ${places.length} parts here` }
   }
   if (places?.[part] !== undefined) return 'open'
-  if (draft.logTimeMs >= deadlineOf(id)) return 'aborted'
+  if (table.passed.has(id)) return 'aborted'
   if (draft.part(commits).isClosed)
     return { error: 'QUORATE_UNKNOWN_TOPIC', detail: 'it is being deleted' }
-  const refusal = unlessRemembered(id, draft.logTimeMs, table.remembered)
+  const refusal = unlessRemembered(id, table)
   if (refusal !== undefined) return refusal
   if (places === undefined && table.size >= limits.openTransactionsMax)
     return fullOf(`${table.size} open transactions`)
   const heldBytes = heldBytesOf(draft) + weightOf(batch)
-  if (heldBytes > heldBytesMax(config))
+  // A dead letter has no sender that could be told, and all of its partition wait behind it.
+  const isOnlyMove = table.size === 0 && holdsLetters(readBatchHeader(batch))
+  if (heldBytes > heldBytesMax(config) && !isOnlyMove)
     return fullOf(`it would hold ${heldBytes} bytes, and may hold ${heldBytesMax(config)}`)
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
   return 'open'
@@ -58,9 +66,9 @@ export function judgeRelease(id: string, byHome: boolean, draft: CompoundDraft):
 export function judgeDrop(id: string, draft: CompoundDraft): TransactResult {
   const table = draft.part(holds)
   const state = table.stateOf(id)
-  if (state === 'unknown' && draft.logTimeMs < deadlineOf(id)) {
+  if (state === 'unknown' && !table.passed.has(id)) {
     // Its hold may still be under way.
-    const refusal = unlessRemembered(id, draft.logTimeMs, table.remembered)
+    const refusal = unlessRemembered(id, table)
     if (refusal !== undefined) return refusal
   } else if (state !== 'open') return state
   draft.add({ kind: 'decide', id, commits: false })

@@ -1,7 +1,7 @@
 // A partition that still holds a transaction at its deadline asks the home, and drops what was not
 // committed. What was, it leaves until the home tells it: only so do releases keep the order of commits.
 // Part of held-service.ts.
-import { deadlineOf, heldLimits, type TransactResult } from '@quorate/protocol'
+import { heldLimits, type TransactResult } from '@quorate/protocol'
 import {
   parseShardKey,
   type ShardId,
@@ -9,6 +9,7 @@ import {
   shardKey,
 } from '../../storage/log/log-entry.ts'
 import type { LedHolds, OtherPartitions } from './led-holds.ts'
+import { isOutOfReach } from './passed-deadlines.ts'
 
 const everyMs = 1000
 
@@ -38,10 +39,10 @@ export class HomeAsker {
   }
 
   #askOverdue(): void {
-    const logTimeMs = this.#own.leadership.host.logTimeMs()
+    const nowMs = this.#own.leadership.calendarMs()
     const overdue = new Map<ShardKey, string[]>()
     for (const [id, home] of this.undecided) {
-      if (deadlineOf(id) > logTimeMs) continue
+      if (!isOutOfReach(id, nowMs)) continue
       const key = shardKey(home)
       if (overdue.get(key)?.push(id) === undefined) overdue.set(key, [id])
     }

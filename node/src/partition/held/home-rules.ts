@@ -14,9 +14,9 @@ export function judgeCommit(
   mayDecide: () => boolean,
 ): TransactResult {
   const home = draft.part(commits)
-  const state = home.stateOf(id, draft.logTimeMs)
+  const state = home.stateOf(id)
   if (state !== 'open') return state
-  const refusal = unlessRemembered(id, draft.logTimeMs, home.remembered)
+  const refusal = unlessRemembered(id, home)
   if (refusal !== undefined) return refusal
   if (others.length > 0 && !mayDecide()) return 'open'
   const settled = settle?.() ?? 'done'
@@ -32,7 +32,7 @@ export function judgeCommit(
 }
 
 export function judgeAsk(id: string, draft: CompoundDraft): TransactResult {
-  return draft.part(commits).stateOf(id, draft.logTimeMs)
+  return draft.part(commits).stateOf(id)
 }
 
 export function judgeClose(draft: CompoundDraft): TransactResult {

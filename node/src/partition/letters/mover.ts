@@ -10,6 +10,7 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { LedPartition } from '../delivery/led-partition.ts'
 import type { NodeGroups } from '../delivery/node-groups.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
+import { commits } from '../parts/commits.ts'
 import { readCopies, type Source } from './copies.ts'
 import { runMove } from './move.ts'
 
@@ -87,7 +88,8 @@ export class Mover {
         bytesMax: heldBytesMax(target.config),
       }
       readCopies(leadership, source, way, (copies) => {
-        const id = transactionId(Math.floor(host.logTimeMs()) + timeoutMs, moves.draw)
+        const { nowMs } = leadership.machine.part(commits).passed.at(leadership.calendarMs())
+        const id = transactionId(nowMs + timeoutMs, moves.draw)
         const to = { topicId: target.id, partition: 0 }
         if ('error' in copies) done(copies.error)
         else runMove({ held, writer, others }, { ...copies.value, id, groupId, to }, done)

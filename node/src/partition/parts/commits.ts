@@ -4,7 +4,6 @@
 //
 //   unreleased = id count:uint16 *partition
 import {
-  deadlineOf,
   heldLimits,
   type PartitionName,
   readPartitionName,
@@ -14,8 +13,9 @@ import {
 import { limits } from '../../limits.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { partitionNameBytes } from '../held/change-fields.ts'
-import { decisionFormat, isOldestDue, sweepOldest } from '../held/decisions.ts'
+import { Decisions, decisionFormat } from '../held/decisions.ts'
 import type { HeldChange } from '../held/held-change.ts'
+import { type PassedDeadlines, passedFormat } from '../held/passed-deadlines.ts'
 import type { ChangeStep, PartKind } from './part.ts'
 import { type RowFormat, TabledPart } from './tabled-part.ts'
 
@@ -49,6 +49,11 @@ export class Commits extends TabledPart<'closed'> {
   readonly #unreleased = this.table(commitFormat)
   /** Released everywhere, or refused. */
   readonly #finished = this.table(decisionFormat)
+  readonly #decisions = new Decisions(
+    this.#finished,
+    this.table(passedFormat),
+    limits.commitMemoryMs,
+  )
 
   constructor(below?: Commits) {
     super({ closed: 0 }, below)
@@ -58,6 +63,9 @@ export class Commits extends TabledPart<'closed'> {
     return new Commits(this)
   }
 
+  get passed(): PassedDeadlines {
+    return this.#decisions.passed
+  }
   get remembered(): number {
     return this.#unreleased.size + this.#finished.size
   }
@@ -73,17 +81,18 @@ export class Commits extends TabledPart<'closed'> {
     return this.#unreleased.values()
   }
 
-  /** True for ever, but for `open`, once an entry of this log time is committed. */
-  stateOf(id: string, logTimeMs: number): Exclude<Verdict, 'releasing'> {
+  /** True for ever, but for `open`, once the log is committed up to here. */
+  stateOf(id: string): Exclude<Verdict, 'releasing'> {
     if (this.#unreleased.get(id) !== undefined) return 'committed'
     const finished = this.#finished.get(id)
     if (finished !== undefined) return finished.commits ? 'committed' : 'lease-lost'
-    const lateMs = logTimeMs - deadlineOf(id)
+    const lateMs = this.passed.lateMs(id)
     if (lateMs >= limits.commitMemoryMs) return 'unknown'
     return lateMs >= 0 || this.isClosed ? 'aborted' : 'open'
   }
 
   change(change: HeldChange, { appendTimeMs }: ChangeStep): string | undefined {
+    this.#decisions.follow(change)
     if (change.kind === 'close') this.counters.closed = 1
     else if (change.kind === 'finish') {
       if (this.#unreleased.get(change.id) === undefined)
@@ -91,7 +100,7 @@ export class Commits extends TabledPart<'closed'> {
       this.#unreleased.delete(change.id)
       this.#finish(change.id, true, appendTimeMs)
     } else if (change.kind === 'commit' || change.kind === 'refuse') {
-      const state = this.stateOf(change.id, appendTimeMs)
+      const state = this.stateOf(change.id)
       if (state !== 'open') return `${change.kind} of ${change.id}, which is ${state}`
       if (change.kind === 'commit' && change.others.length > 0)
         this.#unreleased.set(change.id, change)
@@ -108,11 +117,15 @@ export class Commits extends TabledPart<'closed'> {
     })
   }
 
+  awaitsTime(nowMs: number): boolean {
+    return this.#decisions.awaitsTime(nowMs)
+  }
+
   hasExpired(logTimeMs: number): boolean {
-    return isOldestDue(this.#finished, logTimeMs - limits.commitMemoryMs, this.steadyMs(logTimeMs))
+    return this.#decisions.isOldestDue(this.steadyMs(logTimeMs))
   }
 
   protected sweep(logTimeMs: number): void {
-    sweepOldest(this.#finished, logTimeMs - limits.commitMemoryMs, this.steadyMs(logTimeMs))
+    this.#decisions.sweepOldest(this.steadyMs(logTimeMs))
   }
 }

@@ -1,12 +1,12 @@
 // The part of the partition machine that remembers the transactions and half messages of which it holds
 // batches, and how they were decided. The first decision counts, and each batch is released once. What a
 // request may change is judged by held/holder-rules.ts. Rows: held/hold-row.ts, held/decisions.ts.
-import { deadlineOf } from '@quorate/protocol'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { isCopyOf, placeOf, weightOf } from '../held/batch-place.ts'
-import { decisionFormat, isOldestDue, sweepOldest } from '../held/decisions.ts'
+import { Decisions, decisionFormat } from '../held/decisions.ts'
 import type { BatchPlace, Checks, HeldChange, HeldName, Hold } from '../held/held-change.ts'
 import { holdBytesMax, holdFormat } from '../held/hold-row.ts'
+import { type PassedDeadlines, passedFormat } from '../held/passed-deadlines.ts'
 import type { ChangeStep, PartKind, Step } from './part.ts'
 import { TabledPart } from './tabled-part.ts'
 
@@ -23,6 +23,7 @@ export class Holds extends TabledPart<'order' | 'heldBytes'> {
   readonly #held = this.table(holdFormat)
   /** Of those that hold nothing any more. */
   readonly #decided = this.table(decisionFormat)
+  readonly #decisions = new Decisions(this.#decided, this.table(passedFormat), 0)
 
   constructor(below?: Holds) {
     super({ order: 0, heldBytes: 0 }, below)
@@ -34,6 +35,9 @@ export class Holds extends TabledPart<'order' | 'heldBytes'> {
 
   get size(): number {
     return this.#held.size
+  }
+  get passed(): PassedDeadlines {
+    return this.#decisions.passed
   }
   get remembered(): number {
     return this.#decided.size
@@ -73,6 +77,7 @@ export class Holds extends TabledPart<'order' | 'heldBytes'> {
   }
 
   change(change: HeldChange, step: ChangeStep): string | undefined {
+    this.#decisions.follow(change)
     switch (change.kind) {
       case 'hold':
         return this.#hold(change, step)
@@ -93,7 +98,7 @@ export class Holds extends TabledPart<'order' | 'heldBytes'> {
   #hold(change: HeldChange & { kind: 'hold' }, step: ChangeStep): string | undefined {
     const { id, number, parts, owner, batch } = change
     const before = this.get(id)
-    if (step.appendTimeMs >= deadlineOf(id)) return `hold of ${id} after its deadline`
+    if (this.passed.has(id)) return `hold of ${id} after its deadline`
     if (before?.committed || this.#decided.get(id)) return `hold of ${id}, which is decided`
     const places =
       before?.places.slice() ?? new Array<BatchPlace | undefined>(parts).fill(undefined)
@@ -163,11 +168,15 @@ export class Holds extends TabledPart<'order' | 'heldBytes'> {
     return this.counters.order
   }
 
+  awaitsTime(nowMs: number): boolean {
+    return this.#decisions.awaitsTime(nowMs)
+  }
+
   hasExpired(logTimeMs: number): boolean {
-    return isOldestDue(this.#decided, logTimeMs, this.steadyMs(logTimeMs))
+    return this.#decisions.isOldestDue(this.steadyMs(logTimeMs))
   }
 
   protected sweep(logTimeMs: number): void {
-    sweepOldest(this.#decided, logTimeMs, this.steadyMs(logTimeMs))
+    this.#decisions.sweepOldest(this.steadyMs(logTimeMs))
   }
 }
