@@ -73,6 +73,8 @@ export { runOnce } from './stores/once/run-once.ts'
 export type { PostgresPool } from './stores/postgres/postgres-store.ts'
 export { postgresStore } from './stores/postgres/postgres-store.ts'
 export type { DatabaseProducer } from './stores/producer/database-transactions.ts'
+export type { RedisStoreOptions } from './stores/redis/redis-store.ts'
+export { redisStore } from './stores/redis/redis-store.ts'
 export type { SqliteDatabase } from './stores/sqlite/sqlite-store.ts'
 export { sqliteStore } from './stores/sqlite/sqlite-store.ts'
 export type {

@@ -110,6 +110,31 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: [['database', '']],
     options: { table: 'text null', keep: 'number fraction null' },
   },
+  redisStore: {
+    run: method(() => library, 'redisStore', [{ sendCommand() {} }]),
+    arguments: [['client', '']],
+    options: { prefix: 'digits text empty null', keep: 'number fraction null', lease: 'null' },
+  },
+  memoryStore: { run: library.memoryStore },
+  runOnce: {
+    run: (_rig, [store = library.memoryStore(), work = () => {}], options) =>
+      library.runOnce(
+        store as never,
+        { operation: 'a', caller: null, input: 1, ...options },
+        work as never,
+      ),
+    arguments: [
+      ['store', ''],
+      ['work', 'function'],
+    ],
+    options: {
+      operation: 'digits text',
+      caller: 'digits text null',
+      key: 'digits text null',
+      input: 'number zero negative fraction digits text empty null true list empty-list object',
+      wait: durations,
+    },
+  },
   'Client.producer': {
     run: method(({ client }) => client, 'producer'),
     options: {

@@ -38,7 +38,7 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
   const shownStore: DatabaseStore<Tx> = {
     ...publicOnce<Tx>(async (entry, steps, caller) => {
       store.refuseNested()
-      return repeating(store, caller, () => store.attempt(entry, steps, caller))
+      return repeating(store, caller, (alone) => store.attempt(entry, { ...steps, alone }, caller))
     }),
     databaseId: () => forProcess((caller) => store.databaseId(caller)),
     decide: (key) => forProcess(async (caller) => store.decide(checkedKey(key), caller)),

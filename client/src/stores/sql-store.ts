@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Decision } from '@quorate/protocol'
 import { invalid, shown } from '../arguments.ts'
 import { type Caller, pause } from './caller.ts'
+import { RightOfWay } from './right-of-way.ts'
 import type { StoreEntry, StoreResult } from './store.ts'
 import { isConflict, noTurn } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
@@ -28,17 +29,20 @@ export interface CalledStore<Tx> {
 export async function repeating<Result>(
   store: Pick<CalledStore<unknown>, 'repeats'>,
   caller: Caller,
-  attempt: () => Promise<Result>,
+  attempt: (alone: boolean) => Promise<Result>,
 ): Promise<Result> {
-  for (const longestMs of storeLimits.repeatMs) {
+  const { leastRepeats, mostRepeats, repeatingMs } = storeLimits
+  const untilMs = caller.host.monotonicMs() + repeatingMs
+  for (let repeats = 0; ; repeats += 1) {
     try {
-      return await attempt()
+      return await attempt(repeats > 0)
     } catch (error) {
-      if (!store.repeats(error)) throw error
+      const allowed = caller.host.monotonicMs() < untilMs ? mostRepeats : leastRepeats
+      if (!store.repeats(error) || repeats >= allowed) throw error
     }
-    await pause(caller, caller.random.integer('store/repeat', longestMs))
+    // Right after another process has won, its next transaction has no head start. Deadlocks need chance.
+    if (repeats % 4 === 3) await pause(caller, caller.random.integer('store/repeat', repeats))
   }
-  return attempt()
 }
 
 interface Working {
@@ -47,20 +51,23 @@ interface Working {
 }
 
 const working = new AsyncLocalStorage<readonly Working[]>()
-const turnsOfPools = new WeakMap<object, Turns>()
+const ofPools = new WeakMap<object, { readonly turns: Turns; readonly way: RightOfWay }>()
 
 export class SqlStore<Tx> implements CalledStore<Tx> {
   readonly #table: Table<Tx>
-  /** Shared by all stores of the pool. */
+  /** Both are shared by all stores of the pool. */
   readonly #turns: Turns
+  readonly #way: RightOfWay
   /** Keys that run here: a second call waits for them without a connection. */
   readonly #keys = new Map<string, Turns>()
   #id: string | undefined
 
   constructor(table: Table<Tx>, pool: object, size: number) {
     this.#table = table
-    this.#turns = turnsOfPools.get(pool) ?? new Turns(size)
-    turnsOfPools.set(pool, this.#turns)
+    const shared = ofPools.get(pool) ?? { turns: new Turns(size), way: new RightOfWay() }
+    ofPools.set(pool, shared)
+    this.#turns = shared.turns
+    this.#way = shared.way
   }
 
   get size(): number {
@@ -88,8 +95,10 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
       const left = { ...entry, waitMs: Math.max(0, startMs + waitMs - caller.host.monotonicMs()) }
       const work = (tx: Tx): Promise<string> => this.#work(steps, tx)
       if (!(await this.#turns.take(caller, steps.turnMs))) throw noTurn(steps.turnMs!)
-      return await this.#table
-        .once(left, { ...steps, work }, caller)
+      return await this.#way
+        .pass(caller, steps.alone ?? false, () =>
+          this.#table.once(left, { ...steps, work }, caller),
+        )
         .finally(() => this.#turns.give())
     } finally {
       ofKey.give()

@@ -18,8 +18,12 @@ export const storeLimits = {
   /** How long `decide` waits for its turn, and for a transaction that runs; then `unknown`. */
   decideTurnMs: 5_000,
   decideLockMs: 1_000,
-  /** The longest pause before each repetition after a serialisation failure or deadlock. */
-  repeatMs: [20, 100, 500],
+  /** Repetitions after a serialisation failure or deadlock: the most within that time, else the least. */
+  leastRepeats: 3,
+  mostRepeats: 100,
+  repeatingMs: 30_000,
+  /** A repetition waits so long for the others of its pool, and they for it; then they run together. */
+  aloneMs: 500,
   /** Rows that one statement removes. */
   removedRows: 1_000,
   /** Old rows are looked for this often, and with each transaction while there are more. */
@@ -37,6 +41,11 @@ export const storeLimits = {
   terminalLength: 8_192,
   /** `runOnce` waits so long for a connection that other keys use, or for `wait`; then QUORATE_TIMEOUT. */
   onceTurnMs: 30_000,
+  /** Redis has so long for an answer, however short the caller's wait is. */
+  redisAnswerMs: 1_000,
+  /** The longest pause between two looks at a key that somebody else has in Redis. */
+  redisPollMs: 200,
+  shortestLeaseMs: 100,
   /** Keys of a `memoryStore`: QUORATE_OVERLOADED above it. */
   memoryKeys: 1_000_000,
   /** While a hold has no answer after so long, no further transaction begins. */

@@ -6,7 +6,7 @@
 //   created_at
 //   expires_at  null: time does not remove it
 //
-// The row of a producer's transaction has no expiry, because the broker may ask at any later time, and no
+// The row that a producer commits has no expiry, because the broker may ask at any later time, and no
 // row means rollback. The producer removes it when the broker has confirmed.
 import { QuorateError } from '@quorate/protocol'
 import { invalid, shown } from '../arguments.ts'
@@ -28,6 +28,8 @@ export interface Row {
 export interface Steps<Tx> {
   /** How long it waits for its turn. Default: as long as it takes. */
   readonly turnMs?: number
+  /** It has met a conflict, and others of its pool give way. */
+  readonly alone?: boolean
   work(tx: Tx): Promise<string>
   /** When `tx` has ended, and only COMMIT is left. */
   readonly beforeCommit?: (() => Promise<void>) | undefined
@@ -65,6 +67,14 @@ export class Expiry {
 
   keepMsOf(key: string): number | null {
     return key.startsWith(halfKeyPrefix) ? null : this.#keepMs
+  }
+
+  /**
+   * Of a key that is rolled back. A producer has its key locked from before the hold and uses it once: so
+   * when the broker asks, no COMMIT can come late, and without the row it would hear the same.
+   */
+  fenceKeepMsOf(key: string): number | null {
+    return key.startsWith(halfKeyPrefix) ? this.#keepMs : null
   }
 
   /** Transactions sweep as they come: so a store has no timer, and nothing to close. */

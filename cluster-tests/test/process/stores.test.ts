@@ -133,6 +133,15 @@ function rulesOfTable<Tx>({ open, column }: Kind<Tx>): void {
     await refused(store.once(entry('late'), nothing), 'ROLLED_BACK')
   })
 
+  test('the rollback of a half message goes after `keep`, and the answer stays the same', async () => {
+    const store = open({ keep: 1 })
+    expect(await store.decide('quorate/half/1')).toBe('rollback')
+    const fences = () => column('select key from quorate_once where result is null')
+    expect(await fences()).toEqual(['quorate/half/1'])
+    await expect.poll(() => store.once(entry('a'), nothing).then(fences)).toEqual([])
+    expect(await store.decide('quorate/half/1')).toBe('rollback')
+  })
+
   test('old rows go 1,000 at a time, with each transaction until none is left', async () => {
     await open().decide('a')
     await column(`with recursive up(n) as (select 1 union all select n + 1 from up where n < 2500)
@@ -304,8 +313,8 @@ describe.runIf(hasPostgres('postgresStore'))('postgresStore', () => {
         return tx.query(raise).then(nothing)
       })
     expect(await store.once(entry('a'), work(3))).toMatchObject({ first: true })
-    await expect(store.once(entry('b'), work(4))).rejects.toMatchObject({ code: '40001' })
-    expect(await kind.column('select id from things')).toEqual([8])
+    await expect(store.once(entry('b'), work(101))).rejects.toMatchObject({ code: '40001' })
+    expect(await kind.column('select id from things')).toEqual([105])
     const apart = vi.fn((tx: PoolClient) => tx.query('select pg_sleep(0.02)').then(() => 'done'))
     await Promise.all([...'cdefghijklmn'].map((key) => store.once(entry(key), apart)))
     expect(apart).toHaveBeenCalledTimes(12)

@@ -17,7 +17,7 @@ export interface PostgresPool<PoolClient> {
 /**
  * `tx` is a client of the pool inside a transaction; BEGIN and COMMIT are not for you. Two connections of
  * the pool stay free for the rest of the program. Work that meets a serialisation failure or a deadlock
- * runs again, up to 3 times.
+ * runs again: up to 100 times within 30 s, and 3 times however long it takes.
  */
 export function postgresStore<PoolClient>(
   pool: PostgresPool<PoolClient>,

@@ -127,7 +127,7 @@ export class PostgresTable implements Table<PoolClient> {
     const usualLock = await connection.begin(lockMs, entry ? 'default' : 'read committed')
     const row = entry
       ? [entry.signature, '', this.#settings.expiry.keepMsOf(key)]
-      : ['', null, null]
+      : ['', null, this.#settings.expiry.fenceKeepMsOf(key)]
     const insert = `insert into ${name} (${columns}) values ${values} on conflict (key) do nothing
       returning ${given}, set_config('lock_timeout', $5, true)`
     const select = `select ${given} from ${name} where key = $1`

@@ -105,8 +105,8 @@ export class DatabaseTransactions<Tx> {
 
   async #run(call: FencedCall<Tx>): Promise<unknown> {
     const member = await unlessAborted(call.caller.signal, () => this.#member.joined())
-    return repeating(this.#parts.store, call.caller, () =>
-      new FencedTransaction(this.#parts, call, member.begin()).run(),
+    return repeating(this.#parts.store, call.caller, (alone) =>
+      new FencedTransaction(this.#parts, call, member.begin()).run(alone),
     )
   }
 

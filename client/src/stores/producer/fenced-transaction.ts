@@ -49,10 +49,10 @@ export class FencedTransaction<Tx> {
     this.#collector = new Collector(call.caller.host)
   }
 
-  async run(): Promise<unknown> {
+  async run(alone: boolean): Promise<unknown> {
     const { caller, timeoutMs } = this.#call
     try {
-      await this.#parts.gate.through(caller, timeoutMs, () => this.#commit())
+      await this.#parts.gate.through(caller, timeoutMs, () => this.#commit(alone))
     } catch (error) {
       this.#collector.close('it had failed')
       if (this.#state === 'held') await this.#findOut(error)
@@ -62,11 +62,12 @@ export class FencedTransaction<Tx> {
     return this.#result
   }
 
-  async #commit(): Promise<void> {
+  async #commit(alone: boolean): Promise<void> {
     const { caller, timeoutMs, watch } = this.#call
     const entry = { key: this.#key, signature: '', waitMs: timeoutMs }
     const steps = {
       turnMs: timeoutMs,
+      alone,
       work: (tx: Tx) => watch(this.#work(tx)).then(() => ''),
       beforeCommit: () => this.#hold(),
     }

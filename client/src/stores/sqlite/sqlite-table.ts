@@ -64,10 +64,11 @@ export class SqliteTable implements Table<Database> {
   }
 
   fence(key: string, caller: Caller): Promise<Row | undefined> {
+    const keepMs = this.#expiry.fenceKeepMsOf(key)
     return this.#transaction(
       caller,
       storeLimits.decideLockMs,
-      () => this.#row(key) ?? this.#insert(key, { signature: '', result: null }, caller),
+      () => this.#row(key) ?? this.#insert(key, { signature: '', result: null }, caller, keepMs),
     )
   }
 

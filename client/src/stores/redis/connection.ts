@@ -1,0 +1,73 @@
+// The user's client of Redis, whichever it is, as one way to run a script. Knows nothing of leases.
+import { QuorateError } from '@quorate/protocol'
+import { invalid, shown } from '../../arguments.ts'
+import type { Caller } from '../caller.ts'
+import { storeLimits } from '../store-limits.ts'
+
+type Send = (key: string, words: string[]) => unknown
+
+const states = ['done', 'first', 'kept', 'leased', 'free', 'busy', 'lost'] as const
+export type Answer = readonly [state: (typeof states)[number], ...values: string[]]
+
+const askedForEviction = new WeakSet<object>()
+
+export class Connection {
+  readonly #client: object
+  readonly #send: Send
+  /** Also those that nobody waits for any more: the client keeps them while Redis is away. */
+  #unanswered = 0
+
+  constructor(client: object) {
+    this.#client = client
+    this.#send = senderOf(client)
+  }
+
+  /** With its whole text: by hash, a script that Redis has forgotten would fall behind later ones. */
+  async run(script: string, key: string, values: readonly (string | number)[]): Promise<Answer> {
+    if (this.#unanswered >= storeLimits.waiting) {
+      throw new QuorateError('QUORATE_OVERLOADED', `${this.#unanswered} commands have no answer`)
+    }
+    this.#unanswered += 1
+    try {
+      const answer = await this.#send(key, ['eval', script, '1', key, ...values.map(String)])
+      const [first, ...rest] = Array.isArray(answer) ? answer.map(String) : []
+      const state = states.find((each) => each === first)
+      if (state !== undefined) return [state, ...rest]
+      throw invalid(`the client has answered a script with ${shown(answer)}`)
+    } finally {
+      this.#unanswered -= 1
+    }
+  }
+
+  /** Once for a client. The keys have an expiry, so the policies `volatile-…` take them too. */
+  async warnOfEviction(key: string, { warn }: Caller): Promise<void> {
+    if (askedForEviction.has(this.#client)) return
+    askedForEviction.add(this.#client)
+    try {
+      const memory = String(await this.#send(key, ['info', 'memory']))
+      const policy = /^maxmemory_policy:([\w-]+)/m.exec(memory)?.[1] ?? 'noeviction'
+      if (policy === 'noeviction' || /^maxmemory:0\b/m.test(memory)) return
+      const danger = 'when memory is short it forgets keys, and their work is done again'
+      const text = `redisStore: Redis has maxmemory-policy ${policy}: ${danger}; set noeviction`
+      warn?.('QUORATE_INVALID_ARGUMENT', text)
+    } catch {
+      // Hosted servers often forbid the question.
+    }
+  }
+}
+
+function senderOf(given: unknown): Send {
+  const client = given as Record<'call' | 'sendCommand', (...words: unknown[]) => unknown>
+  const has = (method: string): boolean =>
+    typeof given === 'object' && given !== null && typeof Reflect.get(given, method) === 'function'
+  // First: ioredis has a `sendCommand` too, which takes something else.
+  if (has('call')) return (_key, words) => client.call(...words)
+  if (!has('sendCommand')) {
+    // A text may be an address with its password.
+    const kind = typeof given === 'string' ? 'a text' : shown(given)
+    throw invalid(`redisStore: client is ${kind}, not a client of redis or ioredis`)
+  }
+  if (has('getSlotMaster')) return (key, words) => client.sendCommand(key, false, words)
+  if (has('getMasterNode')) return (_key, words) => client.sendCommand(false, words)
+  return (_key, words) => client.sendCommand(words)
+}

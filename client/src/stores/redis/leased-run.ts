@@ -1,0 +1,154 @@
+// One call of `once` with Redis: take the lease, renew it while the work runs, keep the result. Decides
+// how long to wait and what to tell the caller; who has the key is decided in scripts.ts.
+import { randomUUID } from 'node:crypto'
+import { QuorateError } from '@quorate/protocol'
+import { type Caller, inTime, pause, unlessAborted } from '../caller.ts'
+import { keptText } from '../sql-store.ts'
+import type { Lease, StoreEntry, StoreResult } from '../store.ts'
+import { aborted, textOf } from '../store-errors.ts'
+import { storeLimits } from '../store-limits.ts'
+import type { Answer, Connection } from './connection.ts'
+import { type Step, scripts } from './scripts.ts'
+
+export interface RedisSettings {
+  readonly connection: Connection
+  readonly prefix: string
+  readonly leaseMs: number
+  readonly keepMs: number
+}
+
+export class LeasedRun {
+  readonly #settings: RedisSettings
+  readonly #entry: StoreEntry
+  readonly #caller: Caller
+  /** No signal ends what follows the work. */
+  readonly #patient: Caller
+  readonly #key: string
+  readonly #owner = randomUUID()
+  #pauses = 0
+
+  constructor(settings: RedisSettings, entry: StoreEntry, caller: Caller) {
+    this.#settings = settings
+    this.#entry = entry
+    this.#caller = caller
+    this.#patient = { ...caller, signal: undefined }
+    this.#key = settings.prefix + entry.key
+  }
+
+  async run(work: (lease: Lease) => Promise<string>): Promise<StoreResult> {
+    const { signal } = this.#caller
+    const claimed = await this.#claim().catch((error: unknown) => {
+      signal?.throwIfAborted()
+      throw aborted('Redis', error)
+    })
+    void this.#settings.connection.warnOfEviction(this.#key, this.#caller)
+    if (claimed[0] !== 'leased') return resultOf(claimed)
+    const token = Number(claimed[1])
+    const working = (async (): Promise<string> => {
+      signal?.throwIfAborted()
+      return keptText('the result', await work({ token }))
+    })()
+    const result = await unlessAborted(signal, () => working)
+      .finally(this.#beginRenewing())
+      .catch(async (error: unknown) => {
+        // Work that was given up may go on: it keeps the rest of its lease, unless it ends sooner.
+        const released = Promise.allSettled([working]).then(() => this.#release())
+        await inTime(this.#caller, storeLimits.redisAnswerMs, () => released).catch(() => {})
+        throw error
+      })
+    return this.#finish(token, result)
+  }
+
+  /** Looks first, to learn the clock of Redis: a claim that comes when nobody waits takes nothing. */
+  async #claim(): Promise<Answer> {
+    const leftMs = this.#countDown(this.#entry.waitMs)
+    const answerMs = (): number => Math.max(leftMs(), storeLimits.redisAnswerMs)
+    for (;;) {
+      let answer = await inTime(this.#caller, answerMs(), () => this.#send('claim', 0))
+      if (answer[0] === 'free') answer = await this.#take(Number(answer[1]), answerMs())
+      if ((answer[0] !== 'busy' && answer[0] !== 'free') || leftMs() === 0) return answer
+      await this.#pause(this.#caller, leftMs())
+    }
+  }
+
+  async #take(redisMs: number, answerMs: number): Promise<Answer> {
+    try {
+      return await inTime(this.#caller, answerMs, () => this.#send('claim', redisMs + answerMs))
+    } catch (error) {
+      // Perhaps only the answer is lost.
+      void this.#release()
+      throw error
+    }
+  }
+
+  /** Tries for as long as a lease lasts, because giving up means that the work is done again. */
+  async #finish(token: number, result: string): Promise<StoreResult> {
+    const { signature, waitMs } = this.#entry
+    const [tryingMs, waitingMs] = [this.#countDown(this.#settings.leaseMs), this.#countDown(waitMs)]
+    for (;;) {
+      const answerMs = Math.max(tryingMs(), storeLimits.redisAnswerMs)
+      const answer = await inTime(this.#patient, answerMs, () =>
+        this.#send('finish', token, signature, result),
+      ).catch((cause: unknown) => {
+        if (tryingMs() > 0) return undefined
+        const detail = `the work has run, but Redis has not confirmed its result: ${textOf(cause)}`
+        throw new QuorateError('QUORATE_TIMEOUT', detail, { cause })
+      })
+      if (answer === undefined) await this.#pause(this.#patient, tryingMs())
+      else if (answer[0] === 'kept') return { state: 'done', first: true, signature, result }
+      else if (answer[0] === 'lost') throw this.#overtaken()
+      else if (answer[0] !== 'busy' || waitingMs() === 0) return resultOf(answer)
+      else await this.#pause(this.#caller, waitingMs())
+    }
+  }
+
+  /** The later run may have overwritten half of what this one did, so the key is not done. */
+  #overtaken(): QuorateError {
+    const lease = `its lease of ${this.#settings.leaseMs} ms in Redis`
+    const detail = `the work has outlived ${lease}, and a later run has left no result: call again`
+    return new QuorateError('QUORATE_LEASE_LOST', detail, { outcome: 'unknown' })
+  }
+
+  #beginRenewing(): () => void {
+    const { host } = this.#caller
+    const everyMs = Math.ceil(this.#settings.leaseMs / 3)
+    let unanswered = false
+    const answered = (): void => {
+      unanswered = false
+    }
+    const renew = (): void => {
+      timer = host.setTimer(renew, everyMs)
+      if (unanswered) return
+      unanswered = true
+      this.#send('renew').then(answered, answered)
+    }
+    let timer = host.setTimer(renew, everyMs)
+    return () => host.clearTimer(timer)
+  }
+
+  /** When it fails, the lease ends by itself. */
+  async #release(): Promise<void> {
+    await this.#send('release').catch(() => {})
+  }
+
+  #send(step: Step, ...values: (string | number)[]): Promise<Answer> {
+    const { connection, leaseMs, keepMs } = this.#settings
+    return connection.run(scripts[step], this.#key, [this.#owner, leaseMs, keepMs, ...values])
+  }
+
+  #pause(caller: Caller, mostMs: number): Promise<void> {
+    this.#pauses += 1
+    return pause(caller, Math.min(2 ** this.#pauses, storeLimits.redisPollMs, mostMs))
+  }
+
+  #countDown(ms: number): () => number {
+    const { host } = this.#caller
+    const endMs = host.monotonicMs() + ms
+    return () => Math.max(0, endMs - host.monotonicMs())
+  }
+}
+
+function resultOf([state, signature, result]: Answer): StoreResult {
+  if (signature === undefined || result === undefined) return { state: 'in-progress' }
+  return { state: 'done', first: state === 'first', signature, result }
+}
