@@ -10,6 +10,8 @@ import type { Connection, PoolClient } from './connection.ts'
 
 /** The answer to every statement behind one that has failed. */
 const inFailedTransaction = '25P02'
+/** No fault of the statement: the connection, a full disk, a server that stops. */
+const serverTrouble = /^(?:080|25P03|53|57P|58)/
 
 export class LentClient {
   readonly #connection: Connection
@@ -39,6 +41,10 @@ export class LentClient {
       if (this.#failure !== undefined) await this.#connection.query('select 1')
       return result
     } catch (error) {
+      if (this.#failure !== undefined && error === this.#failure.error) {
+        if (serverTrouble.test(codeOf(error))) throw aborted('PostgreSQL', error)
+        this.#connection.throwIfLost()
+      }
       const codes = [error, (error as Error | undefined)?.cause].map(codeOf)
       if (this.#failure === undefined || !codes.includes(inFailedTransaction)) throw error
       const { sql, error: cause } = this.#failure

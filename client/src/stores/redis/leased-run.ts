@@ -44,12 +44,13 @@ export class LeasedRun {
     void this.#settings.connection.warnOfEviction(this.#key, this.#caller)
     if (claimed[0] !== 'leased') return resultOf(claimed)
     const token = Number(claimed[1])
+    const endRenewing = this.#beginRenewing()
     const working = (async (): Promise<string> => {
       signal?.throwIfAborted()
       return keptText('the result', await work({ token }))
     })()
     const result = await unlessAborted(signal, () => working)
-      .finally(this.#beginRenewing())
+      .finally(endRenewing)
       .catch(async (error: unknown) => {
         // Work that was given up may go on: it keeps the rest of its lease, unless it ends sooner.
         const released = Promise.allSettled([working]).then(() => this.#release())

@@ -1,7 +1,8 @@
 // The connection of an SQLite store: transactions that have the write lock from their start. SQLite's own
 // way to wait for a lock stops the event loop, so that is switched off and a timer does it.
+import { QuorateError } from '@quorate/protocol'
 import { type Caller, pause } from '../caller.ts'
-import { aborted, codeOf } from '../store-errors.ts'
+import { aborted, codeOf, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 
 export interface Statement {
@@ -16,6 +17,8 @@ export interface Database {
 }
 
 const busy = 5
+const ioError = 10
+const full = 13
 
 export class Connection {
   readonly database: Database
@@ -62,9 +65,10 @@ export class Connection {
       try {
         this.database.exec('rollback')
       } catch {
-        // After some errors SQLite has done it.
+        // After some errors SQLite has done it. Or it is closed, and its statements with it.
+        this.#statements.clear()
       }
-      throw error
+      throw namedDiskError(error) ?? error
     } finally {
       this.#lockedUntilMs = caller.host.monotonicMs()
     }
@@ -100,11 +104,24 @@ export class Connection {
         this.database.exec(sql)
         return true
       } catch (error) {
-        const number = (error as { errcode?: number }).errcode ?? 0
-        if ((number & 0xff) !== busy && !codeOf(error).startsWith('SQLITE_BUSY')) throw error
+        if (!hasCode(error, busy, 'SQLITE_BUSY')) throw error
       }
       if (caller.host.monotonicMs() >= deadlineMs) return false
       await pause(caller, storeLimits.busyMs)
     }
   }
+}
+
+/** `node:sqlite` tells the number, other drivers the name. */
+function hasCode(error: unknown, number: number, name: string): boolean {
+  const told = (error as { errcode?: unknown } | null | undefined)?.errcode
+  return (Number(told) & 0xff) === number || codeOf(error).startsWith(name)
+}
+
+function namedDiskError(cause: unknown): QuorateError | undefined {
+  if (hasCode(cause, full, 'SQLITE_FULL')) return aborted('SQLite', cause)
+  if (!hasCode(cause, ioError, 'SQLITE_IOERR')) return undefined
+  // A COMMIT whose sync has failed may be there after a restart.
+  const options = { cause, outcome: 'unknown' } as const
+  return new QuorateError('QUORATE_TRANSACTION_ABORTED', `SQLite: ${textOf(cause)}`, options)
 }
