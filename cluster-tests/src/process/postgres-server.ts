@@ -69,9 +69,14 @@ export class PostgresServer implements AsyncDisposable {
     await run(join(programs!, 'pg_restore'), ['--dbname', database, dump], options)
   }
 
+  /** Ends it without a checkpoint. */
+  async crash(): Promise<void> {
+    if (this.#child?.kill('SIGQUIT')) await once(this.#child, 'exit')
+  }
+
   async stop(): Promise<void> {
     for (const pool of this.#pools.splice(0)) if (!pool.ending) void pool.end()
-    if (this.#child?.kill('SIGQUIT')) await once(this.#child, 'exit')
+    await this.crash()
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
@@ -92,9 +97,15 @@ export class PostgresServer implements AsyncDisposable {
     const options = { ...owner, cwd: this.#folder, env: { LC_ALL: 'C' } }
     const access = ['--username=quorate', '--auth=md5', `--pwfile=${secret}`]
     await run(join(folder, 'initdb'), ['--no-sync', '--encoding=UTF8', ...access, 'data'], options)
+    await this.launch()
+  }
+
+  /** Also after `crash`. */
+  async launch(): Promise<void> {
+    const options = { ...ownerOfServer(), cwd: this.#folder, env: { LC_ALL: 'C' } }
     // Nothing here cuts its power, so it need not sync.
     const words = ['-D', 'data', '-h', '127.0.0.1', '-p', String(this.port), '-k', '', '-F']
-    const child = spawn(join(folder, 'postgres'), words, options)
+    const child = spawn(join(programs!, 'postgres'), words, options)
     this.#child = child
     ownProcess(child.pid!)
     child.once('exit', () => disownProcess(child.pid!))
@@ -114,13 +125,13 @@ export class PostgresServer implements AsyncDisposable {
 }
 
 /** PostgreSQL does not run as root. */
-function ownerOfServer(): { uid: number; gid: number } | undefined {
+export function ownerOfServer(): { uid: number; gid: number } | undefined {
   if (process.getuid?.() !== 0) return undefined
   const id = (kind: string): number => Number(execFileSync('id', [kind, 'nobody']))
   return { uid: id('-u'), gid: id('-g') }
 }
 
-async function freePort(): Promise<number> {
+export async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
