@@ -68,6 +68,12 @@ export class Attempts<Value> {
     return leases.filter((lease) => this.#core.settle(lease, used, done))
   }
 
+  /** A dead letter at once, whatever the error is called. */
+  bury(lease: Lease, error: Error): void {
+    const verdict: Verdict = { ...verdictOf(error, this.clock.wallMs()), kind: 'terminal' }
+    if (this.#core.settle(lease, verdict)) this.tell([lease], error)
+  }
+
   /** Of attempts that have failed together. */
   tell(leases: readonly Lease[], thrown: unknown): void {
     const [first] = leases

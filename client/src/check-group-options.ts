@@ -33,6 +33,7 @@ const ofGroup: KnownOptions<GroupOptions> = {
   rate: true,
   filter: true,
 }
+const ofStore = { store: true, idempotencyKey: true } as const
 const orders: readonly string[] = ['key', 'partition', 'none']
 const concurrencyMax = 100_000
 const batchMax = 10_000
@@ -45,11 +46,17 @@ export function namesGroup(options: unknown): options is GroupStreamOptions {
 
 export function consumeSettings<Value>(
   topic: string,
-  options: ConsumeOptions<Value> & Partial<ConsumeBatchOptions<Value>>,
+  options: ConsumeOptions<Value, unknown> & Partial<ConsumeBatchOptions<Value>>,
   handler: unknown,
 ): ConsumerSettings {
   if (typeof options !== 'object' || options === null) throw invalid(needsGroup)
-  checkNames('consume', options, { ...ofGroup, batch: true, onError: true, signal: true })
+  checkNames('consume', options, {
+    ...ofGroup,
+    ...ofStore,
+    batch: true,
+    onError: true,
+    signal: true,
+  })
   checkSignal('consume', options.signal)
   if (!isGiven(options.group)) throw invalid(needsGroup)
   if (typeof handler !== 'function') {
@@ -65,7 +72,31 @@ export function consumeSettings<Value>(
       'batch needs retry.attempts of 2 or more: the second attempt finds the bad message',
     )
   }
-  return { ...settings, batch }
+  checkStore(options)
+  return { ...settings, batch, ...(isGiven(options.store) ? { marks: true } : {}) }
+}
+
+function checkStore(options: { store?: unknown; idempotencyKey?: unknown; batch?: unknown }): void {
+  const { store, idempotencyKey, batch } = options
+  if (isGiven(idempotencyKey) && typeof idempotencyKey !== 'function') {
+    throw invalid(
+      `idempotencyKey is ${shown(idempotencyKey)}, not a function like (order) => order.id`,
+    )
+  }
+  const hint = 'pass postgresStore(pool) or sqliteStore(database)'
+  if (!isGiven(store)) {
+    if (isGiven(idempotencyKey)) throw invalid(`idempotencyKey needs a store: ${hint}`)
+    return
+  }
+  // Pools and clients of databases have a `once` too, for their events.
+  const { once, emit } = Object(store) as Record<string, unknown>
+  if (typeof once !== 'function' || typeof emit === 'function') {
+    // A text may be an address with its password.
+    const given = typeof store === 'string' ? 'a text' : shown(store)
+    throw invalid(`store is ${given}, not a store: ${hint}`)
+  }
+  if (isGiven(batch))
+    throw invalid('batch takes no store: each message is a transaction of its own')
 }
 
 export function groupStreamSettings(topic: string, options: GroupStreamOptions): ConsumerSettings {

@@ -89,15 +89,15 @@ export class Client implements AsyncDisposable {
    * when the group has its start in every partition: what is sent from now on is handled, also
    * with `from: 'latest'`. No handler is called before.
    */
-  consume<Value>(
+  consume<Value, Tx = undefined>(
     topic: Topic<never, Value>,
-    options: ConsumeOptions<NoInfer<Value>>,
-    handler: (message: Message<NoInfer<Value>>) => unknown,
+    options: ConsumeOptions<NoInfer<Value>, Tx>,
+    handler: (message: Message<NoInfer<Value>>, tx: NoInfer<Tx>) => unknown,
   ): Promise<Consumer>
   async consume<Value>(
     topic: Topic<never, Value>,
-    options: ConsumeOptions<Value> | ConsumeBatchOptions<Value>,
-    handler: (given: never) => unknown,
+    options: ConsumeOptions<Value, unknown> | ConsumeBatchOptions<Value>,
+    handler: (given: never, tx: never) => unknown,
   ): Promise<Consumer> {
     this.#checkOpen(true)
     checkTopic('consume', topic)

@@ -1,12 +1,15 @@
 // Runs the handler of a `consume` for whatever the core lets start: returning is the ack, throwing the
 // failure. A handler that needs no promise gets none. Previous stop: core/group/consumer-core.ts; next
-// stop: attempts.ts.
+// stop: attempts.ts, with a store marks/marked-attempt.ts.
+
 import { isGiven } from './arguments.ts'
 import { Attempts } from './attempts.ts'
 import { type ConsumerHome, ConsumerLife } from './consumer-life.ts'
 import type { ConsumerSettings } from './core/group/consumer-settings.ts'
 import type { Work } from './core/group/lease.ts'
-import type { ConsumeBatchOptions } from './group-options.ts'
+import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
+import { MarkedAttempt, type Marking } from './marks/marked-attempt.ts'
+import { PatientStore } from './marks/patient-store.ts'
 import { GivenManualMessage, GivenMessage, type Message, type Settle } from './message.ts'
 import { isLater, type Topic } from './topic.ts'
 
@@ -40,12 +43,13 @@ export class HandlerRunner<Value> {
   readonly #attempts: Attempts<Value>
   readonly #handler: Handler<Value>
   readonly #isBatch: boolean
+  readonly #marking: Marking<Value> | undefined
 
   constructor(
     home: ConsumerHome,
     topic: Topic<never, Value>,
     settings: ConsumerSettings,
-    options: Partial<ConsumeBatchOptions<Value>>,
+    options: ConsumeOptions<Value, unknown> & Partial<ConsumeBatchOptions<Value>>,
     handler: Handler<Value>,
   ) {
     this.#handler = handler
@@ -58,6 +62,14 @@ export class HandlerRunner<Value> {
     const { core } = this.#life
     const { host } = home.client.environment
     this.#attempts = new Attempts(core, host, topic, settings, options.onError)
+    if (isGiven(options.store)) {
+      const { client } = home
+      const { group } = settings
+      const store = new PatientStore(options.store, client.environment, group)
+      const idempotencyKey = options.idempotencyKey ?? undefined
+      const attempts = this.#attempts
+      this.#marking = { client, core, attempts, group, store, idempotencyKey, handler }
+    }
     this.#life.whenAborted(options.signal, () => core.close())
   }
 
@@ -129,6 +141,7 @@ export class HandlerRunner<Value> {
       if (state === 'started') messages.push(message as Message<Value>)
     }
     if (messages.length === 0) return undefined
+    if (this.#marking !== undefined) return new MarkedAttempt(this.#marking, leases[0]!).run()
     return handler(this.#isBatch ? messages : messages[0]!)
   }
 

@@ -1,7 +1,9 @@
 // What a program says when it joins a group. Types only: check-group-options.ts checks them.
+
 import type { Rate } from '@quorate/protocol'
 import type { Duration } from './duration.ts'
 import type { Message } from './message.ts'
+import type { Store } from './stores/store.ts'
 
 /**
  * What a group needs to know, however its messages are taken. Settings belong to a group and topic:
@@ -66,7 +68,21 @@ export interface RetryOptions {
 }
 
 /** Options of `consume` with a handler for each message. */
-export interface ConsumeOptions<Value> extends GroupOptions {
+export interface ConsumeOptions<Value, Tx = undefined> extends GroupOptions {
+  /**
+   * Your database, so that each message is handled once: the handler gets a transaction of it, and
+   * what it does there is committed together with a mark for the message. When the message comes
+   * again, the mark is found and the handler is not called, unless a `group reset` repeats it. What
+   * it had sent with `message.send` is kept with the mark and still sent once. Waiting for the
+   * database to begin costs no attempt, and nothing of `timeout`.
+   */
+  readonly store?: Store<Tx>
+  /**
+   * With `store`: what makes two records of a topic the same, e.g. `(payment) => payment.id` for a
+   * sender that may send one twice. An equal key with other bytes as its value is no repetition, but
+   * a dead letter with QUORATE_IDEMPOTENCY_MISMATCH. Default: the message's `id`.
+   */
+  readonly idempotencyKey?: (value: Value) => string
   /**
    * Called after each failed attempt. Default: prints the error and what comes next to stderr. What
    * it throws, also as a promise, is printed and changes nothing. After QUORATE_DECODE_FAILED the

@@ -78,6 +78,8 @@ export class GivenMessage<Value> implements Message<Value> {
     this.attempt = lease.taken.attempt
     this.#lease = lease
     this.#clock = clock
+    // A handler that its store runs again has a new message, and the signal of the same attempt.
+    if (lease.message instanceof GivenMessage) this.#controller = lease.message.#controller
     lease.message = this
   }
 
@@ -92,6 +94,11 @@ export class GivenMessage<Value> implements Message<Value> {
     return (lease.message as GivenMessage<unknown>).#collector
   }
 
+  static collecting(message: GivenMessage<unknown>): Collector {
+    message.#collector ??= new Collector(message.#clock)
+    return message.#collector
+  }
+
   get send(): TransactionalSend {
     return (topic, value, options) => {
       const { state, abortReason } = this.#lease
@@ -101,8 +108,7 @@ export class GivenMessage<Value> implements Message<Value> {
         const detail = `send was called after ${after}: is an \`await\` missing?`
         throw new QuorateError('QUORATE_TRANSACTION_ENDED', detail)
       }
-      this.#collector ??= new Collector(this.#clock)
-      this.#collector.send(topic, value, options)
+      GivenMessage.collecting(this).send(topic, value, options)
     }
   }
 

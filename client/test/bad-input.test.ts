@@ -190,6 +190,8 @@ const calls: Readonly<Record<string, Call>> = {
       rate: 'null',
       filter: 'null object',
       batch: wholes,
+      store: 'null',
+      idempotencyKey: 'null',
       onError: 'null function',
       signal: 'null',
     },

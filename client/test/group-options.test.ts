@@ -1,4 +1,5 @@
 // What the compiler and the library say to calls of `consume` and `stream`, and how errors are read.
+import { EventEmitter } from 'node:events'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
 import { verdictOf } from '../src/handler-errors.ts'
@@ -45,6 +46,10 @@ test.each<[object, string]>([
   [{ batch: 2, retry: { attempts: 1 } }, '2 or more'],
   [{ fromBeginning: false }, "no option 'fromBeginning'"],
   [{ key: 'a' }, 'without a group'],
+  [{ idempotencyKey: String }, 'idempotencyKey needs a store'],
+  [{ store: { once: String }, idempotencyKey: 'id' }, 'not a function'],
+  [{ store: { once: String }, batch: 10 }, 'batch takes no store'],
+  [{ store: new EventEmitter() }, 'pass postgresStore(pool)'],
   [{ onError: 'log' }, 'not a function'],
   [{ signal: new AbortController() }, 'pass its `signal`'],
 ])('consume refuses %o', async (options, text) => {

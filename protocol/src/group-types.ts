@@ -30,6 +30,8 @@ export interface JoinRequest extends Partial<GroupSettings> {
   readonly from?: GroupStart
   /** Where the group is registered already its settings stay, whatever is given here. */
   readonly keepSettings?: boolean
+  /** Asks for `markScope`, and for a cluster that counts resets. */
+  readonly marks?: boolean
 }
 
 export interface JoinReply {
@@ -44,6 +46,8 @@ export interface JoinedTopic extends GroupSettings {
   readonly groupId: number
   /** Rises with each change of the settings. */
   readonly revision: number
+  /** Names this group at this topic among those of all clusters. Never changes. */
+  readonly markScope?: string
 }
 
 /** Begins a session, keeps it alive, or brings it to the connection that this request comes over. */
@@ -84,6 +88,8 @@ export interface SessionMember {
   readonly paused?: boolean
   /** It takes replayed dead letters too: see letter-copy.ts. */
   readonly replays?: boolean
+  /** Its deliveries tell their `resets`: see take-codec.ts. */
+  readonly marks?: boolean
 }
 
 export interface SessionReply {

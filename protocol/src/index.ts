@@ -138,6 +138,7 @@ export {
   originalOf,
   type PlacedRecord,
   replayPartition,
+  resetsOf,
 } from './letter-copy.ts'
 export {
   maxBatchBytes,

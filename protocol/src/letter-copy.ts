@@ -1,8 +1,10 @@
-// A dead letter as a record of `$dlq.<group>`: the record as it was, with seven more headers. They are known
+// A dead letter as a record of `$dlq.<group>`: the record as it was, with eight more headers. They are known
 // by their place at the end, so whatever headers the record has itself stay its own. Nodes make copies;
 // whoever is given a replayed one takes the original out of it.
+
 import { validGroupName } from './group-settings.ts'
 import type { DecodedRecord, RecordInput } from './record-codec.ts'
+import type { TakenRecord } from './take-codec.ts'
 
 const topicPrefix = '$dlq.'
 
@@ -24,13 +26,15 @@ export interface LetterCopy extends PlacedRecord {
   readonly groupId: number
   /** Of `$dlq.<group>`, as clients know it: the home of what a handler sends with its ack. */
   readonly homeId: number
+  /** As its deliveries told, so that a replay finds the mark that one of them has left in a store. */
+  readonly resets: number
   readonly cause: DeathCause
   readonly attempts: number
   readonly failedTimestampMs: number
   readonly error: string
 }
 
-const names = ['id', 'group-id', 'home', 'cause', 'attempts', 'timestamp', 'error'].map(
+const names = ['id', 'group-id', 'home', 'resets', 'cause', 'attempts', 'timestamp', 'error'].map(
   (name) => `q-dead-${name}`,
 )
 const encoder = new TextEncoder()
@@ -49,17 +53,24 @@ export function messageIdOf({ topic, partition, record }: PlacedRecord): string 
 }
 
 export function encodeLetterCopy(copy: LetterCopy): RecordInput {
-  const { groupId, homeId, cause, attempts, failedTimestampMs, error } = copy
+  const { groupId, homeId, resets, cause, attempts, failedTimestampMs, error } = copy
   const { key, value, headers, timestampMs } = copy.record
-  const added = [messageIdOf(copy), groupId, homeId, cause, attempts, failedTimestampMs, error].map(
-    (field, at) => ({ key: names[at]!, value: encoder.encode(`${field}`) }),
-  )
+  const added = [
+    messageIdOf(copy),
+    groupId,
+    homeId,
+    resets,
+    cause,
+    attempts,
+    failedTimestampMs,
+    error,
+  ].map((field, at) => ({ key: names[at]!, value: encoder.encode(`${field}`) }))
   return { key, value, headers: headers.concat(added), timestampMs: Math.max(0, timestampMs) }
 }
 
 /** Of a record of `$dlq.<group>`, to which only nodes write. */
 export function decodeLetterCopy(stored: DecodedRecord): LetterCopy {
-  const [id = '', groupId, homeId, cause, attempts, failed, error = ''] = stored.headers
+  const [id = '', groupId, homeId, resets, cause, attempts, failed, error = ''] = stored.headers
     .slice(-names.length)
     .map(({ value }) => decoder.decode(value ?? undefined))
   const [topic = '', partition, offset] = id.split('/')
@@ -69,6 +80,7 @@ export function decodeLetterCopy(stored: DecodedRecord): LetterCopy {
     record: { ...stored, offset: Number(offset), headers: stored.headers.slice(0, -names.length) },
     groupId: Number(groupId),
     homeId: Number(homeId),
+    resets: Number(resets),
     cause: cause as DeathCause,
     attempts: Number(attempts),
     failedTimestampMs: Number(failed),
@@ -79,4 +91,9 @@ export function decodeLetterCopy(stored: DecodedRecord): LetterCopy {
 /** What a member shows of a record that it was handed. */
 export function originalOf(topic: string, partition: number, record: DecodedRecord): PlacedRecord {
   return partition === replayPartition ? decodeLetterCopy(record) : { topic, partition, record }
+}
+
+/** Of the original, also when it is replayed. */
+export function resetsOf(taken: Pick<TakenRecord, 'partition' | 'record' | 'resets'>): number {
+  return (taken.partition === replayPartition ? decodeLetterCopy(taken.record) : taken).resets ?? 0
 }

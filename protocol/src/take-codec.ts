@@ -5,8 +5,8 @@
 //   take-reply   = version:uint8(1) answer:uint64 count:uint32 *ended
 //                  length:uint32 *delivery *record                     ; length of the deliveries
 //   ended        = member:uint32 partition:uint32 term:uint32 token:uint64
-//   delivery     = flags:uint8(1 batch, 2 ordered, 4 last, 8 isolated, 16 dedicated) [batch]
-//                  member:uint32 token:uint64 attempt:uint32 [key-hash:uint32]
+//   delivery     = flags:uint8(1 batch, 2 ordered, 4 last, 8 isolated, 16 dedicated, 32 resets) [batch]
+//                  member:uint32 token:uint64 attempt:uint32 [key-hash:uint32] [resets:uint32]
 //   batch        = partition:uint32 term:uint32 base-offset:uint64 base-timestamp:int64
 //                                                                      ; holds until the next one
 import { type Chunks, chunksOf, joinChunks } from './chunks.ts'
@@ -49,6 +49,8 @@ export interface DeliveryFields extends RunName {
   readonly isolated: boolean
   /** Many more of its key follow, and others take the rest: its member should ask no other node. */
   readonly dedicated?: boolean
+  /** Higher after each reset of its group that repeats it. Only for members with `marks`. Default 0. */
+  readonly resets?: number | undefined
 }
 
 export interface TakenRecord extends DeliveryFields {
@@ -66,6 +68,7 @@ export interface TakeReply {
 }
 
 const [flagBatch, flagOrdered, flagLast, flagIsolated, flagDedicated] = [1, 2, 4, 8, 16]
+const flagResets = 32
 const deliveryBytesMax = 45
 
 export function encodeTakeRequest(request: TakeRequest): Uint8Array {
@@ -101,12 +104,12 @@ export class TakeReplyWriter {
   /** Keeps nothing of `delivery`, which may be used again. A batch has one partition and term. */
   add(delivery: DeliveryFields, batch: WalkedBatch, offset: number): void {
     const fields = this.#deliveries
-    const { keyHash } = delivery
+    const { keyHash, resets } = delivery
     const isNew = batch !== this.#batch
     const ofAttempt = (delivery.last ? flagLast : 0) | (delivery.isolated ? flagIsolated : 0)
     const ofKey =
       (keyHash === undefined ? 0 : flagOrdered) | (delivery.dedicated ? flagDedicated : 0)
-    fields.uint8((isNew ? flagBatch : 0) | ofKey | ofAttempt)
+    fields.uint8((isNew ? flagBatch : 0) | ofKey | ofAttempt | (resets ? flagResets : 0))
     if (isNew) {
       fields.uint32(delivery.partition)
       fields.uint32(delivery.term)
@@ -117,6 +120,7 @@ export class TakeReplyWriter {
     fields.uint64(delivery.token)
     fields.uint32(delivery.attempt)
     if (keyHash !== undefined) fields.uint32(keyHash >>> 0)
+    if (resets) fields.uint32(resets)
     const from = batch.positionOf(offset)
     if (isNew || from !== this.#to) {
       this.#endPiece()
@@ -124,7 +128,7 @@ export class TakeReplyWriter {
       this.#from = from
     }
     this.#to = batch.positionOf(offset + 1)
-    this.#byteLength += deliveryBytesMax + this.#to - from
+    this.#byteLength += deliveryBytesMax + (resets ? 4 : 0) + this.#to - from
   }
 
   finish(answer: number, ended: readonly RunName[]): Chunks {
@@ -176,7 +180,7 @@ function readRecords(fields: FieldReader, stored: VarintReader): TakenRecord[] {
   let [partition, term, baseOffset, baseTimestampMs] = [0, 0, 0, 0]
   while (fields.remaining > 0) {
     const flags = fields.uint8()
-    if (flags >= 2 * flagDedicated) throw invalid(`flags ${flags}`)
+    if (flags >= 2 * flagResets) throw invalid(`flags ${flags}`)
     if ((flags & flagBatch) !== 0) {
       partition = fields.uint32()
       term = fields.uint32()
@@ -191,6 +195,7 @@ function readRecords(fields: FieldReader, stored: VarintReader): TakenRecord[] {
       token: fields.uint64(),
       attempt: fields.uint32(),
       keyHash: (flags & flagOrdered) === 0 ? undefined : fields.uint32() | 0,
+      resets: (flags & flagResets) === 0 ? undefined : fields.uint32(),
       last: (flags & flagLast) !== 0,
       isolated: (flags & flagIsolated) !== 0,
       dedicated: (flags & flagDedicated) !== 0,

@@ -11,24 +11,26 @@ import { warn } from '../warning-node.ts'
 export interface Caller extends Pick<Environment, 'host' | 'random' | 'warn'> {
   /** Rolls back, unless COMMIT is under way. */
   readonly signal?: AbortSignal | undefined
+  /** Of a simulated process, which hears of nothing after it. Invariant: it aborts `signal` too. */
+  readonly death?: AbortSignal | undefined
 }
 
 const real: Caller = { host: nodeHost(), random: nodeRandom(), warn }
-const simulated = new AsyncLocalStorage<Caller>()
+const current = new AsyncLocalStorage<Caller>()
 
-/** Runs a simulated process. Its signal tells of its death, at which no system frees its locks. */
-export function withStoreCaller(caller: Caller, start: () => void): void {
-  simulated.run(caller, start)
+/** Runs a simulated process, whose locks no system frees at its death, or an attempt of a consumer. */
+export function withStoreCaller<Result>(caller: Caller, start: () => Result): Result {
+  return current.run(caller, start)
 }
 
 export function processCaller(): Caller {
-  return simulated.getStore() ?? real
+  return current.getStore() ?? real
 }
 
 /** A simulated process that is dead hears of nothing. */
 export function forProcess<Result>(run: (caller: Caller) => Promise<Result>): Promise<Result> {
   const caller = processCaller()
-  return run(caller).finally(() => (caller.signal?.aborted ? new Promise(() => {}) : undefined))
+  return run(caller).finally(() => (caller.death?.aborted ? new Promise(() => {}) : undefined))
 }
 
 export function settlesWithin(

@@ -1,6 +1,7 @@
 // `join`: registers a group at a topic, or at all that match a pattern, and answers when it has its
 // start. A join that changes nothing writes nothing. It knows nothing of the member that asks: that
 // comes with its session. Next stops: metadata/execute-groups.ts, groups/start-watch.ts.
+
 import {
   isLetterTopic,
   type JoinedTopic,
@@ -14,6 +15,7 @@ import {
   validTopicPattern,
 } from '@quorate/protocol'
 import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
+import { groupsLevel, heldLevel } from '../level.ts'
 import { limits } from '../limits.ts'
 import { type JoinWish, joinWithoutChange } from '../metadata/execute-groups.ts'
 import type { GroupRecord } from '../metadata/group-record.ts'
@@ -30,7 +32,7 @@ import { answering } from './answering.ts'
 import { groupsFull } from './groups/idle.ts'
 import { type GroupAtTopic, synchronized } from './groups/known-group.ts'
 import { whenStarted } from './groups/start-watch.ts'
-import { atGroupsLevel } from './groups-level.ts'
+import { atLevel } from './groups-level.ts'
 import { invalidRequest, optionalFlag } from './json-body.ts'
 import type { OwnNode, TopicResolution } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
@@ -42,18 +44,26 @@ type Joined = (records: readonly GroupRecord[], topics: readonly Topic[]) => voi
 
 /** Of a JoinedTopic without its name and settings. */
 const joinedTopicBytes = 100
+const markScopeBytes = 100
 
 export function handleJoin(ownNode: OwnNode, request: ApiRequest): void {
-  joinGroup(ownNode, request, requestBody(request), (records, topics) => {
+  const body = requestBody(request)
+  joinGroup(ownNode, request, body, (records, topics) => {
     const joined = (record: GroupRecord, index: number): JoinedTopic => ({
       topic: topics[index]!.name,
       topicId: ownNode.topicIds.toClient(record.topicId),
       groupId: record.id,
       revision: record.revision,
+      ...(body['marks'] === true ? { markScope: markScopeOf(ownNode, record) } : {}),
       ...settingsOf(record),
     })
     request.respond(jsonReply({ topics: records.map(joined) } satisfies JoinReply))
   })
+}
+
+/** Stands in the databases of users. With the time, since clusters formatted from one plan share their id. */
+function markScopeOf(ownNode: OwnNode, { id, registeredAtMs }: GroupRecord): string {
+  return `${ownNode.metadata().clusterId}/${id}/${registeredAtMs}`
 }
 
 /** Joins the group that `request` names. Throws for what is no wish; later errors are answered. */
@@ -80,9 +90,13 @@ export function joinGroup(
     settings: groupSettings(given),
     keepSettings: optionalFlag(given, 'keepSettings'),
   }
-  atGroupsLevel(ownNode, request, () => {
+  const marks = optionalFlag(given, 'marks')
+  const topicBytes = joinedTopicBytes + (marks ? markScopeBytes : 0)
+  atLevel(ownNode, request, marks ? heldLevel : groupsLevel, () => {
     const timed = { ...request, deadlineMs: adminDeadlineMs(ownNode, request) }
-    synchronized(ownNode, timed, () => new Joining(ownNode, timed, wish, joined).begin())
+    synchronized(ownNode, timed, () =>
+      new Joining(ownNode, timed, wish, topicBytes, joined).begin(),
+    )
   })
 }
 
@@ -90,14 +104,23 @@ class Joining {
   readonly #ownNode: OwnNode
   readonly #request: ApiRequest
   readonly #wish: JoinWish
+  /** In the reply, without name and settings. */
+  readonly #topicBytes: number
   readonly #joined: Joined
   /** Records above this metadata index were registered while the request was served. */
   readonly #sinceIndex: number
 
-  constructor(ownNode: OwnNode, request: ApiRequest, wish: JoinWish, joined: Joined) {
+  constructor(
+    ownNode: OwnNode,
+    request: ApiRequest,
+    wish: JoinWish,
+    topicBytes: number,
+    joined: Joined,
+  ) {
     this.#ownNode = ownNode
     this.#request = request
     this.#wish = wish
+    this.#topicBytes = topicBytes
     this.#joined = joined
     this.#sinceIndex = ownNode.metadata().applied.index
   }
@@ -142,7 +165,7 @@ class Joining {
     let replyBytes = 0
     for (const topic of topics) {
       const kept = keepSettings ? machine.groupOf(name, topic.id) : undefined
-      replyBytes += joinedTopicBytes + topic.name.length + jsonBytes(settingsOf(kept ?? settings))
+      replyBytes += this.#topicBytes + topic.name.length + jsonBytes(settingsOf(kept ?? settings))
     }
     if (replyBytes <= limits.fetchReplyBytesMax) return topics
     const detail = `${pattern} matches ${topics.length} topics, too many for one consumer; use narrower patterns`

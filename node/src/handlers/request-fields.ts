@@ -84,6 +84,7 @@ export const requestFields: { readonly [Each in keyof JsonRequests]: Names<JsonR
     topic: true,
     from: { timeMs: true },
     keepSettings: true,
+    marks: true,
     orderBy: true,
     retry: { attempts: true, backoffMs: true },
     rate: true,

@@ -40,6 +40,7 @@ const sessionSchema: z.ZodType<SessionRequest> = z.object({
       batch: z.exactOptional(count.min(1)),
       working: count,
       paused: z.exactOptional(z.boolean()),
+      marks: z.exactOptional(z.boolean()),
       replays: z.exactOptional(z.boolean()),
     }),
   ),

@@ -23,10 +23,14 @@ export function trackedConsume(
     for (const message of [given].flat()) observeSends(message as Message<unknown>, history)
     return Array.isArray(given) ? given.map((message) => trackedMessage(message, track)) : given
   }
-  const bound =
-    typeof handler === 'function'
-      ? AsyncResource.bind((given: unknown) => handler(shown(given)))
-      : handler
+  // With a store the client sees to the context itself, and its transaction is part of that.
+  const hasStore = Boolean(Object(options).store)
+  let bound = handler
+  if (typeof handler === 'function') {
+    bound = hasStore
+      ? (given: unknown, tx: unknown) => handler(shown(given), tx)
+      : AsyncResource.bind((given: unknown) => handler(shown(given)))
+  }
   const joining: Promise<Consumer> = Reflect.apply(client.consume, client, [topic, options, bound])
   return track(
     call,

@@ -147,7 +147,8 @@ export class UserProcess {
       })
     }
     const caller = { host: userHost(host, this.#around.touch), random: this.#random }
-    host.nextTurn(() => withStoreCaller({ ...caller, warn: undefined, signal: death.signal }, run))
+    const { signal } = death
+    host.nextTurn(() => withStoreCaller({ ...caller, warn: undefined, signal, death: signal }, run))
   }
 
   /** Its code stops where it is. */

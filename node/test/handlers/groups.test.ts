@@ -178,7 +178,8 @@ test.each([
   (code, asked, outcome) => {
     const resets: number[] = []
     const ownNode = leading(2, (partition) => ({
-      reset: (_to, dryRun, done) => {
+      reset: (_to, way, done) => {
+        const dryRun = way === 'dry-run'
         if (!dryRun && resets.push(partition) === 2) done({ error: new QuorateError(code) })
         else done({ value: { partition, from: 1, to: 0, repeated: 1, skipped: 0 } })
       },

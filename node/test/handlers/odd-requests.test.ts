@@ -73,6 +73,7 @@ const table: Table = {
     topic: [...each('topic is missing', undefined, ['a']), ...each('wanted is', '', 'a*', '>.a')],
     from: each('from is "earliest", "latest" or { timeMs }', 'now', 0, {}, { timeMs: -1 }),
     keepSettings: each('keepSettings is true or false', 'true'),
+    marks: each('marks is true or false', 'true'),
     orderBy,
     retry: [
       ...each('retry is { attempts, backoffMs }', 3, null, []),

@@ -166,6 +166,7 @@ describe('a cursor entry', () => {
         const changes = [
           { kind: 'progress', groupId: 9, ...step },
           { kind: 'start', groupId: large, offset: large },
+          { kind: 'reset', groupId: 1, offset: large },
           { kind: 'seen', groupId: 1 },
           { kind: 'overtake', groupId: 1, offset: 5, lost: large },
           { kind: 'drop', groupId: 1 },

@@ -118,7 +118,7 @@ export class ConsumerCore {
   finish(work: Work): void {
     if (work.isOver) return
     const nowMs = this.#parts.nowMs()
-    for (const lease of work.leases) if (lease.state === 'started') this.#hand.giveBack(lease)
+    this.#giveBackStarted(work)
     if (this.commits.keeps(work)) return
     work.isOver = true
     this.#watch.delete(work, nowMs)
@@ -126,6 +126,17 @@ export class ConsumerCore {
     this.#tempo.finished(work.leases.length, work.startedMs, nowMs)
     if (work.abortedMs !== undefined) this.#parts.keyFreed()
     this.#wake()
+  }
+
+  /** Until `proceed` it is like one that is not started: no time counts, and a pause gives it back. */
+  waitForStore(work: Work): void {
+    work.isWaiting = true
+    if (this.#isPaused) this.#giveBackStarted(work)
+  }
+
+  /** It has its whole time from here on. */
+  proceed(work: Work): void {
+    this.#watch.restart(work, this.#parts.nowMs())
   }
 
   pause(): void {
@@ -195,8 +206,12 @@ export class ConsumerCore {
     this.#wake()
   }
 
+  #giveBackStarted(work: Work): void {
+    for (const lease of work.leases) if (lease.state === 'started') this.#hand.giveBack(lease)
+  }
+
   #asOwner(): MemberOwner {
-    const { orderBy, concurrency, batch } = this.#settings
+    const { orderBy, concurrency, batch, marks } = this.#settings
     const name = randomName(this.#parts.environment.random).slice(0, 10)
     return {
       describe: () => ({
@@ -205,6 +220,7 @@ export class ConsumerCore {
         concurrency,
         working: this.running.size,
         replays: true,
+        ...(marks ? { marks } : {}),
         ...(batch > 1 ? { batch } : {}),
         ...(this.#isPaused ? { paused: true } : {}),
       }),
@@ -309,6 +325,7 @@ export class ConsumerCore {
   #setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused || (this.#state !== 'open' && this.#state !== 'joining')) return
     this.#isPaused = isPaused
+    for (const work of this.running) if (work.isWaiting) this.#giveBackStarted(work)
     this.giveBackWaiting()
     this.#membership.announce()
   }

@@ -16,6 +16,8 @@ export interface ConsumerSettings extends GroupSettings {
   readonly isLoop: boolean
   /** It closes when nothing is left that could be delivered now. */
   readonly untilEnd: boolean
+  /** It has a store, and needs what names the mark of a message. */
+  readonly marks?: boolean
 }
 
 export interface ConsumerListener {

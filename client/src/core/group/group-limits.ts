@@ -38,4 +38,8 @@ export const groupLimits = {
   /** A route is read again after so long; sooner while one of its nodes is away. */
   routeEveryMs: 30_000,
   routeSoonMs: 3_000,
+  /** For a mark that is locked, and the longest pause before the store is asked again. */
+  storeWaitMs: 1_000,
+  /** Between two warnings of a consumer that waits for its store. */
+  storeWarningMs: 30_000,
 } as const

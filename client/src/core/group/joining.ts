@@ -49,13 +49,14 @@ export class Joining {
 
   #ask(): void {
     const { limits } = this.#parts.environment
-    const { group, topic, from, orderBy, retry, rate, filter } = this.#settings
+    const { group, topic, from, orderBy, retry, rate, filter, marks } = this.#settings
     const request: JoinRequest = {
       topic,
       orderBy,
       retry,
       ...(rate === undefined ? {} : { rate }),
       ...(filter === undefined ? {} : { filter }),
+      ...(marks ? { marks } : {}),
       // A topic that is found later was made later, and nothing of it is left out.
       ...(this.#isJoined ? { from: 'earliest', keepSettings: true } : { from }),
     }
@@ -70,6 +71,12 @@ export class Joining {
   }
 
   #joined({ topics }: JoinReply): void {
+    const { group, marks } = this.#settings
+    if (marks && topics.some(({ markScope }) => typeof markScope !== 'string')) {
+      const detail = `group ${group}: the nodes know no consumers with a store yet; upgrade all of them`
+      this.#listener.failed(new QuorateError('QUORATE_UNSUPPORTED', detail))
+      return
+    }
     this.#isJoined = true
     if (hasPattern(this.#settings)) this.#askAfter(groupLimits.patternEveryMs)
     this.#listener.joined(topics)

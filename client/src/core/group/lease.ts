@@ -34,7 +34,10 @@ export interface Run {
 /** One call of a handler. */
 export interface Work {
   readonly leases: readonly Lease[]
-  readonly startedMs: number
+  /** From when its time-out counts. */
+  startedMs: number
+  /** For its store; no time counts meanwhile. */
+  isWaiting?: boolean
   /** When one of its records was aborted last. */
   abortedMs: number | undefined
   isOver: boolean

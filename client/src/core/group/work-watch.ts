@@ -39,6 +39,13 @@ export class WorkWatch {
     this.#alarm.at(work.startedMs + this.#settings.timeoutMs)
   }
 
+  restart(work: Work, nowMs: number): void {
+    if (!this.running.delete(work)) return
+    work.isWaiting = false
+    work.startedMs = nowMs
+    this.add(work)
+  }
+
   delete(work: Work, nowMs: number): void {
     this.running.delete(work)
     this.#changedMs = nowMs
@@ -55,7 +62,7 @@ export class WorkWatch {
     const { running } = this
     for (const work of running) this.#abandonIfLate(work, nowMs)
     const [oldest] = running
-    if (oldest === undefined) return
+    if (oldest === undefined || oldest.isWaiting) return
     if (timeoutMs >= longTimeoutMs && nowMs - oldest.startedMs >= timeoutMs / 2) {
       this.#warnOnce(
         'half',
@@ -111,6 +118,7 @@ export class WorkWatch {
     const { timeoutMs } = this.#settings
     const nowMs = this.#environment.host.monotonicMs()
     for (const work of this.running) {
+      if (work.isWaiting) continue
       if (nowMs < work.startedMs + timeoutMs) {
         this.#alarm.at(work.startedMs + timeoutMs)
         return

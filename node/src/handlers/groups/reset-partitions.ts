@@ -1,9 +1,11 @@
 // Brings a reset, or its dry run, to the leader of each partition: all nodes are asked, and each does it
 // where it leads. Partitions that nobody led are asked for again; a reset that may have been done is
 // not, since members would get its records a third time. Previous stop: reset.ts.
+
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import type { ApiRequest } from '../../api.ts'
+import { heldLevel } from '../../level.ts'
 import { limits } from '../../limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
 import type {
@@ -27,6 +29,8 @@ interface ResetWanted {
   readonly groupId: number
   readonly targets: readonly PartitionTarget[]
   readonly dryRun: boolean
+  /** The node that asks has the level at which resets are counted. */
+  readonly counted?: boolean
 }
 
 type Result =
@@ -45,6 +49,7 @@ export const resetQuestion: Question<ResetWanted, Result[]> = {
       z.object({ partition: whole, to: z.union([startSchema, z.object({ offset: whole })]) }),
     ),
     dryRun: z.boolean(),
+    counted: z.exactOptional(z.boolean()),
   }),
   answer: z.array(
     z.union([
@@ -59,10 +64,13 @@ export const resetQuestion: Question<ResetWanted, Result[]> = {
       z.object({ partition: whole, code: z.string().refine(isErrorCode), detail: z.string() }),
     ]),
   ),
-  here: ({ groups }, { groupId, targets, dryRun }, done) => {
+  here: ({ groups, level }, { groupId, targets, dryRun, counted }, done) => {
+    const kind = level.has(heldLevel) ? 'reset' : 'start'
+    // Members with a store may rely on the count already. This node is asked again, and soon has the level.
+    if (counted && kind === 'start') return done({ value: [] })
     const wanted = new Map(targets.map(({ partition, to }) => [partition, to]))
     const reset = (led: LedGroup, ended: (result: Result) => void): void =>
-      led.reset(wanted.get(led.partition)!, dryRun, (outcome) => {
+      led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, (outcome) => {
         if ('value' in outcome) ended(outcome.value)
         else {
           const { code, detail = '' } = outcome.error
@@ -118,7 +126,8 @@ export function resetPartitions(
     ownNode.after(retryMs, answering(ownNode, request, attempt))
   }
   const attempt = (): void => {
-    const wanted = { groupId: record.id, targets: open(), dryRun }
+    const counted = ownNode.level.has(heldLevel)
+    const wanted = { groupId: record.id, targets: open(), dryRun, counted }
     askAll(ownNode, resetQuestion, wanted, answering(ownNode, request, answered))
   }
   if (targets.length === 0) done([])

@@ -35,7 +35,7 @@ export interface Found {
   readonly until?: Rank | undefined
 }
 
-export interface ReadLetter extends Omit<LetterCopy, 'groupId' | 'homeId' | 'cause'> {
+export interface ReadLetter extends Omit<LetterCopy, 'groupId' | 'homeId' | 'resets' | 'cause'> {
   readonly group: string
   readonly copyOffset?: number
 }

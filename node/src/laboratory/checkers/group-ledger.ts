@@ -96,7 +96,7 @@ export class GroupLedger {
   #changed(partition: number, { term, stored, accounts }: Partition, change: CursorChange): void {
     const all = accounts.get(change.groupId) ?? []
     const account = all.at(-1)!
-    if (change.kind === 'start') {
+    if (change.kind === 'start' || change.kind === 'reset') {
       const rules = () => this.rules.get(change.groupId)!
       const begun = new GroupAccount({ partition, term, offset: change.offset }, stored, rules)
       accounts.set(change.groupId, [...all, begun])

@@ -70,7 +70,7 @@ export class EntryJudge {
   cursor(payload: Chunks): void {
     const log = this.#log
     for (const change of decodeCursorEntry(payload)) {
-      if (change.kind === 'start') log.consumedFrom = change.offset
+      if (change.kind === 'start' || change.kind === 'reset') log.consumedFrom = change.offset
       const ranges = change.kind === 'progress' ? change.settled : []
       for (let at = 0; at < ranges.length; at += 2) {
         for (const record of log.records.slice(ranges[at], ranges[at + 1])) {

@@ -6,9 +6,10 @@
 //          | 3:uint8 text:string                  ; an error, numbered from 0 in its cursor
 //          | 4:uint8 failure | 5:uint8 cut        ; cursor-fields.ts
 //          | 6:uint8 moved:uint64                 ; unless it is 0
+//          | 7:uint8 resets:uint64 end:uint64     ; unless there were none
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
-import type { Cursor, Cut } from './cursor.ts'
+import { type Cursor, type Cut, noResets, type Resets } from './cursor.ts'
 import {
   cutBytes,
   failureBytes,
@@ -26,13 +27,22 @@ export interface CursorRow {
   write(writer: FieldWriter): void
 }
 
-const Kind = { cursor: 0, full: 1, page: 2, error: 3, failure: 4, cut: 5, moved: 6 } as const
+const Kind = {
+  cursor: 0,
+  full: 1,
+  page: 2,
+  error: 3,
+  failure: 4,
+  cut: 5,
+  moved: 6,
+  resets: 7,
+} as const
 const [cursorBytes, fullBytes, pageBytes, errorBytes] = [32, 16, 8 + 4 * pageWords, 2]
-const movedBytes = 8
+const [movedBytes, resetsBytes] = [8, 16]
 export const cursorRowBytesMax = 1024
 
-export function rowCountOf({ passed, failures, cuts, moved }: Cursor): number {
-  const own = moved > 0 ? 2 : 1
+export function rowCountOf({ passed, failures, cuts, moved, resets }: Cursor): number {
+  const own = 1 + (moved > 0 ? 1 : 0) + (resets.count > 0 ? 1 : 0)
   return own + passed.spans.length + failures.errors.length + failures.all.length + cuts.length
 }
 
@@ -41,7 +51,8 @@ export function byteLengthOf(cursor: Cursor): number {
   const ofSpans = passed.pages * pageBytes + (passed.spans.length - passed.pages) * fullBytes
   const ofTexts = failures.errors.length * errorBytes + failures.textBytes
   const ofOthers = failures.all.length * failureBytes + cuts.length * cutBytes
-  const own = cursorBytes + (cursor.moved > 0 ? movedBytes : 0)
+  const own =
+    cursorBytes + (cursor.moved > 0 ? movedBytes : 0) + (cursor.resets.count > 0 ? resetsBytes : 0)
   return rowCountOf(cursor) + own + ofSpans + ofTexts + ofOthers
 }
 
@@ -64,6 +75,12 @@ export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
   }
   for (const cut of cursor.cuts) yield row(Kind.cut, cutBytes, (writer) => writeCut(writer, cut))
   if (cursor.moved > 0) yield row(Kind.moved, movedBytes, (writer) => writer.uint64(cursor.moved))
+  if (cursor.resets.count > 0) {
+    yield row(Kind.resets, resetsBytes, (writer) => {
+      writer.uint64(cursor.resets.count)
+      writer.uint64(cursor.resets.endOffset)
+    })
+  }
   yield row(Kind.cursor, cursorBytes, (writer) => {
     for (const field of [cursor.groupId, passed.floor, cursor.seenMs, cursor.lost])
       writer.uint64(field)
@@ -86,6 +103,7 @@ export class CursorReader {
   readonly #failures: Failure[] = []
   readonly #cuts: Cut[] = []
   #moved = 0
+  #resets: Resets = noResets
 
   /** Takes one row; gives the cursor that it ends. */
   read(reader: FieldReader): Cursor | undefined {
@@ -97,13 +115,16 @@ export class CursorReader {
     else if (kind === Kind.failure) this.#failures.push(readFailure(reader, this.#errors))
     else if (kind === Kind.cut) this.#cuts.push(readCut(reader))
     else if (kind === Kind.moved) this.#moved = reader.uint64()
+    else if (kind === Kind.resets)
+      this.#resets = { count: reader.uint64(), endOffset: reader.uint64() }
     else throw unreadable(`row of kind ${kind}`)
     return undefined
   }
 
   #cursor(reader: FieldReader): Cursor {
     const [all, errors] = [this.#failures.splice(0), this.#errors.splice(0)]
-    const moved = this.#moved
+    const [moved, resets] = [this.#moved, this.#resets]
+    this.#resets = noResets
     this.#moved = 0
     return {
       groupId: reader.uint64(),
@@ -113,6 +134,7 @@ export class CursorReader {
       seenMs: reader.uint64(),
       lost: reader.uint64(),
       moved,
+      resets,
     }
   }
 }

@@ -15,7 +15,17 @@ export interface Cursor {
   readonly lost: number
   /** Dead letters that have gone to `$dlq.<group>`; no reset changes it. */
   readonly moved: number
+  readonly resets: Resets
 }
+
+/** Those that went back over settled records. Consumers with a store do their work again for a new count. */
+export interface Resets {
+  readonly count: number
+  /** Of the log at the last one: no record from here on was repeated. */
+  readonly endOffset: number
+}
+
+export const noResets: Resets = { count: 0, endOffset: 0 }
 
 /**
  * A key with too many open records to give each a place in the window or a gap in `passed`: all its
@@ -45,7 +55,18 @@ export interface Progress {
 
 export function cursorAt(groupId: number, offset: number, seenMs: number): Cursor {
   const passed = new OffsetSet(offset)
-  return { groupId, passed, failures: Failures.none, cuts: [], seenMs, lost: 0, moved: 0 }
+  const failures = Failures.none
+  return { groupId, passed, failures, cuts: [], seenMs, lost: 0, moved: 0, resets: noResets }
+}
+
+/** A reset that only leaves out does not count: what is in hand comes again, and must find its mark. */
+export function resetsAfter({ passed, resets }: Cursor, offset: number, endOffset: number): Resets {
+  const repeats = passed.size > offset - passed.missingBelow(offset)
+  return repeats ? { count: resets.count + 1, endOffset } : resets
+}
+
+export function resetsAt({ resets }: Cursor, offset: number): number {
+  return offset < resets.endOffset ? resets.count : 0
 }
 
 export function progressed(cursor: Cursor, progress: Progress, seenMs: number): Cursor {

@@ -26,7 +26,13 @@ import { planReset } from './group-reset.ts'
 import { HandOut } from './hand-out.ts'
 import type { Run } from './leases.ts'
 import type { LedPartition } from './led-partition.ts'
-import type { FailedRecord, LedGroup, PartitionReset, ResetTarget } from './local-groups.ts'
+import type {
+  FailedRecord,
+  LedGroup,
+  PartitionReset,
+  ResetTarget,
+  ResetWay,
+} from './local-groups.ts'
 import type { Member } from './member.ts'
 import { Pace } from './pace.ts'
 import type { PartitionBatches } from './partition-batches.ts'
@@ -225,8 +231,8 @@ export class GroupDelivery implements GroupContext, LedGroup {
     this.#roster.stir()
   }
 
-  #startAt(offset: number): void {
-    this.writer.add({ kind: 'start', groupId: this.group.id, offset })
+  #startAt(offset: number, kind: 'start' | 'reset' = 'start'): void {
+    this.writer.add({ kind, groupId: this.group.id, offset })
     this.beginAnew()
   }
 
@@ -270,13 +276,13 @@ export class GroupDelivery implements GroupContext, LedGroup {
     return owner === undefined ? state : { ...state, member: owner.told.name }
   }
 
-  reset(to: ResetTarget, dryRun: boolean, done: (outcome: Outcome<PartitionReset>) => void): void {
+  reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void {
     planReset(this.#led.leadership, this, to, (plan) => {
       if (this.#closed) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
       else if ('error' in plan) done(plan)
-      else if (dryRun) done(this.#withMoved(plan.value))
+      else if (way === 'dry-run') done(this.#withMoved(plan.value))
       else {
-        this.#startAt(plan.value.to)
+        this.#startAt(plan.value.to, way)
         this.writer.afterCommit((isCommitted) => {
           if (isCommitted) done(this.#withMoved(plan.value))
           else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })

@@ -5,6 +5,7 @@
 
 import type { DeliveryFields, WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
+import { resetsAt } from '../cursors/cursor.ts'
 import { CutKeys } from './cut-keys.ts'
 import { expireFirst, isExpired } from './expired-records.ts'
 import type { KeyQueue } from './free-keys.ts'
@@ -58,6 +59,7 @@ export class HandOut {
       last: false,
       isolated: false,
       dedicated: false,
+      resets: undefined,
     }
   }
 
@@ -243,6 +245,7 @@ export class HandOut {
     fields.keyHash = hash === unordered ? undefined : hash
     fields.last = isLastAttempt(this.#context.group.retry, attempt)
     fields.isolated = isolated
+    fields.resets = run.member.told.marks ? resetsAt(this.#context.cursor, offset) : undefined
     this.#pace?.use()
     this.leases.lease(run)
     fields.dedicated = run.member.isDedicated

@@ -55,7 +55,7 @@ export interface LedGroup {
    * Ends all runs, forgets attempts and dead letters, and answers after the commit. Errors:
    * QUORATE_OFFSET_OUT_OF_RANGE, QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME, those of reading.
    */
-  reset(to: ResetTarget, dryRun: boolean, done: (outcome: Outcome<PartitionReset>) => void): void
+  reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void
   /** Those that are still here, by offset. */
   deadLetters(): readonly FailedRecord[]
   /** Neither record nor error: its batch cannot be decoded. */
@@ -63,6 +63,8 @@ export interface LedGroup {
 }
 
 export type ResetTarget = GroupStart | { readonly offset: number }
+/** The kind of change that is written, which depends on the level, or none. */
+export type ResetWay = 'start' | 'reset' | 'dry-run'
 
 export interface PartitionReset {
   readonly partition: number

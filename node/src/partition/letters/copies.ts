@@ -1,6 +1,7 @@
 // Reads the records that are dead in a cursor, and makes one batch of their copies. Whatever is stored
 // gets a copy: where the record cannot be read or does not fit, the value is its batch as it is stored.
 // Previous stop: mover.ts; next stop: move.ts.
+
 import {
   batchHeaderBytes,
   type Chunks,
@@ -17,6 +18,7 @@ import {
   recordByteLength,
 } from '@quorate/protocol'
 import type { Respond } from '../../metadata/metadata-message.ts'
+import { resetsAt } from '../cursors/cursor.ts'
 import type { Failure } from '../cursors/failures.ts'
 import type { GroupContext } from '../delivery/group-context.ts'
 import { sessionEnded } from '../delivery/leases.ts'
@@ -80,10 +82,12 @@ function copyOf(source: Source, way: Way, failure: Failure, batch: ReadBatch): R
   }
   const bare = { offset, timestampMs: timeMs, key: null, value: null, headers: [] }
   const original = originalOf(way.topic, source.partition, batch.records?.recordAt(offset) ?? bare)
-  const whole = encodeLetterCopy({ ...original, ...death, cause: causeOf(source, failure) })
+  // A replayed one that dies again keeps the count that it came with.
+  const kept = { resets: resetsAt(source.cursor, offset), ...original, ...death }
+  const whole = encodeLetterCopy({ ...kept, cause: causeOf(source, failure) })
   if (attempts > 0 && fits(whole)) return whole
   const record = { ...bare, offset: original.record.offset }
-  const empty = encodeLetterCopy({ ...original, ...death, record, cause: 'undecodable' })
+  const empty = encodeLetterCopy({ ...kept, record, cause: 'undecodable' })
   const stored = { ...empty, value: joinChunks(batch.bytes) }
   // Only a copy of copies has no room even so, and its id leads to the one before.
   return fits(stored) ? stored : empty

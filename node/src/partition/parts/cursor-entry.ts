@@ -6,6 +6,7 @@
 //   change   = progress | offset:number | | | offset:number lost:number
 //                                           ; kind 1, 2 start, 3 seen, 4 drop, 5 overtake
 //            | ranges | ranges | ranges |   ; from level 4 on: 6 moved, 7 replay, 8 discard, 9 forget
+//            | offset:number                ; and 10 reset
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
 //              count:number *cut count:number *session:string        ; cursors/cursor-fields.ts
 //   ranges   = count:number *(gap:number [length:number])   ; twice the gap, + 1 if a length follows
@@ -26,6 +27,8 @@ export type CursorChange = { readonly groupId: number } & (
   | ({ readonly kind: 'progress' } & Progress)
   /** The group begins here, for the first time or after a reset: all else about it is forgotten. */
   | { readonly kind: 'start'; readonly offset: number }
+  /** The same, and it counts among the resets of the cursor. */
+  | { readonly kind: 'reset'; readonly offset: number }
   /** It has a member. */
   | { readonly kind: 'seen' }
   | { readonly kind: 'drop' }
@@ -50,6 +53,7 @@ const kinds = [
   'replay',
   'discard',
   'forget',
+  'reset',
 ] as const
 
 /** An entry is any number of these, one behind the other. */
@@ -78,10 +82,9 @@ function readChange(reader: FieldReader): CursorChange {
   const groupId = readNumber(reader)
   if (kind === 'progress') return { kind, groupId, ...readProgress(reader) }
   if (kind === 'seen' || kind === 'drop' || kind === 'forget') return { kind, groupId }
-  if (kind !== 'start' && kind !== 'overtake') return { kind, groupId, ranges: readRanges(reader) }
-  const offset = readNumber(reader)
-  if (kind === 'start') return { kind, groupId, offset }
-  return { kind, groupId, offset, lost: readNumber(reader) }
+  if (kind === 'start' || kind === 'reset') return { kind, groupId, offset: readNumber(reader) }
+  if (kind !== 'overtake') return { kind, groupId, ranges: readRanges(reader) }
+  return { kind, groupId, offset: readNumber(reader), lost: readNumber(reader) }
 }
 
 function writeProgress(writer: FieldWriter, progress: Progress): void {

@@ -12,6 +12,7 @@ import {
   overtaken,
   progressed,
   replaysStart,
+  resetsAfter,
 } from '../cursors/cursor.ts'
 import {
   byteLengthOf,
@@ -82,7 +83,7 @@ export class Cursors implements Part<void> {
     if (change.kind !== 'cursor') return undefined
     const changes = decodeCursorEntry(chunksOf(change.payload))
     const objection = this.#objectionTo(changes, step)
-    if (objection === undefined) this.#obey(changes, step.appendTimeMs)
+    if (objection === undefined) this.#obey(changes, step.appendTimeMs, step.endOffset)
     return objection
   }
 
@@ -92,10 +93,11 @@ export class Cursors implements Part<void> {
       const { kind, groupId } = change
       if (kind === 'discard' || kind === 'forget') continue
       const isKnown = exists.get(groupId) ?? this.get(groupId) !== undefined
-      const mayBegin = kind === 'start' || kind === 'replay'
+      const starts = kind === 'start' || kind === 'reset'
+      const mayBegin = starts || kind === 'replay'
       if (!mayBegin && !isKnown) return `${kind} of group ${groupId}, which has no start`
       if (endOf(change) > step.endOffset) return `${kind} of group ${groupId} is beyond the log`
-      if (kind === 'start' && change.offset < step.startOffset) {
+      if (starts && change.offset < step.startOffset) {
         return `group ${groupId} starts below the log`
       }
       exists.set(groupId, kind !== 'drop')
@@ -103,30 +105,32 @@ export class Cursors implements Part<void> {
     return undefined
   }
 
-  apply({ entry, calendarJumpMs }: Step): void {
+  apply({ entry, calendarJumpMs, endOffset }: Step): void {
     if (calendarJumpMs !== 0) {
       for (const cursor of this.all()) {
         this.#rows.set(cursor.groupId, { ...cursor, seenMs: cursor.seenMs + calendarJumpMs })
       }
     }
     if (entry.type !== EntryType.cursor) return
-    this.#obey(this.#changesOf(entry), entry.appendTimeMs)
+    this.#obey(this.#changesOf(entry), entry.appendTimeMs, endOffset)
     this.#read = undefined
   }
 
-  #obey(changes: readonly CursorChange[], nowMs: number): void {
+  #obey(changes: readonly CursorChange[], nowMs: number, endOffset: number): void {
     for (const change of changes) {
       if (change.kind === 'discard' || change.kind === 'forget') continue
       if (change.kind === 'drop') this.#rows.delete(change.groupId)
-      else this.#rows.set(change.groupId, this.#after(change, nowMs))
+      else this.#rows.set(change.groupId, this.#after(change, nowMs, endOffset))
     }
   }
 
-  #after(change: CursorChange, nowMs: number): Cursor {
+  #after(change: CursorChange, nowMs: number, endOffset: number): Cursor {
     const { groupId } = change
     const cursor = this.get(groupId) ?? cursorAt(groupId, replaysStart, nowMs)
-    if (change.kind === 'start') {
-      return { ...cursorAt(groupId, change.offset, nowMs), moved: cursor.moved }
+    if (change.kind === 'start' || change.kind === 'reset') {
+      const resets =
+        change.kind === 'reset' ? resetsAfter(cursor, change.offset, endOffset) : cursor.resets
+      return { ...cursorAt(groupId, change.offset, nowMs), moved: cursor.moved, resets }
     }
     if (change.kind === 'replay') {
       return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }

@@ -1,0 +1,297 @@
+// Consumers with a store: which messages find a mark, and what their acks send. "case N" is a scenario from
+// a public bug report about another broker.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
+import { type ConsumeOptions, type Message, type Store, sqliteStore, topic } from '@quorate/client'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { type Job, jobs, never, range, sceneOf } from './support/scene.ts'
+
+const results = topic<number>('results')
+const byKey = { idempotencyKey: ({ key }: Job) => key }
+const oneAttempt = { retry: { attempts: 1 } }
+
+async function shopOf({ nodes = 1 as 1 | 3, partitions = 1, seed = 1, file = ':memory:' } = {}) {
+  const scene = await sceneOf(nodes, partitions, seed)
+  const { cluster, client } = scene
+  await client.admin.createTopic(results, { partitions: 1 })
+  const database = new DatabaseSync(file)
+  database.exec('pragma synchronous = off; create table if not exists done (number int)')
+  const store = sqliteStore(database)
+  const producer = client.producer()
+  const errors: string[] = []
+  const consume = (
+    options: Partial<ConsumeOptions<Job, DatabaseSync>> = {},
+    then: (message: Message<Job>) => unknown = () => {},
+    own = client,
+  ) => {
+    const onError = (error: unknown) => errors.push(Object(error).code ?? Object(error).message)
+    return own.consume(jobs, { group: 'g', store, onError, ...options }, (message, tx) => {
+      tx.prepare('insert into done values (?)').run(message.value.number)
+      message.send(results, message.value.number)
+      return then(message)
+    })
+  }
+  const rows = () => database.prepare('select * from done order by 1').all().flatMap(Object.values)
+  const sent = async () => {
+    const records = []
+    for await (const record of client.stream(results, { from: 'earliest', until: 'end' }))
+      records.push(record)
+    return records
+  }
+  return {
+    ...{
+      scene,
+      cluster,
+      client,
+      admin: client.admin,
+      database,
+      store,
+      errors,
+      consume,
+      rows,
+      sent,
+    },
+    send: (number: number, partition = 0, key = `k${number}`) =>
+      producer.send(jobs, { key, number }, { partition, timestamp: new Date(1) }),
+    /** The store, with something between COMMIT and ack. */
+    afterCommit: (then: () => unknown): Store<DatabaseSync> => ({
+      once: async (entry, work) => {
+        const done = await store.once(entry, work)
+        if (done.state === 'done' && done.first) await then()
+        return done
+      },
+    }),
+    expectDone: async (numbers: number[]) => {
+      await scene.settled()
+      const values = (await sent()).map(({ value }) => value).sort((one, other) => one - other)
+      expect({ rows: rows(), values }).toEqual({ rows: numbers, values: numbers })
+    },
+  }
+}
+
+function databaseFile(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-marks-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  return join(folder, 'shop.db')
+}
+
+const lose = () => Promise.reject(new Error('lost'))
+
+test('a crash between COMMIT and ack repeats no work, and loses nothing of what was sent', async () => {
+  const { scene, cluster, consume, send, rows, sent, afterCommit } = await shopOf()
+  const options = { key: 'ü\0', headers: { empty: '' }, timestamp: new Date(7), ttl: '1h' } as const
+  await send(1)
+  cluster.process('first', async ({ connect }) => {
+    await consume(
+      { store: afterCommit(never) },
+      (it) => it.send(results, 2, options),
+      await connect(),
+    )
+    await never()
+  })
+  await cluster.until(() => rows().length === 1)
+  await cluster.crash('first')
+  expect(await sent()).toEqual([])
+  await consume({}, lose)
+  await scene.settled()
+  const headers = { empty: '', 'q-expires-at': expect.any(String) }
+  expect(rows()).toEqual([1])
+  expect(await sent()).toMatchObject([
+    { value: 1, key: null },
+    { value: 2, key: options.key, timestamp: options.timestamp, headers },
+  ])
+})
+
+test('a new leader knows the resets of the old one, and its delivery finds the mark', async () => {
+  const { cluster, admin, consume, send, rows, afterCommit, expectDone } = await shopOf({
+    nodes: 3,
+  })
+  await send(1)
+  await consume({ store: afterCommit(() => rows().length === 2 && never()) })
+  await expectDone([1])
+  await admin.resetGroup('g', jobs, { to: 'earliest' })
+  await cluster.until(() => rows().length === 2)
+  await cluster.crash(await cluster.leader(jobs))
+  await expectDone([1, 1])
+})
+
+test.each([{}, byKey])(
+  'a replayed dead letter finds the mark of its reset, with %o',
+  async (key) => {
+    const { scene, admin, consume, send, afterCommit, expectDone } = await shopOf()
+    const once = vi.fn(afterCommit(lose).once)
+    await consume({ ...key, ...oneAttempt, store: { once } })
+    await send(1)
+    for (const numbers of [[1], [1, 1]]) {
+      await scene.settled()
+      once.mockImplementationOnce(lose)
+      for (const _death of range(2)) {
+        expect(await admin.replayDeadLetters('g')).toEqual({ count: 1 })
+        await scene.settled()
+      }
+      await expectDone(numbers)
+      await admin.resetGroup('g', jobs, { to: 'earliest' })
+    }
+  },
+)
+
+test('case 41: a reset repeats the work, only where it goes back', async () => {
+  const { cluster, admin, consume, send, rows, afterCommit, expectDone } = await shopOf({
+    partitions: 2,
+  })
+  await consume({ store: afterCommit(() => rows().length === 2 && never()) })
+  await send(1, 0)
+  await expectDone([1])
+  await send(2, 1)
+  await cluster.until(() => rows().length === 2)
+  await admin.resetGroup('g', jobs, { to: 'earliest' })
+  await expectDone([1, 1, 2])
+  await admin.resetGroup('g', jobs, { to: 'earliest' })
+  await expectDone([1, 1, 1, 2, 2])
+})
+
+test('a group or topic that is made again, and another cluster, meet no old mark', async () => {
+  const file = databaseFile()
+  const { admin, consume, send, expectDone } = await shopOf({ file })
+  const again = async (numbers: number[]) => {
+    await using _consumer = await consume()
+    await expectDone(numbers)
+  }
+  await send(1)
+  await again([1])
+  await admin.deleteGroup('g')
+  await again([1, 1])
+  await admin.deleteTopic(jobs)
+  await admin.createTopic(jobs, { partitions: 1 })
+  await send(1).catch(() => send(1))
+  await again([1, 1, 1])
+  const other = await shopOf({ file, seed: 2 })
+  await other.send(1)
+  await other.consume()
+  await other.scene.settled()
+  expect(other.rows()).toEqual([1, 1, 1, 1])
+})
+
+test('of records with one key only the first sends, also when the other is acked before it', async () => {
+  const shop = await shopOf({ partitions: 2 })
+  const { scene, cluster, admin, consume, send, expectDone } = shop
+  await consume({ ...byKey, retry: { backoff: '1s' }, store: shop.afterCommit(lose) })
+  await Promise.all([send(1, 0), send(1, 1)])
+  await cluster.advance(300)
+  expect([(await scene.group()).lag, shop.rows(), await shop.sent()]).toEqual([1, [1], []])
+  await expectDone([1])
+  await admin.resetGroup('g', jobs, { to: 'earliest' })
+  await Promise.all([send(1, 0), send(1, 1)])
+  await expectDone([1, 1])
+})
+
+test('work that a reset repeats is done once, also when the mark of its key expires meanwhile', async () => {
+  const { admin, database, consume, send, rows, afterCommit, expectDone } = await shopOf()
+  const expire = () => database.exec(`delete from quorate_once where key like '%/key/%'`)
+  await consume({
+    ...byKey,
+    store: afterCommit(() => rows().length === 2 && lose().finally(expire)),
+  })
+  await send(1)
+  await expectDone([1])
+  await admin.resetGroup('g', jobs, { to: 'earliest' })
+  await expectDone([1, 1])
+})
+
+test('another value under a key is a dead letter at once, and an empty key a failure', async () => {
+  const { admin, consume, send, expectDone } = await shopOf()
+  await consume({ ...byKey, retry: { attempts: 2, backoff: 100 } })
+  await Promise.all([send(1), send(2, 0, 'k1'), send(3, 0, '')])
+  await expectDone([1])
+  expect(await admin.listDeadLetters('g')).toMatchObject([
+    { attempts: 2, error: expect.stringContaining('idempotencyKey gave') },
+    { attempts: 1, error: expect.stringMatching(/MISMATCH.*jobs\/0\/0 had the key .k1/) },
+  ])
+})
+
+test('a run that the store rolls back and repeats leaves nothing to the next one', async () => {
+  const { consume, send, errors, expectDone } = await shopOf()
+  const runs: Message<Job>[] = []
+  await consume({}, (message) => {
+    Object.assign(message.value, { number: 9 })
+    if (runs.push(message) < 3) throw Object.assign(new Error('conflict'), { code: '40001' })
+    expect(() => runs[0]!.send(results, 8)).toThrow('`await` missing')
+  })
+  await send(1)
+  await expectDone([1])
+  expect([runs.map(({ attempt }) => attempt), errors]).toEqual([[1, 1, 1], []])
+})
+
+test('a send that is refused rolls the work back, as does a transaction inside it', async () => {
+  const { store, consume, send, errors, expectDone } = await shopOf()
+  const validate = async () => ({ issues: [{ message: 'no' }] })
+  const strict = topic('results', { schema: { '~standard': { version: 1, vendor: '', validate } } })
+  const faults: ((message: Message<Job>) => unknown)[] = [
+    (it) => expect(() => it.send(results, 1, { delay: 1 } as never)).toThrow(),
+    (it) => it.send(strict, 1 as never),
+    (it) => it.send(topic('missing'), 1),
+    (it) => it.send(results, 1, { partition: 7 }),
+    () => store.once({ key: 'inner', signature: '', waitMs: 0 }, async () => ''),
+  ]
+  await consume({ retry: { backoff: 0 } }, (message) => faults.shift()?.(message))
+  await send(1)
+  await expectDone([1])
+  const wrong = 'QUORATE_INVALID_ARGUMENT'
+  expect(errors).toEqual([wrong, 'QUORATE_SCHEMA_INVALID', 'QUORATE_UNKNOWN_TOPIC', wrong, wrong])
+})
+
+test.each(['time-out', 'lost lease', 'close'])('a %s ends the transaction', async (end) => {
+  const { cluster, admin, database, consume, send, rows, expectDone } = await shopOf()
+  const slow = vi.fn().mockImplementationOnce(() => cluster.sleep('3s'))
+  const consumer = await consume({ timeout: '1s', retry: { backoff: 0 } }, slow)
+  await send(1)
+  await cluster.until(() => database.isTransaction)
+  if (end === 'lost lease') await admin.resetGroup('g', jobs, { to: 'earliest' })
+  if (end === 'close') await consumer.close({ signal: AbortSignal.abort() })
+  await cluster.advance(end === 'time-out' ? 1100 : 100)
+  expect([database.isTransaction, rows()]).toEqual([false, []])
+  if (end === 'close') await consume()
+  await expectDone([1])
+})
+
+test('case 3: a busy file costs no attempt and no time, is warned of, and holds up no close', async () => {
+  const file = databaseFile()
+  const { scene, cluster, database, consume, errors, expectDone } = await shopOf({ file })
+  database.exec('pragma journal_mode = wal')
+  const third = new DatabaseSync(file)
+  third.exec('begin immediate')
+  const member = () => {
+    const store = sqliteStore(new DatabaseSync(file))
+    return consume({ timeout: 100, retry: { attempts: 2 }, store }, () => cluster.sleep(40))
+  }
+  const [leaver] = await Promise.all(range(3).map(member))
+  await scene.send(40)
+  await cluster.advance('3s')
+  expect(await scene.timeOf(() => leaver!.close())).toBeLessThan(100)
+  await cluster.advance('9s')
+  third.exec('commit')
+  await expectDone(range(40))
+  expect(errors).toEqual([])
+  expect(scene.warnings).toEqual(range(2).map(() => expect.stringContaining('waits for the store')))
+})
+
+test('a twin in progress is waited for, and its failure leaves the work to the other', async () => {
+  const { cluster, consume, send, errors, expectDone } = await shopOf({ partitions: 2 })
+  const work = vi.fn().mockImplementationOnce(() => cluster.sleep('3s').then(lose))
+  await consume(byKey, work)
+  await Promise.all([send(1, 0), send(1, 1)])
+  await expectDone([1])
+  expect([errors, work.mock.calls.map(([{ attempt }]) => attempt)]).toEqual([['lost'], [1, 1]])
+})
+
+test('a store that keeps nothing, or answers nonsense, gets no message acked', async () => {
+  const { store, consume, send, errors, expectDone } = await shopOf()
+  const once = vi.fn(store.once).mockResolvedValueOnce(undefined as never)
+  once.mockResolvedValueOnce({ state: 'done', first: false, signature: '', result: '' })
+  await consume({ store: { once }, retry: { backoff: 0 } })
+  await send(1)
+  await expectDone([1])
+  expect(errors).toEqual(range(2).map(() => 'QUORATE_INVALID_ARGUMENT'))
+})
