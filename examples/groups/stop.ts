@@ -1,10 +1,2 @@
-// On SIGTERM it takes no more mails, finishes those it has, and ends. What is not done after 20 s
-// goes to another worker.
-import { connect, topic } from '@quorate/client'
-import { sendMail } from './services.ts'
-
-const mails = topic<{ to: string; text: string }>('mails')
-const client = await connect(process.env['QUORATE_SERVER'] ?? 'nats://127.0.0.1:4222')
-process.once('SIGTERM', () => client.close({ signal: AbortSignal.timeout(20_000) }))
-
-await client.consume(mails, { group: 'mailer' }, ({ value }) => sendMail(value.to, value.text))
+// Published commands name this path.
+import '../recipes/stop.ts'

@@ -63,6 +63,7 @@ function relativeProblem(
   if (target === undefined) return undefined
   if (!repository.files.has(target)) return `'${specifier}' is no file`
   if (looksInside.test(path) && target.startsWith('node/src/')) return undefined
+  if (isIn(path, 'examples') && isIn(target, 'examples')) return undefined
   if (workspaceOf(path) !== workspaceOf(target) && !target.startsWith('scripts/')) {
     return `'${specifier}' leaves the package; import it by its name`
   }

@@ -20,6 +20,10 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 
 export const elsewhere: readonly Row[] = [
   {
+    lines: /-w examples\/(?!chaos-handlers|log-processing)|recipes\/(?:payment|charge-once)/,
+    runBy: 'cluster-tests/test/process/examples.test.ts',
+  },
+  {
     lines: /^npx |\| npx /,
     pages: ['README.md', 'docs/start.md'],
     runBy: 'node/test/process/readme.test.ts',
@@ -31,7 +35,7 @@ export const elsewhere: readonly Row[] = [
       'docs/no-loss.md',
       'docs/order.md',
       'docs/test-your-handlers.md',
-      'examples/groups/README.md',
+      'examples/recipes/README.md',
     ],
     runBy: 'node/test/process/group-pages.test.ts',
   },

@@ -1,4 +1,4 @@
-// The pages about groups and the programs of examples/groups, pasted beside one node of `quorate dev`.
+// The pages about groups and the programs of examples/recipes, pasted beside one node of `quorate dev`.
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
@@ -30,7 +30,7 @@ function reader(...names: string[]) {
   const start = (begin: string): Started =>
     bench.startCommand([process.execPath, ...lines.take(begin).split(' ').slice(1)], {
       folder: terminal.folder,
-      environment: { QUORATE_SERVER: terminal.server },
+      environment: { QUORATE_SERVER: terminal.server, PORT: '0' },
     })
   return { lines, run, start }
 }
@@ -63,8 +63,8 @@ test('a group retries, keeps a dead letter, is reset and stops as its page says'
 })
 
 test('the examples do what their first lines say', async () => {
-  const { lines, run, start } = reader('examples/groups/README.md')
-  const example = (name: string) => start(`node examples/groups/${name}.ts`)
+  const { lines, run, start } = reader('examples/recipes/README.md')
+  const example = (name: string) => start(`node examples/recipes/${name}.ts`)
   const shows = async (program: Started, ...texts: string[]) => {
     for (const text of texts) await program.printed(text)
     program.signal('SIGTERM')
@@ -84,6 +84,18 @@ test('the examples do what their first lines say', async () => {
 
   await run(`echo '{"id":"o1"`)
   await shows(example('invoices'), "invoice { order: 'o1', total: 119 }")
+
+  await run(`echo '{"product"`)
+  await shows(example('stock'), 'the stock service answers 503', 'reserved {"product":"tea"')
+
+  const sale = example('flash-sale')
+  await sale.printed(/listening at .*\n/)
+  const press = async (body: string) =>
+    (await fetch(/http:\S+/.exec(sale.stdout)![0], { method: 'POST', body })).status
+  const ada = '{"customer":"ada"}'
+  expect(await Promise.all([ada, ada, '{}'].map(press))).toEqual([202, 202, 400])
+  await shows(sale, `booked ${ada}`)
+  expect((await terminal.run('quorate consume purchases')).match(/ada/g)).toHaveLength(1)
 
   const ledger = example('global-order')
   await ledger.printed('waiting for trades')
@@ -111,8 +123,8 @@ test('the examples do what their first lines say', async () => {
 // Guarantees 2, 38 and 40.
 test('the tests that the pages give as proof pass', async () => {
   const { lines, run } = reader('docs/no-loss.md', 'docs/order.md', 'docs/test-your-handlers.md')
-  for (const name of ['no-loss', 'order', 'mailer']) {
-    expect(await run(`node --test examples/groups/${name}`)).toMatch(/ pass 1$/m)
+  for (const name of ['groups/no-loss', 'groups/order', 'recipes/mailer']) {
+    expect(await run(`node --test examples/${name}`)).toMatch(/ pass 1$/m)
   }
   expect([...lines.left]).toEqual([])
 })

@@ -1,0 +1,66 @@
+// Stand-ins for the services that the examples call: they print what they were asked to do.
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json, text } from 'node:stream/consumers'
+import { setTimeout } from 'node:timers/promises'
+import { ZodError, type ZodType } from 'zod'
+
+export const port = Number(process.env['PORT'] ?? 8000)
+
+export async function sendMail(to: string, text: string): Promise<void> {
+  console.log(`mail to ${to}: ${text}`)
+  await setTimeout(1000)
+  console.log(`mail to ${to} is sent`)
+}
+
+export async function sendSms(phone: string, text: string): Promise<void> {
+  console.log(`SMS to ${phone}: ${text}`)
+}
+
+export async function indexLines(lines: readonly string[]): Promise<void> {
+  console.log(`lines indexed: ${lines.length}`)
+}
+
+export async function postBooking(booking: object): Promise<void> {
+  console.log(`booked ${JSON.stringify(booking)}`)
+}
+
+export async function chargeCard(account: string, cents: number, order: string): Promise<string> {
+  console.log(`charged ${account} ${cents} cents`)
+  return `card-${order}`
+}
+
+/** It is down for its first request. Gives its address. */
+export async function startStockService(): Promise<string> {
+  let requests = 0
+  const server = createServer(async (request, response) => {
+    if (requests++ === 0) response.statusCode = 503
+    else console.log(`reserved ${await text(request)}`)
+    response.end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return addressOf(server)
+}
+
+export async function readJson<Body>(request: IncomingMessage, schema: ZodType<Body>): Promise<Body> {
+  return schema.parse(await json(request))
+}
+
+/** Trying again helps, unless the request itself is wrong. */
+export function refuse(response: ServerResponse, error: unknown, advice: string): void {
+  if (error instanceof SyntaxError || error instanceof ZodError) {
+    response.writeHead(400).end(error.message)
+  } else {
+    console.error(error)
+    response.writeHead(503).end(advice)
+  }
+}
+
+export function announce(this: Server): void {
+  console.log(`listening at ${addressOf(this)}`)
+}
+
+function addressOf(server: Server): string {
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
