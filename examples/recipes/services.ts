@@ -64,3 +64,17 @@ export function announce(this: Server): void {
 function addressOf(server: Server): string {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
+
+const refunds = new Map<string, 'done' | 'cancelled'>()
+
+/** The first call with an id decides. */
+export const bank = {
+  async refund(id: string): Promise<void> {
+    if (!refunds.has(id)) refunds.set(id, 'done')
+    throw new Error('the connection to the bank broke')
+  },
+  async cancelUnlessDone(id: string): Promise<'done' | 'cancelled'> {
+    if (!refunds.has(id)) refunds.set(id, 'cancelled')
+    return refunds.get(id)!
+  },
+}

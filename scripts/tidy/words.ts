@@ -14,6 +14,8 @@ const comparedTables: Readonly<Record<string, readonly string[]>> = {
   'docs/reference/protocol.md': ['Subject', 'Header', 'Limit'],
   // client/test/bad-input.test.ts
   'docs/reference/client.md': ['Option', 'Call'],
+  // node/test/docs/consume-options.test.ts
+  'docs/reference/stores.md': ['Option'],
   // node/test/docs/storage-format.test.ts
   'docs/reference/storage-format.md': ['at'],
   // node/test/docs/reference.test.ts, both

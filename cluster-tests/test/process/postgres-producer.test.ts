@@ -165,6 +165,7 @@ describe.runIf(hasPostgres('producers with postgresStore'))('a producer with pos
     expect(decide).not.toHaveBeenCalled()
   })
 
+  // Guarantee 52.
   test('case 22: while services and nodes are killed, the records are exactly the rows', async () => {
     await using run = new OrdersRun(cluster, server, 600)
     const { kills, ...result } = await run.run(1)

@@ -15,6 +15,7 @@ test('an audit finds what is torn, doubled, lost, stored against a refusal or po
   expect(found('applied', whole, whole.toReversed())).toHaveLength(1)
 })
 
+// Guarantees 48 and 50.
 test('sums are exact while producers, consumers and nodes are killed', async () => {
   const { booked, problems } = await runTransfers(await plannedCluster(), 200, 1)
   expect(problems).toEqual([])

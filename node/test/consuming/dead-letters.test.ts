@@ -65,6 +65,7 @@ test('a copy tells cause, attempts, stack and origin; a replay shows the record 
   expect(await scene.group()).toMatchObject({ lag: 0, deadLetters: 0 })
 })
 
+// Guarantee 45.
 test('case 43: replays at once, and one that is interrupted, hand out each dead letter once', async () => {
   const scene = await sceneOf(3, 2)
   await bury(scene, 500, (number) => number % 20)

@@ -1,4 +1,4 @@
-// The table of options of `client.consume` against the interfaces that declare them.
+// The tables of options of `client.consume` and `runOnce` against the interfaces that declare them.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
@@ -12,4 +12,10 @@ test('the reference has every option of client.consume, and no other', () => {
     .match(/^export interface (?:Group|Consume\w*)Options\b[\s\S]*?^\}/gm)!
     .flatMap((body) => body.match(/(?<=^ {2}readonly )\w+/gm)!)
   expect(new Set(table.match(/(?<=^\| `)\w+/gm))).toEqual(new Set(declared))
+})
+
+test('the reference has every option of runOnce, and no other', () => {
+  const [body] = /^export interface OnceOptions\b[\s\S]*?^\}/m.exec(read('client/src/stores/once/once-entry.ts'))!
+  const described = read('docs/reference/stores.md').match(/(?<=^\| `)\w+/gm)
+  expect(new Set(described)).toEqual(new Set(body.match(/(?<=^ {2}readonly )\w+/gm)))
 })

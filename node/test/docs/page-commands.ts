@@ -32,7 +32,9 @@ export const elsewhere: readonly Row[] = [
     lines: /^npx |\| npx /,
     pages: [
       'docs/consume.md',
-      'docs/no-loss.md',
+      'docs/delay.md',
+'docs/transactions.md',
+'docs/no-loss.md',
       'docs/order.md',
       'docs/test-your-handlers.md',
       'examples/recipes/README.md',
@@ -59,7 +61,7 @@ export const elsewhere: readonly Row[] = [
     notRun: 'it fills the machine, and would starve the tests beside it',
   },
   {
-    lines: /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model)/,
+    lines: /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|orders|transfers|dead-letters)/,
     notRun: 'a long run that adds to the reports of this checkout',
   },
 ]

@@ -1,6 +1,6 @@
 // Pages that name a symbol beside a source file: the symbol is there. Links themselves are checked
 // by scripts/tidy.ts.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { repository } from './reference.ts'
@@ -31,4 +31,13 @@ test.each(pages)('$page names only symbols that are in the file it links', ({ pa
       expect(source, `${symbol} in ${target}`).toMatch(new RegExp(`\\b${word}\\b`))
     }
   }
+})
+
+const unindented = (path: string) => readFileSync(path, 'utf8').replaceAll(/^ +/gm, '')
+
+test.each(['delay', 'once', 'transactions'])('the code of %s.md is that of examples', (name) => {
+  const examples = globSync(join(repository, 'examples/*/*.ts')).map(unindented).join('')
+  const page = unindented(join(repository, 'docs', `${name}.md`))
+  const blocks = page.match(/(?<=^```ts\n)[\s\S]*?(?=^```$)/gm)!
+  expect(blocks.filter((code) => !examples.includes(code))).toEqual([])
 })

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { notes, range, refusalOf, sceneOf } from './support/scene.ts'
 
+// Guarantee 46.
 test('two who cancel at the last moment while the leader dies hear the same, and the truth', async () => {
   const { cluster, producer, readable, killLeader, now } = await sceneOf(3)
   const other = (await cluster.connect()).producer()

@@ -78,6 +78,7 @@ test('a pause and a time-out of 30 days do not end at once', async () => {
   expect(errors).toEqual([later])
 })
 
+// Guarantee 46.
 test('what falls due while all nodes are down comes once, by due time, and none early', async () => {
   const { cluster, producer, readable, arrivals, now, killLeader } = await sceneOf(3)
   const times = await arrivals()

@@ -53,6 +53,7 @@ test('the key of a delayed record lasts while it waits, and for the window after
   expect((await sendAfter(31)).duplicate).toBe(false)
 })
 
+// Guarantee 47.
 test('only what is in the log is a duplicate, whenever leaders die, and after a restart of all', async () => {
   const { cluster, producer, readable, killLeader } = await sceneOf(3)
   const send = (each: number) => producer.send(notes, `${each}`, { idempotencyKey: `${each}` })

@@ -25,7 +25,7 @@ function reader(...names: string[]) {
     const isOwn = row !== undefined && 'runBy' in row && import.meta.filename.endsWith(row.runBy)
     return isOwn && names.includes(command.page)
   })
-  const lines = new Lines(own.map(({ line }) => line.replace('npx ', '')))
+  const lines = new Lines(own.map(({ line }) => line.replaceAll('npx ', '')))
   const run = (begin: string) => terminal.run(lines.take(begin))
   const start = (begin: string): Started =>
     bench.startCommand([process.execPath, ...lines.take(begin).split(' ').slice(1)], {
@@ -47,6 +47,7 @@ test('a group retries, keeps a dead letter, is reset and stops as its page says'
   await mailer.printed('welcome, ada@example.org')
   expect(mailer.stderr).toContain('the mail server is away')
   expect(await run('quorate dlq ls')).toContain('no address: nobody')
+  expect(await run('quorate dlq replay')).toMatch(/\b1\b/)
   expect(await run('quorate group describe')).toMatch(/LEASED +WAITING +BLOCKED/)
   await run('quorate group reset mail addresses --to earliest --dry-run')
   await run('quorate group reset mail addresses --to earliest --yes')
@@ -97,6 +98,9 @@ test('the examples do what their first lines say', async () => {
   await shows(sale, `booked ${ada}`)
   expect((await terminal.run('quorate consume purchases')).match(/ada/g)).toHaveLength(1)
 
+  await shows(example('transfer'), '"ada","cents":-500', '"bob","cents":500')
+  await shows(example('refund'), 'QUORATE_UNDECIDED', "refunded { order: 'o1' }")
+
   const ledger = example('global-order')
   await ledger.printed('waiting for trades')
   await run(`echo '{"account"`)
@@ -117,6 +121,13 @@ test('the examples do what their first lines say', async () => {
   )
   await shows(poison)
   await shows(example('poison'), ' 3 Error: no such country: Atlantis')
+  expect([...lines.left]).toEqual([])
+})
+
+test('a delayed record is cancelled by the id that was printed, and nothing is unanswered', async () => {
+  const { lines, run } = reader('docs/delay.md', 'docs/transactions.md')
+  expect(await run('quorate cancel')).toContain('cancelled')
+  expect(await run('quorate txn ls')).not.toContain('refunds')
   expect([...lines.left]).toEqual([])
 })
 

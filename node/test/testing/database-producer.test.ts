@@ -121,6 +121,7 @@ test('case 35: a delay, an unknown topic and a transaction inside fail the row t
   expect([rows(), await delivered()]).toEqual([['silent'], []])
 })
 
+// Guarantee 52.
 test('case 22: wherever a process is killed, records are the rows, in order; and runs repeat', async () => {
   const run = async () => {
     const { cluster, client, store, rows, delivered, service } = await shop()

@@ -97,6 +97,7 @@ test('case 18: while the sender lives nobody is asked about its work, also by a 
   expect(await delivered()).toHaveLength(60)
 })
 
+// Guarantee 51.
 test('case 19: a sender that stood still for 40 s hears that another member has rolled back', async () => {
   const { cluster, member, delivered } = await withOrders()
   const check = says('rollback')
@@ -131,6 +132,7 @@ test('a node that stood still, or has just started, takes no sender for dead', a
   await cluster.until(() => check.mock.calls.length === 1, { within: '5s' })
 })
 
+// Guarantee 51.
 test('case 20: checkers that know nothing, throw, hang or talk nonsense leave it to a person', async () => {
   const { cluster, admin, member, delivered } = await withOrders()
   const checkers: Record<string, () => unknown> = {

@@ -163,6 +163,7 @@ test('T23: what waited in the sockets of a frozen leader changes nothing when it
   expect(sender.readBoth()).toEqual(inBoth('a'))
 })
 
+// Guarantee 48.
 test('T14 and T17: among 1,000 of one record each, a reader from any offset gets just the committed', () => {
   const sender = senderOf()
   const all = range(1_000).map((number) => sender.begin(String(number)))
@@ -246,6 +247,7 @@ test('T19: the commit of a member that has lost its message is refused, again an
   expect(sender.read(0, 0, 'out').sort()).toEqual(['jobs/0/0 by b', 'jobs/1/0 by b'])
 })
 
+// Guarantee 49.
 test('1,000 undecided transactions leave the time from a plain send to its reader within 1.2 times', () => {
   const sender = senderOf(3)
   const median = (times: number[]) => times.sort((one, other) => one - other)[times.length >> 1]!

@@ -181,6 +181,7 @@ test('a test cluster takes no value for a duplicate that transactions have sent 
   cluster.check()
 })
 
+// Guarantee 50.
 test('under chaos each message has one output, in the order of its key', async () => {
   await runChaos(
     'invoices',
