@@ -59,6 +59,9 @@ for (let second = 1, served = 0; served < customers; second += 1) {
 }
 
 const buyers = database.prepare('select customer from answers where sold order by rowid').all()
-assert.deepEqual(buyers.map(({ customer }) => customer), crowd.slice(0, tickets))
+assert.deepEqual(
+  buyers.map(({ customer }) => customer),
+  crowd.slice(0, tickets),
+)
 scene(`The first ${buyers.length} have one ticket each, ${count('not sold')} are told "sold out".`)
 await client.close()

@@ -15,7 +15,10 @@ let calls = 0
 /** The processes take turns, as behind a load balancer. */
 async function post(path: string, headers: Record<string, string> = {}): Promise<string> {
   const { said: address } = services[calls++ % services.length]!
-  const reply = await fetch(address + path, { method: 'POST', headers: { account: 'ada', ...headers } })
+  const reply = await fetch(address + path, {
+    method: 'POST',
+    headers: { account: 'ada', ...headers },
+  })
   return `${reply.status} ${await reply.text()}`
 }
 
@@ -31,7 +34,9 @@ async function burst(endpoint: string, order: string): Promise<string[]> {
   const paths = Array.from({ length: 50 }, () => `${endpoint}?${shuffledQuery(order)}`)
   for (const path of [...new Set(paths)].slice(0, 2)) say(`POST ${path}`)
   const answers = new Set<string>()
-  const burstMs = await timeMs(() => Promise.all(paths.map(async (path) => answers.add(await post(path)))))
+  const burstMs = await timeMs(() =>
+    Promise.all(paths.map(async (path) => answers.add(await post(path)))),
+  )
   say(`… ${paths.length} calls in ${burstMs} ms`)
   say(`charges: ${chargesOf(order)}, different answers: ${answers.size}`)
   return [...answers]
@@ -53,7 +58,12 @@ say(late)
 assert.equal(late, receipt)
 
 scene('An Idempotency-Key belongs to one caller and one input:')
-for (const [account, cents] of [['ada', 500], ['ada', 500], ['ada', 900], ['bob', 500]] as const) {
+for (const [account, cents] of [
+  ['ada', 500],
+  ['ada', 500],
+  ['ada', 900],
+  ['bob', 500],
+] as const) {
   const headers = { account, 'idempotency-key': 'k1' }
   const answer = await post(`/charge?${shuffledQuery('C', cents)}`, headers)
   say(`${account}, key k1, ${cents} cents: ${answer}`)

@@ -23,7 +23,9 @@ async function handle({ url = '/', headersDistinct: headers }: IncomingMessage):
 
   // Without a key of the caller, the input is the key.
   const key = headers['idempotency-key']?.[0]
-  return runOnce(store, { operation: 'charge', caller, key, input }, (tx) => charge(tx, caller, input))
+  return runOnce(store, { operation: 'charge', caller, key, input }, (tx) =>
+    charge(tx, caller, input),
+  )
 }
 
 const statuses: Record<string, number> = {

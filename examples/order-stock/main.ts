@@ -1,7 +1,17 @@
 // The shop takes orders while stock-service.ts is killed at work, stays away, and comes back.
 import assert from 'node:assert/strict'
 import { connect } from '@quorate/client'
-import { kill, median, openDatabase, say, scene, servers, startService, timeMs, until } from '../stage/story.ts'
+import {
+  kill,
+  median,
+  openDatabase,
+  say,
+  scene,
+  servers,
+  startService,
+  timeMs,
+  until,
+} from '../stage/story.ts'
 import { orders } from './orders.ts'
 
 const atFirst = 1000

@@ -3,12 +3,25 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from '@quorate/client'
-import { kill, openDatabase, say, scene, servers, startService, timeMs, until } from '../stage/story.ts'
+import {
+  kill,
+  openDatabase,
+  say,
+  scene,
+  servers,
+  startService,
+  timeMs,
+  until,
+} from '../stage/story.ts'
 import { payments, type Request } from './payments.ts'
 
 const database = openDatabase('payments.db')
 database.exec('create table payments (order_id text)')
-const rows = () => database.prepare('select * from payments').all().map((row) => row['order_id'])
+const rows = () =>
+  database
+    .prepare('select * from payments')
+    .all()
+    .map((row) => row['order_id'])
 
 const client = await connect(servers)
 await client.admin.createTopic(payments, { partitions: 1 })

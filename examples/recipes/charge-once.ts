@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import { postgresStore, runOnce } from '@quorate/client'
 import { Pool } from 'pg'
 import { z } from 'zod'
-import { refuse, announce, chargeCard, port, readJson } from './services.ts'
+import { announce, chargeCard, port, readJson, refuse } from './services.ts'
 
 const body = z.object({ account: z.string(), order: z.string(), cents: z.int() })
 const pool = new Pool().on('error', console.error)

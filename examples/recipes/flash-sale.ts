@@ -2,7 +2,7 @@
 import { createServer } from 'node:http'
 import { connect, topic } from '@quorate/client'
 import { z } from 'zod'
-import { refuse, announce, port, postBooking, readJson } from './services.ts'
+import { announce, port, postBooking, readJson, refuse } from './services.ts'
 
 const purchase = z.object({ customer: z.string().min(1) })
 const purchases = topic('purchases', { schema: purchase, key: ({ customer }) => customer })

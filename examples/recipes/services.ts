@@ -43,7 +43,10 @@ export async function startStockService(): Promise<string> {
   return addressOf(server)
 }
 
-export async function readJson<Body>(request: IncomingMessage, schema: ZodType<Body>): Promise<Body> {
+export async function readJson<Body>(
+  request: IncomingMessage,
+  schema: ZodType<Body>,
+): Promise<Body> {
   return schema.parse(await json(request))
 }
 

@@ -2,7 +2,9 @@
 import { connect, topic } from '@quorate/client'
 import { postBooking } from './services.ts'
 
-const bookings = topic<{ account: string; cents: number }>('bookings', { key: ({ account }) => account })
+const bookings = topic<{ account: string; cents: number }>('bookings', {
+  key: ({ account }) => account,
+})
 const client = await connect(process.env['QUORATE_SERVER'] ?? 'nats://127.0.0.1:4222')
 const producer = client.producer()
 

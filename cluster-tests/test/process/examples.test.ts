@@ -10,14 +10,20 @@ import { hasPostgres, PostgresServer } from '../../src/process/postgres-server.t
 import { plannedCluster, stoppedAfterwards } from './support.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
-const readmeOf = (name: string) => readFileSync(join(repository, 'examples', name, 'README.md'), 'utf8')
+const readmeOf = (name: string) =>
+  readFileSync(join(repository, 'examples', name, 'README.md'), 'utf8')
 
 /** As a terminal does: in a process group of its own, all of which gets Ctrl-C. */
 function paste(name: string, line: string, environment: Record<string, string> = {}) {
   expect(readmeOf(name)).toContain(line)
   const folder = temporaryFolder('example')
   const [command, ...words] = line.split(' ')
-  const env = { ...process.env, ...environment, TMPDIR: folder, npm_config_update_notifier: 'false' }
+  const env = {
+    ...process.env,
+    ...environment,
+    TMPDIR: folder,
+    npm_config_update_notifier: 'false',
+  }
   const child = spawn(command!, words, { cwd: repository, env, detached: true })
   const output = { stdout: '', stderr: '' }
   for (const stream of ['stdout', 'stderr'] as const) {
@@ -54,7 +60,9 @@ async function story(name: string): Promise<string> {
 }
 
 test('signup-async: only the queued sign-up outlives the mail server', async () => {
-  expect(await story('signup-async')).toMatch(/15 mails and 15 SMS.*serial +fails.*parallel fails.*queued +succeeds/s)
+  expect(await story('signup-async')).toMatch(
+    /15 mails and 15 SMS.*serial +fails.*parallel fails.*queued +succeeds/s,
+  )
 })
 
 test('order-stock: orders wait for the stock service, which books each once', async () => {
@@ -73,7 +81,9 @@ test('chat: a whisper reaches one person, and the history has one room', async (
 })
 
 test('idempotent-api: 50 calls get one receipt, and other input under a key is refused', async () => {
-  expect(await story('idempotent-api')).toMatch(/charges: 1, different answers: 1\n.*900 cents: 422/s)
+  expect(await story('idempotent-api')).toMatch(
+    /charges: 1, different answers: 1\n.*900 cents: 422/s,
+  )
 })
 
 test('payment-half-message: asking back decides in both directions', async () => {
@@ -88,7 +98,9 @@ test('payment-half-message: asking back decides in both directions', async () =>
 test('Ctrl-C in the middle leaves no process and no file', async () => {
   const { folder, printed, interrupt } = paste('order-stock', 'npm start -w examples/order-stock')
   await printed(/The shop takes orders/)
-  const pids = globSync(join(folder, '*/.quorate/*/pid')).map((file) => Number(readFileSync(file, 'utf8')))
+  const pids = globSync(join(folder, '*/.quorate/*/pid')).map((file) =>
+    Number(readFileSync(file, 'utf8')),
+  )
   expect(pids.filter(isRunning)).toHaveLength(3)
   const { stdout, stderr } = await interrupt()
   expect(stdout).not.toContain('none refused')
@@ -102,7 +114,8 @@ test.runIf(hasPostgres('recipes'))('the recipes pay and charge once in PostgreSQ
   const cluster = await plannedCluster({ nodes: 1 })
   await (await cluster.connect()).admin.createTopic(topic('payments'), { partitions: 1 })
   const environment = { ...postgres.environment, QUORATE_SERVER: cluster.servers[0]!, PORT: '0' }
-  const recipe = (name: string) => paste('recipes', `npx node examples/recipes/${name}.ts`, environment)
+  const recipe = (name: string) =>
+    paste('recipes', `npx node examples/recipes/${name}.ts`, environment)
   const [payment, charge] = [recipe('payment'), recipe('charge-once')]
   await payment.printed(/paid \{ id: 1, order: 'o1', cents: 1999 \}/)
 

@@ -33,8 +33,8 @@ export const elsewhere: readonly Row[] = [
     pages: [
       'docs/consume.md',
       'docs/delay.md',
-'docs/transactions.md',
-'docs/no-loss.md',
+      'docs/transactions.md',
+      'docs/no-loss.md',
       'docs/order.md',
       'docs/test-your-handlers.md',
       'examples/recipes/README.md',
@@ -61,7 +61,8 @@ export const elsewhere: readonly Row[] = [
     notRun: 'it fills the machine, and would starve the tests beside it',
   },
   {
-    lines: /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|orders|transfers|dead-letters)/,
+    lines:
+      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|orders|transfers|dead-letters)/,
     notRun: 'a long run that adds to the reports of this checkout',
   },
 ]

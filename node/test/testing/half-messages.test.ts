@@ -225,7 +225,9 @@ test('a commit that arrives after a rollback, when its call has resolved, is a p
   await admin.decideTransaction(id, 'rollback')
   await cluster.heal()
   await cluster.advance('10s')
-  expect(JSON.stringify(cluster.timeline)).toMatch(new RegExp(`far warns: QUORATE_ROLLED_BACK.*${id}`))
+  expect(JSON.stringify(cluster.timeline)).toMatch(
+    new RegExp(`far warns: QUORATE_ROLLED_BACK.*${id}`),
+  )
 })
 
 test('work never runs without its record, and what is given up before it is dropped', async () => {
