@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, expect, test, vi } from 'vitest'
 import { memoryStore, runOnce, type Store, sqliteStore, TerminalError } from '../src/index.ts'
@@ -114,6 +115,11 @@ describe.each(stores)('work that fails with %s', (_name, open) => {
     running.reject(new TerminalError('declined'))
     expect(await Promise.all([running.done, far])).toEqual(['paid', 'paid'])
   })
+})
+
+test('a pool in the place of its store is answered with what to write', async () => {
+  const done = runOnce(new EventEmitter() as never, call, () => 1)
+  await expect(done).rejects.toThrow('pass postgresStore(pool)')
 })
 
 test('a store that answers nonsense is named', async () => {

@@ -53,6 +53,12 @@ export function calledOnce<Tx>(call: string, store: Store<Tx>): CalledOnce<Tx> {
     const given = typeof store === 'string' ? 'a text' : shown(store)
     throw invalid(`${call}: store is ${given} without \`once\`: pass e.g. postgresStore(pool)`)
   }
+  // Pools and clients have a `once` too, for their events.
+  if ('emit' in store) {
+    throw invalid(
+      `${call}: store is an event emitter: pass postgresStore(pool) or redisStore(client)`,
+    )
+  }
   const own = ownOnces.get(store.once)
   if (own !== undefined) return own as CalledOnce<Tx>
   return async (entry, { work }, { signal }) => {
