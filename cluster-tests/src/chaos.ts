@@ -4,6 +4,7 @@
 
 import { pathToFileURL } from 'node:url'
 import { quorateScript } from 'quorate/laboratory'
+import { accountsChaos, accountsUsage } from './accounts/accounts-chaos.ts'
 import { modelChaos, modelUsage } from './group-model/model-chaos.ts'
 import { heldModelChaos, heldModelUsage } from './held-model/model-chaos.ts'
 import { mutantsChaos, mutantsUsage } from './mutants/mutants-chaos.ts'
@@ -22,6 +23,7 @@ const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promi
   'dead-letters': lettersChaos,
   life: lifeChaos,
   orders: ordersChaos,
+  accounts: accountsChaos,
   mutants: mutantsChaos,
   'group-model': modelChaos,
   'held-model': heldModelChaos,
@@ -45,6 +47,7 @@ if (run === undefined) {
       lettersUsage,
       lifeUsage,
       ordersUsage,
+      accountsUsage,
       processesUsage,
       mutantsUsage,
       modelUsage,

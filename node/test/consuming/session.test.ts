@@ -158,3 +158,17 @@ test('case 22: of a backlog of large records a client has 64 MiB, and one record
   expect((client.starts.length - 2) * valueBytes).toBeLessThanOrEqual(2 ** 26)
   wire.until(() => client.starts.length === 90)
 })
+
+test('a consumer with a store takes nothing from a node that ignores its wish for marks', () => {
+  const { wire, client } = tapped()
+  client.answer = ({ verb }, reply) => {
+    const older = Buffer.from(reply.payload)
+      .toString()
+      .replace(/"markScope":"[^"]*",/, '')
+    return verb === 'join' ? { ...reply, payload: Buffer.from(older) } : reply
+  }
+  wire.send(1)
+  client.consume({ marks: true })
+  wire.run(500)
+  expect([client.starts, client.endings]).toMatchObject([[], [{ code: 'QUORATE_UNSUPPORTED' }]])
+})

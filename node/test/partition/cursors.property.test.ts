@@ -132,6 +132,12 @@ describe('a cursor', () => {
     )
   })
 
+  test('keeps its resets in a checkpoint', () => {
+    const cursor = { ...cursorAt(3, 0, 1), resets: { count: 2, endOffset: 2 ** 40 } }
+    expect(restored(cursor).resets).toEqual(cursor.resets)
+    expect(stored(cursor)).toHaveLength(byteLengthOf(cursor))
+  })
+
   test('needs nothing below where retention has overtaken it', () => {
     fc.assert(
       fc.property(progress, offset, (step, start) => {
