@@ -9,7 +9,7 @@ const chargesOf = (order: string) =>
   database.prepare('select * from charges where order_id = ?').all(order).length
 
 const startServer = () => startService(import.meta.resolve('./server.ts'))
-let services = await Promise.all([startServer(), startServer()])
+let services = await Promise.all(Array.from({ length: 2 }, startServer))
 let calls = 0
 
 /** The processes take turns, as behind a load balancer. */
