@@ -1,10 +1,7 @@
 // Bugs of groups, in node and client: the clauses that the model leaves out (group-model/clauses.ts),
 // and those of what the model has not: cut keys, retention and dead letters.
-import type { Mutant, Patch } from './mutant.ts'
+import { inFile, type Mutant, type Patch } from './mutant.ts'
 
-const inFile =
-  (file: string) =>
-  (find: string, replace: string): Patch => ({ file, find, replace })
 const inNode = (name: string) => inFile(`node/src/partition/delivery/${name}.ts`)
 const inLetters = (name: string) => inFile(`node/src/partition/letters/${name}.ts`)
 const inClient = (name: string) => inFile(`client/src/core/group/${name}.ts`)

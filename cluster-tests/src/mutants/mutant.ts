@@ -24,6 +24,10 @@ export interface Patch {
   readonly replace: string
 }
 
+export function inFile(file: string): (find: string, replace: string) => Patch {
+  return (find, replace) => ({ file, find, replace })
+}
+
 export interface Budget {
   readonly plans: number
   readonly cpuSeconds: number

@@ -4,6 +4,7 @@
 // budget, by a violation that speaks of its harm; its small plan in `mutants/` must find it again, and
 // the unbroken build must pass that plan.
 import { groupMutants } from './group-mutants.ts'
+import { heldMutants } from './held-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { nodeMutants } from './node-mutants.ts'
@@ -16,6 +17,7 @@ export const mutants: readonly Mutant[] = [
   ...nodeMutants,
   ...lifeMutants,
   ...groupMutants,
+  ...heldMutants,
 ]
 
 export function mutantOf(name: string): Mutant {
