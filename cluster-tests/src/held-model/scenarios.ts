@@ -11,13 +11,12 @@ import type { Scenario, Shape } from './transaction-world.ts'
 export type ClauseRow = readonly [rule: string, scenario: string, harm: RegExp]
 type Scenarios = Readonly<Record<string, Scenario | HalfScenario>>
 
-const over = (home: number, ...others: number[]): Shape => ({ home, others, deadline: 1 })
-const later = (shape: Shape): Shape => ({ ...shape, deadline: 2 })
+const over = (home: number, ...others: number[]): Shape => ({ home, others })
 
 const one = { partitions: 3, transactions: [over(0, 1, 2)] }
 const race: Scenario = {
   partitions: 2,
-  transactions: [over(0, 1), later(over(0, 1))],
+  transactions: [over(0, 1), over(0, 1)],
   consumes: true,
 }
 const crossing = { partitions: 2, transactions: [over(0, 1), over(1, 0)], deleted: [0, 1] }
@@ -38,13 +37,13 @@ export const largeScenarios: Scenarios = {
   'wide-race': {
     ...race,
     partitions: 3,
-    transactions: [over(0, 1, 2), later(over(0, 1, 2))],
+    transactions: [over(0, 1, 2), over(0, 1, 2)],
     deleted: [2],
   },
   'race-of-three': { ...race, transactions: [...race.transactions, over(0, 1)] },
   'wide-crossing': {
     partitions: 3,
-    transactions: [over(0, 1, 2), later(over(1, 0, 2))],
+    transactions: [over(0, 1, 2), over(1, 0, 2)],
     deleted: [0],
   },
   ring: { partitions: 3, transactions: [over(0, 1), over(1, 2), over(2, 0)], deleted: [0] },

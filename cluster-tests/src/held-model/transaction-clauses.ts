@@ -8,6 +8,7 @@ export type TransactionClause =
   | 'holder-remembers'
   | 'commit-after-holds'
   | 'deadline-at-home'
+  | 'passed-for-ever'
   | 'lease-checked'
   | 'ack-in-commit'
   | 'refusal-logged'
@@ -37,6 +38,7 @@ export const transactionClauses: Readonly<Record<TransactionClause, ClauseRow>> 
   'holder-remembers': ['a holder remembers a release until the deadline', 'one', twice],
   'commit-after-holds': ['the commit is sent when all hold', 'one', lost],
   'deadline-at-home': ['no commit is accepted from the deadline on', 'one', lost],
+  'passed-for-ever': ['a deadline that has passed never comes back', 'one', /lost|hears: aborted/],
   'lease-checked': ['a commit needs the lease of its message', 'race', /2 have sent/],
   'ack-in-commit': ['the ack is part of the commit', 'race', /is open, and 1 have sent/],
   'refusal-logged': ['a lost lease is answered when the refusal is logged', 'race', untrue],

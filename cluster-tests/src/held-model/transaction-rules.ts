@@ -17,10 +17,10 @@ export class Rules {
     return this.scenario.without !== clause
   }
 
-  hold(world: World, { shape }: Transaction, holder: Holder): void {
-    const { time, topic } = world.partitions[holder.partition]!
+  hold(world: World, holder: Holder): void {
+    const { topic } = world.partitions[holder.partition]!
     if (topic !== 'open' || holder.isDecided) return
-    if (time >= shape.deadline && this.has('deadline-at-holder')) return
+    if (holder.isLate && this.has('deadline-at-holder')) return
     holder.batches = this.has('part-known-by-id') ? 1 : Math.min(holder.batches + 1, batchesMax)
     holder.saidHeld = true
   }
@@ -37,11 +37,10 @@ export class Rules {
   }
 
   commit(world: World, own: Transaction): void {
-    const { time, topic } = world.partitions[own.shape.home]!
-    const late = time - own.shape.deadline
+    const { topic } = world.partitions[own.shape.home]!
     if (own.row !== 'none' || topic === 'gone') return
-    if (late >= 0 && this.has('deadline-at-home')) {
-      own.saidAborted ||= late === 0 || !this.has('unknown-when-forgotten')
+    if (own.deadline !== 'ahead' && this.has('deadline-at-home')) {
+      own.saidAborted ||= own.deadline === 'past' || !this.has('unknown-when-forgotten')
     } else if (topic === 'open' || !this.has('closed-commits-nothing')) this.#decide(world, own)
   }
 
@@ -79,8 +78,8 @@ export class Rules {
    * home's log can reach a holder from then on.
    */
   speak(world: World, own: Transaction): void {
-    const { time, topic } = world.partitions[own.shape.home]!
-    const isOver = time >= own.shape.deadline || !this.has('aborted-by-log-time')
+    const { topic } = world.partitions[own.shape.home]!
+    const isOver = own.deadline !== 'ahead' || !this.has('aborted-by-log-time')
     if (own.row === 'committed') own.saidRelease = true
     else if (topic === 'gone') own.saidDrop ||= this.has('gone-home-has-aborted')
     else if (own.row === 'refused' || (own.row === 'none' && isOver)) {
@@ -89,19 +88,20 @@ export class Rules {
   }
 
   forget({ partitions }: World, own: Transaction): void {
-    const { home, deadline } = own.shape
-    const { time, topic } = partitions[home]!
+    const { shape, deadline } = own
+    const { topic } = partitions[shape.home]!
     const isKept = {
       none: true,
-      refused: time < deadline,
-      committed: time <= deadline || this.has('kept-until-released'),
-      finished: time <= deadline && this.has('kept-beyond-deadline'),
+      refused: deadline === 'ahead',
+      committed: deadline !== 'long-past' || this.has('kept-until-released'),
+      finished: deadline !== 'long-past' && this.has('kept-beyond-deadline'),
     }
     if (topic === 'gone' || !isKept[own.row]) own.row = 'none'
+    if (topic === 'gone') own.deadline = 'long-past'
     for (const holder of own.holders) {
       const partition = partitions[holder.partition]!
-      if (partition.topic === 'gone') holder.batches = 0
-      if (partition.topic === 'gone' || partition.time >= deadline) holder.isDecided = false
+      if (partition.topic === 'gone') Object.assign(holder, { batches: 0, isLate: true })
+      if (holder.isLate) holder.isDecided = false
     }
   }
 }

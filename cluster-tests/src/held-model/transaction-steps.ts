@@ -1,5 +1,5 @@
 // All that can happen next in the model of transactions. Only what nodes do again and again is certain: a
-// client may die at any step, and a log's time stands still while nothing is written. What the steps do
+// client may die at any step, and no deadline passes in a log while nothing is written. What the steps do
 // stands in transaction-rules.ts.
 import type { Step } from '../model/search.ts'
 import type { Rules } from './transaction-rules.ts'
@@ -26,6 +26,7 @@ export function stepsOf(now: World, rules: Rules): readonly Step<World>[] {
       continue
     }
     addOfClient(transaction, rules, add)
+    addOfDeadline(transaction, rules, add)
     addOfHolders(now, transaction, rules, add)
     if (rules.mayFinish(now, transaction)) {
       add('the home hears that all have released', set({ row: 'finished' }), true)
@@ -50,11 +51,26 @@ function addOfClient(transaction: Transaction, rules: Rules, add: Add): void {
   }
 }
 
+function addOfDeadline({ deadline, holders }: Transaction, rules: Rules, add: Add): void {
+  const isAsked = holders.some(({ batches }) => batches > 0) && rules.has('empty-entry')
+  if (deadline === 'ahead')
+    add('the deadline passes in the home', set({ deadline: 'past' }), isAsked)
+  if (deadline === 'past') {
+    add('the deadline is long past in the home', set({ deadline: 'long-past' }))
+    if (!rules.has('passed-for-ever'))
+      add('the clock of the home goes back', set({ deadline: 'ahead' }))
+  }
+  for (const [at, { partition, isLate }] of holders.entries()) {
+    const pass: Act = (_, own) => Object.assign(own.holders[at]!, { isLate: true })
+    if (!isLate) add(`the deadline passes in P${partition}`, pass)
+  }
+}
+
 function addOfHolders(now: World, transaction: Transaction, rules: Rules, add: Add): void {
   const { holders, row, saidRelease, saidDrop } = transaction
   for (const [at, { partition, batches }] of holders.entries()) {
     if (now.partitions[partition]!.topic === 'gone') continue
-    add(`the hold reaches P${partition}`, (world, own) => rules.hold(world, own, own.holders[at]!))
+    add(`the hold reaches P${partition}`, (world, own) => rules.hold(world, own.holders[at]!))
     if (saidRelease) {
       const isTold = row === 'committed' && rules.has('told-again')
       add(`P${partition} hears: committed`, (_, own) => rules.release(own.holders[at]!), isTold)
@@ -74,16 +90,8 @@ function stepsOfPartition(now: World, number: number, rules: Rules): Step<World>
     const act = (world: World): void => void Object.assign(world.partitions[number]!, change)
     steps.push({ text: `P${number} ${text}`, isCertain, act })
   }
-  const { time, topic } = now.partitions[number]!
-  if (topic === 'gone') return steps
+  const { topic } = now.partitions[number]!
   const homed = now.transactions.filter(({ shape }) => shape.home === number)
-  const ends = now.transactions.map(({ shape }) => shape.deadline + Number(shape.home === number))
-  const isAsked = homed.some(
-    ({ shape, holders }) => time < shape.deadline && holders.some(({ batches }) => batches > 0),
-  )
-  if (time < Math.max(...ends)) {
-    add(`writes at time ${time + 1}`, { time: time + 1 }, isAsked && rules.has('empty-entry'))
-  }
   if (!rules.scenario.deleted?.includes(number)) return steps
   const isDone = homed.every(({ row }) => row !== 'committed') || !rules.has('topic-waits')
   if (topic === 'open') add('is closed', { topic: 'closed' }, false)

@@ -1,13 +1,12 @@
-// A state of the model of transactions: partitions as logs whose entries commit or never were, each with a
-// log time of its own, and one batch of a transaction in each. Whatever was said once arrives at any time, any
-// number of times, or never; so a message is a flag that stays. Fields marked "judge" are read by no rule.
+// A state of the model of transactions: partitions as logs whose entries commit or never were, and one
+// batch of a transaction in each. Each deadline passes in each log by itself, which covers all wrong clocks.
+// Whatever was said once arrives at any time, any number of times, or never; so a message is a flag that stays.
+// Fields marked "judge" are read by no rule.
 import type { TransactionClause } from './transaction-clauses.ts'
 
 export interface Shape {
   readonly home: number
   readonly others: readonly number[]
-  /** A log time. One later the home has remembered a commit for long enough. */
-  readonly deadline: number
 }
 
 export interface Scenario {
@@ -22,13 +21,14 @@ export interface Scenario {
 }
 
 export interface Partition {
-  time: number
   topic: 'open' | 'closed' | 'reported' | 'gone'
 }
 
 /** A transaction in a partition that is not its home. */
 export interface Holder {
   readonly partition: number
+  /** The deadline has passed here. */
+  isLate: boolean
   batches: number
   /** It remembers that it has released or dropped it. */
   isDecided: boolean
@@ -41,6 +41,8 @@ export interface Holder {
 export interface Transaction {
   readonly shape: Shape
   readonly holders: readonly Holder[]
+  /** In the home. `long-past`: a commit has been remembered for long enough. */
+  deadline: 'ahead' | 'past' | 'long-past'
   /** What the home remembers. `finished`: all others have released. */
   row: 'none' | 'refused' | 'committed' | 'finished'
   lease: 'none' | 'held' | 'lost'
@@ -65,10 +67,18 @@ export function firstWorld({ partitions, transactions }: Scenario): World {
   const holder = { batches: 0, isDecided: false, saidHeld: false, saidReleased: false, readable: 0 }
   const silent = { sentCommit: false, saidDrop: false, saidRelease: false, saidAborted: false }
   return {
-    partitions: Array.from({ length: partitions }, () => ({ time: 0, topic: 'open' })),
+    partitions: Array.from({ length: partitions }, () => ({ topic: 'open' })),
     transactions: transactions.map((shape) => {
-      const holders = shape.others.map((partition) => ({ partition, ...holder }))
-      return { shape, holders, row: 'none', lease: 'none', commits: 0, ...silent }
+      const holders = shape.others.map((partition) => ({ partition, isLate: false, ...holder }))
+      return {
+        shape,
+        holders,
+        deadline: 'ahead',
+        row: 'none',
+        lease: 'none',
+        commits: 0,
+        ...silent,
+      }
     }),
     isSettled: false,
   }
@@ -88,12 +98,17 @@ export function copyOf({ partitions, transactions, isSettled }: World): World {
 /** The words of a field differ in their first letters. */
 export function keyOf({ partitions, transactions, isSettled }: World): string {
   const codes = [Number(isSettled)]
-  for (const { time, topic } of partitions) codes.push(time, topic.charCodeAt(0))
+  for (const { topic } of partitions) codes.push(topic.charCodeAt(0))
   for (const each of transactions) {
-    codes.push(each.row.charCodeAt(0), each.lease.charCodeAt(0), each.commits)
+    codes.push(
+      each.row.charCodeAt(0),
+      each.lease.charCodeAt(0),
+      each.deadline.charCodeAt(0),
+      each.commits,
+    )
     codes.push(+each.sentCommit, +each.saidDrop, +each.saidRelease, +each.saidAborted)
-    for (const { batches, readable, isDecided, saidHeld, saidReleased } of each.holders) {
-      codes.push(batches, readable, +isDecided, +saidHeld, +saidReleased)
+    for (const { batches, readable, isLate, isDecided, saidHeld, saidReleased } of each.holders) {
+      codes.push(batches, readable, +isLate, +isDecided, +saidHeld, +saidReleased)
     }
   }
   return String.fromCharCode(...codes)

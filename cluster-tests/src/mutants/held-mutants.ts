@@ -49,8 +49,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'hold-after-deadline',
     harm: 'a late copy of a hold is taken when its release is forgotten',
     patches: [
-      inHolderRules("if (draft.logTimeMs >= deadlineOf(id)) return 'aborted'", ''),
-      inHolds('if (step.appendTimeMs >= deadlineOf(id))', 'if (false)'),
+      inHolderRules("if (table.passed.has(id)) return 'aborted'", ''),
+      inHolds('if (this.passed.has(id))', 'if (false)'),
     ],
     says: /is held again/,
   },
@@ -65,8 +65,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a holder whose clock is ahead drops what then commits',
     patches: [
       inHomeRules(
-        'return draft.part(commits).stateOf(id, draft.logTimeMs)',
-        'return draft.part(commits).stateOf(id, Math.max(draft.logTimeMs, parseInt(id.slice(0, 12), 16)))',
+        'return draft.part(commits).stateOf(id)',
+        "return draft.part(commits).stateOf(id).replace('open', 'aborted')",
       ),
     ],
     says: /aborted while it can still commit|is committed, and lost/,

@@ -14,7 +14,8 @@ const timeoutMs = 600_000
 /** Each is days of a cluster, and costs as much as twenty others. */
 const lives = 10
 const withGroups = 36
-const withHeld = 26
+/** Each scene, and a few plans of other kinds. */
+const withHeld = 20
 
 const plansOf = (kind: PlanKind) => {
   if (kind === 'sim-life') return lives

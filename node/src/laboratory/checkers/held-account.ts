@@ -1,11 +1,13 @@
 // What the judge of held records knows: what clients have called for, and what the logs have made of it.
 // Records are known by their values, so it rests on no table of a node and forgets nothing. Data only;
 // held-ledger.ts keeps it.
-import type { IdempotencyHashes } from '@quorate/protocol'
-import type { PassedDeadlines } from '../../partition/held/passed-deadlines.ts'
+import { deadlineOf, type IdempotencyHashes } from '@quorate/protocol'
 
 /** Begins the value of each record of a call. */
 export const heldMark = '<h'
+
+/** No deadline lies further ahead, with the time for which it is remembered. */
+export const reachMs = 390_000
 
 /** One transaction, half message or send, whatever ids it takes. */
 export interface Call {
@@ -83,7 +85,13 @@ export interface LogAccount {
   index: number
   term: number
   timeMs: number
-  passed: PassedDeadlines
+  /** What its entries have told of the calendar, which may go back: the last time, and the highest. */
+  calendarMs: number
+  latestMs: number
+  /** Once it has moved further than a deadline reaches, any deadline may count as passed. */
+  hasJumped: boolean
+  /** Ids of which it has answered that they do not commit. */
+  readonly denied: Set<string>
   isClosed: boolean
   /** By offset. */
   readonly records: Readable[]
@@ -124,6 +132,12 @@ export interface HeldTerms {
 
 export function placeOf({ log, offset }: Readable): string {
   return `${log.key}@${offset}`
+}
+
+/** By so much at most its deadline has passed in this log. */
+export function lateMsOf({ latestMs, hasJumped }: LogAccount, id: string): number {
+  const lateMs = latestMs - deadlineOf(id)
+  return hasJumped || lateMs < -reachMs ? Number.POSITIVE_INFINITY : lateMs
 }
 
 /** Neither dropped nor all released. */

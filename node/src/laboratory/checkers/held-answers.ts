@@ -2,7 +2,14 @@
 // as they leave a node, and what the library tells its caller. Each function gives what is wrong.
 // Called by held-ledger.ts.
 import type { QuorateError, Receipt, TransactOperation, Verdict } from '@quorate/protocol'
-import { type Call, type HeldAccount, isHeld, type LogAccount, missingOf } from './held-account.ts'
+import {
+  type Call,
+  type HeldAccount,
+  isHeld,
+  type LogAccount,
+  lateMsOf,
+  missingOf,
+} from './held-account.ts'
 
 /** For so long beyond its deadline a home knows what became of a transaction. */
 const rememberedMs = 30_000
@@ -28,7 +35,7 @@ export function judgeVerdict(
       : undefined
   }
   if (verdict === 'unknown') return undefined
-  if (verdict === 'aborted' && 'part' in operation && log.passed.has(id)) return undefined
+  if (verdict === 'aborted' && 'part' in operation && lateMsOf(log, id) >= 0) return undefined
   if (decision?.commits !== (verdict !== 'aborted')) return 'and that is not its first decision'
   return verdict === 'committed' && !('part' in operation) && isHeld(share!)
     ? 'before it is readable'
@@ -42,12 +49,13 @@ function ofHome(
   verdict: Verdict,
 ): string | undefined {
   const call = account.commits.get(id)?.call
-  const lateMs = log.passed.lateMs(id)
+  const lateMs = lateMsOf(log, id)
   if (verdict === 'open') return undefined
   if (verdict === 'committed' || verdict === 'releasing') {
     if (call === undefined) return 'without a commit'
     return verdict === 'committed' && missingOf(account, call) ? 'before it is readable' : undefined
   }
+  log.denied.add(id)
   if (verdict === 'unknown') {
     return lateMs < rememberedMs || (call && missingOf(account, call))
       ? 'and is forgotten too soon'

@@ -7,6 +7,7 @@ import {
   isHeld,
   type LogAccount,
   placeOf,
+  reachMs,
   type Share,
 } from './held-account.ts'
 
@@ -33,15 +34,18 @@ const closeMs = 30_000
 
 export function* debtsOf(account: HeldAccount, around: Circumstances): Generator<Debt> {
   const logs = [...account.logs.values()].filter(({ topicId }) => !account.terms.isGone(topicId))
-  // There every deadline has passed.
-  const isAhead = logs.some(({ timeMs }) => timeMs > around.wallMs + 5_000)
+  // Deadlines that have passed under a wrong clock do not come back. Some pass around each jump.
+  const isAhead = logs.some(
+    ({ latestMs }) => latestMs > around.wallMs + 5_000 && latestMs < around.wallMs + reachMs,
+  )
+  const consumedMs = consumeMs + (logs.some(({ hasJumped }) => hasJumped) ? reachMs : 0)
   for (const log of logs) {
     for (const share of log.shares.values())
       if (isHeld(share)) yield* ofShare(account, share, around)
     yield* ofDelays(log, around)
     if (log.isClosed) yield [`${log.key} is closed, and not gone`, closeMs]
     const open = log.records.slice(log.consumedFrom ?? later).find(({ settledIn }) => !settledIn)
-    if (open !== undefined) yield [`${placeOf(open)} is not settled`, isAhead ? later : consumeMs]
+    if (open !== undefined) yield [`${placeOf(open)} is not settled`, isAhead ? later : consumedMs]
   }
 }
 
@@ -53,7 +57,11 @@ function* ofShare({ commits }: HeldAccount, share: Share, around: Circumstances)
     const waits = producerGroup !== undefined && awaitedBy(share) !== undefined
     yield [`${name} is committed, and not readable`, waits ? later : releaseMs]
   } else if (producerGroup === undefined) {
-    yield [`${name} is aborted, and not dropped`, wallMs < deadlineOf(id) ? later : releaseMs]
+    const leftMs = deadlineOf(id) - wallMs
+    yield [
+      `${name} is aborted, and not dropped`,
+      leftMs > 0 && leftMs <= reachMs ? later : releaseMs,
+    ]
   } else if (around.hasMember(producerGroup)) {
     const pauseMs = Math.min(pauseMsMin * 2 ** (checks - 1), pauseMsMax)
     const withinMs = workMs + Math.max(sessionMs, pauseMs) + releaseMs

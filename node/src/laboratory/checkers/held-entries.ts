@@ -1,7 +1,7 @@
 // Judges what one committed entry does to held records: the first decision wins, a commit finds all of its
 // records held and comes with its ack, and nothing is cancelled or checked once it is decided. Writes each
 // change into the account. Called by held-ledger.ts; records that become readable go on to held-releases.ts.
-import { type Chunks, chunksOf, decodeBatch, joinChunks } from '@quorate/protocol'
+import { type Chunks, chunksOf, deadlineOf, decodeBatch, joinChunks } from '@quorate/protocol'
 import type { Checks, HeldChange } from '../../partition/held/held-change.ts'
 import { decodeCursorEntry } from '../../partition/parts/cursor-entry.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
@@ -11,6 +11,7 @@ import {
   type HeldAccount,
   type LogAccount,
   placeOf,
+  reachMs,
   type Sent,
   type Share,
 } from './held-account.ts'
@@ -35,7 +36,6 @@ export class EntryJudge {
 
   change(change: HeldChange): void {
     const log = this.#log
-    log.passed = log.passed.after(change)
     if (change.kind === 'records') {
       // A transaction in one partition is known by these alone.
       const commit = this.#commits.at(-1)
@@ -49,6 +49,7 @@ export class EntryJudge {
     else if (change.kind === 'delay') this.#report(this.#delay(change))
     else if (change.kind === 'cancel') this.#report(this.#cancel(change.number))
     else if (change.kind === 'cursor') this.cursor(chunksOf(change.payload))
+    else if (change.kind === 'time') this.#time(change.nowMs)
     else if (change.kind === 'refuse') log.refusals.add(change.id)
     else if (change.kind === 'close') log.isClosed = true
   }
@@ -97,6 +98,13 @@ export class EntryJudge {
     }
   }
 
+  #time(nowMs: number): void {
+    const log = this.#log
+    log.hasJumped ||= log.latestMs > 0 && Math.abs(nowMs - log.latestMs) > reachMs
+    log.calendarMs = nowMs
+    log.latestMs = Math.max(log.latestMs, nowMs)
+  }
+
   #hold({ id, number, owner, batch }: Change<'hold'>): string | undefined {
     const log = this.#log
     const records = this.#sentIn(batch.bytes)
@@ -131,7 +139,7 @@ export class EntryJudge {
   }
 
   #commit({ id, others }: Change<'commit'>): string | undefined {
-    const { index, passed, refusals, isClosed } = this.#log
+    const { index, calendarMs, denied, refusals, isClosed } = this.#log
     const commit: Commit = { id, index, others: others.map(shardKey), call: undefined }
     this.#account.commits.set(id, commit)
     this.#commits.push(commit)
@@ -141,7 +149,7 @@ export class EntryJudge {
       for (const sent of share.records) sent.share = share
       this.#join(commit, share.records[0])
     }
-    const isOver = passed.has(id) || refusals.has(id) || isClosed
+    const isOver = calendarMs >= deadlineOf(id) || denied.has(id) || refusals.has(id) || isClosed
     return isOver ? `${id} is committed when it counts as aborted` : undefined
   }
 

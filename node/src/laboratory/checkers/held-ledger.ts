@@ -3,7 +3,6 @@
 // Of the product it uses the formats, and no rule or table. cluster/held-witness.ts and the senders tell it.
 import type { QuorateError, Receipt, TransactOperation, Verdict } from '@quorate/protocol'
 import { changesOf } from '../../partition/held/change-codec.ts'
-import { PassedDeadlines } from '../../partition/held/passed-deadlines.ts'
 import { EntryType, type LogEntry, type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import type { ReadRecord } from '../history/event.ts'
 import { valueMark } from '../history/values.ts'
@@ -38,7 +37,7 @@ export class HeldLedger {
     const key = shardKey({ topicId, partition })
     const log: LogAccount = this.account.logs.get(key) ?? {
       ...{ key, topicId, partition, index: 0, term: 0, timeMs: 0, isClosed: false, records: [] },
-      passed: PassedDeadlines.none,
+      ...{ calendarMs: 0, latestMs: 0, hasJumped: false, denied: new Set() },
       ...{ shares: new Map(), decisions: new Map(), refusals: new Set(), delayed: new Map() },
     }
     this.account.logs.set(key, log)

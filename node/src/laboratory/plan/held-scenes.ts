@@ -96,6 +96,16 @@ const unanswered = scene(
   [],
   alone({ durationMs: 2_000 }),
 )
+/** The only calendar is wrong by hours, either way, while requests of each of its times are late. */
+const wrongCalendar = scene(
+  { ...transactions, halfEveryMs: 700, diePerMille: 50 },
+  [
+    ...[repeats, delays],
+    { ...at(1_500, 'jump-clock', 1_000), detail: '+7200000' },
+    { ...at(3_500, 'jump-clock', 1_000), detail: '-7200000' },
+  ],
+  alone({}),
+)
 /** Each record is a batch, so a partition holds several of one transaction. */
 const inParts = scene(
   { transactionEveryMs: 1_500, halfEveryMs: 1_500, valueBytes: 500_000, timeoutMs: 3_000 },
@@ -108,5 +118,5 @@ const inParts = scene(
 
 export const scenes: readonly Scene[] = [
   ...[lateRequests, twoDecisions, earlyQuestions, lostLeases, deletion, withoutClients],
-  ...[deadSenders, punctual, carried, moved, forgotten, unanswered, inParts],
+  ...[deadSenders, punctual, carried, moved, forgotten, unanswered, inParts, wrongCalendar],
 ]
