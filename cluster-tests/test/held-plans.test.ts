@@ -11,8 +11,12 @@ test('plans with held records can be kept as files, and together have nearly eve
 
 test('what is wrong with the held records of a plan is named', () => {
   const plan = smallPlan([], { held: tameHeld })
-  expect(() => parsePlan({ ...plan, held: { ...tameHeld, timeoutMs: 0 } })).toThrow('held.timeoutMs cannot be 0')
-  expect(() => parsePlan({ ...plan, groups: [{ ...tameGroup, orderBy: 'key' }] })).toThrow('beside groups')
+  expect(() => parsePlan({ ...plan, held: { ...tameHeld, timeoutMs: 0 } })).toThrow(
+    'held.timeoutMs cannot be 0',
+  )
+  expect(() => parsePlan({ ...plan, groups: [{ ...tameGroup, orderBy: 'key' }] })).toThrow(
+    'beside groups',
+  )
 })
 
 test('the same plan with held records gives the same run, also when it is traced', () => {
