@@ -20,6 +20,7 @@ function shuffled(value: unknown, draw: () => number): unknown {
   return Object.fromEntries(fields.sort((left, right) => left[2] - right[2]))
 }
 
+// Guarantee 55.
 test('fields in any order, at any depth, give one key; a result is written as JSON writes it', () => {
   fc.assert(
     fc.property(fc.dictionary(fc.string(), json), fc.gen(), (input, draw) => {

@@ -91,6 +91,7 @@ function smallDisk() {
 describe.each(kinds.filter((kind) => kind !== 'redis'))('processes with %s', (kind) => {
   const isRedis = kind.endsWith('redis')
 
+  // Guarantee 54.
   test('case 11: processes that call at once charge once, and all get that receipt', async () => {
     const { place } = await database(kind)
     const till = await tillAt(place)
@@ -108,6 +109,7 @@ describe.each(kinds.filter((kind) => kind !== 'redis'))('processes with %s', (ki
     for (const { receipts } of many) expect(receipts).toEqual(charged)
   })
 
+  // Guarantee 54.
   test('case 13: after a kill at each step the next call ends the work', async () => {
     const { place } = await database(kind)
     // A file has one writer.
@@ -136,6 +138,7 @@ describe.each(kinds.filter((kind) => kind !== 'redis'))('processes with %s', (ki
     expect(doubles > 0).toBe(isRedis)
   })
 
+  // Guarantee 54.
   test('case 7: a process that stands still keeps its transaction, or loses its lease to a higher token', async () => {
     const { place } = await database(kind)
     const [till, other] = [await tillAt(place), otherProcess()]

@@ -62,7 +62,7 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines:
-      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|orders|transfers|dead-letters)/,
+      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|accounts|orders|transfers|dead-letters)/,
     notRun: 'a long run that adds to the reports of this checkout',
   },
 ]

@@ -126,7 +126,7 @@ test('the examples do what their first lines say', async () => {
 
 test('a delayed record is cancelled by the id that was printed, and nothing is unanswered', async () => {
   const { lines, run } = reader('docs/delay.md', 'docs/transactions.md')
-  expect(await run('quorate cancel')).toContain('cancelled')
+  expect(await run('id=')).toContain('cancelled')
   expect(await run('quorate txn ls')).not.toContain('refunds')
   expect([...lines.left]).toEqual([])
 })

@@ -52,6 +52,7 @@ function billing(hasStore: boolean): Scenario {
   }
 }
 
+// Guarantee 53.
 test('under chaos each order is charged once with a store, and some twice without', async () => {
   await runChaos('with a store', billing(true), runs)
   await expect(runChaos('without', billing(false), runs)).rejects.toThrow('charged twice')
