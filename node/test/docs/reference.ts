@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { keyedRandom } from '@quorate/actors'
+import { registerCheckMetrics } from '../../src/assembly/check-metrics.ts'
 import { registerNodeMetrics } from '../../src/assembly/node-metrics.ts'
 import { commandPath, commandsBelow } from '../../src/cli/command-path.ts'
 import { createProgram } from '../../src/cli/program.ts'
@@ -208,6 +209,7 @@ function traceKinds(): string {
 function metricsTable(): string {
   const metrics = new Metrics()
   registerNodeMetrics(metrics, anything)
+  registerCheckMetrics(metrics, anything)
   const families = metrics.render().matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$/gm)
   const rows = [...families].map(([, name, help, type]) => [`\`${name}\``, type!, help!])
   return table(['Metric', 'Type', 'Meaning'], rows)
