@@ -38,15 +38,13 @@ export const largeScenarios: Scenarios = {
     ...race,
     partitions: 3,
     transactions: [over(0, 1, 2), over(0, 1, 2)],
-    deleted: [2],
   },
   'race-of-three': { ...race, transactions: [...race.transactions, over(0, 1)] },
   'wide-crossing': {
     partitions: 3,
     transactions: [over(0, 1, 2), over(1, 0, 2)],
-    deleted: [0],
   },
-  ring: { partitions: 3, transactions: [over(0, 1), over(1, 2), over(2, 0)], deleted: [0] },
+  ring: { partitions: 3, transactions: [over(0, 1), over(1, 2), over(2, 0)] },
   'long-ordered': { ...store, messages: 2 },
 }
 
