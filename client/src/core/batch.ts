@@ -1,7 +1,13 @@
 // Records on their way: one record as the producer holds it, records gathering for a batch, and the
 // encoded batch with what is known about its attempts. Data only. Gathered in lane.ts, sent and
 // settled in delivery.ts.
-import type { BundledRecord, QuorateError, Receipt, RecordHeader, RecordInput } from '@quorate/protocol'
+import type {
+  BundledRecord,
+  QuorateError,
+  Receipt,
+  RecordHeader,
+  RecordInput,
+} from '@quorate/protocol'
 import { batchHeaderBytes } from '@quorate/protocol'
 import type { Watched } from './silence-watch.ts'
 
@@ -25,7 +31,12 @@ export interface PendingRecord extends RecordInput {
   readonly partition: number | undefined
   readonly terms?: SendTerms | undefined
   /** Called exactly once, unless the record is cancelled. `offset` is -1 when nobody knows it. */
-  settled(error: QuorateError | undefined, partition: number, offset: number, receipt?: TopicReceipt): void
+  settled(
+    error: QuorateError | undefined,
+    partition: number,
+    offset: number,
+    receipt?: TopicReceipt,
+  ): void
 }
 
 /** A record inside the producer. */

@@ -2,7 +2,7 @@
 // are on their way, within a bound. What is printed per record comes in the order of the lines. The
 // first line that fails ends it; what is stored then, and how to go on, is said. What a line means:
 // record-line.ts; next stop: sending.ts.
-import { lineTerms, type SendFlags } from './send-flags.ts'
+
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
@@ -16,6 +16,7 @@ import { failWithoutReader, outputFormat } from './output.ts'
 import { defaultServer } from './program-parts.ts'
 import { Progress } from './progress.ts'
 import { type LineOptions, type LineReader, lineReader } from './record-line.ts'
+import { lineTerms, type SendFlags } from './send-flags.ts'
 import { Sending } from './sending.ts'
 import { shellWord } from './shell.ts'
 import { UsageError } from './usage-error.ts'

@@ -1,12 +1,19 @@
 // The records of `quorate produce` on their way: bounded in number and bytes, printed in the order of
 // their lines, and what is said at the end. Previous stop: produce.ts.
-import type { LineTerms } from './send-flags.ts'
-import { type DelayedSendResult, type Producer, QuorateError, type SendResult, type Topic } from '@quorate/client'
+
+import {
+  type DelayedSendResult,
+  type Producer,
+  QuorateError,
+  type SendResult,
+  type Topic,
+} from '@quorate/client'
 import { GuidedError } from './guided-error.ts'
 import { Load, type LoadSettings } from './load.ts'
 import { Output } from './output.ts'
 import type { Progress } from './progress.ts'
 import type { LineRecord } from './record-line.ts'
+import type { LineTerms } from './send-flags.ts'
 
 const recordsInFlightMax = 20_000
 const bytesInFlightMax = 64 * 1024 * 1024
@@ -88,7 +95,8 @@ export class Sending {
         return undefined
       },
     )
-    if (perRecord || isDelayed) this.#printed = this.#printed.then(async () => this.#print(await result))
+    if (perRecord || isDelayed)
+      this.#printed = this.#printed.then(async () => this.#print(await result))
     else this.#printed = Promise.all([this.#printed, result]).then(() => {})
   }
 

@@ -1,6 +1,16 @@
 // One partition's leader with what is said to it about held batches; other partitions answer when the test
 // says so.
-import { type BundledRecord, chunksOf, decodeBatch, encodeBatch, splitBatches, type TransactOperation, type TransactResult, transactionId, type WriteResult } from '@quorate/protocol'
+import {
+  type BundledRecord,
+  chunksOf,
+  decodeBatch,
+  encodeBatch,
+  splitBatches,
+  type TransactOperation,
+  type TransactResult,
+  transactionId,
+  type WriteResult,
+} from '@quorate/protocol'
 import type { HeldOperation } from '../../src/partition/held/led-holds.ts'
 import { shardKey } from '../../src/storage/log/log-entry.ts'
 import { headerOf } from './log-builder.ts'
@@ -30,7 +40,10 @@ export function keyed(key: number, payload = 0) {
 }
 
 export class HeldRig extends Rig {
-  readonly asked: { operations: readonly TransactOperation[]; answer(result: TransactResult): void }[] = []
+  readonly asked: {
+    operations: readonly TransactOperation[]
+    answer(result: TransactResult): void
+  }[] = []
   #draws = 0
   #sequence = 0
 
@@ -67,7 +80,13 @@ export class HeldRig extends Rig {
     this.#sequence = Math.max(this.#sequence, baseSequence + records.length)
     const header = { ...headerOf({}), ...sequence, lastOffsetDelta: records.length - 1 }
     const bundle = { ...sequence, records }
-    this.ref.send({ type: 'write', header, bundle, batch: records[0]!.batch, respond: (result) => answers.push(result) })
+    this.ref.send({
+      type: 'write',
+      header,
+      bundle,
+      batch: records[0]!.batch,
+      respond: (result) => answers.push(result),
+    })
     this.settle()
     return answers[0]!.bundle!.receipts
   }
@@ -80,7 +99,9 @@ export class HeldRig extends Rig {
   }
 
   read(offset = 0) {
-    const records = splitBatches(this.fetch(offset)[0]!.batches).flatMap(({ bytes }) => decodeBatch(bytes))
+    const records = splitBatches(this.fetch(offset)[0]!.batches).flatMap(({ bytes }) =>
+      decodeBatch(bytes),
+    )
     return records.map(({ value }) => Buffer.from(value!).toString())
   }
 }

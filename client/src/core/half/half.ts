@@ -197,7 +197,11 @@ export class Half {
       if (silent.length === 0) confirmed?.()
       const error = this.#failure(targets, results, isLate)
       if (error === undefined) done?.(silent.length === 0 ? 'committed' : 'pending')
-      else if (done === undefined) sender.warn?.(error.code, `${error.message}; its call has resolved, since no node answered in time`)
+      else if (done === undefined)
+        sender.warn?.(
+          error.code,
+          `${error.message}; its call has resolved, since no node answered in time`,
+        )
       else done(error.code === 'QUORATE_ROLLED_BACK' ? 'rolled-back' : 'failed', error)
     })
   }
