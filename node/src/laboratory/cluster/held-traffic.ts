@@ -15,7 +15,6 @@ import { consumeAndSend, sendTransaction } from './transaction-sender.ts'
 import type { Workload } from './workload.ts'
 
 const lookMs = 100
-const slowSyncMs = 20
 /** Beyond the time that a call is given. */
 const callMs = 30_000
 /** Longer than any delay, deadline and absence of a plan. */
@@ -89,7 +88,9 @@ export class HeldTraffic {
   }
 
   #look(): void {
-    const { simulation, held } = this.#cluster
+    const { simulation, held, nodes } = this.#cluster
+    // Healing does not cut a clean stop short: that fault ends when the node starts again.
+    if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
     const debts = new Map<string, number>()
     for (const [text, withinMs] of this.#owed()) {
       const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs
@@ -119,9 +120,7 @@ export class HeldTraffic {
   }
 }
 
-/** A log that takes one entry in each round trip, or a few in each slow sync, is seconds behind without a fault. */
-function releaseMsOf(settings: PlanSettings): number {
-  const { inflightMessagesMax, inflightBytesMax, walBatchBytesMax, diskMinMs } = settings
-  const syncsFew = walBatchBytesMax !== undefined && diskMinMs >= slowSyncMs
-  return syncsFew || inflightMessagesMax === 1 || inflightBytesMax === 1 ? 60_000 : 5_000
+/** A log that takes one entry in each round trip needs longer for the plain records that have waited. */
+function releaseMsOf({ inflightMessagesMax, inflightBytesMax }: PlanSettings): number {
+  return inflightMessagesMax === 1 || inflightBytesMax === 1 ? 60_000 : 5_000
 }

@@ -68,6 +68,11 @@ export class SimulatedNode {
     return this.#host !== undefined
   }
 
+  /** A clean stop is under way. */
+  get stopping(): boolean {
+    return this.#stopping
+  }
+
   get broker(): BrokerNode | undefined {
     return this.#started
   }
