@@ -2,6 +2,7 @@
 // gate for background IO. What comes from disk is verified (header, payload, chain) before it is
 // handed on, so damage never spreads to a peer or a reader. One read answers from one medium; the
 // caller asks on for more. Previous stop: shard-log.ts.
+
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { DiskFile } from '../disk/disk.ts'
@@ -28,6 +29,7 @@ import type { LogEntry } from './log-entry.ts'
 import type { ReadDone, ReadFrom, ReadLimit, TimedOffset } from './log-view.ts'
 import type { ShardLogState } from './shard-log.ts'
 import type { TailRecord } from './tail.ts'
+import { readSpan, spanFrom } from './wal-span.ts'
 
 /** Bytes of one background read. */
 const readPieceBytes = 256 * 1024
@@ -178,34 +180,33 @@ export class LogReader {
     })
   }
 
-  /** Records that lie one behind the other in one WAL file. */
   #readWal(log: ShardLogState, first: TailRecord, limit: ReadLimit, done: ReadDone): void {
     const file = first.file!
-    let end = first.position + first.sizeBytes
-    let last = first
-    for (let index = first.index + 1; index <= Math.min(limit.index, log.lastIndex); index += 1) {
-      const record = log.tail.get(index)!
-      if (record.file !== file || record.position !== end || record.isMissing) break
-      if (end + record.sizeBytes - first.position > limit.bytes) break
-      end += record.sizeBytes
-      last = record
-    }
+    const ranges = spanFrom(log, first, limit)
+    const lastAdjacent = ranges.findIndex(({ to }, at) => ranges[at + 1]?.from !== to)
     file.readers += 1
     const ended = this.#pending.begin()
     const scan: Scan = {
       path: file.path,
       from: first.position,
-      end,
+      end: ranges[lastAdjacent]!.to,
       previous: log.markBefore(first.index),
       wanted: () => true,
-      limit: { index: last.index, bytes: limit.bytes },
+      limit: { index: first.index + lastAdjacent, bytes: limit.bytes },
     }
-    this.#scanFile(file.file, scan, (damage, previous, entries) => {
+    const scanned: ScanDone = (damage, previous, entries) => {
       file.readers -= 1
       ended()
       if (damage !== undefined) foundInWal(log, damage)
       done(damage === undefined ? undefined : damage.error, previous, entries)
-    })
+    }
+    if (lastAdjacent === ranges.length - 1) this.#scanFile(file.file, scan, scanned)
+    else {
+      readSpan(this.#gate, file.file, ranges, scan.previous, (entries) => {
+        if (entries.length > lastAdjacent) scanned(undefined, scan.previous, entries)
+        else this.#scanFile(file.file, scan, scanned)
+      })
+    }
   }
 
   #readSegment(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
