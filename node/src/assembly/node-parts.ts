@@ -142,6 +142,7 @@ export class NodeParts {
   #createHolds(): NodeHolds {
     return {
       led: new Map(),
+      backlogged: new Set(),
       others: otherPartitions(this.#open.ownNode),
       calendarMs: () => this.leadership.clocks.wallMs(),
       checks: new NodeChecks({

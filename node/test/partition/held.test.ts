@@ -166,10 +166,12 @@ describe('a bundle', () => {
     const rig = new HeldRig().lead()
     for (let count = 0; count < 12; count += 1) rig.bundle(new Array(250).fill(delayed('a', 5)))
     rig.pass(5)
+    expect(rig.holds.backlogged.size).toBe(1)
     const answers = rig.write()
     rig.settle()
     expect(answers).toMatchObject([{ offset: 128 }])
     expect(rig.describe().endOffset).toBe(3001)
+    expect(rig.holds.backlogged.size).toBe(0)
   })
 
   test('that is sent again gets its first receipts, and stores nothing', () => {

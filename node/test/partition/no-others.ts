@@ -14,6 +14,7 @@ const timeless = {
 export function noOthers(calendarMs = () => 0): NodeHolds {
   return {
     led: new Map(),
+    backlogged: new Set(),
     calendarMs,
     checks: new NodeChecks({ host: timeless, event: () => {}, topicOf: () => undefined }),
     others: {

@@ -16,7 +16,6 @@ export const roundBatches = 2048
 export const backgroundBatches = 128
 /** A smaller batch takes as long as one of this size. */
 const batchBytesMin = 1024
-const roundBytes = roundBatches * batchBytesMin
 const retryMs = 200
 
 interface Round {
@@ -61,9 +60,9 @@ export class CopyQueue {
   }
 
   /** While it is not empty, to be called again after each commit and each `woken`. */
-  propose(draft: CompoundDraft): void {
+  propose(draft: CompoundDraft, batchesOfRound = roundBatches): void {
     if (this.size === 0 || !this.#mayGoOn()) return
-    if (this.#round === undefined) this.#begin(draft)
+    if (this.#round === undefined) this.#begin(draft, batchesOfRound * batchBytesMin)
     const round = this.#round
     if (round?.batches === undefined) return
     const { names, batches } = round
@@ -102,13 +101,13 @@ export class CopyQueue {
 
   /** Damage is mended by peers, or the batch was carried meanwhile and lies elsewhere. */
   #readAgainLater({ names, next }: Round): void {
-    this.#front.push(...names.slice(next).reverse())
+    this.#front = this.#front.concat(names.slice(next).reverse())
     this.#round = undefined
     this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
     this.#leadership.wakeAt(this.#pausedUntilMs)
   }
 
-  #begin(draft: CompoundDraft): void {
+  #begin(draft: CompoundDraft, roundBytes: number): void {
     const names: HeldName[] = []
     const places: BatchPlace[] = []
     let byteLength = 0

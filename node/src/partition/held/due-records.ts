@@ -8,16 +8,23 @@ import { DueHeap } from './due-heap.ts'
 
 /** Later ones are found by a look: timers neither reach as far as delays, nor follow the calendar. */
 const timedMs = 10_000
+/**
+ * What falls due together may lie all over the log, and a round then reads all of that. So the rounds of a
+ * backlog are large: the partitions of a node that have one share so many batches, none more than half.
+ */
+const backlogBatches = 32 * roundBatches
 
 export class DueRecords {
   readonly #leadership: Leadership
+  readonly #backlogged: Set<Leadership>
   readonly #copies: CopyQueue
   /** Also cancelled ones, until they are the most. */
   #heap = new DueHeap()
   /** The first number that it has not seen; 0 before it has seen any. */
   #nextNumber = 0
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: Leadership, backlogged: Set<Leadership>) {
+    this.#backlogged = backlogged
     this.#leadership = leadership
     this.#copies = new CopyQueue(leadership, 'release', backgroundBatches)
   }
@@ -48,10 +55,13 @@ export class DueRecords {
   propose(draft: CompoundDraft): void {
     if (this.#heap.size + this.#copies.size === 0) return
     const nowMs = this.#leadership.calendarMs()
-    while (this.#heap.firstDueMs <= nowMs && this.#copies.size < roundBatches) {
+    const share = Math.max(roundBatches, backlogBatches / Math.max(2, this.#backlogged.size))
+    while (this.#heap.firstDueMs <= nowMs && this.#copies.size < share) {
       this.#copies.add({ id: '', number: this.#heap.takeFirst() })
     }
-    this.#copies.propose(draft)
+    this.#copies.propose(draft, share)
+    if (this.#copies.size > roundBatches) this.#backlogged.add(this.#leadership)
+    else this.#backlogged.delete(this.#leadership)
     if (this.#copies.size === 0 && this.look()) this.#leadership.proposeSoon()
   }
 }

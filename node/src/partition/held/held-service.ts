@@ -72,7 +72,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.#cursors = cursors
     this.#event = event
     this.carrier = new Carrier(leadership)
-    this.#due = new DueRecords(leadership)
+    this.#due = new DueRecords(leadership, node.backlogged)
     this.#releases = new CopyQueue(leadership, 'release', roundBatches, limits.fullDiskReleaseBytes)
     // Less, so that all of them can be released.
     this.#forLetters = new DiskAllowance(leadership.storage, limits.fullDiskReleaseBytes / 2)
@@ -286,6 +286,7 @@ export class HeldService implements LeaderService, LedHolds {
   close(): void {
     this.#closed = true
     this.#node.led.delete(shardKey(this.leadership.host.shard))
+    this.#node.backlogged.delete(this.leadership)
     this.#teller.close()
     this.#queue.close()
   }
