@@ -47,28 +47,29 @@ export class PassedDeadlines {
     if (change.kind !== 'expire') return this
     const fromMs = deadlineOf(change.id)
     const toMs = Math.max(fromMs, Math.min(this.nowMs, fromMs + limits.commitMemoryMs))
-    return this.#with(this.nowMs, [fromMs, toMs])
+    return joined(this, this.nowMs, [fromMs, toMs])
   }
 
   /** What the calendar jumps over stays open: it may come back to there. */
   at(nowMs: number): PassedDeadlines {
     const lastMs = this.nowMs
     if (Math.abs(nowMs - lastMs) > reachMs) {
-      return this.#with(nowMs, [lastMs, lastMs + reachMs], [nowMs, nowMs])
+      return joined(this, nowMs, [lastMs, lastMs + reachMs], [nowMs, nowMs])
     }
-    return nowMs > lastMs ? this.#with(nowMs, [lastMs, nowMs]) : this
+    return nowMs > lastMs ? joined(this, nowMs, [lastMs, nowMs]) : this
   }
+}
 
-  #with(nowMs: number, ...added: Span[]): PassedDeadlines {
-    const spans: Span[] = []
-    for (const span of [...this.spans, ...added].sort((one, other) => one[0] - other[0])) {
-      const last = spans.at(-1)
-      if (last === undefined || span[0] > last[1]) spans.push(span)
-      else spans[spans.length - 1] = [last[0], Math.max(last[1], span[1])]
-    }
-    while (spans.length > spansMax) closeSmallestGap(spans, nowMs)
-    return new PassedDeadlines(nowMs, spans)
+/** No private method: with one that names the class, TypeScript 7 emits `none` before the class exists. */
+function joined(before: PassedDeadlines, nowMs: number, ...added: Span[]): PassedDeadlines {
+  const spans: Span[] = []
+  for (const span of [...before.spans, ...added].sort((one, other) => one[0] - other[0])) {
+    const last = spans.at(-1)
+    if (last === undefined || span[0] > last[1]) spans.push(span)
+    else spans[spans.length - 1] = [last[0], Math.max(last[1], span[1])]
   }
+  while (spans.length > spansMax) closeSmallestGap(spans, nowMs)
+  return new PassedDeadlines(nowMs, spans)
 }
 
 /** Never the one in which the next deadlines lie. */
