@@ -21,7 +21,7 @@ let stock: StockCluster
 interface Broker {
   readonly addresses: readonly string[]
   /** In good order, as for an upgrade. */
-  restart(index: number): Promise<void>
+  restart(index: number, meanwhile: () => Promise<void>): Promise<void>
 }
 
 beforeAll(async () => {
@@ -35,8 +35,9 @@ function ourBroker(): Broker {
   const { nodes } = ours
   return {
     addresses: nodes.map(({ address }) => address),
-    restart: async (index) => {
+    restart: async (index, meanwhile) => {
       await nodes[index]!.kill('SIGTERM')
+      await meanwhile()
       await ours.restart(nodes[index]!.id)
     },
   }
@@ -45,8 +46,9 @@ function ourBroker(): Broker {
 function stockBroker(): Broker {
   return {
     addresses: stock.addresses,
-    restart: async (index) => {
+    restart: async (index, meanwhile) => {
       await stock.servers[index]!.kill('SIGTERM')
+      await meanwhile()
       await stock.servers[index]!.restart()
       await stock.linked()
     },
@@ -153,21 +155,23 @@ describe.skipIf(!runs).each([
   // Guarantee 37.
   test('who knows one address comes through a restart of each, and leaves ours for another node', async () => {
     const { addresses, restart } = broker()
-    // The stock servers stop without lame-duck mode, which takes them 30 s: a client may come back.
+    // The stock servers stop without lame-duck mode, which takes them 30 s.
     const isOurs = name === 'our nodes'
     for (const { client } of clients) {
       await client.connect('moves', [addresses[0]!])
       await client.subscribe('moves', 'after', 'after')
     }
     for (const [index, address] of addresses.entries()) {
-      await restart(index)
-      for (const { client } of clients) {
-        const moved = async () => {
-          const { connected, server } = await client.state('moves')
-          return connected && (!isOurs || server !== address)
+      // While it is down: a client that pauses before it connects again might find it back.
+      await restart(index, async () => {
+        for (const { client } of clients) {
+          const moved = async () => {
+            const { connected, server } = await client.state('moves')
+            return connected && server !== address
+          }
+          await expect.poll(moved, waits).toBe(true)
         }
-        await expect.poll(moved, waits).toBe(true)
-      }
+      })
     }
     for (const { client } of clients) {
       const events = client.eventsOf('moves')

@@ -1,7 +1,9 @@
 // The commands of the pages, run in an order in which somebody would need them. Each is taken from its
 // page by its first words. Options are added where a line would ask a question, take a fixed port or last
 // for minutes; of two equal options the last one counts.
+
 import { join, resolve } from 'node:path'
+import { connect, topic } from '@quorate/client'
 import { planOfSeed } from 'quorate/laboratory'
 import { afterAll, expect, test } from 'vitest'
 import { pageCommands, rowOf } from '../docs/page-commands.ts'
@@ -45,7 +47,27 @@ async function manageGroups(terminal: Terminal, lines: Lines): Promise<void> {
   await terminal.interrupt(watch)
   await run('quorate group reset')
   await run('quorate dlq ls')
+  await run('quorate dlq replay')
+  await run('quorate dlq rm')
   await run('quorate group rm')
+}
+
+async function decideHalfMessages(terminal: Terminal, lines: Lines): Promise<void> {
+  await using client = await connect(terminal.server)
+  const breaks = () => Promise.reject(new Error('the bank is away'))
+  const halves = await client.halfMessages(topic('orders'), {
+    producerGroup: 'shop',
+    check: breaks,
+  })
+  await Promise.allSettled([halves.send(1, breaks), halves.send(2, breaks)])
+  const [first, second] = await client.admin.listTransactions()
+  const run = (begin: string, id = '') =>
+    terminal.run(lines.take(begin).replace('7f3a09c2', id.slice(-8)))
+  await run('quorate txn ls')
+  await run('quorate txn check', first!.id)
+  await run('quorate txn commit', first!.id)
+  await run('quorate txn rollback', second!.id)
+  expect(await client.admin.listTransactions()).toEqual([])
 }
 
 test('a cluster on several machines is formed, used, changed and checked as the pages say', async () => {
@@ -107,6 +129,7 @@ test('a cluster on several machines is formed, used, changed and checked as the 
   expect(await run('quorate cluster status')).toContain('"n2"')
   await run('quorate topic alter')
   await manageGroups(terminal, lines)
+  await decideHalfMessages(terminal, lines)
   await run('quorate topic rm')
   expect([...lines.left]).toEqual([])
 })
