@@ -2,10 +2,10 @@
 // the callback has ended. One refused record fails all of them, also when the program catches its error.
 // Knows nothing of how they are committed. Next stop: core/transact/placement.ts.
 import type { Clock } from '@quorate/actors'
-import { batchHeaderBytes, maxBatchBytes, QuorateError } from '@quorate/protocol'
+import { QuorateError } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven } from './arguments.ts'
-import { sizeOf } from './core/record-size.ts'
+import { sizeOf, sizeRefusal } from './core/record-size.ts'
 import type { TransactionRecord } from './core/transact/shares.ts'
 import { transactLimits } from './core/transact/transact-limits.ts'
 import { checkOptions, type KnownOptions } from './options.ts'
@@ -87,10 +87,8 @@ export class Collector {
     else checkValid(topic.name, validation)
     const record = new EncodedRecord(topic, value, options, this.#clock.wallMs())
     const sizeBytes = sizeOf(record)
-    const most = maxBatchBytes - batchHeaderBytes
-    if (sizeBytes > most) {
-      throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${sizeBytes} of ${most} bytes`)
-    }
+    const tooLarge = sizeRefusal(sizeBytes)
+    if (tooLarge !== undefined) throw tooLarge
     this.#sizeBytes += sizeBytes
     if (this.#sizeBytes > transactLimits.transactionBytes) {
       const detail = `a transaction takes ${transactLimits.transactionBytes} bytes of records`

@@ -15,15 +15,19 @@ export function sizeOf(record: Omit<PendingRecord, 'settled'>): number {
   return recordByteLength(record) + (record.terms?.ttlMs === undefined ? 0 : expiryHeaderBytes)
 }
 
+export function sizeRefusal(sizeBytes: number): QuorateError | undefined {
+  const most = maxBatchBytes - batchHeaderBytes
+  if (sizeBytes <= most) return undefined
+  return new QuorateError('QUORATE_RECORD_TOO_LARGE', `${sizeBytes} of ${most} bytes`)
+}
+
 export function sendRefusal(
   sizeBytes: number,
   waiting: number,
   { waitingSends }: ClientLimits,
 ): QuorateError | undefined {
-  const most = maxBatchBytes - batchHeaderBytes
-  if (sizeBytes > most) {
-    return new QuorateError('QUORATE_RECORD_TOO_LARGE', `${sizeBytes} of ${most} bytes`)
-  }
+  const tooLarge = sizeRefusal(sizeBytes)
+  if (tooLarge !== undefined) return tooLarge
   if (waiting < waitingSends) return undefined
   return new QuorateError('QUORATE_OVERLOADED', `${waitingSends} sends wait for buffer space`)
 }
