@@ -35,3 +35,9 @@ export function cutText(text: string, bytesMax: number): string {
   const characters = firstWithin(text, bytesMax - jsonBytes('…'), (each) => jsonBytes(each) - 2)
   return `${characters.join('')}…`
 }
+
+/** Of two places in a paged list, part by part. Below 0: the first is lower. */
+export function compareRanks(one: readonly number[], other: readonly number[]): number {
+  const at = one.findIndex((part, index) => part !== other[index])
+  return at === -1 ? 0 : one[at]! - other[at]!
+}

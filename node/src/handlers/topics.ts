@@ -18,7 +18,7 @@ import { wantedReplicas } from '../metadata/state.ts'
 import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
-import { atLevel } from './groups-level.ts'
+import { atLevel } from './at-level.ts'
 import {
   invalidRequest,
   type JsonBody,

@@ -1,6 +1,7 @@
 // The newest dead letters of a group that one node has. Keys and values are in the log only, so a search
 // reads for a bounded time and says how far it got. A letter keeps its rank when it is moved, so pages
 // neither miss nor repeat one. Previous stop: search-questions.ts; list.ts puts the answers together.
+
 import {
   type DecodedRecord,
   deadLetterContent,
@@ -13,6 +14,7 @@ import { limits } from '../../limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { Respond } from '../../metadata/metadata-message.ts'
 import type { OwnNode } from '../own-node.ts'
+import { compareRanks } from '../page.ts'
 import { contentTest, type Filter } from './filter.ts'
 
 /** Time of the failure, group id, partition, offset: one order for all dead letters. */
@@ -20,8 +22,7 @@ export type Rank = readonly number[]
 export const rankLength = 4
 
 export function newestFirst(one: Rank, other: Rank): number {
-  const at = one.findIndex((part, index) => part !== other[index])
-  return at === -1 ? 0 : other[at]! - one[at]!
+  return compareRanks(other, one)
 }
 
 export interface Search extends Filter {

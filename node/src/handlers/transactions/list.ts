@@ -7,7 +7,7 @@ import { checked } from '../../metadata/group-settings.ts'
 import type { Hold } from '../../partition/held/held-change.ts'
 import type { Question } from '../groups/question.ts'
 import type { OwnNode } from '../own-node.ts'
-import { firstWithin, pageStart } from '../page.ts'
+import { compareRanks, firstWithin, pageStart } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
 import { askEverywhere } from './everywhere.ts'
 
@@ -112,6 +112,5 @@ function stateOf({ checks }: Hold): TransactionSummary['state'] {
 }
 
 function byRank(one: { readonly rank: Rank }, other: { readonly rank: Rank }): number {
-  const at = one.rank.findIndex((part, index) => part !== other.rank[index])
-  return at === -1 ? 0 : one.rank[at]! - other.rank[at]!
+  return compareRanks(one.rank, other.rank)
 }

@@ -2,16 +2,11 @@
 // moment after its last node was upgraded. Else the answer names the nodes that lack it.
 import type { QuorateError } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
-import { groupsLevel } from '../level.ts'
 import { answering } from './answering.ts'
 import type { OwnNode } from './own-node.ts'
 
 /** Shorter than one attempt of a client, which would else time out and never hear the reason. */
 const waitMs = 1500
-
-export function atGroupsLevel(ownNode: OwnNode, request: ApiRequest, run: () => void): void {
-  atLevel(ownNode, request, groupsLevel, run)
-}
 
 export function atLevel(
   ownNode: OwnNode,
