@@ -28,6 +28,7 @@ import type { ClientCore } from './core/client-core.ts'
 import { listMatching } from './core/topic-pages.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions } from './options.ts'
+import { SelectionAdmin } from './selection-admin.ts'
 import { partitionList } from './stream.ts'
 import { topicName } from './topic.ts'
 import {
@@ -37,7 +38,6 @@ import {
   type TopicSettings,
   topicRequest,
 } from './topic-settings.ts'
-import { TransactionAdmin } from './transaction-admin.ts'
 
 export type { CallSettings } from './admin-call.ts'
 
@@ -121,7 +121,7 @@ function positionOf(at: OffsetsOptions['at']): OffsetsRequest['at'] {
 
 type TopicName = string | { readonly name: string }
 
-export class Admin extends TransactionAdmin {
+export class Admin extends SelectionAdmin {
   readonly #core: ClientCore
 
   constructor(core: ClientCore) {

@@ -6,7 +6,6 @@ import {
   type GroupStart,
   groupNameRule,
   type HeaderFilter,
-  nearestName,
   type RetryPolicy,
   rateStepMs,
   validGroupName,
@@ -21,7 +20,7 @@ import type {
   GroupStreamOptions,
   RetryOptions,
 } from './group-options.ts'
-import type { KnownOptions } from './options.ts'
+import { type KnownOptions, refuseUnknown } from './options.ts'
 
 const ofGroup: KnownOptions<GroupOptions> = {
   group: true,
@@ -116,9 +115,7 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
   if (!orders.includes(orderBy)) {
     throw invalid(`orderBy is ${shown(orderBy)}, not one of ${orders.join(', ')}`)
   }
-  if (isGiven(rate) && (typeof rate !== 'string' || rateStepMs(rate) === undefined)) {
-    throw invalid(`rate is ${shown(rate)}, not a text like '200/s', '600/m' or '50/h'`)
-  }
+  if (isGiven(rate)) stepMsOfRate(rate)
   const timeout = options.timeout ?? '15m'
   const timeoutMs =
     timeout === 'unlimited' ? Number.POSITIVE_INFINITY : durationMs('timeout', timeout)
@@ -137,6 +134,12 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
     isLoop: false,
     untilEnd: false,
   }
+}
+
+export function stepMsOfRate(rate: unknown): number {
+  const stepMs = typeof rate === 'string' ? rateStepMs(rate) : undefined
+  if (stepMs !== undefined) return stepMs
+  throw invalid(`rate is ${shown(rate)}, not a text like '200/s', '600/m' or '50/h'`)
 }
 
 function startOf(from: NonNullable<GroupOptions['from']>): GroupStart {
@@ -168,16 +171,18 @@ function isObject(value: unknown): boolean {
   return Object.prototype.toString.call(value) === '[object Object]'
 }
 
-function filterOf(filter: HeaderFilter): HeaderFilter {
+export function filterOf(filter: HeaderFilter, option = 'filter'): HeaderFilter {
   if (!isObject(filter)) {
     throw invalid(
-      `filter is ${shown(filter)}, not headers with their values, like { region: 'eu' }`,
+      `${option} is ${shown(filter)}, not headers with their values, like { region: 'eu' }`,
     )
   }
   const entries = Object.entries(filter).map(([name, wanted]) => {
     const values = [wanted].flat()
     if (values.length === 0 || values.some((value) => typeof value !== 'string')) {
-      throw invalid(`filter of ${shown(name)} is ${shown(wanted)}, not a text or a list of texts`)
+      throw invalid(
+        `${option} of ${shown(name)} is ${shown(wanted)}, not a text or a list of texts`,
+      )
     }
     return [name, typeof wanted === 'string' ? wanted : values] as const
   })
@@ -190,16 +195,12 @@ function checkNames<Options extends object>(
   options: Options,
   known: KnownOptions<Options>,
 ): void {
-  const names = Object.keys(known)
-  for (const [name, value] of Object.entries(options)) {
-    if (names.includes(name) || !isGiven(value)) continue
-    if (name === 'key' || name === 'partitions') {
-      throw invalid(
-        `${name} is for streams without a group: the members of a group share all records`,
-      )
-    }
-    const meant = nearestName(name, names)
-    const hint = meant === undefined ? '' : `, but '${meant}'`
-    throw invalid(`${call} has no option '${name}'${hint}; it takes ${names.join(', ')}`)
+  const { key, partitions } = options as Record<string, unknown>
+  if (isGiven(key) || isGiven(partitions)) {
+    const name = isGiven(key) ? 'key' : 'partitions'
+    throw invalid(
+      `${name} is for streams without a group: the members of a group share all records`,
+    )
   }
+  refuseUnknown(call, options, Object.keys(known))
 }

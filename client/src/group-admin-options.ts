@@ -96,7 +96,7 @@ export function deleteLettersRequest(options: TakeLettersOptions): TakeDeadLette
   throw invalid(`${unset} has no value; to delete all dead letters leave it out`)
 }
 
-function isDry(dryRun: unknown): boolean {
+export function isDry(dryRun: unknown): boolean {
   if (!isGiven(dryRun) || typeof dryRun === 'boolean') return dryRun === true
   throw invalid(`dryRun is ${shown(dryRun)}, neither true nor false`)
 }

@@ -58,8 +58,8 @@ export class GroupAdmin {
   }
 
   /**
-   * Moves the group at this topic, also while it runs: what it works on counts no more. Attempts and dead
-   * letters of the partitions that are moved are forgotten.
+   * Moves the group at this topic, also while it runs: what it works on counts no more. Attempts, dead
+   * letters and parked records of the partitions that are moved are forgotten.
    */
   async resetGroup(
     group: string,

@@ -20,6 +20,7 @@ export type {
   NodeAddReply,
   NodeStatus,
   Outcome,
+  ParkedRecord,
   PartitionDescription,
   PartitionMove,
   Rate,
@@ -66,6 +67,14 @@ export type { ManualMessage, Message } from './message.ts'
 export type { MessageStream } from './message-stream.ts'
 export type { ProducerOptions } from './producer.ts'
 export { Producer } from './producer.ts'
+export type {
+  ForwardOptions,
+  ParkOptions,
+  RecordSelector,
+  ReplayParkedOptions,
+  SelectionOptions,
+  SelectionProgress,
+} from './selection-options.ts'
 export type { DelayedSendOptions, DelayedSendResult, SendOptions, SendResult } from './send.ts'
 export { memoryStore } from './stores/memory-store.ts'
 export type { OnceOptions } from './stores/once/once-entry.ts'

@@ -27,6 +27,16 @@ export function checkOptions<Options extends object>(
   }
 }
 
+/** For calls that would do harm if they passed over a name. */
+export function refuseUnknown(call: string, options: object, names: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (names.includes(name) || !isGiven(value)) continue
+    const meant = nearestName(name, names)
+    const hint = meant === undefined ? '' : `, but '${meant}'`
+    throw invalid(`${call} has no option '${name}'${hint}; it takes ${names.join(', ')}`)
+  }
+}
+
 /**
  * The signal of a call that takes nothing else. Such calls end things and are given to others as they
  * are: what an event passes (`process.on('SIGTERM', …)`) is no option.

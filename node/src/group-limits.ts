@@ -52,7 +52,7 @@ export const groupLimitTable = {
     value: 10_000,
     unit: 'ms',
     error: 'QUORATE_LEASE_LOST',
-    about: 'time a planned move of a leader waits for what members have in hand',
+    about: 'time that a planned move of a leader, a forward or a park waits for a running handler',
   },
   takeWaitMsMax: {
     value: 5000,
@@ -114,6 +114,18 @@ export const groupLimitTable = {
     unit: 'count',
     error: 'none',
     about: 'ranges of 4,096 offsets that a group has partly settled; then it reports window-full',
+  },
+  scatteredPagesMax: {
+    value: 4096,
+    unit: 'count',
+    error: 'QUORATE_TOO_SCATTERED',
+    about: 'such ranges and partly parked ones, at which no more records are forwarded or parked',
+  },
+  selectorItemsMax: {
+    value: 10_000,
+    unit: 'count',
+    error: 'QUORATE_INVALID_REQUEST',
+    about: 'keys, and offsets of one partition, that a forward or a park names one by one',
   },
   failingRecordsMax: {
     value: 10_000,

@@ -20,11 +20,14 @@ export const firstLevel = 1
  *   sections in partitions.
  * - 4: held batches, idempotency keys and transactions: compound entries and their sections, topics of
  *   dead letters, and topics that close before they go.
+ * - 5: forwarded and parked records in cursors; importance and limits of backlog of topics, and the
+ *   degraded cluster, in metadata commands and state.
  */
-export const latestLevel = 4
+export const latestLevel = 5
 
 export const groupsLevel = 3
 export const heldLevel = 4
+export const backlogLevel = 5
 
 /** A level that somebody claims, in a file or a handshake; undefined for what is none. */
 export function levelIn(value: unknown): number | undefined {

@@ -180,6 +180,12 @@ const rows = {
   QUORATE_HANDLER_TIMEOUT: [125, 'retriable', 'none', 'the handler has not ended in time'],
   QUORATE_EVENT_LOOP_BLOCKED: [126, 'final', 'none', 'the event loop stood still'],
   QUORATE_CONSUMER_STALLED: [127, 'final', 'none', 'a consumer cannot go on for now'],
+  QUORATE_TOO_SCATTERED: [
+    128,
+    'final',
+    'none',
+    'the group keeps track of as many scattered records as it may',
+  ],
 
   // Delay, idempotency keys, transactions
   QUORATE_IDEMPOTENCY_MISMATCH: [

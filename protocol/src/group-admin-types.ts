@@ -32,7 +32,7 @@ export interface GroupReset {
     readonly to: number
     /** Records that were settled, and come again. */
     readonly repeated?: number
-    /** Records that were not settled or were dead letters, and never come. */
+    /** Records that were unsettled, parked or dead letters, and never come. */
     readonly skipped?: number
   }[]
 }

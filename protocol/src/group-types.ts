@@ -118,6 +118,8 @@ export interface GroupSummary {
   /** When the oldest of them was stored. */
   readonly oldestTimestampMs?: number
   readonly deadLetters?: number
+  /** Set aside until they are replayed or dropped; not part of `lag`. */
+  readonly parked?: number
   /** Records that retention took before the group had settled them. */
   readonly lost?: number
 }
@@ -125,7 +127,7 @@ export interface GroupSummary {
 export interface GroupDescription extends GroupSummary, GroupSettings {
   readonly partitions: readonly GroupPartition[]
   /** Replayed dead letters, while some are not settled; they count in `lag`. Empty: nobody could tell. */
-  readonly replayed?: Omit<GroupPartition, 'partition' | 'offset' | 'deadLetters'>
+  readonly replayed?: Omit<GroupPartition, 'partition' | 'offset' | 'deadLetters' | 'parked'>
   /** Cut after some thousand; `members` counts all. */
   readonly connected: readonly GroupMember[]
 }
@@ -146,6 +148,7 @@ export interface GroupPartition {
   /** Behind an earlier record of their key. */
   readonly blocked?: number
   readonly deadLetters?: number
+  readonly parked?: number
   readonly lost?: number
   /** Of the log that is past its retention, and stays for this group. */
   readonly heldBytes?: number

@@ -182,6 +182,13 @@ export type { BatchFields, DecodedRecord, RecordHeader, RecordInput } from './re
 export { decodeBatch, encodeBatch, recordByteLength } from './record-codec.ts'
 export type { HeaderTest } from './record-walk.ts'
 export { WalkedBatch } from './record-walk.ts'
+export type {
+  ParkedRecord,
+  SelectionReply,
+  SelectionRequest,
+  Selector,
+} from './selection-types.ts'
+export { originHeader } from './selection-types.ts'
 export type { Credit, SessionHead } from './session-head.ts'
 export type { Settlement, SettlementKind, SettlementResult, SettleReply } from './settle-codec.ts'
 export {

@@ -43,6 +43,11 @@ export type Verb =
   | 'dlq-list'
   | 'dlq-replay'
   | 'dlq-delete'
+  | 'group-forward'
+  | 'group-park'
+  | 'park-list'
+  | 'park-replay'
+  | 'park-drop'
 
 /** `leader`: only the partition's leader serves it; `any`: any node does, forwarding if need be. */
 export interface VerbRow {
@@ -69,6 +74,9 @@ const verb = (
 ): VerbRow => ({ verb: name, topic, servedBy, request, reply, meaning })
 
 const ofGroup = (row: VerbRow): VerbRow => ({ ...row, group: true })
+
+const selection = (name: Verb, meaning: string): VerbRow =>
+  ofGroup(verb(name, true, 'any', 'JSON SelectionRequest', 'JSON SelectionReply', meaning))
 
 export const verbTable: readonly VerbRow[] = [
   verb(
@@ -330,4 +338,9 @@ export const verbTable: readonly VerbRow[] = [
       'forget dead letters; ask until there is no `next`',
     ),
   ),
+  selection('group-forward', 'settle records of one partition by copying them to another topic'),
+  selection('group-park', 'set records of one partition aside'),
+  selection('park-list', 'parked records of one partition, by offset'),
+  selection('park-replay', 'give parked records to their group again'),
+  selection('park-drop', 'forget parked records'),
 ]

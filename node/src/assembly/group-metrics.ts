@@ -50,6 +50,7 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   gauge('lag_seconds', 'Age of the oldest unsettled record.', ageSeconds)
   gauge('leased_records', 'Records that are with a member.', (row) => row.leased)
   gauge('waiting_records', 'Records that wait for their next attempt.', (row) => row.waiting)
+  gauge('parked_records', 'Records that are set aside.', (row) => row.parked)
   metrics.gauge('quorate_group_dead_letters', 'Records whose last attempt has failed.', () =>
     deadLetterSamples(rows(), tallies(), sources),
   )

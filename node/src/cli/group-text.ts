@@ -9,7 +9,7 @@ const unknown = '?'
 export function summaryRow(summary: GroupSummary, nowMs: number): Row {
   const { group, topic, orderBy, paused } = summary
   const members = knowsMembers(summary) ? summary.members : unknown
-  const { lag = unknown, deadLetters = unknown, lost = unknown } = summary
+  const { lag = unknown, deadLetters = unknown, lost = unknown, parked = unknown } = summary
   return {
     group,
     topic,
@@ -20,6 +20,7 @@ export function summaryRow(summary: GroupSummary, nowMs: number): Row {
     age: age(summary, nowMs),
     deadLetters,
     lost,
+    parked,
   }
 }
 
@@ -78,7 +79,7 @@ function partitionRow(state: GroupPartition, nowMs: number): Row {
 
 /** What needs attention, each with the command that goes on from there. */
 function notes({ group, paused, partitions, replayed }: GroupDescription): string[] {
-  const sum = (name: 'deadLetters' | 'lost' | 'heldBytes'): number =>
+  const sum = (name: 'deadLetters' | 'parked' | 'lost' | 'heldBytes'): number =>
     partitions.reduce((total, state) => total + (state[name] ?? 0), 0)
   const silent = partitions.filter(({ lag }) => lag === undefined).length
   const lines: string[] = []
@@ -92,6 +93,7 @@ function notes({ group, paused, partitions, replayed }: GroupDescription): strin
   if (sum('deadLetters') > 0) {
     lines.push(`${counted(sum('deadLetters'), 'dead letter')}: quorate dlq ls ${group}`)
   }
+  if (sum('parked') > 0) lines.push(`${sum('parked')} parked: quorate park ls ${group}`)
   if (replayed !== undefined) lines.push(...replayNotes(group, replayed))
   if (sum('lost') > 0) lines.push(`retention took ${counted(sum('lost'), 'unsettled record')}`)
   if (sum('heldBytes') > 0) {
@@ -113,26 +115,39 @@ function replayNotes(group: string, state: Partial<GroupPartition>): string[] {
 }
 
 function mostHeld(partitions: readonly GroupPartition[]): string {
-  const { partition, offset, lag, deadLetters } = partitions.reduce((most, state) =>
+  const { partition, offset, lag, deadLetters, parked } = partitions.reduce((most, state) =>
     (state.heldBytes ?? 0) > (most.heldBytes ?? 0) ? state : most,
   )
   const causes = [
     ...(lag ? [`unsettled records from offset ${offset} on`] : []),
+    ...(parked ? ['parked records'] : []),
     ...(deadLetters ? ['any dead letters that wait for their move'] : []),
   ]
   return `most in partition ${partition}${causes.length > 0 ? `, for ${causes.join(' and ')}` : ''}`
 }
 
 export function deadLetterRow(letter: DeadLetter): Row {
-  const { id, failedTimestampMs, attempts, keyBase64, error } = letter
-  const key = keyBase64 === undefined ? letter.key : `base64:${keyBase64}`
+  const { id, failedTimestampMs, attempts, error } = letter
   return {
     id,
-    failed: new Date(failedTimestampMs).toISOString().replace(/\.\d+Z$/, 'Z'),
+    failed: timeText(failedTimestampMs),
     attempts,
-    key: printable(shortened(key ?? '', 40)),
-    error: printable(shortened(error.split('\n', 1)[0]!, 100)),
+    key: keyText(letter),
+    error: errorLine(error),
   }
+}
+
+/** A producer may give a time that no Date can hold. */
+export function timeText(timeMs: number): string {
+  return new Date(timeMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? `${timeMs}`
+}
+
+export function keyText({ key, keyBase64 }: Pick<DeadLetter, 'key' | 'keyBase64'>): string {
+  return printable(shortened(keyBase64 === undefined ? (key ?? '') : `base64:${keyBase64}`, 40))
+}
+
+export function errorLine(error: string): string {
+  return printable(shortened(error.split('\n', 1)[0]!, 100))
 }
 
 function age(state: Pick<GroupPartition, 'lag' | 'oldestTimestampMs'>, nowMs: number): string {

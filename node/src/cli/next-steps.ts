@@ -76,6 +76,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_HANDLER_TIMEOUT: 'find what it waits for, or raise the option timeout',
   QUORATE_EVENT_LOOP_BLOCKED: 'move long computing to a worker thread',
   QUORATE_CONSUMER_STALLED: 'see what the group waits for: quorate group describe GROUP',
+  QUORATE_TOO_SCATTERED: 'take whole ranges, or replay or drop what is parked: quorate park ls',
   QUORATE_IDEMPOTENCY_MISMATCH: 'give each event a key of its own',
   QUORATE_IDEMPOTENCY_WINDOW_FULL: 'send slower, or shorten the window: quorate topic alter --help',
   QUORATE_DELAY_TOO_LONG: 'raise the retention: quorate topic alter --help',

@@ -1,5 +1,6 @@
 // The branches `quorate group` and `quorate dlq` of the tree of commands (program.ts): names, options, texts.
 import type { Command } from 'commander'
+import { addSelections } from './program-backlog.ts'
 import { client, collect, example } from './program-parts.ts'
 
 export function addGroup(program: Command, server: string): void {
@@ -17,7 +18,9 @@ export function addGroup(program: Command, server: string): void {
     .action(async (name, options) => (await import('./group.ts')).runDescribe(name, options))
   example(describe, 'quorate group describe billing --watch')
   const reset = client(group.command('reset <group> <topic>'), server)
-    .description('move a group, also while it runs; its dead letters there are forgotten')
+    .description(
+      'move a group, also while it runs; its dead letters and parked records there are forgotten',
+    )
     .option(
       '--to <position>',
       'earliest, latest, -1h (that long ago), 2026-12-18T09:00:00Z, or an offset with --partition',
@@ -38,6 +41,7 @@ export function addGroup(program: Command, server: string): void {
     .description('let a paused group go on')
     .action(async (name, options) => (await import('./group.ts')).runPause(name, false, options))
   example(resume, 'quorate group resume billing')
+  addSelections(group, server)
   const remove = client(group.command('rm <group>'), server)
     .description('remove a group that has no members, with its positions and dead letters')
     .option('--yes', 'do not ask')

@@ -7,6 +7,7 @@ import { version } from '../version.ts'
 import { commandPath, commandsBelow } from './command-path.ts'
 import { formatItem } from './help-format.ts'
 import { mistakeText, valueMistake } from './mistakes.ts'
+import { addPark } from './program-backlog.ts'
 import { addChaos } from './program-chaos.ts'
 import { addCluster } from './program-cluster.ts'
 import { addDeadLetters, addGroup } from './program-group.ts'
@@ -40,6 +41,7 @@ export function createProgram(
   addConsume(program, server)
   addGroup(program, server)
   addDeadLetters(program, server)
+  addPark(program, server)
   addTransactions(program, server)
   addCluster(program, server)
   addStorage(program)

@@ -46,8 +46,12 @@ export function progressText(
 ): string {
   const counts = `${records} acknowledged, ${rate}/s`
   if (totalBytes === undefined || totalBytes === 0) return counts
-  const part = Math.min(1, bytes / totalBytes)
+  return `${barText(bytes / totalBytes)} ${counts}`
+}
+
+export function barText(share: number): string {
+  const part = Math.min(1, share)
   const filled = Math.round(part * widthColumns)
   const bar = '#'.repeat(filled) + '.'.repeat(widthColumns - filled)
-  return `[${bar}] ${String(Math.floor(part * 100)).padStart(3)} % ${counts}`
+  return `[${bar}] ${String(Math.floor(part * 100)).padStart(3)} %`
 }

@@ -28,7 +28,7 @@ const inputFormats = ['raw', 'jsonl'] as const
 /** Throws a UsageError when the options do not go together. */
 export function lineReader(options: LineOptions): LineReader {
   const { input = 'raw', key, keyField, keySeparator } = options
-  const given = headersOf(options.header ?? [])
+  const given = Object.fromEntries((options.header ?? []).map(headerOf))
   const withHeaders = (headers: SendOptions['headers'] = {}) => {
     const all = { ...headers, ...given }
     return Object.keys(all).length === 0 ? {} : { headers: all }
@@ -86,15 +86,11 @@ export function checkText(flag: string, text: string | undefined): void {
 }
 
 /** `NAME=VALUE`; the value may hold further ones. */
-function headersOf(texts: readonly string[]): Record<string, string> {
-  return Object.fromEntries(
-    texts.map((text) => {
-      checkText('--header', text)
-      const end = text.indexOf('=')
-      if (end > 0) return [text.slice(0, end), text.slice(end + 1)]
-      throw new UsageError(`--header is NAME=VALUE, not ${text}`)
-    }),
-  )
+export function headerOf(text: string): [name: string, value: string] {
+  checkText('--header', text)
+  const end = text.indexOf('=')
+  if (end > 0) return [text.slice(0, end), text.slice(end + 1)]
+  throw new UsageError(`--header is NAME=VALUE, not ${text}`)
 }
 
 /** A tab can be typed as `\t`. */

@@ -19,6 +19,7 @@ import { handleGiveUp } from './give-up.ts'
 import { handleGroupDelete, handleGroupPause } from './groups/change.ts'
 import { handleGroupDescribe, handleGroupList } from './groups/overview.ts'
 import { handleGroupReset } from './groups/reset.ts'
+import { handleSelection } from './groups/select.ts'
 import { handleJoin } from './join.ts'
 import { checkLetterVerb } from './letters/guard.ts'
 import { handleDeadLetters } from './letters/list.ts'
@@ -85,6 +86,11 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     'dlq-list': (request) => handleDeadLetters(ownNode, request),
     'dlq-replay': (request) => handleLettersTake(ownNode, request, 'replay'),
     'dlq-delete': (request) => handleLettersTake(ownNode, request, 'discard'),
+    'group-forward': (request) => handleSelection(ownNode, request, 'forward'),
+    'group-park': (request) => handleSelection(ownNode, request, 'park'),
+    'park-list': (request) => handleSelection(ownNode, request, 'list'),
+    'park-replay': (request) => handleSelection(ownNode, request, 'replay'),
+    'park-drop': (request) => handleSelection(ownNode, request, 'drop'),
     'node-add': (request) => handleNodeAdd(ownNode, request),
     'node-replace': (request) => handleNodeReplace(ownNode, request),
     'node-remove': (request) => handleNodeRemove(ownNode, request),

@@ -1,5 +1,6 @@
 // Small JSON bodies of control requests: parsed once, every field checked, a clear error otherwise.
 import { type Chunks, joinChunks, QuorateError } from '@quorate/protocol'
+import type { z } from 'zod'
 
 export type JsonBody = Readonly<Record<string, unknown>>
 
@@ -22,6 +23,14 @@ export function jsonBody(payload: Chunks): JsonBody {
     throw invalidRequest('the body is not a JSON object')
   }
   return body as JsonBody
+}
+
+/** Throws QUORATE_INVALID_REQUEST, which names the first field that does not fit. */
+export function fitted<Body>(body: JsonBody, schema: z.ZodType<Body>): Body {
+  const { data, error } = schema.safeParse(body)
+  if (data !== undefined) return data
+  const { path, message } = error!.issues[0]!
+  throw invalidRequest(path.length === 0 ? message : `${path.join('.')}: ${message}`)
 }
 
 /** For verbs to which any other body than a JSON object means nothing. */

@@ -9,7 +9,7 @@ import { atLeader, type LocalOutcome } from './at-leader.ts'
 import { invalidRequest, optionalWholeNumber, wholeNumber } from './json-body.ts'
 import type { OwnNode, TopicResolution } from './own-node.ts'
 import { requestBody } from './request-fields.ts'
-import { resolveTopic, unknownTopic } from './resolve-topic.ts'
+import { checkPartition, resolveTopic, unknownTopic } from './resolve-topic.ts'
 
 export function handleOffsets(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
@@ -22,10 +22,7 @@ export function handleOffsets(ownNode: OwnNode, request: ApiRequest): void {
     const { topic } = resolution
     // A name created again is another topic.
     if (clientId !== undefined && topicId !== topic.id) throw unknownTopic(topic.name)
-    if (partition >= topic.partitions.length) {
-      const detail = `partition ${partition}; ${topic.name} has ${topic.partitions.length}`
-      throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
-    }
+    checkPartition(topic, partition)
     askLeader(ownNode, request, { topicId: topic.id, partition }, at)
   })
   const options = { forProduce: false, topicId, deadlineMs: request.deadlineMs }

@@ -4,6 +4,7 @@
 // topic whose id this node has not reached: it was made again, and what is known here is the old one.
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
 import { limits } from '../limits.ts'
+import type { Topic } from '../metadata/machine.ts'
 import type { OwnNode, TopicResolution } from './own-node.ts'
 import { adminDeadlineMs } from './patience.ts'
 
@@ -47,6 +48,12 @@ export function unknownTopic(name: string): QuorateError {
     ? 'it is made with the first dead letter of its group'
     : `create it with: quorate topic create ${name}`
   return new QuorateError('QUORATE_UNKNOWN_TOPIC', `${name}; ${advice}`)
+}
+
+export function checkPartition({ name, partitions }: Topic, partition: number): void {
+  if (partition < partitions.length) return
+  const detail = `partition ${partition}; ${name} has ${partitions.length}`
+  throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
 /** Without the advice to create it: nobody makes a topic to delete it, or to move its partitions. */

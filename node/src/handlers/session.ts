@@ -17,7 +17,7 @@ import { limits } from '../limits.ts'
 import { otherConnection } from '../partition/delivery/session.ts'
 import { sessionEnded } from '../partition/delivery/sessions.ts'
 import { isDeleted } from './is-deleted.ts'
-import { invalidRequest, jsonBody } from './json-body.ts'
+import { fitted, invalidRequest, jsonBody } from './json-body.ts'
 import { furtherNodes } from './letters/further-nodes.ts'
 import type { OwnNode } from './own-node.ts'
 
@@ -70,10 +70,7 @@ function sessionRequestOf({ payload }: ApiRequest): SessionRequest {
       `${members.length} members, a session has at most ${limits.membersPerSessionMax}`,
     )
   }
-  const { data, error } = sessionSchema.safeParse(body)
-  if (data !== undefined) return data
-  const { path, message } = error.issues[0]!
-  throw invalidRequest(`${path.join('.')}: ${message}`)
+  return fitted(body, sessionSchema)
 }
 
 /** Only what this node knows better than the member. */

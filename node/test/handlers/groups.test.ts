@@ -36,6 +36,7 @@ function leading(
           done(this.state())
         },
         reset: () => {},
+        select: () => {},
         deadLetters: () => [],
         read: () => {},
         ...more(partition),

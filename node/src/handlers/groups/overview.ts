@@ -131,13 +131,14 @@ function withMoved({ state, moved = 0 }: LedHere, shelf: ShelfHere | undefined):
 /** One that has died again is a dead letter when it has its new copy, and unsettled until then. */
 function replayedOf(state: GroupPartition | undefined): Gathered['replayed'] {
   if (state === undefined) return undefined
-  const { partition: _partition, offset: _offset, deadLetters = 0, lag = 0, ...others } = state
+  const { partition: _partition, offset: _offset, parked: _parked, ...counts } = state
+  const { deadLetters = 0, lag = 0, ...others } = counts
   return lag + deadLetters > 0 || others.lost ? { lag: lag + deadLetters, ...others } : undefined
 }
 
 function summaryOf({ record, topic, partitions, replayed, members }: Gathered): GroupSummary {
-  const states = [...partitions, ...(replayed ? [{ ...replayed, deadLetters: 0 }] : [])]
-  const sum = (name: 'lag' | 'deadLetters' | 'lost'): Partial<GroupSummary> =>
+  const states = [...partitions, ...(replayed ? [{ ...replayed, deadLetters: 0, parked: 0 }] : [])]
+  const sum = (name: 'lag' | 'deadLetters' | 'parked' | 'lost'): Partial<GroupSummary> =>
     states.some((state) => state[name] === undefined)
       ? {}
       : { [name]: states.reduce((total, state) => total + state[name]!, 0) }
@@ -152,6 +153,7 @@ function summaryOf({ record, topic, partitions, replayed, members }: Gathered): 
     ...sum('lag'),
     ...(hasAge ? { oldestTimestampMs: Math.min(...times) } : {}),
     ...sum('deadLetters'),
+    ...sum('parked'),
     ...sum('lost'),
   }
 }

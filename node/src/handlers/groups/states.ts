@@ -55,6 +55,7 @@ const stateSchema = z.object({
   waiting: count,
   blocked: count,
   deadLetters: count,
+  parked: count,
   lost: count,
   heldBytes: count,
   member: text,

@@ -7,9 +7,10 @@
 //          | 4:uint8 failure | 5:uint8 cut        ; cursor-fields.ts
 //          | 6:uint8 moved:uint64                 ; unless it is 0
 //          | 7:uint8 resets:uint64 end:uint64     ; unless there were none
+//          | 8:uint8 floor:uint64                 ; when records are parked: the spans so far are `unparked`
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
-import { type Cursor, type Cut, noResets, type Resets } from './cursor.ts'
+import { type Cursor, type Cut, everyOffset, noResets, parkedCount, type Resets } from './cursor.ts'
 import {
   cutBytes,
   failureBytes,
@@ -36,19 +37,23 @@ const Kind = {
   cut: 5,
   moved: 6,
   resets: 7,
+  unparked: 8,
 } as const
 const [cursorBytes, fullBytes, pageBytes, errorBytes] = [32, 16, 8 + 4 * pageWords, 2]
-const [movedBytes, resetsBytes] = [8, 16]
+const [movedBytes, resetsBytes, unparkedBytes] = [8, 16, 8]
 export const cursorRowBytesMax = 1024
 
-export function rowCountOf({ passed, failures, cuts, moved, resets }: Cursor): number {
+export function rowCountOf(cursor: Cursor): number {
+  const { passed, unparked, failures, cuts, moved, resets } = cursor
   const own = 1 + (moved > 0 ? 1 : 0) + (resets.count > 0 ? 1 : 0)
-  return own + passed.spans.length + failures.errors.length + failures.all.length + cuts.length
+  const ofSets = passed.spans.length + (parkedCount(cursor) > 0 ? 1 + unparked.spans.length : 0)
+  return own + ofSets + failures.errors.length + failures.all.length + cuts.length
 }
 
 export function byteLengthOf(cursor: Cursor): number {
-  const { passed, failures, cuts } = cursor
-  const ofSpans = passed.pages * pageBytes + (passed.spans.length - passed.pages) * fullBytes
+  const { passed, unparked, failures, cuts } = cursor
+  const ofParked = parkedCount(cursor) > 0 ? unparkedBytes + spanBytesOf(unparked) : 0
+  const ofSpans = spanBytesOf(passed) + ofParked
   const ofTexts = failures.errors.length * errorBytes + failures.textBytes
   const ofOthers = failures.all.length * failureBytes + cuts.length * cutBytes
   const own =
@@ -56,15 +61,27 @@ export function byteLengthOf(cursor: Cursor): number {
   return rowCountOf(cursor) + own + ofSpans + ofTexts + ofOthers
 }
 
-export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
-  const { passed, failures } = cursor
-  for (const { from, to, bits } of passed.spans) {
+function spanBytesOf({ pages, spans }: OffsetSet): number {
+  return pages * pageBytes + (spans.length - pages) * fullBytes
+}
+
+function* spanRowsOf({ spans }: OffsetSet): Generator<CursorRow> {
+  for (const { from, to, bits } of spans) {
     yield row(bits ? Kind.page : Kind.full, bits ? pageBytes : fullBytes, (writer) => {
       writer.uint64(from)
       if (bits === undefined) writer.uint64(to)
       else for (const word of bits) writer.uint32(word)
     })
   }
+}
+
+export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
+  const { passed, unparked, failures } = cursor
+  if (parkedCount(cursor) > 0) {
+    yield* spanRowsOf(unparked)
+    yield row(Kind.unparked, unparkedBytes, (writer) => writer.uint64(unparked.floor))
+  }
+  yield* spanRowsOf(passed)
   for (const { text, byteLength } of failures.errors) {
     yield row(Kind.error, errorBytes + byteLength, (writer) => writer.string(text))
   }
@@ -104,6 +121,7 @@ export class CursorReader {
   readonly #cuts: Cut[] = []
   #moved = 0
   #resets: Resets = noResets
+  #unparked = everyOffset
 
   /** Takes one row; gives the cursor that it ends. */
   read(reader: FieldReader): Cursor | undefined {
@@ -117,18 +135,22 @@ export class CursorReader {
     else if (kind === Kind.moved) this.#moved = reader.uint64()
     else if (kind === Kind.resets)
       this.#resets = { count: reader.uint64(), endOffset: reader.uint64() }
+    else if (kind === Kind.unparked)
+      this.#unparked = new OffsetSet(reader.uint64(), this.#spans.splice(0))
     else throw unreadable(`row of kind ${kind}`)
     return undefined
   }
 
   #cursor(reader: FieldReader): Cursor {
     const [all, errors] = [this.#failures.splice(0), this.#errors.splice(0)]
-    const [moved, resets] = [this.#moved, this.#resets]
+    const [moved, resets, unparked] = [this.#moved, this.#resets, this.#unparked]
+    this.#unparked = everyOffset
     this.#resets = noResets
     this.#moved = 0
     return {
       groupId: reader.uint64(),
       passed: new OffsetSet(reader.uint64(), this.#spans.splice(0)),
+      unparked,
       failures: all.length === 0 ? Failures.none : new Failures(all, errors),
       cuts: this.#cuts.splice(0),
       seenMs: reader.uint64(),

@@ -1,12 +1,14 @@
 // A group's position in one partition, as every replica has it, and what each change makes of it. Pure,
 // and never changed in place. Knows nothing of members and leases. The rows of parts/cursors.ts.
 import { type Failure, Failures } from './failures.ts'
-import { OffsetSet, type Ranges, rangesOf } from './offset-set.ts'
+import { OffsetSet, offsetsOf, type Ranges, rangesOf } from './offset-set.ts'
 
 export interface Cursor {
   readonly groupId: number
-  /** Settled, dead letters, or left to the cut of their key. */
+  /** Settled, dead letters, parked, or left to the cut of their key. */
   readonly passed: OffsetSet
+  /** Every offset but the parked ones, so its floor is the first of those. Invariant: none is in a cut. */
+  readonly unparked: OffsetSet
   readonly failures: Failures
   readonly cuts: readonly Cut[]
   /** Log time at which the group had a member. */
@@ -53,10 +55,26 @@ export interface Progress {
   readonly endedSessions: readonly string[]
 }
 
+/** Open records that an operator takes from a group, while it has no window. */
+export interface Removal {
+  /** Forwarded, or never to be handed out. */
+  readonly settled: Ranges
+  readonly parked: Ranges
+  /** Left to a cut that now begins behind them, and open by themselves again. */
+  readonly uncut: Ranges
+  /** Those that have changed. */
+  readonly cuts: readonly Cut[]
+}
+
+const beyondOffsets = 2 ** 52
+
+export const everyOffset: OffsetSet = new OffsetSet(beyondOffsets)
+
 export function cursorAt(groupId: number, offset: number, seenMs: number): Cursor {
   const passed = new OffsetSet(offset)
   const failures = Failures.none
-  return { groupId, passed, failures, cuts: [], seenMs, lost: 0, moved: 0, resets: noResets }
+  const nothingYet = { unparked: everyOffset, cuts: [], lost: 0, moved: 0, resets: noResets }
+  return { groupId, passed, failures, seenMs, ...nothingYet }
 }
 
 /** A reset that only leaves out does not count: what is in hand comes again, and must find its mark. */
@@ -83,6 +101,31 @@ function cutsAfter(cuts: readonly Cut[], changed: readonly Cut[]): readonly Cut[
   return [...byKey.values()].filter(({ from, to }) => from < to)
 }
 
+export function afterRemoval(cursor: Cursor, { settled, parked, uncut, cuts }: Removal): Cursor {
+  return {
+    ...cursor,
+    passed: cursor.passed.with(settled).with(parked).without(uncut),
+    unparked: cursor.unparked.without(parked),
+    failures: cursor.failures.without(settled).without(parked),
+    cuts: cutsAfter(cursor.cuts, cuts),
+  }
+}
+
+/** Those of them that are still parked become open, or stay settled for good. */
+export function afterUnparking(cursor: Cursor, ranges: Ranges, opens: boolean): Cursor {
+  const { passed, unparked } = cursor
+  const parked = rangesOf([...offsetsOf(ranges)].filter((offset) => !unparked.has(offset)))
+  return {
+    ...cursor,
+    passed: opens ? passed.without(parked) : passed,
+    unparked: unparked.with(parked),
+  }
+}
+
+export function parkedCount({ unparked }: Cursor): number {
+  return beyondOffsets - unparked.size
+}
+
 /** Their copies stand for these dead letters. */
 export function afterMove(cursor: Cursor, ranges: Ranges): Cursor {
   const failures = cursor.failures.without(ranges)
@@ -94,7 +137,7 @@ export function afterMove(cursor: Cursor, ranges: Ranges): Cursor {
  * In `$dlq.<group>` the group has a cursor for each of its topics, which begins behind every offset: only
  * what is replayed is open there and holds the log, and no key is cut.
  */
-export const replaysStart: number = 2 ** 52
+export const replaysStart: number = beyondOffsets
 
 export function isOfReplays({ passed }: Cursor): boolean {
   return passed.end === replaysStart
@@ -109,7 +152,8 @@ export function overtaken(cursor: Cursor, offset: number, lost: number): Cursor 
     })
   const passed = cursor.passed.with([0, offset])
   const failures = cursor.failures.without([0, offset])
-  return { ...cursor, passed, failures, cuts, lost: cursor.lost + lost }
+  const unparked = cursor.unparked.with([0, offset])
+  return { ...cursor, passed, unparked, failures, cuts, lost: cursor.lost + lost }
 }
 
 /** No record below it is still to be handed out. */
@@ -119,7 +163,8 @@ export function firstOpen({ passed, cuts }: Cursor): number {
 
 /** The group needs the log from here on. */
 export function firstNeeded(cursor: Cursor): number {
-  return Math.min(firstOpen(cursor), cursor.failures.dead[0]?.offset ?? Number.POSITIVE_INFINITY)
+  const firstDead = cursor.failures.dead[0]?.offset ?? Number.POSITIVE_INFINITY
+  return Math.min(firstOpen(cursor), firstDead, cursor.unparked.floor)
 }
 
 /** Records below this offset that are still to be handed out. */
@@ -128,10 +173,10 @@ export function openBelow({ passed, cuts }: Cursor, offset: number): number {
   return cuts.reduce((sum, cut) => sum + cutBelow(cut, offset), missing)
 }
 
-/** The same, and dead letters. */
+/** The same, and dead letters and parked records. */
 export function neededBelow(cursor: Cursor, offset: number): number {
   const dead = cursor.failures.dead.filter((failure) => failure.offset < offset)
-  return openBelow(cursor, offset) + dead.length
+  return openBelow(cursor, offset) + dead.length + cursor.unparked.missingBelow(offset)
 }
 
 function cutBelow({ from, to, count }: Cut, offset: number): number {

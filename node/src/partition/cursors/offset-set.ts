@@ -48,6 +48,14 @@ export class OffsetSet {
     return last.from + 32 * word + 32 - Math.clz32(last.bits[word]!)
   }
 
+  has(offset: number): boolean {
+    if (offset < this.floor) return true
+    const span = this.spans[firstThat(this.spans, ({ to }) => to > offset)]
+    if (span === undefined || span.from > offset) return false
+    const bit = offset - span.from
+    return span.bits === undefined || (span.bits[bit >>> 5]! & (1 << bit)) !== 0
+  }
+
   /** The first offset from this one on that is not in it. */
   nextMissing(offset: number): number {
     return nextMissing(this.spans, Math.max(offset, this.floor))

@@ -9,18 +9,21 @@ import {
   QuorateError,
   rateStepMs,
   replayPartition,
+  type SelectionReply,
   type Settlement,
   type SettlementResult,
 } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Outcome } from '../../metadata/metadata-message.ts'
+import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { type Cursor, firstNeeded, firstOpen } from '../cursors/cursor.ts'
 import { cursors } from '../parts/cursors.ts'
+import type { Order, SelectedGroup } from '../selections/order.ts'
+import { Selections } from '../selections/selections.ts'
 import type { CursorWriter } from './cursor-writer.ts'
-import type { GroupContext, NodeCounts } from './group-context.ts'
+import type { NodeCounts } from './group-context.ts'
 import { GroupReport } from './group-report.ts'
 import { planReset } from './group-reset.ts'
 import { HandOut } from './hand-out.ts'
@@ -40,7 +43,7 @@ import { readRecord } from './read-record.ts'
 import type { Roster } from './roster.ts'
 import type { Takers } from './takers.ts'
 
-export class GroupDelivery implements GroupContext, LedGroup {
+export class GroupDelivery implements SelectedGroup, LedGroup {
   readonly partition: number
   /** Of the topic. */
   readonly partitions: number
@@ -52,6 +55,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
   readonly probe: NodeProbe
   group: GroupRecord
   failures = 0
+  epoch = 0
   readonly #led: LedPartition
   readonly #roster: Roster
   readonly #report: GroupReport
@@ -64,6 +68,9 @@ export class GroupDelivery implements GroupContext, LedGroup {
   #awaited = 0
   /** Records before those of the window were replayed: it ends when members are through with theirs. */
   #isOutdated = false
+  /** No window begins before it: records are being taken from the group. */
+  #suspendedUntilMs = 0
+  #selections: Selections | undefined
   #lookedMs: number
   #closed = false
 
@@ -115,6 +122,9 @@ export class GroupDelivery implements GroupContext, LedGroup {
   get concern(): number {
     return this.#report.concern
   }
+  get isSteady(): boolean {
+    return this.#awaited === 0
+  }
   get hasRuns(): boolean {
     return (this.#handOut?.leases.size ?? 0) > 0
   }
@@ -163,9 +173,32 @@ export class GroupDelivery implements GroupContext, LedGroup {
     this.wake()
   }
 
+  select(order: Order, done: Respond<SelectionReply>): void {
+    this.#selections ??= new Selections(this.#led, this)
+    this.#selections.serve(order, done)
+  }
+
+  suspend(untilMs: number): void {
+    this.#suspendedUntilMs = untilMs
+    if (Number.isFinite(untilMs)) this.wakeAt(untilMs)
+  }
+
+  endWindow(): boolean {
+    const sinceMs = this.clock.monotonicMs() - limits.drainMs
+    const isAwaited = (run: Run): boolean => run.leased > 0 && run.sinceMs > sinceMs
+    if (this.#handOut !== undefined && !this.runs().some(isAwaited)) this.beginAnew()
+    return this.#handOut === undefined && this.isSteady
+  }
+
+  unparked(offsets: readonly number[]): void {
+    this.#handOut?.filler.unparked(offsets)
+    this.wake()
+  }
+
   /** True: there may be more, and it is to be asked again. */
   fill(takers: Takers): boolean {
     if (this.#closed || this.#awaited > 0 || this.group.paused) return false
+    if (takers.nowMs < this.#suspendedUntilMs) return true
     if (this.#isOutdated) {
       if (!this.hasRuns) this.beginAnew()
       return true
@@ -189,6 +222,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
   }
 
   #open(): HandOut | undefined {
+    this.epoch += 1
     if (this.group.orderBy === 'key' || this.cursor.cuts.length === 0) return new HandOut(this)
     // Only the order by key can settle cut keys. Going back repeats records, and loses none.
     this.#startAt(firstNeeded(this.cursor))
@@ -215,7 +249,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
 
   /** Ends all runs; the next window begins when what is gathered by now is applied. */
   beginAnew(): void {
-    this.#endWindow()
+    this.#closeWindow()
     this.#awaited += 1
     this.writer.afterCommit(() => {
       this.#awaited -= 1
@@ -223,7 +257,8 @@ export class GroupDelivery implements GroupContext, LedGroup {
     })
   }
 
-  #endWindow(): void {
+  #closeWindow(): void {
+    this.epoch += 1
     const handOut = this.#handOut
     this.#handOut = undefined
     this.#isOutdated = false
@@ -249,6 +284,7 @@ export class GroupDelivery implements GroupContext, LedGroup {
       this.#handOut && (!isUsed || this.group.paused || this.#handOut.window.isIllSized)
     if (isSpare && !this.hasRuns) this.beginAnew()
     this.#report.look()
+    this.#selections?.look(nowMs)
     if (this.partition === replayPartition && this.group.sharesRate) {
       if (firstOpen(this.cursor) >= this.endOffset) this.#led.shareRate(this.group, false)
       return false
@@ -258,8 +294,9 @@ export class GroupDelivery implements GroupContext, LedGroup {
 
   close(): void {
     this.#closed = true
+    this.#selections?.close()
     this.#roster.withdraw(this)
-    this.#endWindow()
+    this.#closeWindow()
   }
 
   state(): GroupPartition {

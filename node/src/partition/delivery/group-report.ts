@@ -4,7 +4,7 @@
 
 import type { GroupPartition } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
-import { firstOpen, openBelow } from '../cursors/cursor.ts'
+import { firstOpen, openBelow, parkedCount } from '../cursors/cursor.ts'
 import type { GroupContext } from './group-context.ts'
 import type { HandOut } from './hand-out.ts'
 import type { LedPartition } from './led-partition.ts'
@@ -54,6 +54,7 @@ export class GroupReport {
       waiting,
       ...(blocked === undefined ? {} : { blocked }),
       deadLetters: cursor.failures.dead.length,
+      parked: parkedCount(cursor),
       lost: cursor.lost,
       heldBytes: this.#led.heldBytesOf(group.id),
       ...(this.#isFull() ? { stopped: this.#whyStopped(this.#holders().map(String)) } : {}),

@@ -206,8 +206,10 @@ export class HandOut {
     return true
   }
 
-  #goesOn({ ended, next, leased, member }: Run): boolean {
+  #goesOn({ ended, next, to, leased, member }: Run): boolean {
     if (ended || next === none || leased >= member.credit.run) return false
+    // A replayed record may stand behind later ones of its key. It begins the next run.
+    if (this.window.offsetAt(next) < to) return false
     if (isExpired(this.#context, this.window.expiryAt(next))) return false
     return this.#context.cursor.failures.at(this.window.offsetAt(next)) === undefined
   }

@@ -22,6 +22,10 @@ export interface Run {
   leased: number
   /** Place of the record behind them. */
   next: number
+  /** Behind the last offset that it has got and not given back. Invariant: its offsets rise. */
+  to: number
+  /** Monotonic time since when its first record is the first. */
+  sinceMs: number
   /** Its settlements and failures that are not committed. */
   uncommitted: number
   /** Nothing more of it is handed out. */
@@ -99,6 +103,8 @@ export class Leases {
       member,
       leased: 0,
       next: this.#window.firstOf(key),
+      to: 0,
+      sinceMs: this.#context.clock.monotonicMs(),
       uncommitted: 0,
       ended: false,
       wasHot: false,
@@ -112,6 +118,7 @@ export class Leases {
   /** The run's next record is with its member. */
   lease(run: Run): void {
     run.member.took(this.#window.bytesAt(run.next))
+    run.to = this.#window.offsetAt(run.next) + 1
     run.next = this.#window.after(run.next)
     run.leased += 1
     this.#leased += 1
@@ -150,12 +157,13 @@ export class Leases {
   /** `lost` would make the member drop later records of a run that may go on. */
   #repeated(run: Run, offset: number): SettlementResult {
     const first = this.#window.firstOf(run.key)
-    return first === none || offset < this.#window.offsetAt(first) ? 'done' : 'lost'
+    if (first === none || offset < run.to) return 'done'
+    return offset < this.#window.offsetAt(first) ? 'done' : 'lost'
   }
 
   #early(run: Run, offset: number): SettlementResult {
     const isLeased = run.next === none || offset < this.#window.offsetAt(run.next)
-    return isLeased ? 'retry' : 'lost'
+    return isLeased || offset < run.to ? 'retry' : 'lost'
   }
 
   #acknowledge(run: Run, offset: number): void {
@@ -163,6 +171,7 @@ export class Leases {
     this.#finishFirst(run, offset)
     this.#progressFor(run).settled.push(offset)
     this.#context.counts.acknowledged += 1
+    run.sinceMs = this.#context.clock.monotonicMs()
     if (run.next !== none && !run.ended) this.extendable.add(run)
   }
 
@@ -175,6 +184,7 @@ export class Leases {
     let left = run.leased
     for (; left > 0 && window.offsetAt(place) < offset; left -= 1) place = window.after(place)
     run.next = place
+    if (left > 0) run.to = window.offsetAt(place)
     for (; left > 0; left -= 1) {
       this.#release(run, place)
       place = window.after(place)

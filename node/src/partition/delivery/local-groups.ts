@@ -8,12 +8,14 @@ import type {
   GroupPartition,
   GroupStart,
   QuorateError,
+  SelectionReply,
   Settlement,
   SettlementResult,
 } from '@quorate/protocol'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Outcome } from '../../metadata/metadata-message.ts'
+import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
 import type { Shelf } from '../letters/shelf.ts'
+import type { Order } from '../selections/order.ts'
 import type { Sessions } from './sessions.ts'
 
 export interface LocalGroups {
@@ -56,6 +58,8 @@ export interface LedGroup {
    * QUORATE_OFFSET_OUT_OF_RANGE, QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME, those of reading.
    */
   reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void
+  /** Takes the order some way further: see selections/selections.ts. */
+  select(order: Order, done: Respond<SelectionReply>): void
   /** Those that are still here, by offset. */
   deadLetters(): readonly FailedRecord[]
   /** Neither record nor error: its batch cannot be decoded. */
@@ -72,7 +76,7 @@ export interface PartitionReset {
   readonly to: number
   /** Records that were settled, and come again. */
   readonly repeated: number
-  /** Records that were not settled or were dead letters, and never come. */
+  /** Records that were unsettled, parked or dead letters, and never come. */
   readonly skipped: number
   /** Dead letters that had moved by then; `skipped` knows nothing of them. */
   readonly moved?: number

@@ -1,13 +1,14 @@
 // Walks the log for one group, a step at a time and only while members ask for more. Each open record
 // gets a place in the window, or is filtered, deferred to the cut of its key, or dead because nobody could
-// read it. A second walk fetches deferred records when their key goes on. Called by hand-out.ts; next
-// stop: leases.ts.
+// read it. A second walk fetches deferred records when their key goes on, a third one parked records that
+// are replayed. Called by hand-out.ts; next stop: leases.ts.
 
 import { maxBatchBytes, replayPartition, type WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Cursor } from '../cursors/cursor.ts'
+import { type Cursor, everyOffset } from '../cursors/cursor.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
+import { rangesOf } from '../cursors/offset-set.ts'
 import type { CutKey, CutKeys } from './cut-keys.ts'
 import { isExpired, settleExpired } from './expired-records.ts'
 import type { GroupContext } from './group-context.ts'
@@ -51,6 +52,8 @@ export class WindowFiller {
   #position = 0
   /** Behind the last record that it has met. */
   #metTo = 0
+  /** Every offset but those below `#position` that were parked, are open again and have no place. */
+  #notMissed = everyOffset
   #filter: { readonly of: GroupRecord; readonly test: RecordTest } | undefined
 
   constructor(
@@ -79,9 +82,11 @@ export class WindowFiller {
     this.#position = cursor.passed.nextMissing(this.#position)
     this.#window.isCatchingUp = this.#position < this.#cutsFrom && this.#cutsFrom <= endOffset
     const wanting = this.#cuts.size === 0 ? undefined : this.#firstWanting()
-    if (wanting === undefined && this.#position >= endOffset) return 'at-end'
+    const hasMissed = this.#notMissed.floor < endOffset
+    if (wanting === undefined && this.#position >= endOffset && !hasMissed) return 'at-end'
     if (this.#window.isFull) probe.reached('delivery.window-full')
     if (this.#window.isFull || writer.isFull(group.id)) return 'later'
+    if (hasMissed) return this.#walkMissed()
     return wanting === undefined ? this.#walkOn() : this.#fetchBack(wanting)
   }
 
@@ -90,6 +95,26 @@ export class WindowFiller {
     if (offset < this.#metTo) return false
     this.#position = Math.min(this.#position, offset)
     return true
+  }
+
+  /** In the turn of their commit: these parked records are open again. */
+  unparked(offsets: readonly number[]): void {
+    const missed = offsets.filter((offset) => offset < this.#position)
+    this.#notMissed = this.#notMissed.without(rangesOf(missed))
+  }
+
+  #walkMissed(): Walk {
+    const from = this.#notMissed.floor
+    const batch = this.#context.batches.at(from, this.#asker)
+    if (batch === undefined) return 'later'
+    const end = Math.min(batch.to, from + stepRecords)
+    const test = this.#test()
+    let offset = from
+    for (; offset < end && !this.#window.isFull; offset += 1) {
+      if (!this.#notMissed.has(offset)) this.#meet(batch, offset, test)
+    }
+    this.#notMissed = this.#notMissed.with([from, offset])
+    return 'walked'
   }
 
   #walkOn(): Walk {

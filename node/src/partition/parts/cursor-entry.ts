@@ -7,12 +7,14 @@
 //                                           ; kind 1, 2 start, 3 seen, 4 drop, 5 overtake
 //            | ranges | ranges | ranges |   ; from level 4 on: 6 moved, 7 replay, 8 discard, 9 forget
 //            | offset:number                ; and 10 reset
+//            | removal | ranges | ranges    ; from level 5 on: 11 remove, 12 unpark, 13 drop-parked
+//   removal  = ranges(settled) ranges(parked) ranges(uncut) count:number *cut
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
 //              count:number *cut count:number *session:string        ; cursors/cursor-fields.ts
 //   ranges   = count:number *(gap:number [length:number])   ; twice the gap, + 1 if a length follows
 //   number   = 7 bits a byte, lowest first, bit 7 set on all but the last
 import { type Chunks, FieldReader, FieldWriter, joinChunks } from '@quorate/protocol'
-import type { Progress } from '../cursors/cursor.ts'
+import type { Progress, Removal } from '../cursors/cursor.ts'
 import {
   readCut,
   readFailure,
@@ -40,6 +42,10 @@ export type CursorChange = { readonly groupId: number } & (
   | { readonly kind: 'replay' | 'discard'; readonly ranges: Ranges }
   /** There too: their topic is gone, and all that is known of them goes. */
   | { readonly kind: 'forget' }
+  /** Forwarded by the commit in this entry, or parked. */
+  | ({ readonly kind: 'remove' } & Removal)
+  /** These parked records are open again, or settled for good. */
+  | { readonly kind: 'unpark' | 'drop-parked'; readonly ranges: Ranges }
 )
 
 const kinds = [
@@ -54,6 +60,9 @@ const kinds = [
   'discard',
   'forget',
   'reset',
+  'remove',
+  'unpark',
+  'drop-parked',
 ] as const
 
 /** An entry is any number of these, one behind the other. */
@@ -62,6 +71,7 @@ export function encodeCursorChange(change: CursorChange): Uint8Array {
   writer.uint8(kinds.indexOf(change.kind))
   writeNumber(writer, change.groupId)
   if (change.kind === 'progress') writeProgress(writer, change)
+  if (change.kind === 'remove') writeRemoval(writer, change)
   if ('ranges' in change) writeRanges(writer, change.ranges)
   if ('offset' in change) writeNumber(writer, change.offset)
   if ('lost' in change) writeNumber(writer, change.lost)
@@ -81,6 +91,7 @@ function readChange(reader: FieldReader): CursorChange {
   if (kind === undefined) throw unreadable('unknown kind of change')
   const groupId = readNumber(reader)
   if (kind === 'progress') return { kind, groupId, ...readProgress(reader) }
+  if (kind === 'remove') return { kind, groupId, ...readRemoval(reader) }
   if (kind === 'seen' || kind === 'drop' || kind === 'forget') return { kind, groupId }
   if (kind === 'start' || kind === 'reset') return { kind, groupId, offset: readNumber(reader) }
   if (kind !== 'overtake') return { kind, groupId, ranges: readRanges(reader) }
@@ -107,6 +118,16 @@ function readProgress(reader: FieldReader): Progress {
   const cuts = readList(reader, () => readCut(reader))
   const endedSessions = readList(reader, () => reader.string())
   return { settled, deferred, failures, cuts, endedSessions }
+}
+
+function writeRemoval(writer: FieldWriter, { settled, parked, uncut, cuts }: Removal): void {
+  for (const ranges of [settled, parked, uncut]) writeRanges(writer, ranges)
+  writeList(writer, cuts, (cut) => writeCut(writer, cut))
+}
+
+function readRemoval(reader: FieldReader): Removal {
+  const [settled, parked, uncut] = [readRanges(reader), readRanges(reader), readRanges(reader)]
+  return { settled, parked, uncut, cuts: readList(reader, () => readCut(reader)) }
 }
 
 function writeRanges(writer: FieldWriter, ranges: Ranges): void {

@@ -6,6 +6,8 @@ import { chunksOf, type FieldReader, QuorateError } from '@quorate/protocol'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import {
   afterMove,
+  afterRemoval,
+  afterUnparking,
   type Cursor,
   cursorAt,
   firstNeeded,
@@ -136,6 +138,9 @@ export class Cursors implements Part<void> {
       return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }
     }
     if (change.kind === 'moved') return afterMove(cursor, change.ranges)
+    if (change.kind === 'remove') return afterRemoval(cursor, change)
+    if (change.kind === 'unpark' || change.kind === 'drop-parked')
+      return afterUnparking(cursor, change.ranges, change.kind === 'unpark')
     if (change.kind === 'progress') return progressed(cursor, change, nowMs)
     if (change.kind === 'overtake') return overtaken(cursor, change.offset, change.lost)
     return { ...cursor, seenMs: nowMs }
@@ -175,6 +180,11 @@ export class Cursors implements Part<void> {
 /** Behind the last record that it speaks of. */
 function endOf(change: CursorChange): number {
   if ('ranges' in change) return change.ranges.at(-1) ?? 0
+  if (change.kind === 'remove') {
+    const { settled, parked, uncut, cuts } = change
+    const ends = [settled, parked, uncut].map((ranges) => ranges.at(-1) ?? 0)
+    return Math.max(...ends, ...cuts.map(({ to }) => to))
+  }
   if (change.kind !== 'progress') return 'offset' in change ? change.offset : 0
   let end = Math.max(change.settled.at(-1) ?? 0, change.deferred.at(-1) ?? 0)
   for (const { offset } of change.failures) end = Math.max(end, offset + 1)

@@ -1,0 +1,117 @@
+// Which records of a group a caller means, checked and made into what nodes are asked. A name that is not
+// known, or one without a value, is refused: passing over it would take more than was meant. Pure; the
+// calls are in selection-admin.ts.
+import type { HeaderFilter, Rate, Selector } from '@quorate/protocol'
+import type { CallSettings } from './admin-call.ts'
+import { invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'
+import { filterOf } from './check-group-options.ts'
+import { type MessagePlace, placeOfMessage } from './message-id.ts'
+import { refuseUnknown } from './options.ts'
+import { topicName } from './topic.ts'
+
+/** All that is given must hold. Default: all records, in all topics of the group. */
+export interface RecordSelector {
+  readonly topic?: string | { readonly name: string }
+  readonly partition?: number
+  /** Both ends count. Needs `partition`. */
+  readonly offsets?: { readonly first?: number; readonly last?: number }
+  /** Of messages, e.g. `'orders/3/17'`. */
+  readonly ids?: readonly string[]
+  /** Stored then or later. */
+  readonly since?: Date
+  /** Stored before. */
+  readonly until?: Date
+  /** One key, or any of several. */
+  readonly key?: string | readonly string[]
+  /** As the `filter` of a group. */
+  readonly headers?: HeaderFilter
+}
+
+export interface SelectionProgress {
+  /** Records so far. */
+  readonly count: number
+  /** Of the way, from 0 to 1. */
+  readonly share: number
+}
+
+export interface SelectionOptions extends RecordSelector, CallSettings {
+  /** Only count them. */
+  readonly dryRun?: boolean
+  readonly onProgress?: (progress: SelectionProgress) => void
+}
+
+export interface ParkOptions extends SelectionOptions {
+  /** Only records of which so many attempts have failed, or more. */
+  readonly attempts?: number
+}
+
+export interface ForwardOptions extends ParkOptions {
+  /** A topic that exists. */
+  readonly to: string | { readonly name: string }
+}
+
+export interface ReplayParkedOptions extends SelectionOptions {
+  /** E.g. `'200/s'`. Default: all at once. */
+  readonly rate?: Rate
+}
+
+export interface Selection {
+  readonly topic: string | undefined
+  readonly partition: number | undefined
+  readonly places: readonly MessagePlace[] | undefined
+  /** The same in each partition. */
+  readonly selector: Selector
+}
+
+const selectors = ['topic', 'partition', 'offsets', 'ids', 'since', 'until', 'key', 'headers']
+
+/** `others`: the names that this call takes beside the selectors that all take. */
+export function selectionOf(
+  call: string,
+  options: ParkOptions,
+  others: readonly string[],
+): Selection {
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw invalid(`${call}: options are ${shown(options)}, not an object; {} means all records`)
+  const names = [...selectors, ...others, 'timeout', 'signal']
+  refuseUnknown(call, options, names)
+  const unset = Object.entries(options).find(
+    ([name, value]) => [...selectors, 'attempts'].includes(name) && !isGiven(value),
+  )
+  if (unset !== undefined) throw invalid(`${unset[0]} has no value; for all records leave it out`)
+  const { topic, partition, ids } = options
+  if (isGiven(ids) && !Array.isArray(ids)) throw invalid(`ids is ${shown(ids)}, not a list`)
+  return {
+    topic: isGiven(topic) ? topicName(topic) : undefined,
+    partition: isGiven(partition) ? wholeNumber('partition', partition) : undefined,
+    places: ids?.map((id) => placeOfMessage('one of ids', id)),
+    selector: { ...rangeOf(options), ...testsOf(options) },
+  }
+}
+
+function rangeOf({ offsets, partition, since, until }: RecordSelector): Selector {
+  if (isGiven(offsets)) {
+    if (!isGiven(partition)) throw invalid('offsets needs partition: each has its own')
+    if (!isGiven(offsets.first) && !isGiven(offsets.last))
+      throw invalid(`offsets is ${shown(offsets)}, not { first, last }`)
+    refuseUnknown('offsets', offsets, ['first', 'last'])
+  }
+  const { first, last } = offsets ?? {}
+  return {
+    ...(isGiven(first) && { firstOffset: wholeNumber('offsets.first', first) }),
+    ...(isGiven(last) && { lastOffset: wholeNumber('offsets.last', last, Number(first ?? 0)) }),
+    ...(isGiven(since) && { sinceMs: timeMs('since', since) }),
+    ...(isGiven(until) && { untilMs: timeMs('until', until) }),
+  }
+}
+
+function testsOf({ key, headers, attempts }: ParkOptions): Selector {
+  const keys = isGiven(key) ? [key].flat() : undefined
+  if (keys?.some((each) => typeof each !== 'string'))
+    throw invalid(`key is ${shown(key)}, not a text or a list of texts`)
+  return {
+    ...(keys && { keys }),
+    ...(isGiven(headers) && { headers: filterOf(headers, 'headers') }),
+    ...(isGiven(attempts) && { attempts: wholeNumber('attempts', attempts, 1) }),
+  }
+}

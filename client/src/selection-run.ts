@@ -1,0 +1,148 @@
+// Takes one forward, park, replay or drop through its partitions: asks each leader until it is through, adds
+// up what they count, and keeps a rate. The leaders hold all that matters, so it may end at any moment.
+// Previous stop: selection-admin.ts; next stop: admin-call.ts.
+import {
+  QuorateError,
+  type SelectionReply,
+  type SelectionRequest,
+  type Verb,
+} from '@quorate/protocol'
+import { abortable } from './abort.ts'
+import { adminCall, timeLeft } from './admin-call.ts'
+import { isGiven } from './arguments.ts'
+import type { ClientCore } from './core/client-core.ts'
+import { randomName } from './core/group/shared-parts.ts'
+import type { SelectionOptions } from './selection-options.ts'
+
+/** One partition. */
+export interface Part {
+  readonly topic: string
+  readonly body: Omit<SelectionRequest, 'call'>
+}
+
+interface Progress extends Part {
+  last: SelectionReply | undefined
+  /** Of the passes before the last one. */
+  earlier: number
+  first: Pick<SelectionReply, 'startOffset' | 'endOffset'> | undefined
+}
+
+const partitionsAtOnce = 8
+/** Of one request with its attempts, unless the whole call has a time: long enough for a node to return. */
+const requestMs = 30_000
+/** At a rate, one request takes the records of so long a time. */
+const sliceMs = 100
+
+export class SelectionRun {
+  readonly #core: ClientCore
+  readonly #request: { readonly verb: Verb; readonly group: string }
+  readonly #options: SelectionOptions
+  readonly #all: readonly Progress[]
+  /** Not through, and not being asked. */
+  readonly #open: Progress[]
+  readonly #call: string
+  readonly #leftMs: () => number
+
+  constructor(
+    core: ClientCore,
+    request: { readonly verb: Verb; readonly group: string },
+    parts: readonly Part[],
+    options: SelectionOptions,
+  ) {
+    this.#core = core
+    this.#request = request
+    this.#options = options
+    this.#all = parts.map((part) => ({ ...part, last: undefined, earlier: 0, first: undefined }))
+    this.#open = [...this.#all]
+    this.#call = randomName(core.environment.random)
+    this.#leftMs = isGiven(options.timeout) ? timeLeft(core, options) : () => requestMs
+  }
+
+  get #count(): number {
+    return this.#all.reduce((sum, { earlier, last }) => sum + earlier + (last?.count ?? 0), 0)
+  }
+
+  /** `stepMs`: from one record to the next. Gives their number. */
+  async run(stepMs: number | undefined): Promise<number> {
+    const workers =
+      stepMs === undefined
+        ? Array.from({ length: partitionsAtOnce }, () => this.#oneAfterTheOther())
+        : [this.#paced(stepMs)]
+    const stopOthers = (error: unknown): never => {
+      this.#open.length = 0
+      throw error
+    }
+    const ends = await Promise.allSettled(workers.map((worker) => worker.catch(stopOthers)))
+    const failed = ends.find((end) => end.status === 'rejected')
+    if (failed !== undefined) throw this.#halfDone(failed.reason)
+    return this.#count
+  }
+
+  async #oneAfterTheOther(): Promise<void> {
+    for (let part = this.#open.shift(); part !== undefined; part = this.#open.shift()) {
+      while (!part.last?.ended) await this.#ask(part, {})
+    }
+  }
+
+  /** Partitions take turns, so that all members have work. */
+  async #paced(stepMs: number): Promise<void> {
+    const { host } = this.#core.environment
+    const limit = Math.max(1, Math.floor(sliceMs / stepMs))
+    let nextMs = host.monotonicMs()
+    for (let part = this.#open.shift(); part !== undefined; part = this.#open.shift()) {
+      await this.#until(nextMs)
+      // Time in which the cluster was away is not made up for.
+      nextMs = Math.max(nextMs, host.monotonicMs() - sliceMs)
+      const before = this.#count
+      await this.#ask(part, { limit })
+      nextMs += (this.#count - before) * stepMs
+      if (!part.last!.ended) this.#open.push(part)
+    }
+  }
+
+  #until(monotonicMs: number): Promise<void> {
+    const { host } = this.#core.environment
+    const longestMs = isGiven(this.#options.timeout) ? this.#leftMs() : Number.POSITIVE_INFINITY
+    const pauseMs = Math.min(Math.ceil(monotonicMs - host.monotonicMs()), longestMs)
+    if (pauseMs <= 0) return Promise.resolve()
+    return abortable<void>(this.#options.signal ?? undefined, (resolve) => {
+      const timer = host.setTimer(resolve, pauseMs)
+      return () => host.clearTimer(timer)
+    })
+  }
+
+  async #ask(part: Progress, more: Pick<SelectionRequest, 'limit'>): Promise<void> {
+    const { topic, last, first } = part
+    const { signal, dryRun, onProgress } = this.#options
+    const timeout = this.#leftMs()
+    if (timeout <= 1) throw new QuorateError('QUORATE_TIMEOUT', this.#request.verb)
+    const end = first && { lastOffset: Math.max(0, first.endOffset - 1) }
+    const body = { ...part.body, ...end, ...more, call: this.#call }
+    const request = { ...this.#request, topic, body, repeat: 'gathering' } as const
+    const settings = { timeout, ...(isGiven(signal) && { signal }) }
+    const reply = await adminCall<SelectionReply>(this.#core, request, settings)
+    // A dry run that begins anew finds the same records again.
+    if (last !== undefined && last.pass !== reply.pass && !dryRun) part.earlier += last.count
+    part.first ??= reply
+    part.last = reply
+    onProgress?.({ count: this.#count, share: this.#share() })
+  }
+
+  #share(): number {
+    const shares = this.#all.map(({ first, last }) => {
+      if (first === undefined || last === undefined) return 0
+      const { startOffset, endOffset } = first
+      return last.ended
+        ? 1
+        : Math.max(0, last.offset - startOffset) / (endOffset - startOffset || 1)
+    })
+    return shares.reduce((sum, share) => sum + share, 0) / shares.length
+  }
+
+  #halfDone(error: unknown): unknown {
+    const isUntouched = this.#count === 0 && error instanceof QuorateError && !error.retriable
+    if (!(error instanceof QuorateError) || this.#options.dryRun || isUntouched) return error
+    const detail = `${error.detail ?? this.#request.group}; ${this.#count} or more are done, the same call does the rest`
+    return new QuorateError(error.code, detail, { outcome: 'unknown', cause: error })
+  }
+}

@@ -1,0 +1,116 @@
+// Forwards some records as one transaction whose client and home are this leader: partitions of the target
+// hold the copies, and the commit settles the originals. Without the commit nothing has happened, so it may
+// be given up at any point. A home has its commits released in their order, which keeps that of each key.
+// Previous stop: pass.ts.
+import {
+  batchHeaderBytes,
+  chunksOf,
+  type DecodedRecord,
+  emptyChunks,
+  encodeBatch,
+  maxBatchBytes,
+  messageIdOf,
+  originHeader,
+  partitionForKey,
+  QuorateError,
+  type RecordInput,
+  recordByteLength,
+  type SettlementResult,
+  type TransactResult,
+  transactionId,
+} from '@quorate/protocol'
+import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
+import { heldBytesMax } from '../held/held-bytes.ts'
+import type { Leadership } from '../leader-service.ts'
+import { commits } from '../parts/commits.ts'
+import type { Target } from './order.ts'
+
+export interface Forward {
+  readonly target: Target
+  /** The name of their topic. */
+  readonly from: string
+  readonly records: readonly DecodedRecord[]
+  /** See HeldOperation. */
+  settle(): SettlementResult
+}
+
+const timeoutMs = 10_000
+const withoutProducer = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+const encoder = new TextEncoder()
+
+/** What one forward may take. With the origins it still fits a batch, and the target can hold several. */
+export function forwardRoom({ topic }: Target, from: string): { count: number; bytes: number } {
+  const bytes = Math.min(maxBatchBytes / 3, heldBytesMax(topic.config) / 4)
+  return { count: Math.max(1, Math.floor(bytes / (from.length + 64))), bytes }
+}
+
+/** `done` runs in any turn. After an error they are forwarded only if leadership has ended. */
+export function runForward(
+  leadership: Leadership,
+  forward: Forward,
+  done: (error?: QuorateError) => void,
+): void {
+  const { target, settle } = forward
+  const { led, others } = target.held()
+  const home = leadership.host.shard
+  const held = led.get(shardKey(home))
+  if (held === undefined || !others.mayDecide(home.topicId)) {
+    done(new QuorateError('QUORATE_TIMEOUT', 'a change of the metadata is under way'))
+    return
+  }
+  const { nowMs } = leadership.machine.part(commits).passed.at(leadership.calendarMs())
+  const id = transactionId(nowMs + timeoutMs, target.draw)
+  const shares = sharesOf(forward, home.partition)
+  const holders = shares.map(({ shard }) => shard)
+  const giveUp = (result: TransactResult): void => {
+    for (const shard of holders) others.transact(shard, [{ kind: 'drop', id }], () => {})
+    done(errorOf(result))
+  }
+  const commit = (): void =>
+    held.transact(
+      [{ kind: 'commit', id, others: holders, batch: emptyChunks, settle }],
+      ([result]) => {
+        if (result === 'committed' || result === 'releasing') done()
+        else if (result === 'aborted' || result === 'lease-lost') giveUp(result)
+        else done(errorOf(result!))
+      },
+    )
+  const results: TransactResult[] = []
+  for (const { shard, copies } of shares) {
+    const batch = chunksOf(encodeBatch(copies, withoutProducer))
+    others.transact(shard, [{ kind: 'hold', id, home, part: 0, parts: 1, batch }], ([result]) => {
+      if (results.push(result!) < shares.length) return
+      const refusal = results.find((each) => each !== 'open')
+      if (refusal === undefined) commit()
+      else giveUp(refusal)
+    })
+  }
+}
+
+/** Records without a key stay together, and so in their order. */
+function sharesOf(
+  { target: { topic }, from, records }: Forward,
+  partition: number,
+): { readonly shard: ShardId; readonly copies: readonly RecordInput[] }[] {
+  const { length } = topic.partitions
+  const shares = Map.groupBy(records, ({ key }) =>
+    key === null ? partition % length : partitionForKey(key, length),
+  )
+  return [...shares].map(([to, all]) => ({
+    shard: { topicId: topic.id, partition: to },
+    copies: all.map((record) => copyOf(record, messageIdOf({ topic: from, partition, record }))),
+  }))
+}
+
+/** A record that fills a batch by itself has no room for its origin. */
+function copyOf({ key, value, headers, timestampMs }: DecodedRecord, id: string): RecordInput {
+  const same = { key, value, headers, timestampMs: Math.max(0, timestampMs) }
+  if (headers.some((header) => header.key === originHeader)) return same
+  const copy = { ...same, headers: [...headers, { key: originHeader, value: encoder.encode(id) }] }
+  return batchHeaderBytes + recordByteLength(copy) <= maxBatchBytes ? copy : same
+}
+
+function errorOf(result: TransactResult): QuorateError {
+  if (typeof result !== 'string') return new QuorateError(result.error, result.detail)
+  return new QuorateError('QUORATE_TIMEOUT', `a transaction of the forward is ${result}`)
+}

@@ -1,0 +1,147 @@
+// Finds the open records of a group that a selector means, by rising offset. A cut (cursors/cursor.ts) says
+// that all records of a key in a range are open, so only its first can be taken: where a later one is
+// meant, the walk goes back and makes those before it open by themselves. Changes nothing; what it finds
+// holds while the group has no window. Driven by pass.ts.
+import type { DecodedRecord, WalkedBatch } from '@quorate/protocol'
+import { type Cursor, type Cut, firstOpen } from '../cursors/cursor.ts'
+import { rangesOf } from '../cursors/offset-set.ts'
+import { isExpired } from '../delivery/expired-records.ts'
+import type { GroupContext } from '../delivery/group-context.ts'
+import { type RecordTest, recordTest } from '../delivery/header-filter.ts'
+import type { Choice } from './choice.ts'
+import type { LogReading } from './log-reading.ts'
+import { type Found, type Room, stepLooksMax, stepOffsetsMax, type Walk } from './walk.ts'
+
+class Step {
+  readonly offsets: number[] = []
+  readonly records: DecodedRecord[] = []
+  readonly unwanted: number[] = []
+  readonly uncut: number[] = []
+  /** By key hash: all that the cursor has, and those that have changed. */
+  readonly cuts: Map<number, Cut>
+  readonly changed = new Map<number, Cut>()
+  readonly cursor: Cursor
+  readonly room: Room
+  readonly isWanted: RecordTest
+  bytes = 0
+
+  constructor({ cursor, group }: GroupContext, room: Room) {
+    this.cursor = cursor
+    this.room = room
+    this.cuts = new Map(cursor.cuts.map((cut) => [cut.keyHash, cut]))
+    this.isWanted = recordTest(group.filter)
+  }
+
+  get isFull(): boolean {
+    const { offsets, unwanted, uncut, room } = this
+    return (
+      offsets.length >= room.count ||
+      offsets.length + unwanted.length + uncut.length >= stepOffsetsMax
+    )
+  }
+
+  /** The cut goes on behind this offset, or ends. */
+  shorten(cut: Cut, offset: number): void {
+    const from = Math.min(offset + 1, cut.to)
+    const shorter = { ...cut, from, count: Math.max(1, cut.count - 1) }
+    this.changed.set(cut.keyHash, shorter)
+    if (from < cut.to) this.cuts.set(cut.keyHash, shorter)
+    else this.cuts.delete(cut.keyHash)
+  }
+}
+
+export class OpenWalk implements Walk {
+  readonly #group: GroupContext
+  readonly #choice: Choice
+  readonly #reading: LogReading
+  /** False: nothing is done with what it finds, so it need not go back. */
+  readonly #takes: boolean
+  /** By hash: cut keys of which a record before `position` stays open, and those that it went back for. */
+  readonly #keys = new Map<number, 'stays' | 'uncut'>()
+  #position: number
+
+  constructor(group: GroupContext, choice: Choice, reading: LogReading, takes: boolean) {
+    this.#group = group
+    this.#choice = choice
+    this.#reading = reading
+    this.#takes = takes
+    this.#position = takes && group.cursor.cuts.length > 0 ? 0 : choice.from
+  }
+
+  get position(): number {
+    const { cursor } = this.#group
+    const from = Math.max(this.#position, firstOpen(cursor))
+    const cuts = cursor.cuts.filter(({ to }) => to > from).map((cut) => Math.max(cut.from, from))
+    return Math.min(cursor.passed.nextMissing(from), ...cuts)
+  }
+  get end(): number {
+    return this.#choice.endIn(this.#group.cursor)
+  }
+  get reads(): boolean {
+    return true
+  }
+
+  next(room: Room): Found {
+    const step = new Step(this.#group, room)
+    this.#position = this.position
+    const end = Math.min(this.end, this.#position + stepLooksMax)
+    while (this.#position < end && !step.isFull) {
+      const batch = this.#reading.at(this.#position)
+      if (batch === undefined) break
+      // What nobody can read becomes a dead letter when a member asks.
+      if (batch.records === undefined) this.#position = batch.to
+      else if (!this.#look(step, batch.records, this.#position)) break
+    }
+    const { offsets, records, unwanted, uncut, changed } = step
+    const cuts = [...changed.values()]
+    return {
+      offsets,
+      records,
+      beside: { settled: rangesOf(unwanted), uncut: rangesOf(uncut), cuts },
+    }
+  }
+
+  /** False: the step ends before this record. */
+  #look(step: Step, records: WalkedBatch, offset: number): boolean {
+    const ofKey = step.cuts.size === 0 ? undefined : step.cuts.get(records.keyHashOf(offset))
+    const cut = ofKey !== undefined && offset >= ofKey.from ? ofKey : undefined
+    const isInCut = cut !== undefined && offset < cut.to
+    const isOpen = isInCut ? step.isWanted(records, offset) : !step.cursor.passed.has(offset)
+    if (isOpen && !records.isTooLarge(offset)) {
+      if (this.#choice.means(step.cursor, offset, records)) {
+        if (!this.#take(step, records, offset, cut)) return false
+      } else if (isInCut) this.#leave(step, offset, cut)
+    }
+    this.#position = offset + 1
+    return true
+  }
+
+  #take(step: Step, records: WalkedBatch, offset: number, cut: Cut | undefined): boolean {
+    if (cut !== undefined && this.#keys.get(cut.keyHash) === 'stays') {
+      this.#keys.set(cut.keyHash, 'uncut')
+      this.#position = cut.from
+      return false
+    }
+    if (!step.isWanted(records, offset) || isExpired(this.#group, records.expiryOf(offset))) {
+      step.unwanted.push(offset)
+    } else {
+      if (step.room.bytes !== undefined) {
+        step.bytes += records.byteLengthOf(offset)
+        if (step.bytes > step.room.bytes && step.offsets.length > 0) return false
+        step.records.push(records.recordAt(offset))
+      }
+      step.offsets.push(offset)
+    }
+    if (cut !== undefined && this.#takes) step.shorten(cut, offset)
+    return true
+  }
+
+  #leave(step: Step, offset: number, cut: Cut): void {
+    if (!this.#takes) return
+    if (this.#keys.get(cut.keyHash) !== 'uncut') this.#keys.set(cut.keyHash, 'stays')
+    else {
+      step.uncut.push(offset)
+      step.shorten(cut, offset)
+    }
+  }
+}

@@ -1,0 +1,156 @@
+// One pass of an order over a partition, a step at a time: read, find, and commit what was found before the
+// next step. What was taken is not found again, so a pass may end anywhere and be begun anew by any leader.
+// Open records are taken only while the group has no window; until one is found, it keeps its window.
+// Previous stop: selections.ts; next stops: the walks, forward.ts, the cursor writer.
+import { type DecodedRecord, QuorateError } from '@quorate/protocol'
+import { limits } from '../../limits.ts'
+import { offsetsOf, rangesOf } from '../cursors/offset-set.ts'
+import type { LedPartition } from '../delivery/led-partition.ts'
+import type { Choice } from './choice.ts'
+import { forwardRoom, runForward } from './forward.ts'
+import { LogReading } from './log-reading.ts'
+import { OpenWalk } from './open-walk.ts'
+import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'
+import { ParkedWalk } from './parked-walk.ts'
+import type { Found, Room, Walk } from './walk.ts'
+
+/** In any turn. `records`: of a list. */
+export type Stepped = (error?: QuorateError, records?: readonly DecodedRecord[]) => void
+
+const listBytesMax = 64 * 1024
+const drainLookMs = 10
+
+export class Pass {
+  readonly startOffset: number
+  readonly endOffset: number
+  count = 0
+  /** It has found an open record, and wants the group to itself. */
+  suspends = false
+  readonly #led: LedPartition
+  readonly #group: SelectedGroup
+  readonly #order: Order
+  readonly #choice: Choice
+  readonly #reading: LogReading
+  #walk: Walk
+  /** Of the group, when the walk that takes open records began. */
+  #epoch: number | undefined
+
+  constructor(led: LedPartition, group: SelectedGroup, order: Order, choice: Choice) {
+    this.#led = led
+    this.#group = group
+    this.#order = order
+    this.#choice = choice
+    this.#reading = new LogReading(led.leadership)
+    this.#walk = this.#newWalk()
+    this.endOffset = choice.to
+    this.startOffset = this.offset
+  }
+
+  get offset(): number {
+    return Math.min(this.#walk.position, this.endOffset)
+  }
+  get hasEnded(): boolean {
+    return !this.#isOutdated && this.#walk.position >= this.#walk.end
+  }
+  get #isOutdated(): boolean {
+    return this.suspends && this.#epoch !== this.#group.epoch
+  }
+
+  /** Takes at most so many records. */
+  step(count: number, done: Stepped): void {
+    if (this.#isOutdated) this.#begin(done)
+    else if (!this.#walk.reads) this.#find(count, done)
+    else {
+      this.#reading.read(this.#walk.position, (error) => {
+        if (error === undefined && !this.#isOutdated) this.#find(count, done)
+        else done(error)
+      })
+    }
+  }
+
+  #begin(done: Stepped): void {
+    if (this.#group.endWindow()) {
+      this.#epoch = this.#group.epoch
+      this.#walk = this.#newWalk()
+      done()
+    } else this.#led.wakeAt({ wake: done }, this.#group.clock.monotonicMs() + drainLookMs)
+  }
+
+  #newWalk(): Walk {
+    const [group, choice, reading] = [this.#group, this.#choice, this.#reading]
+    if (takesOpen(this.#order)) return new OpenWalk(group, choice, reading, this.suspends)
+    return new ParkedWalk(group, choice, reading, this.#order.action === 'list')
+  }
+
+  #find(count: number, done: Stepped): void {
+    const order = this.#order
+    // After a reset a window would meet replayed records by itself, and be told of them as well.
+    if (!this.#group.isSteady) {
+      this.#afterCommit(done)
+      return
+    }
+    const found = this.#walk.next(this.#roomFor(count))
+    const { offsets, records, beside } = found
+    const taken: Stepped = (error) => {
+      if (error === undefined) this.count += offsets.length
+      // The walk is beyond them.
+      else if (this.suspends) this.#epoch = undefined
+      done(error, order.action === 'list' ? records : undefined)
+    }
+    const isEmpty = offsets.length + beside.settled.length + beside.uncut.length === 0
+    if (isEmpty || !changes(order)) taken()
+    else if (!takesOpen(order)) this.#unpark(offsets, taken)
+    else if (this.suspends) this.#remove(found, taken)
+    else {
+      this.suspends = true
+      done()
+    }
+  }
+
+  #roomFor(count: number): Room {
+    const { action, target, topic } = this.#order
+    if (target === undefined || !this.suspends)
+      return { count, bytes: action === 'list' ? listBytesMax : undefined }
+    const room = forwardRoom(target, topic)
+    return { ...room, count: Math.min(count, room.count) }
+  }
+
+  #remove({ offsets, records, beside }: Found, done: Stepped): void {
+    const { writer, group, cursor } = this.#group
+    const { target, topic: from } = this.#order
+    const change = { kind: 'remove', groupId: group.id, ...beside } as const
+    if (cursor.passed.pages + cursor.unparked.pages >= limits.scatteredPagesMax) {
+      done(new QuorateError('QUORATE_TOO_SCATTERED', `in ${from}/${this.#group.partition}`))
+    } else if (target === undefined || offsets.length === 0) {
+      writer.add({ ...change, parked: rangesOf(offsets) })
+      this.#afterCommit(done)
+    } else {
+      const settled = rangesOf([...offsets, ...offsetsOf(beside.settled)])
+      const settle = (): 'done' | 'lost' => {
+        // A reset, a removal or retention has moved the cursor since they were found.
+        if (this.#isOutdated) return 'lost'
+        writer.add({ ...change, settled, parked: [] })
+        return 'done'
+      }
+      runForward(this.#led.leadership, { target, from, records, settle }, done)
+    }
+  }
+
+  #unpark(offsets: readonly number[], done: Stepped): void {
+    const group = this.#group
+    const kind = this.#order.action === 'replay' ? 'unpark' : 'drop-parked'
+    group.writer.add({ kind, groupId: group.group.id, ranges: rangesOf(offsets) })
+    this.#afterCommit((error) => {
+      // Retention may have taken some in the same commit.
+      const open = offsets.filter((offset) => !group.cursor.passed.has(offset))
+      if (error === undefined && kind === 'unpark') group.unparked(open)
+      done(error)
+    })
+  }
+
+  #afterCommit(done: Stepped): void {
+    this.#group.writer.afterCommit((isCommitted) =>
+      done(isCommitted ? undefined : new QuorateError('QUORATE_UNKNOWN_OUTCOME')),
+    )
+  }
+}

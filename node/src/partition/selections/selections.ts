@@ -1,0 +1,163 @@
+// The orders that concern one group in one partition, at its leader. Each request takes its pass some way
+// further and is answered, so a command that is interrupted stops by itself. One request at a time changes
+// the group, and one pass at a time suspends it. Part of group-delivery.ts; next stop: pass.ts.
+import {
+  type DecodedRecord,
+  deadLetterContent,
+  messageIdOf,
+  type ParkedRecord,
+  QuorateError,
+  recordByteLength,
+  type SelectionReply,
+} from '@quorate/protocol'
+import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
+import type { LedPartition } from '../delivery/led-partition.ts'
+import { findChoice } from './choice.ts'
+import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'
+import { Pass } from './pass.ts'
+
+interface Call {
+  readonly pass: Pass
+  readonly name: string
+  /** When its last request was answered. */
+  answeredMs: number
+}
+
+interface Request {
+  readonly order: Order
+  readonly untilMs: number
+  readonly done: Respond<SelectionReply>
+}
+
+const requestMs = 400
+/** Between two requests the group stays suspended for so long, and the pass is kept for so long. */
+const [suspendedMs, keptMs] = [2000, 10_000]
+const callsMax = 16
+const listedBytesMax = 64 * 1024
+
+export class Selections {
+  readonly #led: LedPartition
+  readonly #group: SelectedGroup
+  /** By the caller's name for it. */
+  readonly #calls = new Map<string, Call>()
+  readonly #serving = new Set<Request>()
+  #suspender: Call | undefined
+
+  constructor(led: LedPartition, group: SelectedGroup) {
+    this.#led = led
+    this.#group = group
+  }
+
+  serve(order: Order, done: Respond<SelectionReply>): void {
+    const nowMs = this.#group.clock.monotonicMs()
+    if (this.#mustWait(order, nowMs)) {
+      const detail = `another command takes records of ${this.#group.group.name}`
+      done({ error: new QuorateError('QUORATE_IN_PROGRESS', detail) })
+      return
+    }
+    const request = { order, untilMs: nowMs + requestMs, done }
+    const known = this.#calls.get(order.call)
+    this.#serving.add(request)
+    if (known === undefined) this.#later(request, () => this.#begin(request))
+    else this.#later(request, () => this.#step(request, known, known.pass.count + order.limit))
+  }
+
+  /** Now and then. */
+  look(nowMs: number): void {
+    for (const [name, { answeredMs }] of this.#calls) {
+      if (nowMs - answeredMs > keptMs) this.#calls.delete(name)
+    }
+  }
+
+  close(): void {
+    const error = new QuorateError('QUORATE_UNKNOWN_OUTCOME')
+    for (const request of this.#serving) this.#answer(request, { error })
+  }
+
+  #mustWait(order: Order, nowMs: number): boolean {
+    const others = [...this.#serving].map((request) => request.order)
+    if (others.length >= callsMax || others.some(({ call }) => call === order.call)) return true
+    if (!changes(order)) return false
+    const other = this.#suspender === this.#calls.get(order.call) ? undefined : this.#suspender
+    const isSuspended = other !== undefined && nowMs - other.answeredMs < suspendedMs
+    return others.some(changes) || (takesOpen(order) && isSuspended)
+  }
+
+  #begin(request: Request): void {
+    const { order } = request
+    const { counts, term, clock } = this.#group
+    findChoice(this.#led.leadership, order.selector, (choice) => {
+      if ('error' in choice) this.#answer(request, choice)
+      else if (this.#serving.has(request)) {
+        const pass = new Pass(this.#led, this.#group, order, choice.value)
+        counts.token += 1
+        const call = { pass, name: `${term}-${counts.token}`, answeredMs: clock.monotonicMs() }
+        if (order.action !== 'list') this.#calls.set(order.call, call)
+        if (this.#calls.size > callsMax) this.#calls.delete(this.#calls.keys().next().value!)
+        this.#step(request, call, order.limit)
+      }
+    })
+  }
+
+  /** `countMax`: of the pass, at which this request is through. */
+  #step(request: Request, call: Call, countMax: number): void {
+    const { pass } = call
+    if (pass.hasEnded || pass.count >= countMax) {
+      this.#reply(request, call)
+      return
+    }
+    if (pass.suspends) {
+      this.#suspender = call
+      this.#group.suspend(Number.POSITIVE_INFINITY)
+    }
+    pass.step(countMax - pass.count, (error, listed) =>
+      this.#later(request, () => {
+        const isLate = this.#group.clock.monotonicMs() >= request.untilMs
+        if (error !== undefined) this.#fail(request, call, error)
+        else if (isLate || listed?.length) this.#reply(request, call, listed)
+        else this.#step(request, call, countMax)
+      }),
+    )
+  }
+
+  #reply(request: Request, call: Call, listed: readonly DecodedRecord[] = []): void {
+    const { count, startOffset, offset, endOffset, hasEnded: ended } = call.pass
+    const { action, topic } = request.order
+    const value = { pass: call.name, count, startOffset, offset, endOffset, ended }
+    this.#rest(call, !ended)
+    const records = listed.map((record) => this.#listed(topic, record))
+    this.#answer(request, { value: action === 'list' ? { ...value, records } : value })
+  }
+
+  #fail(request: Request, call: Call, error: QuorateError): void {
+    this.#rest(call, error.retriable)
+    this.#answer(request, { error })
+  }
+
+  #rest(call: Call, staysSuspended: boolean): void {
+    call.answeredMs = this.#group.clock.monotonicMs()
+    if (this.#suspender !== call) return
+    this.#group.suspend(call.answeredMs + (staysSuspended ? suspendedMs : 0))
+    if (!staysSuspended) this.#suspender = undefined
+  }
+
+  #listed(topic: string, record: DecodedRecord): ParkedRecord {
+    const { group, partition } = this.#group
+    const { offset, timestampMs } = record
+    const id = messageIdOf({ topic, partition, record })
+    const place = { id, group: group.name, topic, partition, offset, timestampMs }
+    const isLarge = recordByteLength(record) > listedBytesMax
+    return { ...place, ...(isLarge ? { headers: {}, large: true } : deadLetterContent(record)) }
+  }
+
+  /** In a turn of the partition, unless it is answered by then. */
+  #later(request: Request, run: () => void): void {
+    this.#led.leadership.runLater(() => {
+      if (this.#serving.has(request)) run()
+    })
+  }
+
+  #answer(request: Request, outcome: Outcome<SelectionReply>): void {
+    if (this.#serving.delete(request)) request.done(outcome)
+  }
+}
