@@ -51,3 +51,28 @@ export function timeLeft({ environment }: ClientCore, options: CallSettings): ()
     host.monotonicMs() + durationMs('timeout', options.timeout ?? limits.callDeadlineMs)
   return () => Math.max(1, Math.ceil(untilMs - host.monotonicMs()))
 }
+
+/** Of a request that is answered in pages. */
+export async function allPages<Page extends { readonly next?: string }>(
+  core: ClientCore,
+  request: Omit<AdminRequest, 'repeat' | 'body'> & { readonly body?: object },
+  options: CallSettings,
+): Promise<Page[]> {
+  const leftMs = timeLeft(core, options)
+  const pages: Page[] = []
+  do {
+    const body = { ...request.body, after: pages.at(-1)?.next }
+    const next = { ...request, body, repeat: 'gathering' } as const
+    pages.push(await adminCall<Page>(core, next, { ...options, timeout: leftMs() }))
+  } while (pages.at(-1)!.next !== undefined)
+  return pages
+}
+
+/** Between two requests of a call. Rejects with the reason of its signal. */
+export function pause(core: ClientCore, pauseMs: number, { signal }: CallSettings): Promise<void> {
+  const { host } = core.environment
+  return abortable<void>(signal ?? undefined, (resolve) => {
+    const timer = host.setTimer(resolve, pauseMs)
+    return () => host.clearTimer(timer)
+  })
+}

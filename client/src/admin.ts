@@ -26,9 +26,9 @@ import { adminCall, type CallSettings, type Repeat, timeLeft } from './admin-cal
 import { checkSignal, invalid, isGiven, shown, text, timeMs, wholeNumber } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { listMatching } from './core/topic-pages.ts'
+import { InspectionAdmin } from './inspection-admin.ts'
 import type { KnownOptions } from './options.ts'
 import { checkOptions } from './options.ts'
-import { SelectionAdmin } from './selection-admin.ts'
 import { partitionList } from './stream.ts'
 import { topicName } from './topic.ts'
 import {
@@ -121,7 +121,7 @@ function positionOf(at: OffsetsOptions['at']): OffsetsRequest['at'] {
 
 type TopicName = string | { readonly name: string }
 
-export class Admin extends SelectionAdmin {
+export class Admin extends InspectionAdmin {
   readonly #core: ClientCore
 
   constructor(core: ClientCore) {
@@ -207,7 +207,9 @@ export class Admin extends SelectionAdmin {
       throw invalid(`alterTopic: nothing to change; it takes ${Object.keys(alterable).join(', ')}`)
     }
     const rest = 'idempotencyWindowMs' in request ? await this.#upgraded(options) : options
-    return this.#call<TopicSummary>('alter', name, request, 'once', rest)
+    const reply = await this.#call<TopicSummary>('alter', name, request, 'once', rest)
+    checkUnderstood(reply, request)
+    return reply
   }
 
   /**

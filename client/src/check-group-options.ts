@@ -31,6 +31,7 @@ const ofGroup: KnownOptions<GroupOptions> = {
   timeout: true,
   rate: true,
   filter: true,
+  diagnostics: true,
 }
 const ofStore = { store: true, idempotencyKey: true } as const
 const orders: readonly string[] = ['key', 'partition', 'none']
@@ -107,7 +108,10 @@ export function groupStreamSettings(topic: string, options: GroupStreamOptions):
 }
 
 function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
-  const { group, rate, filter } = options
+  const { group, rate, filter, diagnostics } = options
+  if (isGiven(diagnostics) && typeof diagnostics !== 'boolean') {
+    throw invalid(`diagnostics is ${shown(diagnostics)}, neither true nor false`)
+  }
   if (typeof group !== 'string' || !validGroupName(group)) {
     throw invalid(`group is ${shown(group)}, not ${groupNameRule}`)
   }
@@ -133,6 +137,7 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
     timeoutMs,
     isLoop: false,
     untilEnd: false,
+    ...(diagnostics === true && { diagnostics }),
   }
 }
 

@@ -21,12 +21,14 @@ export interface ClientParts {
   readonly warn?: Environment['warn']
   /** Shown with the members of a group. */
   readonly processName?: string
+  /** Default: members report no stacks. */
+  readonly insight?: Environment['insight']
   readonly signal?: AbortSignal
 }
 
 /** A core that is not started: for callers that live without promises. */
 export function clientCore(parts: ClientParts): ClientCore {
-  const { host, random, linkOpener: opener, probe = noProbe, warn, processName } = parts
+  const { host, random, linkOpener: opener, probe = noProbe, warn, processName, insight } = parts
   const addresses = serverAddresses(parts.servers)
   return new ClientCore(
     {
@@ -36,6 +38,7 @@ export function clientCore(parts: ClientParts): ClientCore {
       probe,
       warn,
       processName,
+      insight,
       limits: { ...defaultLimits, ...parts.limits },
     },
     addresses,

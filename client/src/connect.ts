@@ -3,6 +3,7 @@ import { checkSignal } from './arguments.ts'
 import type { Client } from './client.ts'
 import { connectWith } from './connect-with.ts'
 import { nodeHost, nodeProcessName, nodeRandom } from './host-node.ts'
+import { nodeInsight } from './insight-node.ts'
 import { byteLinkOpener } from './link-bytes.ts'
 import { nodeNetwork } from './network-node.ts'
 import { checkOptions } from './options.ts'
@@ -32,5 +33,5 @@ export async function connect(
   const random = nodeRandom()
   const linkOpener = byteLinkOpener(nodeNetwork(), host, random, { pingIntervalMs })
   const parts = { servers, host, random, linkOpener, warn, processName: nodeProcessName() }
-  return connectWith({ ...parts, ...(signal ? { signal } : {}) })
+  return connectWith({ ...parts, insight: nodeInsight, ...(signal ? { signal } : {}) })
 }

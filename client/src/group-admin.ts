@@ -14,7 +14,13 @@ import {
   QuorateError,
   type TakeDeadLetters,
 } from '@quorate/protocol'
-import { type AdminRequest, adminCall, type CallSettings, timeLeft } from './admin-call.ts'
+import {
+  type AdminRequest,
+  adminCall,
+  allPages,
+  type CallSettings,
+  timeLeft,
+} from './admin-call.ts'
 import { isGiven } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import {
@@ -42,7 +48,7 @@ export class GroupAdmin {
   /** One entry for each group and topic, by name. What is unknown is absent, never 0. */
   async listGroups(options: CallSettings = {}): Promise<readonly GroupSummary[]> {
     checkOptions('listGroups', options, settings)
-    const pages = await this.#pages<GroupListReply>({ verb: 'group-list' }, options)
+    const pages = await allPages<GroupListReply>(this.#core, { verb: 'group-list' }, options)
     return pages.flatMap(({ groups }) => groups).sort(byName)
   }
 
@@ -53,7 +59,7 @@ export class GroupAdmin {
   ): Promise<readonly GroupDescription[]> {
     checkOptions('describeGroup', options, settings)
     const request = { verb: 'group-describe', group: groupName(group) } as const
-    const pages = await this.#pages<GroupDescribeReply>(request, options)
+    const pages = await allPages<GroupDescribeReply>(this.#core, request, options)
     return pages.flatMap(({ topics }) => topics).sort(byName)
   }
 
@@ -162,19 +168,6 @@ export class GroupAdmin {
   /** Never repeated: a copy that comes late could undo what the caller does next. */
   #change(request: Omit<AdminRequest, 'repeat'>, options: CallSettings): Promise<unknown> {
     return adminCall(this.#core, { ...request, repeat: 'once' }, options)
-  }
-
-  async #pages<Page extends { readonly next?: string }>(
-    request: Omit<AdminRequest, 'repeat'>,
-    options: CallSettings,
-  ): Promise<Page[]> {
-    const leftMs = timeLeft(this.#core, options)
-    const pages: Page[] = []
-    do {
-      const next = { ...request, body: { after: pages.at(-1)?.next }, repeat: 'gathering' } as const
-      pages.push(await adminCall<Page>(this.#core, next, { ...options, timeout: leftMs() }))
-    } while (pages.at(-1)!.next !== undefined)
-    return pages
   }
 }
 

@@ -54,6 +54,11 @@ export interface GroupOptions {
    * records.
    */
   readonly filter?: Readonly<Record<string, string | readonly string[]>>
+  /**
+   * A thread watches the event loop: when it stands still for a second, the file and line at which it does
+   * are printed and shown by `quorate group stacks`, as are those of each `message.step`. Default false.
+   */
+  readonly diagnostics?: boolean
 }
 
 export interface RetryOptions {

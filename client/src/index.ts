@@ -1,6 +1,7 @@
 // The client library of quorate. `connect` gives a client; `topic` describes what is sent and read.
 
 export type {
+  BacklogVerdict,
   CanStopReply,
   ClusterMember,
   ClusterStatus,
@@ -8,14 +9,22 @@ export type {
   DeadLetter,
   DeadLetterFilter,
   Decision,
+  Degradation,
+  DegradeReply,
   DeleteReply,
+  Diagnosis,
   ErrorCode,
+  Evidence,
+  Finding,
   GiveUpReply,
   GroupDescription,
   GroupMember,
   GroupPartition,
   GroupReset,
   GroupSummary,
+  GroupTrace,
+  InFlightRecord,
+  MemberDescription,
   MoveReply,
   NodeAddReply,
   NodeStatus,
@@ -26,7 +35,10 @@ export type {
   Rate,
   RebalanceReply,
   RecordHeader,
+  RecordTrace,
   ReplicaDescription,
+  RunningHandler,
+  Scale,
   TopicDescription,
   TopicSummary,
   TransactionSummary,
@@ -106,3 +118,4 @@ export type {
   TopicOptions,
 } from './topic.ts'
 export { topic, topics } from './topic.ts'
+export type { TraceOptions } from './trace-search.ts'

@@ -1,8 +1,8 @@
-// A record that a group was given, as a program sees it. Its signal, `send`, `ack` and `fail` are made at their
+// A record that a group was given, as a program sees it. Its signal and its functions are made at their
 // first use, so that they cost nothing else, and work when they are taken out of it. Previous stop:
 // attempts.ts.
 import type { Clock } from '@quorate/actors'
-import { messageIdOf, QuorateError, type RecordHeader } from '@quorate/protocol'
+import { messageIdOf, QuorateError, type RecordHeader, reportLimits } from '@quorate/protocol'
 import { invalid } from './arguments.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import type { Lease, Settled } from './core/group/lease.ts'
@@ -25,6 +25,11 @@ export interface Message<Value> extends TopicRecord<Value> {
    * out of the message: `async ({ value, send }) => …`.
    */
   readonly send: TransactionalSend
+  /**
+   * Says what the handler does next, e.g. `step('charge the card')`. If it hangs there, `quorate doctor` and
+   * `quorate group stacks` show the label. It sends nothing by itself.
+   */
+  readonly step: (label: string) => void
 }
 
 /** A message that the program settles itself: in a `for await` loop, and in a batch. */
@@ -109,6 +114,17 @@ export class GivenMessage<Value> implements Message<Value> {
         throw new QuorateError('QUORATE_TRANSACTION_ENDED', detail)
       }
       GivenMessage.collecting(this).send(topic, value, options)
+    }
+  }
+
+  get step(): (label: string) => void {
+    return (label) => {
+      const { work, run } = this.#lease
+      work!.step = {
+        label: String(label).slice(0, reportLimits.stepLength),
+        sinceMs: this.#clock.monotonicMs(),
+        stack: run.member.owner.callStack(),
+      }
     }
   }
 

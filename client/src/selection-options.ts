@@ -1,6 +1,6 @@
 // Which records of a group a caller means, checked and made into what nodes are asked. A name that is not
 // known, or one without a value, is refused: passing over it would take more than was meant. Pure; the
-// calls are in selection-admin.ts.
+// calls are in backlog-admin.ts.
 import type { HeaderFilter, Rate, Selector } from '@quorate/protocol'
 import type { CallSettings } from './admin-call.ts'
 import { invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'

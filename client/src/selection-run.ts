@@ -1,14 +1,13 @@
 // Takes one forward, park, replay or drop through its partitions: asks each leader until it is through, adds
 // up what they count, and keeps a rate. The leaders hold all that matters, so it may end at any moment.
-// Previous stop: selection-admin.ts; next stop: admin-call.ts.
+// Previous stop: backlog-admin.ts; next stop: admin-call.ts.
 import {
   QuorateError,
   type SelectionReply,
   type SelectionRequest,
   type Verb,
 } from '@quorate/protocol'
-import { abortable } from './abort.ts'
-import { adminCall, timeLeft } from './admin-call.ts'
+import { adminCall, pause, timeLeft } from './admin-call.ts'
 import { isGiven } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { randomName } from './core/group/shared-parts.ts'
@@ -104,11 +103,7 @@ export class SelectionRun {
     const { host } = this.#core.environment
     const longestMs = isGiven(this.#options.timeout) ? this.#leftMs() : Number.POSITIVE_INFINITY
     const pauseMs = Math.min(Math.ceil(monotonicMs - host.monotonicMs()), longestMs)
-    if (pauseMs <= 0) return Promise.resolve()
-    return abortable<void>(this.#options.signal ?? undefined, (resolve) => {
-      const timer = host.setTimer(resolve, pauseMs)
-      return () => host.clearTimer(timer)
-    })
+    return pauseMs <= 0 ? Promise.resolve() : pause(this.#core, pauseMs, this.#options)
   }
 
   async #ask(part: Progress, more: Pick<SelectionRequest, 'limit'>): Promise<void> {

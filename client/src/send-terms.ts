@@ -46,15 +46,19 @@ function delayOf(delay: Duration | Date): SendTerms['delay'] {
 
 /** Partitions store these, and the first chooses the partition: never change them. */
 export function idempotencyHashes(name: string, { key, value }: Payload): IdempotencyHashes {
-  // In UTF-8 all halves of characters are the same, so two keys would become one.
-  if (/\p{Surrogate}/u.test(text('idempotencyKey', name))) {
-    throw invalid(`idempotencyKey ${shown(name)} has half a character`)
-  }
   const payload = createHash('sha256').update(`${key?.length ?? -1} ${value?.length ?? -1} `)
   if (key !== null) payload.update(key)
   if (value !== null) payload.update(value)
   return {
-    key: hash('sha256', name).slice(0, hashDigits),
+    key: idempotencyKeyHash(name),
     payload: payload.digest('hex').slice(0, hashDigits),
   }
+}
+
+export function idempotencyKeyHash(name: string): string {
+  // In UTF-8 all halves of characters are the same, so two keys would become one.
+  if (/\p{Surrogate}/u.test(text('idempotencyKey', name))) {
+    throw invalid(`idempotencyKey ${shown(name)} has half a character`)
+  }
+  return hash('sha256', name).slice(0, hashDigits)
 }

@@ -1,6 +1,12 @@
 // The settings of a topic as a program gives them, the request they become, and how a topic that
 // exists differs from them. Pure; the calls are in admin.ts.
-import { type CreateRequest, QuorateError, type TopicSummary } from '@quorate/protocol'
+import {
+  type CreateRequest,
+  type Intake,
+  importances,
+  QuorateError,
+  type TopicSummary,
+} from '@quorate/protocol'
 import { invalid, isGiven, shown, wholeNumber } from './arguments.ts'
 import { type Duration, durationMs } from './duration.ts'
 import type { KnownOptions } from './options.ts'
@@ -28,6 +34,18 @@ export interface TopicSettings {
    * `'1h'`, at most `'24h'`. A change counts also for the keys that are remembered.
    */
   readonly idempotencyWindow?: Duration
+  /** A degraded cluster refuses sends to the less important topics. Default `'normal'`. */
+  readonly importance?: 'low' | 'normal' | 'high'
+  /**
+   * Unsettled records that its slowest group may have; each partition has an equal share, and takes a batch
+   * that begins below it whole. Default `'unlimited'`.
+   */
+  readonly maxBacklog?: number | 'unlimited'
+  /**
+   * At `maxBacklog`: `'refuse'`, the default, rejects sends with QUORATE_BACKLOG_FULL; with `'slow'` they wait
+   * for room, until their delivery deadline.
+   */
+  readonly whenFull?: 'refuse' | 'slow'
 }
 
 export const alterable: KnownOptions<Omit<TopicSettings, 'partitions'>> = {
@@ -38,6 +56,9 @@ export const alterable: KnownOptions<Omit<TopicSettings, 'partitions'>> = {
   segmentTime: true,
   unsettled: true,
   idempotencyWindow: true,
+  importance: true,
+  maxBacklog: true,
+  whenFull: true,
 }
 
 /** In requests. */
@@ -64,6 +85,22 @@ export function topicRequest(options: TopicSettings): CreateRequest {
     ...(isGiven(idempotencyWindow)
       ? { idempotencyWindowMs: durationMs('idempotencyWindow', idempotencyWindow) }
       : {}),
+    ...intakeOf(options),
+  }
+}
+
+function intakeOf({ importance, maxBacklog, whenFull }: TopicSettings): Intake {
+  if (isGiven(importance) && !importances.includes(importance))
+    throw invalid(`importance is ${shown(importance)}, not 'low', 'normal' or 'high'`)
+  if (isGiven(whenFull) && whenFull !== 'refuse' && whenFull !== 'slow')
+    throw invalid(`whenFull is ${shown(whenFull)}, neither 'refuse' nor 'slow'`)
+  const isUnlimited = maxBacklog === 'unlimited' || maxBacklog === unlimited
+  return {
+    ...(isGiven(importance) && { importance }),
+    ...(isGiven(maxBacklog) && {
+      maxBacklog: isUnlimited ? unlimited : wholeNumber('maxBacklog', maxBacklog, 1),
+    }),
+    ...(isGiven(whenFull) && { whenFull }),
   }
 }
 
@@ -88,6 +125,10 @@ export function checkSame(found: TopicSummary, request: CreateRequest): void {
 
 /** A node of an older version passes over a setting that it does not know. */
 export function checkUnderstood(created: TopicSummary, request: CreateRequest): void {
+  if ((request.importance ?? request.maxBacklog ?? request.whenFull) && !created.importance) {
+    const detail = `${created.topic} has no importance and no limit of backlog until all nodes are upgraded`
+    throw new QuorateError('QUORATE_UNSUPPORTED', detail, { outcome: 'applied' })
+  }
   if (request.unsettled !== 'expire' || created.unsettled === 'expire') return
   const { topic } = created
   const next = `when all nodes are upgraded: quorate topic alter ${topic} --unsettled expire`

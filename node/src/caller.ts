@@ -13,6 +13,8 @@ export interface Caller {
   readonly door: DoorKind
   /** Unique at its door while the process lives; a later connection has a higher one. */
   readonly connection: number
+  /** For people: the address of a client, or the id of a node. */
+  readonly peer: string
   /**
    * No more requests come from it. Those that came are still carried out and answered: an answer may
    * reach the asker by another connection.
@@ -29,11 +31,13 @@ export interface Caller {
 export class ConnectedCaller implements Caller {
   readonly door: DoorKind
   readonly connection: number
+  readonly peer: string
   /** Invariant: empty once it is closed. */
   readonly #watches = new Set<{ readonly listener: () => void }>()
   #closed = false
 
-  constructor(door: DoorKind, connection: number) {
+  constructor(door: DoorKind, connection: number, peer = '') {
+    this.peer = peer
     this.door = door
     this.connection = connection
   }

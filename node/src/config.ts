@@ -30,6 +30,9 @@ export interface ServerConfig {
   readonly scrubBytesPerSecond: number
   readonly scrubCycleMs: number
   readonly diskReserveBytes: number
+  readonly degradeDiskBytes?: number | undefined
+  readonly degradeMemoryBytes?: number | undefined
+  readonly degradeLagMs: number
 }
 
 const address = z.string().transform(addressFrom)
@@ -71,6 +74,9 @@ const schema = z.strictObject({
   scrubBytesPerSecond: wholeNumber(65_536, 1_073_741_824).default(4_194_304),
   scrubCycleMs: wholeNumber(1000, 1_209_600_000).default(86_400_000),
   diskReserveBytes: wholeNumber(0, 1_099_511_627_776).default(268_435_456),
+  degradeDiskBytes: wholeNumber(0, 1_099_511_627_776).optional(),
+  degradeMemoryBytes: wholeNumber(0, 1_099_511_627_776).optional(),
+  degradeLagMs: wholeNumber(0, 86_400_000).default(60_000),
 })
 
 export interface ConfigInput {

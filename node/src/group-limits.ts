@@ -148,6 +148,18 @@ export const groupLimitTable = {
     about: 'latest error texts that are kept for records that wait for a retry',
     replicated: true,
   },
+  failedAttemptsMax: {
+    value: 20_000,
+    unit: 'count',
+    error: 'none',
+    about: 'failed attempts that a node remembers for traces, at most 10 of one record',
+  },
+  sendersMax: {
+    value: 100_000,
+    unit: 'count',
+    error: 'none',
+    about: 'changes of the connection that records come over, which a node remembers for traces',
+  },
   groupIdleMs: {
     value: 7 * dayMs,
     unit: 'ms',

@@ -17,7 +17,7 @@ import { networkOfNode } from './mesh/network-node.ts'
 import type { EventLog } from './observe/log.ts'
 import { pinoLog } from './observe/log-node.ts'
 import { metricsContentType } from './observe/metrics.ts'
-import { processUsage } from './observe/process-usage-node.ts'
+import { memoryAllowedBytes, processUsage } from './observe/process-usage-node.ts'
 import { createNodeDisk } from './storage/disk/disk-node.ts'
 import { readIdentitySync } from './storage/folder/identity.ts'
 import { lockDataFolder } from './storage/folder/lock-node.ts'
@@ -75,6 +75,7 @@ class ServerProcess {
       host: hostOfNode(),
       random: keyedRandom(randomBytes(16).toString('hex')),
       log: this.#log,
+      memoryBytes: () => process.memoryUsage.rss(),
       nonce: () => randomBytes(16).toString('hex'),
       // Leaves room for the incarnations of actors, which are added to it.
       session: (randomBytes(4).readUInt32LE(0) >>> 1) + 1,
@@ -174,6 +175,11 @@ class ServerProcess {
       levelMax,
       timing: { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs },
       storage: { scrubBytesPerSecond, scrubCycleMs, diskReserveBytes },
+      degrade: {
+        ...(config.degradeDiskBytes !== undefined && { freeDiskBytes: config.degradeDiskBytes }),
+        memoryBytes: config.degradeMemoryBytes ?? 0.8 * memoryAllowedBytes(),
+        lagMs: config.degradeLagMs,
+      },
       ...(httpAddress === undefined ? {} : { httpAddress }),
     }
   }

@@ -4,6 +4,7 @@
 
 import type { ErrorCode, Outcome } from './error.ts'
 import { errorByCode, isErrorCode, QuorateError } from './error.ts'
+import type { DegradeReply, Intake } from './intake.ts'
 
 export interface ProduceReply {
   readonly topic: string
@@ -62,7 +63,7 @@ export interface OffsetsReply {
 }
 
 /** What is absent gets the default of the node. */
-export interface CreateRequest {
+export interface CreateRequest extends Intake {
   readonly partitions?: number
   readonly replicas?: number
   /** -1: kept for ever. */
@@ -78,7 +79,8 @@ export interface CreateRequest {
 /** What is absent stays. */
 export interface AlterRequest extends Omit<CreateRequest, 'partitions'> {}
 
-export interface TopicSummary {
+/** What it has of Intake is absent from a cluster that knows none of it yet. */
+export interface TopicSummary extends Intake {
   readonly topic: string
   readonly topicId: number
   readonly partitions: number
@@ -230,7 +232,7 @@ export interface UnreachableNode {
 
 export type NodeStatus = NodeState | UnreachableNode
 
-export interface ClusterStatus {
+export interface ClusterStatus extends DegradeReply {
   readonly clusterId: string
   /** The node that asked all the others. */
   readonly answeredBy: string

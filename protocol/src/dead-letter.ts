@@ -17,6 +17,13 @@ export function deadLetterContent(record: DecodedRecord): Content {
   }
 }
 
+/** The beginning of a key, for lists. Text is cut between characters. */
+export function shortKey(key: Uint8Array | null): Pick<DeadLetter, 'key' | 'keyBase64'> {
+  let end = 256
+  while (key !== null && end > 253 && ((key[end] ?? 0) & 0xc0) === 0x80) end -= 1
+  return textOrBase64('key', key?.subarray(0, end) ?? null)
+}
+
 function headersAs(
   encoding: 'utf8' | 'base64',
   headers: DecodedRecord['headers'],

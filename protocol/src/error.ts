@@ -1,6 +1,7 @@
 // Every error a user can meet, as one table: code, stable wire number, text, whether trying again
 // can help, and what is known about the send it answers. Knows nothing of who raises an error or
 // how it travels. docs/reference/errors.md holds the same table for readers; a test compares them.
+import { isCarried } from './intake.ts'
 
 /**
  * What is known about a send after its error.
@@ -68,6 +69,18 @@ const rows = {
     'no connection to the cluster could be made',
   ],
   QUORATE_CLOSED: [29, 'final', 'not-applied', 'this object is closed'],
+  QUORATE_DEGRADED: [
+    30,
+    'retriable',
+    'not-applied',
+    'the cluster takes only more important records for now',
+  ],
+  QUORATE_BACKLOG_FULL: [
+    31,
+    'retriable',
+    'not-applied',
+    'the topic has as many unsettled records as it may',
+  ],
 
   // Records, batches, producers, offsets
   QUORATE_RECORD_TOO_LARGE: [
@@ -265,6 +278,8 @@ export class QuorateError extends Error {
   readonly retriable: boolean
   readonly outcome: Outcome
   readonly detail: string | undefined
+  /** Of QUORATE_DEGRADED and QUORATE_BACKLOG_FULL: trying again sooner is of no use. */
+  declare readonly retryAfterMs?: number
 
   constructor(code: ErrorCode, detail?: string, options: QuorateErrorOptions = {}) {
     const row = errorByCode(code)
@@ -276,5 +291,6 @@ export class QuorateError extends Error {
     this.retriable = row.retriable
     this.outcome = options.outcome ?? row.outcome
     this.detail = detail
+    if (isCarried(code)) this.retryAfterMs = 1000
   }
 }

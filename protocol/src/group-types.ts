@@ -2,6 +2,7 @@
 // the subject table (subjects.ts). Fields without a value are absent: a lag that is unknown is not 0.
 // Deliveries and settlements are binary: take-codec.ts and settle-codec.ts.
 import type { ErrorCode } from './error.ts'
+import type { LoopReport, MemberReport } from './member-types.ts'
 
 export type OrderBy = 'key' | 'partition' | 'none'
 export type Rate = `${number}/${'s' | 'm' | 'h'}`
@@ -67,6 +68,9 @@ export interface SessionRequest {
   readonly process: string
   /** All of them: who is left out has said goodbye, and with none the session ends. */
   readonly members: readonly SessionMember[]
+  readonly loop?: LoopReport
+  /** One for each consumer that has something to tell. They take the place of all earlier ones. */
+  readonly reports?: readonly MemberReport[]
 }
 
 /** One consumer at one topic. */

@@ -87,7 +87,18 @@ export { chunksOf, emptyChunks, joinChunks, sliceChunks } from './chunks.ts'
 export type { Compression } from './compression.ts'
 export { checkCompression } from './compression.ts'
 export { crc32c } from './crc32c.ts'
-export { deadLetterContent } from './dead-letter.ts'
+export { deadLetterContent, shortKey } from './dead-letter.ts'
+export type {
+  BacklogVerdict,
+  DiagnoseReply,
+  DiagnoseRequest,
+  Diagnosis,
+  Evidence,
+  Finding,
+  MemberEvidence,
+  Rates,
+  Scale,
+} from './diagnosis-types.ts'
 export type { ErrorCode, ErrorRow, Outcome, QuorateErrorOptions } from './error.ts'
 export { errorByCode, errorByNumber, errorTable, isErrorCode, QuorateError } from './error.ts'
 export { expiryHeader, expiryHeaderBytes, expiryOf, neverMs, withExpiry } from './expiry.ts'
@@ -127,6 +138,8 @@ export type {
   SessionRequest,
 } from './group-types.ts'
 export { heldLimits } from './held-limits.ts'
+export type { Degradation, DegradeReply, DegradeRequest, Importance, Intake } from './intake.ts'
+export { carriedBy, carrying, importances, isCarried } from './intake.ts'
 export {
   type DeathCause,
   decodeLetterCopy,
@@ -152,6 +165,19 @@ export {
   maxTopicNameLength,
   maxWriteItems,
 } from './limits.ts'
+export type {
+  HandlerTimes,
+  InFlightRecord,
+  InFlightReply,
+  InFlightRequest,
+  LoopReport,
+  MemberDescription,
+  MemberError,
+  MemberReport,
+  MembersReply,
+  RunningHandler,
+} from './member-types.ts'
+export { reportLimits } from './member-types.ts'
 export type { HeaderSource, NatsHeaders, NatsStatus } from './nats-headers.ts'
 export { decodeHeaders, encodeHeaders } from './nats-headers.ts'
 export type {
@@ -224,6 +250,16 @@ export {
   encodeTakeRequest,
   TakeReplyWriter,
 } from './take-codec.ts'
+export type {
+  FailedAttempt,
+  FindKeyReply,
+  FindKeyRequest,
+  GroupTrace,
+  RecordState,
+  RecordTrace,
+  Sender,
+  TraceRequest,
+} from './trace-types.ts'
 export {
   decodeTransactReply,
   decodeTransactRequest,

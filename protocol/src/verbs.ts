@@ -48,6 +48,12 @@ export type Verb =
   | 'park-list'
   | 'park-replay'
   | 'park-drop'
+  | 'group-members'
+  | 'group-inflight'
+  | 'diagnose'
+  | 'trace'
+  | 'find-key'
+  | 'degrade'
 
 /** `leader`: only the partition's leader serves it; `any`: any node does, forwarding if need be. */
 export interface VerbRow {
@@ -343,4 +349,28 @@ export const verbTable: readonly VerbRow[] = [
   selection('park-list', 'parked records of one partition, by offset'),
   selection('park-replay', 'give parked records to their group again'),
   selection('park-drop', 'forget parked records'),
+  ofGroup(
+    verb(
+      'group-members',
+      false,
+      'any',
+      'JSON PageRequest',
+      'JSON MembersReply',
+      'what members report',
+    ),
+  ),
+  ofGroup(
+    verb(
+      'group-inflight',
+      false,
+      'any',
+      'JSON InFlightRequest',
+      'JSON InFlightReply',
+      'records that are leased, or wait for a retry',
+    ),
+  ),
+  verb('degrade', false, 'any', 'JSON DegradeRequest', 'JSON DegradeReply', 'refuse some topics'),
+  verb('diagnose', false, 'any', 'JSON DiagnoseRequest', 'JSON DiagnoseReply', 'why lag grows'),
+  verb('trace', true, 'any', 'JSON TraceRequest', 'JSON RecordTrace', 'what became of a record'),
+  verb('find-key', true, 'any', 'JSON FindKeyRequest', 'JSON FindKeyReply', 'by idempotency key'),
 ]

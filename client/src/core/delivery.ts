@@ -6,9 +6,11 @@
 import type { Compression, ErrorCode, WriteResult } from '@quorate/protocol'
 import {
   apiSubject,
+  carriedBy,
   chunksOf,
   encodeWriteRequest,
   errorByCode,
+  isCarried,
   QuorateError,
 } from '@quorate/protocol'
 import type { LinkMessage, RequestFailure } from '../link.ts'
@@ -16,6 +18,7 @@ import type { Attempt, Batch, Entry } from './batch.ts'
 import { type FormerParts, formNext } from './batch-former.ts'
 import type { ClockGate } from './clock-gate.ts'
 import type { Connections } from './connections.ts'
+import { DegradedTopics } from './degraded-topics.ts'
 import type { Environment } from './environment.ts'
 import type { Identity } from './identity.ts'
 import type { Lane } from './lane.ts'
@@ -55,6 +58,7 @@ export interface CoreParts {
 }
 
 export class Delivery {
+  readonly degraded: DegradedTopics
   readonly #parts: CoreParts
   readonly #identity: Identity
   readonly #options: DeliveryOptions
@@ -76,6 +80,7 @@ export class Delivery {
     this.#options = options
     this.#listener = listener
     const { environment } = parts
+    this.degraded = new DegradedTopics(environment.host)
     this.#former = { environment, identity, clock, compression: options.compression, listener }
     this.#gate = new RequestGate(environment.limits.requestsPerNode)
   }
@@ -303,10 +308,10 @@ export class Delivery {
     }
     // A newer attempt is out: it decides.
     if (batch.last !== attempt) return
-    lane.lastError = new QuorateError(result.error, result.detail)
+    const { code, detail } = carriedBy(result.error, result.detail)
+    lane.lastError = new QuorateError(code, detail)
     batch.needsSend = true
-    if (!this.#leadsElsewhere(batch, attempt))
-      this.#refused(lane, batch, attempt, result.error, result.detail)
+    if (!this.#leadsElsewhere(batch, attempt)) this.#refused(lane, batch, attempt, code, detail)
   }
 
   /** Another leader is known by now: its answer counts, and it is asked at once. */
@@ -337,7 +342,8 @@ export class Delivery {
       case 'QUORATE_UNKNOWN_TOPIC':
         break
       default:
-        if (!errorByCode(code).retriable) {
+        if (code === 'QUORATE_DEGRADED') this.degraded.add(lane.topic, detail)
+        if (!errorByCode(code).retriable || isCarried(code)) {
           this.fail(lane, batch, code, detail)
           return
         }

@@ -7,6 +7,21 @@ import type { ClientLimits } from '../limits.ts'
 import type { LinkOpener } from '../link.ts'
 import type { ClientProbe } from './probes.ts'
 
+/** Since the process began. */
+export interface LoopTimes {
+  readonly activeMs: number
+  readonly idleMs: number
+}
+
+/** What only a real process can tell of itself. */
+export interface Insight {
+  /** Where the program has called the library. It is made text only when that is asked for. */
+  callStack(): () => string
+  loopTimes(): LoopTimes
+  /** Tells of each place at which the event loop has stood still, until what it returns is called. */
+  sampleLoop(blocked: (stack: string) => void): () => void
+}
+
 export interface Environment {
   readonly host: Host
   readonly random: Random
@@ -17,4 +32,5 @@ export interface Environment {
   readonly warn: ((code: ErrorCode, text: string) => void) | undefined
   /** Host and process id, shown with the members of a group. */
   readonly processName?: string | undefined
+  readonly insight?: Insight | undefined
 }

@@ -98,7 +98,8 @@ export class ProducerCore {
   send(record: PendingRecord): Entry | undefined {
     const { host, limits } = this.#parts.environment
     const sizeBytes = sizeOf(record)
-    const refused = this.#closed ?? sendRefusal(sizeBytes, this.#waiting.length, limits)
+    let refused = this.#closed ?? sendRefusal(sizeBytes, this.#waiting.length, limits)
+    refused ??= this.#delivery.degraded.refusalOf(record.topic, sizeBytes)
     if (refused !== undefined) {
       record.settled(refused, -1, -1)
       return undefined

@@ -2,11 +2,12 @@
 // nodes is that of the cluster. What is unknown has no sample. Names are part of
 // docs/reference/observability.md.
 
-import { type GroupPartition, replayPartition } from '@quorate/protocol'
+import { type GroupPartition, importances, replayPartition } from '@quorate/protocol'
 import { limits } from '../limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { Labels, Metrics, ReadSamples } from '../observe/metrics.ts'
 import type { LedGroup, LocalGroups } from '../partition/delivery/local-groups.ts'
+import { memberShareOf, teamOf } from '../partition/inspection/scale.ts'
 import type { Tally } from '../partition/letters/letter-rows.ts'
 
 export interface GroupMetricSources {
@@ -18,6 +19,7 @@ export interface GroupMetricSources {
 interface Row extends GroupPartition {
   readonly labels: Labels
   readonly failures: number
+  readonly desiredMembers: number
 }
 
 export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSources): void {
@@ -62,6 +64,11 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   gauge('window_full', 'Whether the group takes no new records.', ({ stopped }) =>
     stopped?.startsWith('window-full') ? 1 : 0,
   )
+  gauge(
+    'desired_members',
+    'Share of the members that the group needs: sum it, and round up.',
+    (row) => row.desiredMembers,
+  )
   counter('failures', 'Attempts that failed under this leader.', (row) => row.failures)
   counter('lost_records', 'Unsettled records that retention took.', (row) => row.lost)
   metrics.gauge(
@@ -80,13 +87,23 @@ function shown(all: readonly LedGroup[]): readonly LedGroup[] {
   return ranked.slice(0, limits.groupMetricRowsMax).map(({ led }) => led)
 }
 
-function rowsOf(groups: readonly LedGroup[], { metadata }: GroupMetricSources): Row[] {
+function rowsOf(groups: readonly LedGroup[], sources: GroupMetricSources): Row[] {
+  const { metadata } = sources
+  const groupIds = new Set(groups.map(({ group }) => group.id))
+  const teams = new Map([...groupIds].map((id) => [id, teamOf(sources.groups.describeMembers(id))]))
   return groups.flatMap((led): Row[] => {
     const topic = metadata().topicById(led.group.topicId)?.name
     if (topic === undefined) return []
     const partition = led.partition === replayPartition ? 'replayed' : `${led.partition}`
     const labels = { group: led.group.name, topic, partition }
-    return [{ ...led.state(), labels, failures: led.failures }]
+    const state = led.state()
+    const desiredMembers = memberShareOf(
+      led,
+      state.lag!,
+      teams.get(led.group.id)!,
+      metadata().topicById(led.group.topicId)!.partitions.length,
+    )
+    return [{ ...state, labels, failures: led.failures, desiredMembers }]
   })
 }
 
@@ -112,7 +129,15 @@ function deadLetterSamples(
   }))
 }
 
-function registerDeliveryMetrics(metrics: Metrics, { counts }: LocalGroups): void {
+function registerDeliveryMetrics(metrics: Metrics, { counts, degrading }: LocalGroups): void {
+  metrics.gauge('quorate_degraded', 'Topics that are refused: 0 none, 1 low, 2 normal too.', () =>
+    importances.indexOf(degrading.now()?.below ?? 'low'),
+  )
+  metrics.counterRead(
+    'quorate_intake_refusals_total',
+    'Batches refused for degrading or a full backlog.',
+    () => counts.refused,
+  )
   const gauge = (name: string, help: string, read: () => number): void =>
     metrics.gauge(`quorate_delivery_${name}`, help, read)
   const counter = (name: string, help: string, read: () => number): void =>

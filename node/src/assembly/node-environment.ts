@@ -12,6 +12,7 @@ import type { RaftTiming } from '../replication/raft-owner.ts'
 import type { Disk } from '../storage/disk/disk.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { StorageOptions } from '../storage/storage.ts'
+import type { DegradeLimits } from './node-strain.ts'
 
 export interface NodeEnvironment {
   readonly disk: Disk
@@ -30,6 +31,8 @@ export interface NodeEnvironment {
   nonce(): string
   /** The node cannot go on: end the process, crash-safe. `code` tells a disk from a defect. */
   failed(reason: string, code?: ErrorCode): void
+  /** Resident in this process. Default: unknown. */
+  memoryBytes?(): number
   /** Random number above zero, new for each start of the process. */
   readonly session: number
   /** Stands between the mesh and what arrives through it; for simulations. Default: nothing does. */
@@ -65,4 +68,5 @@ export interface NodeOptions {
   readonly timing: RaftTiming
   readonly storage?: Omit<StorageOptions, 'random'>
   readonly mesh?: Partial<MeshLimits>
+  readonly degrade?: Partial<DegradeLimits>
 }

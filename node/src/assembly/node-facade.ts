@@ -54,6 +54,7 @@ export interface FacadeParts {
   members(): Members
   nodeIds(): readonly string[]
   status(): NodeStatus
+  diskMs(): number | undefined
   metadataLeader(): { readonly node: string | undefined; readonly term: number }
   defect(subject: string, error: unknown): void
 }
@@ -237,6 +238,10 @@ export class NodeFacade implements OwnNode {
 
   status(): NodeStatus {
     return this.#parts.status()
+  }
+
+  diskMs(): number | undefined {
+    return this.#parts.diskMs()
   }
 
   metadataLeader(): { readonly node: string | undefined; readonly term: number } {

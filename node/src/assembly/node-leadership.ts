@@ -5,7 +5,7 @@ import type { Clock } from '@quorate/actors'
 import type { Chunks } from '@quorate/protocol'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import { ClockWatch } from '../replication/clock-watch.ts'
-import { decodeGossip, encodeGossip } from '../replication/leader-gossip.ts'
+import { decodeGossip, encodeGossip, type Strain } from '../replication/leader-gossip.ts'
 import { type LeaderHint, LeaderTable } from '../replication/leader-table.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 
@@ -18,6 +18,8 @@ export interface LeadershipSurroundings {
   gossip(peer: string, bytes: Chunks): void
   /** To the clients of this node. */
   announce(leader: LeaderHint & { readonly address: string }): void
+  /** With each gossip of a peer, and when it is gone. */
+  strained(peer: string, strain: Strain | undefined): void
   clockTrusted(trusted: boolean, skewMs: number): void
   /** Runs it once what is ready now has run. */
   soon(run: () => void): void
@@ -32,6 +34,8 @@ export class NodeLeadership {
   readonly #leading = new Map<ShardKey, LeaderHint>()
   /** New leaderships of this node that peers are still to hear of: together, for there may be many. */
   #news: LeaderHint[] = []
+  /** Of this node; peers hear it with everything that it tells. */
+  strain: Strain | undefined
 
   constructor(around: LeadershipSurroundings) {
     this.#around = around
@@ -79,6 +83,7 @@ export class NodeLeadership {
     const gossip = decodeGossip(bytes, fromNode)
     if (gossip === undefined) return
     this.clocks.heard(fromNode, gossip.wallMs)
+    this.#around.strained(fromNode, gossip.strain)
     const machine = this.#around.metadata()
     for (const hint of gossip.hints) {
       const isGone =
@@ -94,6 +99,7 @@ export class NodeLeadership {
 
   peerDown(node: string): void {
     this.peersUp.delete(node)
+    this.#around.strained(node, undefined)
   }
 
   /** Now and then: peers compare clocks, and hear what could not be told at once. */
@@ -125,7 +131,7 @@ export class NodeLeadership {
   }
 
   #tell(peers: Iterable<string>, hints: readonly LeaderHint[]): void {
-    const bytes = encodeGossip({ hints, wallMs: this.#around.clock.wallMs() })
+    const bytes = encodeGossip({ hints, wallMs: this.#around.clock.wallMs(), strain: this.strain })
     for (const peer of peers) this.#around.gossip(peer, bytes)
   }
 }

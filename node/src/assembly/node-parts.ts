@@ -24,6 +24,7 @@ import type { NodeProbe } from '../probes.ts'
 import type { LeaderHint } from '../replication/leader-table.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
 import { metadataShard, parseShardKey, type ShardKey } from '../storage/log/log-entry.ts'
+import { defaultDiskReserveBytes } from '../storage/options.ts'
 import type { LogHole, OpenedStorage, Storage } from '../storage/storage.ts'
 import { guardedHost } from './guarded-host.ts'
 import { Later, type LaterMessage } from './later.ts'
@@ -36,6 +37,7 @@ import { NodeJournal } from './node-journal.ts'
 import { NodeLeadership } from './node-leadership.ts'
 import { levelOfNode, type NodeLevel } from './node-level.ts'
 import { membersOfNode, type NodeMembers } from './node-members.ts'
+import { defaultLagMs, diskReserves, NodeStrain } from './node-strain.ts'
 import { systemOfNode } from './node-system.ts'
 
 /** What there is once the door is open. */
@@ -70,6 +72,7 @@ export class NodeParts {
   readonly later: ActorRef<LaterMessage>
   readonly groups: NodeGroups
   readonly held: NodeHolds
+  readonly strain: NodeStrain
   readonly router: CoreRouter
   readonly pacer: SnapshotPacer
   /** This node's copy of the cluster metadata, as far as it has applied them. */
@@ -126,6 +129,7 @@ export class NodeParts {
       gossip: (peer, bytes) => this.#open.mesh().send(peer, 'leaders', [bytes]),
       announce: (leader) => this.#announce(leader),
       soon: (run) => host.nextTurn(() => background.once('gossip', run)),
+      strained: (peer, strain) => this.groups.degrading.told(peer, strain),
       clockTrusted: (trusted, skewMs) =>
         log.warn(trusted ? 'clock.trusted-again' : 'clock.skewed', { skewMs }),
     })
@@ -137,6 +141,32 @@ export class NodeParts {
     this.router = this.#createRouter()
     this.groups = this.#createGroups()
     this.held = this.#createHolds()
+    this.strain = this.#createStrain()
+  }
+
+  #createStrain(): NodeStrain {
+    const { groups, leadership, options, environment } = this
+    const { diskReserveBytes = defaultDiskReserveBytes } = options.storage ?? {}
+    const limits = {
+      freeDiskBytes: diskReserves * diskReserveBytes,
+      memoryBytes: 0,
+      lagMs: defaultLagMs,
+    }
+    return new NodeStrain({
+      limits: { ...limits, ...options.degrade },
+      groups,
+      metadata: () => this.machine,
+      freeDiskBytes: () => this.storage.metrics().diskFreeBytes,
+      memoryBytes: () => environment.memoryBytes?.(),
+      tell: (strain, isNews) => {
+        groups.degrading.told(this.nodeId, strain)
+        leadership.strain = strain
+        if (!isNews) return
+        leadership.tellTime()
+        if (strain === undefined) environment.log.info('node.relieved')
+        else environment.log.warn('node.strained', { ...strain })
+      },
+    })
   }
 
   #createHolds(): NodeHolds {

@@ -280,6 +280,7 @@ export class BrokerNode {
       members: () => parts.members.all(),
       nodeIds: () => parts.members.ids(),
       status: () => parts.health.status(),
+      diskMs: () => parts.storage.metrics().walWriteMs(host.monotonicMs()),
       metadataLeader: () => parts.health.metadataLeader,
       defect: (subject, error) => parts.journal.defect(subject, error),
     })
@@ -311,6 +312,7 @@ export class BrokerNode {
       handOver: () => this.handOver(),
       raiseLevel: () => parts.level.look(),
       closeTopics: () => closingTopics.look(),
+      feelStrain: () => parts.strain.look(),
       tellTime: () => parts.background.attempt('gossip', () => parts.leadership.tellTime()),
       growOlder: () => parts.background.attempt('gossip', () => parts.age.grow()),
       compareClocks: () => parts.background.attempt('clock', () => parts.leadership.clocks.look()),

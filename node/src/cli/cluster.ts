@@ -1,6 +1,8 @@
 // `quorate cluster status`: nodes, leaders, and what needs attention.
+
 import type { ClusterStatus, NodeStatus } from '@quorate/client'
 import type { NodeDamage, TimeAhead } from '@quorate/protocol'
+import { degradedText } from './cluster-degrade.ts'
 import { shardText } from './cluster-moves.ts'
 import { outputFormat, printRows, type Row } from './output.ts'
 import { type ClientOptions, withClient } from './with-client.ts'
@@ -40,6 +42,7 @@ export function statusLines(status: ClusterStatus): string[] {
   return [
     `cluster ${clusterId}: ${count}, ${leader} in term ${metadataTerm}, level ${level}`,
     ...heldBack(status),
+    ...(status.degraded ? [`! ${degradedText(status.degraded)}`] : []),
     ...nodes.flatMap(attention),
     ...movement(status),
     ...underReplicated(status),

@@ -10,8 +10,8 @@ import {
   type Topic,
 } from '@quorate/client'
 import { subjectMatches } from '@quorate/protocol'
+import { counted } from '../units.ts'
 import { checkGroup, confirmGroup } from './group.ts'
-import { counted } from './group-text.ts'
 import { whenReaderGoes } from './output.ts'
 import { type PositionOptions, timeOf } from './position.ts'
 import { onReaderGone } from './reader-watch.ts'

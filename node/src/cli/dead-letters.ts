@@ -1,8 +1,9 @@
 // `quorate dlq ls`, `replay` and `rm`: the dead letters of a group, chosen by the same filters.
 import type { DeadLetterFilter } from '@quorate/client'
+import { counted } from '../units.ts'
 import { wholeNumber } from './arguments.ts'
 import { checkGroup, confirmGroup, formats } from './group.ts'
-import { counted, deadLetterRow } from './group-text.ts'
+import { deadLetterRow } from './group-text.ts'
 import { outputFormat, printRows } from './output.ts'
 import { checkText } from './record-line.ts'
 import { UsageError } from './usage-error.ts'

@@ -7,9 +7,9 @@ import { closeSync, openSync, statSync } from 'node:fs'
 import { request } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import { QuorateError } from '@quorate/protocol'
+import { shellLine } from '../shell.ts'
 import { dataFolderHolder } from '../storage/folder/lock-node.ts'
 import { errorOfLine, lastWords } from './dev-text.ts'
-import { shellLine } from './shell.ts'
 
 export interface DevNode {
   readonly id: string

@@ -1,8 +1,8 @@
 // What `quorate dev` says: the lines to paste, and the last words of a node out of its log.
 import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
+import { shellLine, shellWord } from '../shell.ts'
 import type { AwayNode, DevNode } from './dev-processes.ts'
-import { shellLine, shellWord } from './shell.ts'
 
 export interface Welcome {
   /** Those that serve. */

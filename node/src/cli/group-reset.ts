@@ -1,8 +1,8 @@
 // `quorate group reset`: shows what a reset would repeat and leave out, asks, and does it.
 import { type Admin, type GroupReset, type ResetGroupOptions, topic } from '@quorate/client'
+import { counted } from '../units.ts'
 import { optionalWholeNumber, wholeNumber } from './arguments.ts'
 import { checkGroup, confirmGroup, formats } from './group.ts'
-import { counted } from './group-text.ts'
 import { outputFormat, printRows } from './output.ts'
 import { timeOf } from './position.ts'
 import { UsageError } from './usage-error.ts'

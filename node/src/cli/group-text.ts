@@ -1,7 +1,7 @@
 // Groups and dead letters as people read them. `?` is a figure that nobody could tell, `-` one that does not
 // apply. What programs have written (keys, errors, names of processes) cannot steer the terminal.
 import type { DeadLetter, GroupDescription, GroupPartition, GroupSummary } from '@quorate/client'
-import { durationText, roughDurationText, roughSizeText } from './arguments.ts'
+import { counted, durationText, roughDurationText, roughSizeText } from '../units.ts'
 import { type Row, table } from './output.ts'
 
 const unknown = '?'
@@ -142,6 +142,10 @@ export function timeText(timeMs: number): string {
   return new Date(timeMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? `${timeMs}`
 }
 
+export function spanText(ms: number | undefined): string {
+  return ms === undefined ? unknown : roughDurationText(ms)
+}
+
 export function keyText({ key, keyBase64 }: Pick<DeadLetter, 'key' | 'keyBase64'>): string {
   return printable(shortened(keyBase64 === undefined ? (key ?? '') : `base64:${keyBase64}`, 40))
 }
@@ -154,10 +158,6 @@ function age(state: Pick<GroupPartition, 'lag' | 'oldestTimestampMs'>, nowMs: nu
   if (state.lag === 0) return '-'
   if (state.oldestTimestampMs === undefined) return unknown
   return roughDurationText(Math.max(0, nowMs - state.oldestTimestampMs))
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
 export function shortened(text: string, lengthMax: number): string {

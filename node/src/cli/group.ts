@@ -1,10 +1,17 @@
-// `quorate group`: ls, describe, pause, resume, rm. What people read is made in group-text.ts; reset has
-// a file of its own.
+// `quorate group`: ls, describe, stacks, pause, resume, rm. What people read is made in group-text.ts and
+// member-text.ts; reset, forward and park have files of their own.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, type GroupDescription, QuorateError } from '@quorate/client'
+import {
+  type CallSettings,
+  type Client,
+  type GroupDescription,
+  QuorateError,
+} from '@quorate/client'
 import { groupNameRule, validGroupName } from '@quorate/protocol'
+import { oneOf, optionalWholeNumber } from './arguments.ts'
 import { confirmed } from './confirmed.ts'
 import { descriptionText, summaryRow } from './group-text.ts'
+import { inFlightRow, membersText, stacksText } from './member-text.ts'
 import { formatRows, type OutputFormat, outputFormat, printRows } from './output.ts'
 import { UsageError } from './usage-error.ts'
 import { type ClientOptions, interruption, withClient } from './with-client.ts'
@@ -36,35 +43,84 @@ export async function runList(options: ClientOptions): Promise<void> {
   }
 }
 
-export async function runDescribe(
-  name: string,
-  options: ClientOptions & { readonly watch?: boolean },
-): Promise<void> {
+interface DescribeOptions extends ClientOptions {
+  readonly watch?: boolean
+  readonly members?: boolean
+  readonly inflight?: boolean
+  readonly sort?: string
+  readonly limit?: string
+}
+
+/** What is printed, once or again and again. */
+type View = (client: Client, settings: CallSettings) => Promise<string>
+
+export async function runDescribe(name: string, options: DescribeOptions): Promise<void> {
   const format = outputFormat(options.output, formats)
   checkGroup(name)
+  const view = viewOf(name, options, format)
   if (options.watch !== true) {
-    const topics = await withClient(options, (client) => client.admin.describeGroup(name))
-    process.stdout.write(described(name, topics, format))
+    process.stdout.write(await withClient(options, (client) => view(client, {})))
     return
   }
   const signal = interruption()
   try {
-    await withClient(options, (client) => watch(client, name, format, signal), signal)
+    await withClient(options, (client) => watch(client, view, format, signal), signal)
   } catch (error) {
     if (!signal.aborted) throw error
   }
 }
 
+function viewOf(name: string, options: DescribeOptions, format: OutputFormat): View {
+  const { members, inflight } = options
+  if (members && inflight) throw new UsageError('give --members or --inflight, not both')
+  if (!inflight && (options.sort ?? options.limit) !== undefined)
+    throw new UsageError('--sort and --limit belong to --inflight')
+  const sort = oneOf('--sort', options.sort ?? 'attempts', ['attempts', 'age'])
+  const limit = optionalWholeNumber('--limit', options.limit, 1, 500) ?? 100
+  if (members) return membersView(name, format, membersText)
+  if (!inflight)
+    return async ({ admin }, settings) =>
+      described(name, await admin.describeGroup(name, settings), format)
+  return async ({ admin }, settings) => {
+    const records = await admin.listInFlight(name, { ...settings, sort, limit })
+    if (format === 'table' && records.length === 0) return `${name} has no record in flight\n`
+    return formatRows(
+      format,
+      records.map((each) => (format === 'table' ? inFlightRow(each) : { ...each })),
+      records,
+    )
+  }
+}
+
+function membersView(name: string, format: OutputFormat, textOf: typeof membersText): View {
+  return async ({ admin }, settings) => {
+    const members = await admin.describeMembers(name, settings)
+    if (format !== 'table')
+      return formatRows(
+        format,
+        members.map((each) => ({ ...each })),
+        members,
+      )
+    return members.length === 0 ? `${name} has no member\n` : textOf(members, Date.now())
+  }
+}
+
+export async function runStacks(name: string, options: ClientOptions): Promise<void> {
+  const view = membersView(name, outputFormat(options.output, formats), stacksText)
+  checkGroup(name)
+  process.stdout.write(await withClient(options, (client) => view(client, {})))
+}
+
 /** Outlasts an outage, which is when people watch. */
 async function watch(
   client: Client,
-  name: string,
+  view: View,
   format: OutputFormat,
   signal: AbortSignal,
 ): Promise<never> {
   for (;;) {
     try {
-      const text = described(name, await client.admin.describeGroup(name, { signal }), format)
+      const text = await view(client, { signal })
       const head = `${process.stdout.isTTY ? clearScreen : ''}${new Date().toISOString()}\n`
       process.stdout.write(format === 'table' ? `${head}${text}\n` : text)
     } catch (error) {

@@ -20,6 +20,8 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_TIMEOUT: status,
   QUORATE_DELIVERY_TIMEOUT: status,
   QUORATE_OVERLOADED: `run it again later; if it stays so: ${status}`,
+  QUORATE_DEGRADED: 'run it again later; quorate cluster degrade tells why',
+  QUORATE_BACKLOG_FULL: 'run it again later; see why it piles up: quorate doctor TOPIC',
   QUORATE_SHUTTING_DOWN: 'run it again with --server and the address of another node',
   QUORATE_CONNECTION_FAILED:
     'start a cluster with quorate dev, or name a node with --server nats://HOST:PORT',

@@ -2,6 +2,22 @@
 import type { Command } from 'commander'
 import { client, collect, example } from './program-parts.ts'
 
+export function addDoctor(program: Command, server: string): void {
+  const doctor = client(program.command('doctor [name]'), server)
+    .description('tell why messages of a topic or a group pile up, and the command that helps')
+    .action(async (name, options) => (await import('./doctor.ts')).runDoctor(name, options))
+  example(doctor, 'quorate doctor billing')
+  const trace = client(program.command('trace <topic> [partition] [offset]'), server)
+    .description('tell who sent a record, and how each group stands with it; also by its id')
+    .option('-k, --key <key>', 'the last records of this key')
+    .option('--limit <count>', 'with --key: so many (default: 10)')
+    .option('--idempotency-key <key>', 'the record that was sent with this one')
+    .action(async (name, partition, offset, options) =>
+      (await import('./trace.ts')).runTrace([name, partition, offset], options),
+    )
+  example(trace, 'quorate trace orders --key customer-7')
+}
+
 export function addSelections(group: Command, server: string): void {
   const forward = taking(client(group.command('forward <group>'), server))
     .description('copy unsettled records to another topic, and settle them for this group')

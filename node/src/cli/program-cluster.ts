@@ -9,6 +9,13 @@ export function addCluster(program: Command, server: string): void {
     .description('show the nodes, what they lead, and what needs attention')
     .action(async (options) => (await import('./cluster.ts')).runStatus(options))
   example(status, 'quorate cluster status -o json')
+  const degrade = client(cluster.command('degrade [off]'), server)
+    .description('refuse records of less important topics, end that, or show whether it is so')
+    .option('--below <importance>', 'normal or high: topics of less importance are refused; or off')
+    .action(async (word, options) =>
+      (await import('./cluster-degrade.ts')).runDegrade(word, options),
+    )
+  example(degrade, 'quorate cluster degrade --below normal')
   addNodes(cluster, server)
   const giveUp = client(cluster.command('give-up-node <node>'), server)
     .description('say that the disk of a node is gone for good, when nobody can replace the node')

@@ -14,9 +14,17 @@ export function addGroup(program: Command, server: string): void {
   example(list, 'quorate group ls -o json')
   const describe = client(group.command('describe <group>'), server)
     .description('show lag, age and states by partition, the members, and what holds the log')
+    .option('--members', 'in place of that: times of handlers, delay of event loops, last errors')
+    .option('--inflight', 'or: the records that are with a member or wait for a retry')
+    .option('--sort <order>', 'with --inflight: attempts or age (default: attempts)')
+    .option('--limit <count>', 'with --inflight: at most so many, up to 500 (default: 100)')
     .option('--watch', 'again each second, until Ctrl-C')
     .action(async (name, options) => (await import('./group.ts')).runDescribe(name, options))
   example(describe, 'quorate group describe billing --watch')
+  const stacks = client(group.command('stacks <group>'), server)
+    .description('show where each running handler stands: its step, file and line')
+    .action(async (name, options) => (await import('./group.ts')).runStacks(name, options))
+  example(stacks, 'quorate group stacks billing')
   const reset = client(group.command('reset <group> <topic>'), server)
     .description(
       'move a group, also while it runs; its dead letters and parked records there are forgotten',

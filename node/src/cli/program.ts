@@ -7,7 +7,7 @@ import { version } from '../version.ts'
 import { commandPath, commandsBelow } from './command-path.ts'
 import { formatItem } from './help-format.ts'
 import { mistakeText, valueMistake } from './mistakes.ts'
-import { addPark } from './program-backlog.ts'
+import { addDoctor, addPark } from './program-backlog.ts'
 import { addChaos } from './program-chaos.ts'
 import { addCluster } from './program-cluster.ts'
 import { addDeadLetters, addGroup } from './program-group.ts'
@@ -42,6 +42,7 @@ export function createProgram(
   addGroup(program, server)
   addDeadLetters(program, server)
   addPark(program, server)
+  addDoctor(program, server)
   addTransactions(program, server)
   addCluster(program, server)
   addStorage(program)
@@ -114,6 +115,9 @@ function addServer(program: Command): void {
 
 const unsettledText = 'keep or expire: records past their retention that a group has not settled'
 const windowText = 'how long an idempotency key is remembered, up to 24h'
+const importanceText = 'low, normal or high: a degraded cluster refuses the less important'
+const backlogText = 'unsettled records of its slowest group'
+const whenFullText = 'refuse or slow: at --max-backlog sends fail, or producers wait'
 
 function addTopic(program: Command, server: string): void {
   const topic = program
@@ -133,6 +137,9 @@ function addTopic(program: Command, server: string): void {
     .option('--segment-time <duration>', 'age at which a new file begins (default: 1d)')
     .option('--unsettled <rule>', `${unsettledText} (default: keep)`)
     .option('--idempotency-window <duration>', `${windowText} (default: 1h)`)
+    .option('--importance <importance>', `${importanceText} (default: normal)`)
+    .option('--max-backlog <count>', `${backlogText} (default: unlimited)`)
+    .option('--when-full <rule>', `${whenFullText} (default: refuse)`)
     .option('--if-not-exists', 'no error if it is there with the options given')
     .action(async (name, options) => (await import('./topic.ts')).runCreate(name, options))
   example(create, 'quorate topic create orders --partitions 6 --replicas 3 --retention 30d')
@@ -145,6 +152,9 @@ function addTopic(program: Command, server: string): void {
     .option('--segment-time <duration>', 'age at which a new file begins')
     .option('--unsettled <rule>', unsettledText)
     .option('--idempotency-window <duration>', windowText)
+    .option('--importance <importance>', importanceText)
+    .option('--max-backlog <count>', `${backlogText}, or unlimited`)
+    .option('--when-full <rule>', whenFullText)
     .option('--partitions <count>', 'refused: their number is fixed')
     .option('--yes', 'do not ask before less is kept')
     .action(async (name, options) => (await import('./topic-alter.ts')).runAlter(name, options))

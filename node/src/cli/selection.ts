@@ -8,9 +8,10 @@ import type {
   SelectionProgress,
 } from '@quorate/client'
 import { rateStepMs } from '@quorate/protocol'
+import { counted } from '../units.ts'
 import { wholeNumber } from './arguments.ts'
 import { checkGroup, confirmGroup, formats } from './group.ts'
-import { counted, keyText, printable, shortened, timeText } from './group-text.ts'
+import { keyText, printable, shortened, timeText } from './group-text.ts'
 import { InterruptedError } from './interrupted-error.ts'
 import { outputFormat, printRows, type Row } from './output.ts'
 import { barText } from './progress.ts'

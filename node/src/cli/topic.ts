@@ -6,15 +6,10 @@ import {
   type TopicSummary,
   topic,
 } from '@quorate/client'
+import { importances } from '@quorate/protocol'
 import { topicIndexOf } from '../handlers/topic-ids.ts'
-import {
-  durationMs,
-  durationText,
-  optionalWholeNumber,
-  roughSizeText,
-  sizeBytes,
-  sizeText,
-} from './arguments.ts'
+import { durationText, roughSizeText, sizeText } from '../units.ts'
+import { durationMs, oneOf, optionalWholeNumber, sizeBytes, wholeNumber } from './arguments.ts'
 import { confirmed } from './confirmed.ts'
 import { type OutputFormat, outputFormat, printRows, type Row } from './output.ts'
 import { sizesOf } from './topic-size.ts'
@@ -35,6 +30,9 @@ export interface CreateOptions extends ClientOptions {
   readonly segmentTime?: string
   readonly unsettled?: string
   readonly idempotencyWindow?: string
+  readonly importance?: string
+  readonly maxBacklog?: string
+  readonly whenFull?: string
   readonly ifNotExists?: boolean
 }
 
@@ -75,7 +73,19 @@ export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>
     ...(options.idempotencyWindow === undefined
       ? {}
       : { idempotencyWindow: durationMs('--idempotency-window', options.idempotencyWindow) }),
+    ...intakeSettings(options),
     ...(ifNotExists === undefined ? {} : { ifNotExists }),
+  }
+}
+
+function intakeSettings(options: Omit<CreateOptions, keyof ClientOptions>): TopicSettings {
+  const { importance, maxBacklog, whenFull } = options
+  const count = (flag: string, text: string): number =>
+    wholeNumber(flag, text, 1, Number.MAX_SAFE_INTEGER)
+  return {
+    ...(importance !== undefined && { importance: oneOf('--importance', importance, importances) }),
+    ...(maxBacklog !== undefined && { maxBacklog: bound('--max-backlog', maxBacklog, count) }),
+    ...(whenFull !== undefined && { whenFull: oneOf('--when-full', whenFull, ['refuse', 'slow']) }),
   }
 }
 
@@ -128,7 +138,15 @@ function lastColumns(format: OutputFormat, topic: TopicSummary): Row {
   if (format !== 'table') return {}
   const { segmentMs, unsettled = 'keep', idempotencyWindowMs: windowMs } = topic
   const idempotencyWindow = windowMs === undefined ? undefined : durationText(windowMs)
-  return { segmentTime: durationText(segmentMs), unsettled, idempotencyWindow }
+  const { importance, maxBacklog: limit = -1, whenFull } = topic
+  const maxBacklog = limit === -1 ? unlimited : `${limit},${whenFull}`
+  return {
+    segmentTime: durationText(segmentMs),
+    unsettled,
+    idempotencyWindow,
+    importance,
+    maxBacklog,
+  }
 }
 
 function noteClosing({ topic: name, closing }: TopicSummary): void {

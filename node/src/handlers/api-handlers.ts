@@ -12,11 +12,15 @@ import {
 } from '@quorate/protocol'
 import type { ApiHandler, ApiRequest } from '../api.ts'
 import { handleAck } from './ack.ts'
+import { handleDegrade } from './degrade.ts'
 import { handleDelete } from './delete.ts'
 import { handleDescribe } from './describe.ts'
+import { handleDiagnose } from './doctor/diagnose.ts'
 import { handleFetch } from './fetch.ts'
 import { handleGiveUp } from './give-up.ts'
 import { handleGroupDelete, handleGroupPause } from './groups/change.ts'
+import { handleInFlight } from './groups/in-flight.ts'
+import { handleGroupMembers } from './groups/members.ts'
 import { handleGroupDescribe, handleGroupList } from './groups/overview.ts'
 import { handleGroupReset } from './groups/reset.ts'
 import { handleSelection } from './groups/select.ts'
@@ -42,6 +46,7 @@ import { handleLeader, handleRoute } from './route.ts'
 import { handleSession, handleSettle, handleTake } from './session.ts'
 import { handleStatus } from './status.ts'
 import { handleAlter, handleCreate, handleList } from './topics.ts'
+import { handleFindKey, handleTrace } from './trace/trace.ts'
 import { handleClock, handleTransact } from './transact.ts'
 import { handleChecks } from './transactions/checks.ts'
 import { handleTransactionCheck, handleTransactionDecide } from './transactions/decide.ts'
@@ -91,6 +96,12 @@ export function apiHandlers(ownNode: OwnNode, wallMs: () => number): ApiHandler 
     'park-list': (request) => handleSelection(ownNode, request, 'list'),
     'park-replay': (request) => handleSelection(ownNode, request, 'replay'),
     'park-drop': (request) => handleSelection(ownNode, request, 'drop'),
+    'group-members': (request) => handleGroupMembers(ownNode, request),
+    'group-inflight': (request) => handleInFlight(ownNode, request),
+    degrade: (request) => handleDegrade(ownNode, request),
+    diagnose: (request) => handleDiagnose(ownNode, request),
+    trace: (request) => handleTrace(ownNode, request),
+    'find-key': (request) => handleFindKey(ownNode, request),
     'node-add': (request) => handleNodeAdd(ownNode, request),
     'node-replace': (request) => handleNodeReplace(ownNode, request),
     'node-remove': (request) => handleNodeRemove(ownNode, request),

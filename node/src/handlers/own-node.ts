@@ -86,6 +86,8 @@ export interface OwnNode {
   /** How the shards stand that this node leads; `done` is called once, on a later turn. */
   ledShards(done: (shards: readonly LedShard[]) => void): void
   status(): NodeStatus
+  /** How long a synced write of this node has taken of late. */
+  diskMs(): number | undefined
   /** A mistake in quorate itself showed up while `subject` was served. */
   defect(subject: string, error: unknown): void
   /** Metadata leader as known here. */

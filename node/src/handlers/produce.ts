@@ -56,7 +56,7 @@ function produceTo(
     // The leader's node chooses nothing: the partition travels with the forwarded request.
     request: { ...request, headers: withPartition(request.headers, partition) },
     local: (_partition, done) => {
-      writeBatch(ownNode, item, (result) => {
+      writeBatch(ownNode, item, request.caller, (result) => {
         if (result.error === 'QUORATE_NOT_LEADER') done({ retry: result.error })
         else done({ answer: result })
       })

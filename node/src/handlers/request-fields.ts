@@ -5,8 +5,12 @@ import {
   type AlterRequest,
   type CreateRequest,
   type DeadLettersRequest,
+  type DegradeRequest,
+  type DiagnoseRequest,
+  type FindKeyRequest,
   type GiveUpRequest,
   type GroupResetRequest,
+  type InFlightRequest,
   type JoinRequest,
   type LeaderRequest,
   type MoveRequest,
@@ -18,6 +22,7 @@ import {
   type RebalanceRequest,
   type RouteRequest,
   type TakeDeadLetters,
+  type TraceRequest,
   type TransactionCheckRequest,
   type TransactionDecideRequest,
   type TransactionListRequest,
@@ -38,6 +43,12 @@ export interface JsonRequests {
   readonly 'dlq-list': DeadLettersRequest
   readonly 'dlq-replay': TakeDeadLetters
   readonly 'dlq-delete': TakeDeadLetters
+  readonly 'group-members': PageRequest
+  readonly 'group-inflight': InFlightRequest
+  readonly degrade: DegradeRequest
+  readonly diagnose: DiagnoseRequest
+  readonly trace: TraceRequest
+  readonly 'find-key': FindKeyRequest
   readonly move: MoveRequest
   readonly rebalance: RebalanceRequest
   readonly 'can-stop': NodeRequest
@@ -69,6 +80,9 @@ const alter = {
   segmentMs: true,
   unsettled: true,
   idempotencyWindowMs: true,
+  importance: true,
+  maxBacklog: true,
+  whenFull: true,
 } as const
 const letters = { ids: true, topic: true, key: true, error: true, after: true } as const
 const node = { node: true } as const
@@ -96,6 +110,12 @@ export const requestFields: { readonly [Each in keyof JsonRequests]: Names<JsonR
   'dlq-list': { ...letters, limit: true },
   'dlq-replay': { ...letters, dryRun: true },
   'dlq-delete': { ...letters, dryRun: true },
+  'group-members': { after: true },
+  'group-inflight': { sort: true, limit: true },
+  degrade: { below: true },
+  diagnose: { name: true, after: true },
+  trace: { partition: true, offset: true },
+  'find-key': { keyHash: true },
   move: { partition: true, replicas: true },
   rebalance: { dryRun: true },
   'can-stop': node,

@@ -16,6 +16,7 @@ import { type ApiRequest, errorReply, jsonReply } from '../api.ts'
 import { limits } from '../limits.ts'
 import { otherConnection } from '../partition/delivery/session.ts'
 import { sessionEnded } from '../partition/delivery/sessions.ts'
+import { loopSchema, reportSchema } from './groups/report-schemas.ts'
 import { isDeleted } from './is-deleted.ts'
 import { fitted, invalidRequest, jsonBody } from './json-body.ts'
 import { furtherNodes } from './letters/further-nodes.ts'
@@ -70,7 +71,13 @@ function sessionRequestOf({ payload }: ApiRequest): SessionRequest {
       `${members.length} members, a session has at most ${limits.membersPerSessionMax}`,
     )
   }
-  return fitted(body, sessionSchema)
+  // A report that does not fit must not cost a member its session.
+  const loop = loopSchema.safeParse(body['loop']).data
+  const told = Array.isArray(body['reports'])
+    ? body['reports'].slice(0, limits.membersPerSessionMax)
+    : []
+  const reports = told.flatMap((report) => reportSchema.safeParse(report).data ?? [])
+  return { ...fitted(body, sessionSchema), ...(loop && { loop }), reports }
 }
 
 /** Only what this node knows better than the member. */

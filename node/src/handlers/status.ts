@@ -7,6 +7,7 @@ import { limits } from '../limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import { isInFlight } from '../replication/places.ts'
 import { answering } from './answering.ts'
+import { degradedNow } from './degrade.ts'
 import { shardName } from './membership.ts'
 import { statusAnswer } from './node-answers.ts'
 import type { OwnNode } from './own-node.ts'
@@ -78,6 +79,7 @@ function statusOf(
     rebalancing: machine.state.rebalancing,
     level: machine.state.level,
     levelHeldBy: ownNode.levelHeldBy(),
+    ...degradedNow(ownNode),
   }
 }
 

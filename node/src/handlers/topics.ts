@@ -9,8 +9,9 @@ import {
   validTopicPattern,
 } from '@quorate/protocol'
 import { type ApiRequest, jsonReply } from '../api.ts'
-import { groupsLevel, heldLevel } from '../level.ts'
+import { backlogLevel, groupsLevel, heldLevel } from '../level.ts'
 import { limits } from '../limits.ts'
+import { defaultIntake, intakeOf, intakeSchema } from '../metadata/intake-commands.ts'
 import type { Topic } from '../metadata/machine.ts'
 import type { Outcome } from '../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../metadata/metadata-request.ts'
@@ -20,6 +21,7 @@ import { adminChange } from './admin-change.ts'
 import { answering } from './answering.ts'
 import { atLevel } from './at-level.ts'
 import {
+  fitted,
   invalidRequest,
   type JsonBody,
   jsonBodyOrEmpty,
@@ -44,9 +46,11 @@ export function handleCreate(ownNode: OwnNode, request: ApiRequest): void {
     replicas: optionalWholeNumber(body, 'replicas') ?? defaultReplicas(ownNode),
     config: configIn(body),
     idempotencyWindowMs: optionalWholeNumber(body, 'idempotencyWindowMs'),
+    intake: intakeOf(fitted(body, intakeSchema)),
   }
   const create = (): void => adminChange(ownNode, request, command, () => summaryNow(ownNode, name))
-  if (command.idempotencyWindowMs !== undefined) atLevel(ownNode, request, heldLevel, create)
+  if (command.intake !== undefined) atLevel(ownNode, request, backlogLevel, create)
+  else if (command.idempotencyWindowMs !== undefined) atLevel(ownNode, request, heldLevel, create)
   else if (command.kind === 'create-topic') create()
   else atLevel(ownNode, request, groupsLevel, create)
 }
@@ -67,11 +71,12 @@ export function handleAlter(ownNode: OwnNode, request: ApiRequest): void {
     name,
     config: configIn(body),
     idempotencyWindowMs: optionalWholeNumber(body, 'idempotencyWindowMs'),
+    intake: intakeOf(fitted(body, intakeSchema)),
     unsettled: unsettledIn(body),
     replicas: optionalWholeNumber(body, 'replicas'),
   }
   const level = command.idempotencyWindowMs === undefined ? groupsLevel : heldLevel
-  atLevel(ownNode, request, level, () => {
+  atLevel(ownNode, request, command.intake === undefined ? level : backlogLevel, () => {
     adminChange(ownNode, request, command, () => summaryNow(ownNode, name))
   })
 }
@@ -115,6 +120,9 @@ export function handleList(ownNode: OwnNode, request: ApiRequest): void {
         ...summaryOf(ownNode, topic),
         unsettled: topic.config.unsettled,
         idempotencyWindowMs: topic.config.idempotencyWindowMs,
+        importance: topic.config.importance,
+        maxBacklog: topic.config.maxBacklog,
+        whenFull: topic.config.whenFull,
       }))
       request.respond(jsonReply({ topics }))
       return
@@ -137,6 +145,7 @@ export function summaryOf(ownNode: OwnNode, topic: Topic): Record<string, unknow
     ...topic.config,
     unsettled: topic.config.unsettled ?? 'keep',
     ...(level >= heldLevel && { idempotencyWindowMs: idempotencyWindowOf(topic.config) }),
+    ...(level >= backlogLevel && { ...defaultIntake, ...intakeOf(topic.config) }),
     ...(closingTopics.has(topic.id) && { closing: true }),
   }
 }

@@ -13,6 +13,7 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import type { ApiRequest } from '../api.ts'
+import type { Caller } from '../caller.ts'
 import { heldLevel } from '../level.ts'
 import type { WriteCommand } from '../partition/partition-message.ts'
 import { isDeleted } from './is-deleted.ts'
@@ -37,7 +38,7 @@ export function handleWrite(ownNode: OwnNode, request: ApiRequest): void {
     const topicId = ownNode.topicIds.fromClient(item.topicId)
     if (topicId === undefined) settle(position, failed(item, 'QUORATE_UNKNOWN_TOPIC'))
     else {
-      writeBatch(ownNode, { ...item, topicId }, (result) =>
+      writeBatch(ownNode, { ...item, topicId }, request.caller, (result) =>
         settle(position, { ...result, topicId: item.topicId }),
       )
     }
@@ -48,6 +49,7 @@ export function handleWrite(ownNode: OwnNode, request: ApiRequest): void {
 export function writeBatch(
   ownNode: OwnNode,
   item: WriteItem,
+  caller: Caller,
   respond: (result: WriteResult) => void,
 ): void {
   const partition = ownNode.partition(item)
@@ -60,8 +62,8 @@ export function writeBatch(
     if (refusal !== undefined) throw refusal
     const { batch } = item
     const command: WriteCommand = item.bundle
-      ? { type: 'write', ...checkedBundle(ownNode, item), batch, respond }
-      : { type: 'write', header: validateBatch(batch), batch, respond }
+      ? { type: 'write', ...checkedBundle(ownNode, item), batch, caller, respond }
+      : { type: 'write', header: validateBatch(batch), batch, caller, respond }
     if (!partition.send(command)) {
       respond(failed(item, 'QUORATE_OVERLOADED'))
     }

@@ -93,7 +93,11 @@ export class Inbox {
     const { nodeId: node, channel } = hello
     const peerLabel = `${node}/${channel}`
     this.#accepted += 1
-    const incoming: Incoming = { hello, caller: new ConnectedCaller('mesh', this.#accepted), close }
+    const incoming: Incoming = {
+      hello,
+      caller: new ConnectedCaller('mesh', this.#accepted, node),
+      close,
+    }
     this.#close(peerLabel)
     this.#current.set(peerLabel, incoming)
     this.#options.opened(hello)

@@ -1,14 +1,15 @@
 // The commands that change a topic, the requests they are made of, and their JSON. From level 3 on.
 // Part of the unions in commands.ts and metadata-request.ts; execute-alter.ts carries them out.
-import { QuorateError } from '@quorate/protocol'
+import { type Intake, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
+import { intakeOf, intakeSchema } from './intake-commands.ts'
 import type { ChangeReplicas } from './membership-commands.ts'
 import type { MetadataState } from './state.ts'
 import { alteredConfig, type TopicConfig, type TopicConfigInput } from './topic-config.ts'
 
 export interface AlterTopic {
-  /** The second, from level 4 on: `config` has an idempotency window. */
-  readonly kind: 'alter-topic' | 'alter-windowed-topic'
+  /** The second, from level 4 on: `config` has an idempotency window. The third, from 5 on: some of Intake. */
+  readonly kind: 'alter-topic' | 'alter-windowed-topic' | 'alter-intake-topic'
   readonly requestId: string
   readonly topicId: number
   /** All of it, as it is to be. */
@@ -30,6 +31,8 @@ export interface AlterTopicRequest extends Omit<AlterTopic, 'topicId' | 'config'
   readonly unsettled?: 'keep' | 'expire' | undefined
   /** From level 4 on. */
   readonly idempotencyWindowMs?: number | undefined
+  /** From level 5 on. */
+  readonly intake?: Intake | undefined
 }
 
 const whole = z.int().min(0)
@@ -45,15 +48,23 @@ const alter = { kind: z.literal('alter-topic'), requestId, replicas: whole.optio
 
 const configWithoutWindow = numbers.extend({ unsettled: z.exactOptional(unsettled) })
 
-export const topicConfigSchema = configWithoutWindow.extend({
+export const windowedConfigSchema = configWithoutWindow.extend({
   idempotencyWindowMs: z.exactOptional(z.int()),
 })
+
+export const topicConfigSchema = windowedConfigSchema.extend(intakeSchema.shape)
 
 export const alterSchemas = [
   z.strictObject({ ...alter, topicId: whole, config: configWithoutWindow }),
   z.strictObject({
     ...alter,
     kind: z.literal('alter-windowed-topic'),
+    topicId: whole,
+    config: windowedConfigSchema,
+  }),
+  z.strictObject({
+    ...alter,
+    kind: z.literal('alter-intake-topic'),
     topicId: whole,
     config: topicConfigSchema,
   }),
@@ -72,6 +83,7 @@ export const alterRequestSchema = z.strictObject({
   config: numbers.partial(),
   unsettled: unsettled.optional(),
   idempotencyWindowMs: z.int().optional(),
+  intake: intakeSchema.optional(),
 })
 
 /** Throws QUORATE_UNKNOWN_TOPIC and QUORATE_INVALID_ARGUMENT. */
@@ -85,6 +97,10 @@ export function alterCommandFor(request: AlterTopicRequest, state: MetadataState
   }
   const command = { kind, requestId: request.requestId, topicId: topic.id, config, replicas }
   const idempotencyWindowMs = request.idempotencyWindowMs ?? topic.config.idempotencyWindowMs
-  if (idempotencyWindowMs === undefined) return command
-  return { ...command, kind: 'alter-windowed-topic', config: { ...config, idempotencyWindowMs } }
+  const windowed = idempotencyWindowMs === undefined ? config : { ...config, idempotencyWindowMs }
+  const intake = intakeOf({ ...topic.config, ...request.intake })
+  if (intake) return { ...command, kind: 'alter-intake-topic', config: { ...windowed, ...intake } }
+  return windowed === config
+    ? command
+    : { ...command, kind: 'alter-windowed-topic', config: windowed }
 }

@@ -13,9 +13,11 @@ import {
   alterSchemas,
   type ResizePartition,
   topicConfigSchema,
+  windowedConfigSchema,
 } from './alter-commands.ts'
 import { type CloseTopic, closeSchema, type MarkDeciding, markSchema } from './closing-commands.ts'
 import { type GroupCommand, groupSchemas } from './group-commands.ts'
+import { type Degrade, degradeSchema } from './intake-commands.ts'
 import { type MembershipCommand, membershipSchemas } from './membership-commands.ts'
 import type { TopicConfig } from './topic-config.ts'
 
@@ -25,13 +27,15 @@ export type { TopicConfig, TopicConfigInput } from './topic-config.ts'
 export interface CreateTopic {
   /**
    * The second, from level 3 on: the topic gets `unsettled: 'expire'`. The third, from level 4 on:
-   * `config` has an idempotency window, and says `unsettled` itself. The fourth: letter-topics.ts.
+   * `config` has an idempotency window, and says `unsettled` itself. The fourth: letter-topics.ts. The
+   * fifth, from level 5 on: as the third, with some of Intake.
    */
   readonly kind:
     | 'create-topic'
     | 'create-expiring-topic'
     | 'create-windowed-topic'
     | 'create-letter-topic'
+    | 'create-intake-topic'
   readonly requestId: string
   readonly name: string
   readonly replicas: number
@@ -106,6 +110,7 @@ export type MetadataCommand =
   | AllocateProducerIds
   | ConfirmDrop
   | SetLevel
+  | Degrade
   | MembershipCommand
   | GroupCommand
 
@@ -134,7 +139,9 @@ const commandSchema: z.ZodType<MetadataCommand> = z.discriminatedUnion('kind', [
   ...membershipSchemas,
   ...groupSchemas,
   creation,
-  creation.extend({ kind: z.literal('create-windowed-topic'), config: topicConfigSchema }),
+  creation.extend({ kind: z.literal('create-windowed-topic'), config: windowedConfigSchema }),
+  creation.extend({ kind: z.literal('create-intake-topic'), config: topicConfigSchema }),
+  degradeSchema,
   markSchema,
   closeSchema,
   z.strictObject({ kind: z.literal('delete-topic'), requestId, name: z.string(), topicId: count }),

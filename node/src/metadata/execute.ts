@@ -32,6 +32,7 @@ import {
 import { closeOrDelete, deleteTopic, markDeciding } from './execute-removal.ts'
 import { type EntryPlace, type Execution, inRange, refused, unchanged } from './execution.ts'
 import { isGroupCommand } from './group-commands.ts'
+import { degrade } from './intake-commands.ts'
 import type { SetRebalancing } from './membership-commands.ts'
 import type { MetadataState, Topic } from './state.ts'
 import { topicConfigProblem } from './topic-config.ts'
@@ -48,6 +49,7 @@ export function execute(
     case 'create-topic':
     case 'create-windowed-topic':
     case 'create-letter-topic':
+    case 'create-intake-topic':
       return createTopic(state, command, entry)
     case 'create-expiring-topic': {
       const config = { ...command.config, unsettled: 'expire' } as const
@@ -55,6 +57,7 @@ export function execute(
     }
     case 'alter-topic':
     case 'alter-windowed-topic':
+    case 'alter-intake-topic':
       return alterTopic(state, command, entry)
     case 'delete-topic':
       return deleteTopic(state, command, entry)
@@ -89,6 +92,8 @@ export function execute(
       return setMetadataVoters(state, command, entry)
     case 'set-rebalancing':
       return setRebalancing(state, command)
+    case 'degrade':
+      return degrade(state, command)
     case 'set-level':
       return setLevel(state, command)
   }

@@ -5,21 +5,28 @@
 // business; here only form is checked.
 import { isErrorCode, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
-import { firstLevel, groupsLevel, heldLevel } from '../level.ts'
+import { backlogLevel, firstLevel, groupsLevel, heldLevel } from '../level.ts'
 import type { LogProgressState } from '../replication/log-progress.ts'
 import { topicConfigSchema } from './alter-commands.ts'
 import { settingsShape, startSchema } from './group-settings.ts'
 import type { GroupFields } from './group-table.ts'
 import { type CommandReply, type MetadataFields, MetadataState } from './state.ts'
 
-const version = 5
+const version = 6
+/** Below `backlogLevel`. */
+const versionWithoutIntake = 5
 /** Below `heldLevel`. */
 const versionWithoutClosing = 4
 /** Below `groupsLevel`. */
 const versionWithoutGroups = 3
 /** Without a level: the cluster is at the first one. */
 const versionWithoutLevel = 2
-const versionSchema = z.literal([versionWithoutGroups, versionWithoutClosing, version])
+const versionSchema = z.literal([
+  versionWithoutGroups,
+  versionWithoutClosing,
+  versionWithoutIntake,
+  version,
+])
 
 const chain = z.strictObject({ high: z.int(), low: z.int() })
 const roll = z.strictObject({
@@ -156,6 +163,7 @@ const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
   groups: z.exactOptional(groups),
   decidingTopics: z.exactOptional(z.array(z.int())),
   closingTopics: z.exactOptional(z.array(z.int())),
+  degradedBelow: z.exactOptional(z.enum(['normal', 'high'])),
 })
 const snapshotSchema = z.strictObject({
   version: versionSchema,
@@ -178,7 +186,8 @@ export function encodeMetadata(state: MetadataState, log: LogProgressState): Uin
 
 function versionAt(level: number): number {
   if (level < groupsLevel) return versionWithoutGroups
-  return level < heldLevel ? versionWithoutClosing : version
+  if (level < heldLevel) return versionWithoutClosing
+  return level < backlogLevel ? versionWithoutIntake : version
 }
 
 export function decodeMetadata(bytes: Uint8Array): {

@@ -3,9 +3,9 @@
 // which node, under which id), computed from a machine that has applied everything before it.
 // Previous stop: metadata-actor.ts of the leader; next: commands.ts and the log.
 
-import { QuorateError, validTopicName } from '@quorate/protocol'
+import { type Intake, QuorateError, validTopicName } from '@quorate/protocol'
 import { z } from 'zod'
-import { groupsLevel, heldLevel } from '../level.ts'
+import { backlogLevel, groupsLevel, heldLevel } from '../level.ts'
 import { limits } from '../limits.ts'
 import { type AlterTopicRequest, alterCommandFor, alterRequestSchema } from './alter-commands.ts'
 import { type CloseTopic, type MarkDeciding, markSchema } from './closing-commands.ts'
@@ -22,6 +22,7 @@ import type {
 import { stayingNodes } from './execute-nodes.ts'
 import { topicToDelete } from './execute-removal.ts'
 import { type GroupCommand, groupSchemas, isGroupCommand } from './group-commands.ts'
+import { type Degrade, degradeSchema, intakeSchema } from './intake-commands.ts'
 import {
   type LetterTopicRequest,
   letterTopicOf,
@@ -50,6 +51,8 @@ export interface CreateTopicRequest {
   readonly config: TopicConfigInput
   /** From level 4 on. */
   readonly idempotencyWindowMs?: number | undefined
+  /** From level 5 on. */
+  readonly intake?: Intake | undefined
 }
 
 export interface DeleteTopicRequest extends Omit<DeleteTopic, 'topicId'> {
@@ -70,6 +73,7 @@ export type MetadataRequest =
   | AllocateProducerIds
   | ConfirmDrop
   | SetLevel
+  | Degrade
   | MembershipRequest
   | GroupCommand
 
@@ -81,6 +85,7 @@ const option = z.int().min(-1).optional()
 const requestSchema: z.ZodType<MetadataRequest> = z.discriminatedUnion('kind', [
   alterRequestSchema,
   markSchema,
+  degradeSchema,
   letterTopicSchema,
   ...membershipRequestSchemas,
   ...groupSchemas,
@@ -97,6 +102,7 @@ const requestSchema: z.ZodType<MetadataRequest> = z.discriminatedUnion('kind', [
       segmentMs: option,
     }),
     idempotencyWindowMs: option,
+    intake: intakeSchema.optional(),
   }),
   z.strictObject({
     kind: z.literal('delete-topic'),
@@ -163,7 +169,11 @@ export function commandFor(
   if (needsHeldLevel(request) && machine.state.level < heldLevel) {
     throw new QuorateError('QUORATE_UNSUPPORTED', 'held records, until every node is upgraded')
   }
-  if (isCreation(request)) return withWindow(createTopic(request, machine, isUp), request)
+  const hasIntake = request.kind === 'degrade' || ('intake' in request && request.intake)
+  if (hasIntake && machine.state.level < backlogLevel) {
+    throw new QuorateError('QUORATE_UNSUPPORTED', 'degrading, until every node is upgraded')
+  }
+  if (isCreation(request)) return withLaterOptions(createTopic(request, machine, isUp), request)
   if (request.kind === 'alter-topic') return alterCommandFor(request, machine.state)
   if (request.kind === 'delete-topic') return removal(request, machine)
   if (request.kind === 'create-letter-topic') {
@@ -193,12 +203,13 @@ function removal(request: DeleteTopicRequest, machine: MetadataMachine): DeleteT
   return { kind: 'close-topic', requestId: id, topicId: topic.id }
 }
 
-function withWindow(command: CreateTopic, request: CreateTopicRequest): CreateTopic {
-  const { kind, idempotencyWindowMs } = request
-  if (idempotencyWindowMs === undefined) return command
+function withLaterOptions(command: CreateTopic, request: CreateTopicRequest): CreateTopic {
+  const { kind, idempotencyWindowMs, intake } = request
+  if (idempotencyWindowMs === undefined && intake === undefined) return command
   const unsettled = kind === 'create-expiring-topic' ? 'expire' : 'keep'
-  const config = { ...command.config, unsettled, idempotencyWindowMs } as const
-  return { ...command, kind: 'create-windowed-topic', config }
+  const window = idempotencyWindowMs !== undefined && { idempotencyWindowMs }
+  const config = { ...command.config, unsettled, ...window, ...intake } as const
+  return { ...command, kind: intake ? 'create-intake-topic' : 'create-windowed-topic', config }
 }
 
 function isCreation(request: MetadataRequest): request is CreateTopicRequest {

@@ -2,7 +2,7 @@
 // the counters ids come from. Plain records that are never changed in place, held in maps, so that
 // a copy is cheap and two replicas can be compared byte for byte. execute.ts changes it, views.ts
 // reads it.
-import type { ErrorCode } from '@quorate/protocol'
+import type { Degradation, ErrorCode } from '@quorate/protocol'
 import { groupsLevel, heldLevel } from '../level.ts'
 import type { MetadataPlaces, PartitionPlaces, ReplicaPlace } from '../replication/places.ts'
 import { type GroupFields, GroupTable } from './group-table.ts'
@@ -132,6 +132,8 @@ export class MetadataState {
   readonly decidingTopics: Set<number>
   /** Those of them that are to go. */
   readonly closingTopics: Set<number>
+  /** By an operator. Invariant: undefined below `backlogLevel`. */
+  degradedBelow: Degradation['below'] | undefined
 
   constructor(fields: MetadataFields) {
     this.clusterId = fields.clusterId
@@ -149,6 +151,7 @@ export class MetadataState {
     this.groups = new GroupTable(fields.groups)
     this.decidingTopics = new Set(fields.decidingTopics)
     this.closingTopics = new Set(fields.closingTopics)
+    this.degradedBelow = fields.degradedBelow
     this.partitionCount = fields.topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
   }
 
@@ -175,6 +178,7 @@ export class MetadataState {
         decidingTopics: [...this.decidingTopics].sort((a, b) => a - b),
         closingTopics: [...this.closingTopics].sort((a, b) => a - b),
       }),
+      ...(this.degradedBelow && { degradedBelow: this.degradedBelow }),
     }
   }
 }
@@ -197,6 +201,7 @@ export interface MetadataFields {
   readonly groups?: GroupFields
   readonly decidingTopics?: readonly number[]
   readonly closingTopics?: readonly number[]
+  readonly degradedBelow?: Degradation['below']
 }
 
 /** False for what lay on an earlier incarnation of its node, or on a node that has left. */

@@ -1,10 +1,10 @@
 // Options of one topic: defaults, ranges and how they bound each other. Filled in when a
 // command is made, and carried whole in it, so that a later change of a default changes no
 // existing topic. Pure; next stop: commands.ts.
-import { QuorateError } from '@quorate/protocol'
+import { type Intake, QuorateError } from '@quorate/protocol'
 
-/** Never changed in place. */
-export interface TopicConfig {
+/** Never changed in place. What it has of Intake is from level 5 on. */
+export interface TopicConfig extends Intake {
   /** Records older than this may be removed; −1: kept for ever. */
   readonly retentionMs: number
   /** Above this size of a partition the oldest segments are removed; −1: no bound. */
@@ -27,7 +27,7 @@ export interface TopicConfigInput {
   readonly segmentMs?: number | undefined
 }
 
-type NumberOption = Exclude<keyof TopicConfig, 'unsettled' | 'idempotencyWindowMs'>
+type NumberOption = keyof TopicConfigInput
 
 interface Range {
   readonly min: number

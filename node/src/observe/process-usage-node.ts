@@ -1,5 +1,5 @@
 // What this process takes of its machine, in the words of a stock NATS server's /varz.
-import { availableParallelism } from 'node:os'
+import { availableParallelism, totalmem } from 'node:os'
 
 export interface ProcessUsage {
   /** Resident memory in bytes. */
@@ -22,4 +22,9 @@ export function processUsage(): () => ProcessUsage {
     usedMs = totalMs
     return { mem: process.memoryUsage.rss(), cores: availableParallelism(), cpu }
   }
+}
+
+/** Of the machine, or of the container where that has less. */
+export function memoryAllowedBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
 }

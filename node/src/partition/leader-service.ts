@@ -4,6 +4,7 @@
 
 import type { Clock } from '@quorate/actors'
 import type { TopicConfig } from '../metadata/topic-config.ts'
+import type { RecentTimes } from '../observe/recent-times.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
@@ -33,12 +34,15 @@ export interface Leadership {
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly clock: Clock
+  readonly commitTimes: Pick<RecentTimes, 'typicalMs'>
   /** Undefined until this leader may serve. */
   readonly admission: Admission | undefined
   /** Nothing may enter the log meanwhile. */
   readonly handingOver: boolean
   /** Undefined while this node knows less of the topic than the log does. */
   config(): TopicConfig | undefined
+  /** Why new records of a producer are not taken: see intake/refusal.ts. */
+  intakeRefusal(others?: readonly number[]): string | undefined
   /** The time that the nodes agree on. */
   calendarMs(): number
   /** Asks for `propose`, behind everything that is ready in this turn. */

@@ -5,6 +5,7 @@
 
 import type { Clock } from '@quorate/actors'
 import { type ClusterLevel, groupsLevel } from '../level.ts'
+import { RecentTimes } from '../observe/recent-times.ts'
 import type { NodeProbe } from '../probes.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import { encodeLogStart, type LogStart } from '../replication/log-start.ts'
@@ -19,6 +20,7 @@ import type { NodeGroups } from './delivery/node-groups.ts'
 import { FetchService } from './fetch-service.ts'
 import { HeldService } from './held/held-service.ts'
 import type { NodeHolds } from './held/node-holds.ts'
+import { intakeRefusal } from './intake/refusal.ts'
 import type { KnownTopic } from './known-topic.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
 import type { ApplyResult, PartitionMachine } from './machine.ts'
@@ -58,6 +60,7 @@ export class PartitionLeader implements Leadership {
   readonly runLater: (run: () => void) => void
   readonly config: Leadership['config']
   readonly calendarMs: () => number
+  readonly commitTimes = new RecentTimes()
   readonly delivery: DeliveryService
   readonly held: HeldService
   readonly #around: LeaderSurroundings
@@ -68,6 +71,8 @@ export class PartitionLeader implements Leadership {
   readonly #services: readonly LeaderService[]
   #admission: Admission | undefined
   #proposeAsked = false
+  /** The entry whose commit is being timed. */
+  #timedIndex = 0
   #wakeMs = Number.POSITIVE_INFINITY
   /** Of the entry that tells of the calendar's last jump. */
   #jumpIndex = 0
@@ -86,7 +91,7 @@ export class PartitionLeader implements Leadership {
     this.runLater = around.runLater
     this.config = around.config
     this.calendarMs = around.held.calendarMs
-    this.#writes = new WriteService(this, around.groups.holds)
+    this.#writes = new WriteService(this, around.groups)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
     this.delivery = new DeliveryService(this, around.groups, around.event)
@@ -109,6 +114,13 @@ export class PartitionLeader implements Leadership {
   /** True once an entry of this leader's own term has been applied. */
   get ready(): boolean {
     return this.#admission !== undefined
+  }
+
+  intakeRefusal(others: readonly number[] = []): string | undefined {
+    const { groups } = this.#around
+    const refusal = intakeRefusal(this, groups, others)
+    if (refusal !== undefined) groups.counts.refused += 1
+    return refusal
   }
 
   serve(command: ServedCommand): void {
@@ -138,6 +150,10 @@ export class PartitionLeader implements Leadership {
     if (admission === undefined) return
     const run = this.#draft(admission)
     for (const service of this.#services) service.propose?.(run, admission)
+    if (this.commitTimes.sinceMs === undefined && run.entries.length > 0) {
+      this.commitTimes.sinceMs = this.clock.monotonicMs()
+      this.#timedIndex = run.nextIndex - 1
+    }
     this.host.propose(run)
   }
 
@@ -210,6 +226,7 @@ export class PartitionLeader implements Leadership {
       for (const service of this.#services) service.begun?.()
     }
     this.#admission?.committed(last.index)
+    if (last.index >= this.#timedIndex) this.commitTimes.end(this.clock.monotonicMs())
     for (const service of this.#services) service.applied(entries, results)
   }
 

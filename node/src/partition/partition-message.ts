@@ -24,6 +24,7 @@ export interface WriteCommand {
   readonly batch: Chunks
   /** What `batch` says, when it is a bundle; `header` has its sequences then. */
   readonly bundle?: Bundle
+  readonly caller?: Caller
   respond(result: WriteResult): void
 }
 

@@ -10,8 +10,10 @@ import type { EntryRun } from '../replication/entry-run.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { Admission, Admitted } from './admission.ts'
 import type { LogHolds } from './delivery/log-holds.ts'
+import type { NodeGroups } from './delivery/node-groups.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
+import type { Senders } from './inspection/senders.ts'
 import type { LeaderService, Leadership } from './leader-service.ts'
 import type { ApplyResult } from './machine.ts'
 import type { WriteCommand } from './partition-message.ts'
@@ -31,9 +33,11 @@ export class WriteService implements LeaderService {
   readonly #leadership: Leadership
   readonly #queue: WriteQueue
   readonly #holds: LogHolds
+  readonly #senders: Senders
 
-  constructor(leadership: Leadership, holds: LogHolds) {
+  constructor(leadership: Leadership, { holds, senders }: NodeGroups) {
     this.#holds = holds
+    this.#senders = senders
     this.#leadership = leadership
     this.#queue = new WriteQueue(leadership.host.shard)
   }
@@ -65,7 +69,9 @@ export class WriteService implements LeaderService {
     let admitted = 0
     try {
       for (const write of gathered) {
+        const from = admission.nextOffset
         this.#admit(write, admission, run)
+        this.#noteSender(write, from, admission.nextOffset)
         admitted += 1
       }
     } catch (error) {
@@ -75,11 +81,20 @@ export class WriteService implements LeaderService {
     }
   }
 
+  #noteSender({ caller, header, bundle }: WriteCommand, from: number, to: number): void {
+    if (caller === undefined || to === from) return
+    const { shard, term } = this.#leadership.host
+    const producerId = bundle === undefined ? header.producerId : -1
+    this.#senders.note({ shard, term, producerId }, from, to, caller)
+  }
+
   #admit(write: WriteCommand, admission: Admission, run: EntryRun): void {
     const { host, probe } = this.#leadership
     const { header, batch } = write
     const decision = admission.admit(header, run.appendTimeMs)
-    if (write.bundle !== undefined && decision.kind !== 'refused') {
+    const refusal = decision.kind === 'duplicate' ? undefined : this.#leadership.intakeRefusal()
+    if (refusal !== undefined) this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, refusal)
+    else if (write.bundle !== undefined && decision.kind !== 'refused') {
       this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission))
     } else if (decision.kind === 'append') {
       const { baseOffset } = decision

@@ -1,14 +1,22 @@
-// What nodes tell each other now and then: who leads, and what time it is. A new leader announces
-// itself to every peer, and a peer whose link comes up is told everything led here. Hints only; a
+// What nodes tell each other now and then: who leads, what time it is, and who is at a limit. A new leader
+// announces itself to every peer, and a peer whose link comes up is told everything led here. Hints only; a
 // message lost is made up by the next one or by the client's own question. Carried by mesh messages
 // of kind `leaders`, JSON.
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import type { LeaderHint } from './leader-table.ts'
 
+/** A node is at one of the limits at which the cluster degrades. */
+export interface Strain {
+  readonly severe: boolean
+  /** For people. */
+  readonly cause: string
+}
+
 export interface Gossip {
   readonly hints: readonly LeaderHint[]
   /** Wall clock of the sender. */
   readonly wallMs: number
+  readonly strain?: Strain | undefined
 }
 
 const encoder = new TextEncoder()
@@ -30,9 +38,18 @@ export function decodeGossip(bytes: Chunks, fromNode: string): Gossip | undefine
     return undefined
   }
   if (typeof body !== 'object' || body === null) return undefined
-  const { hints, wallMs } = body as Record<string, unknown>
+  const { hints, wallMs, strain } = body as Record<string, unknown>
   if (!Array.isArray(hints) || !Number.isSafeInteger(wallMs)) return undefined
-  return { hints: hints.filter((hint) => isHintOf(hint, fromNode)), wallMs: wallMs as number }
+  return {
+    hints: hints.filter((hint) => isHintOf(hint, fromNode)),
+    wallMs: wallMs as number,
+    ...(isStrain(strain) && { strain }),
+  }
+}
+
+function isStrain(value: unknown): value is Strain {
+  const { severe, cause } = Object(value) as Record<string, unknown>
+  return typeof severe === 'boolean' && typeof cause === 'string'
 }
 
 function isHintOf(value: unknown, node: string): value is LeaderHint {

@@ -45,6 +45,8 @@ export type StorageSettings = Required<StorageOptions>
 
 const mebibyte = 1024 * 1024
 
+export const defaultDiskReserveBytes: number = 256 * mebibyte
+
 export function storageSettings(options: StorageOptions): StorageSettings {
   const settings: StorageSettings = {
     random: options.random,
@@ -53,7 +55,7 @@ export function storageSettings(options: StorageOptions): StorageSettings {
     walBatchBytesMax: options.walBatchBytesMax ?? 4 * mebibyte,
     sealIdleMs: options.sealIdleMs ?? 10,
     diskRetryMs: options.diskRetryMs ?? 1000,
-    diskReserveBytes: options.diskReserveBytes ?? 256 * mebibyte,
+    diskReserveBytes: options.diskReserveBytes ?? defaultDiskReserveBytes,
     cacheBytesMax: options.cacheBytesMax ?? 128 * mebibyte,
     pendingBytesMax: options.pendingBytesMax ?? 64 * mebibyte,
     walFilesMax: options.walFilesMax ?? 16,

@@ -190,9 +190,10 @@ export function metricsOf(
   diskFull: boolean,
 ): StorageMetrics {
   const { walActor, segmentActor, scrub, found } = parts
-  const { batches, bytes, entries, seals, pendingBytes, outstandingSinceMs } = walActor.metrics
+  const { batches, bytes, entries, seals, pendingBytes, writes } = walActor.metrics
   return {
-    walOutstandingSinceMs: outstandingSinceMs,
+    walOutstandingSinceMs: writes.sinceMs,
+    walWriteMs: (nowMs) => writes.typicalMs(nowMs),
     walBatches: batches,
     walSeals: seals,
     walBytes: bytes,

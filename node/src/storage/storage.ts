@@ -71,6 +71,8 @@ export type Done = (error?: Error) => void
 export interface StorageMetrics {
   /** Monotonic time since when a WAL write is outstanding; undefined while there is none. */
   readonly walOutstandingSinceMs: number | undefined
+  /** How long a synced write has taken of late; undefined after a rest. */
+  walWriteMs(monotonicMs: number): number | undefined
   readonly walBatches: number
   readonly walSeals: number
   readonly walBytes: number

@@ -126,6 +126,18 @@ test('a replay keeps its rate, and repeats no handler of the live records beside
   expect(spanMs).toBeLessThan(10_500)
 })
 
+test('a replayed record behind later ones of its key is not taken for settled with them', async () => {
+  const scene = await backlogOf(40, { keys: 1 })
+  await scene.client.admin.parkGroup('g')
+  await scene.member('a', {}, () => scene.cluster.sleep(2))
+  for (const first of range(20)) {
+    await scene.send(20, () => 0)
+    await scene.client.admin.replayParked('g', { partition: 0, offsets: { last: 2 * first + 1 } })
+  }
+  await scene.settled(3000)
+  expect(numbersOf(scene.starts).sort()).toEqual(range(440).sort())
+})
+
 test('dropped records never come; a reset forgets what is parked, and says so', async () => {
   const scene = await backlogOf(10)
   const { admin } = scene.client

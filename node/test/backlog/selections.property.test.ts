@@ -111,7 +111,8 @@ async function play(seed: number, steps: readonly Drawn<typeof step>[]): Promise
   }
   scene.starts.length = 0
   await admin.replayParked('g')
-  await scene.settled(120_000)
+  // Sooner than a window that missed them would be made anew.
+  await scene.settled(3000)
   expect([numbersOf(scene.starts).sort(), outOfOrder(scene.starts)]).toEqual([parked.sort(), []])
   await scene.cluster.close()
 }

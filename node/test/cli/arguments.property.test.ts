@@ -1,14 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import {
-  durationMs,
-  durationText,
-  optionalWholeNumber,
-  sizeBytes,
-  sizeText,
-  wholeNumber,
-} from '../../src/cli/arguments.ts'
+import { durationMs, optionalWholeNumber, sizeBytes, wholeNumber } from '../../src/cli/arguments.ts'
 import { UsageError } from '../../src/cli/usage-error.ts'
+import { durationText, sizeText } from '../../src/units.ts'
 
 describe('values of options', () => {
   test('a size or duration is printed in a form that reads back as the same', () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, describe, expect, test } from 'vitest'
 import { commandName, errorOfLine, lastWords, welcomeText } from '../../src/cli/dev-text.ts'
-import { shellLine } from '../../src/cli/shell.ts'
+import { shellLine } from '../../src/shell.ts'
 
 const nodes = ['n1', 'n2', 'n3'].map((id, index) => ({
   id,

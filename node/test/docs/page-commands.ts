@@ -31,6 +31,7 @@ export const elsewhere: readonly Row[] = [
   {
     lines: /^npx |\| npx /,
     pages: [
+      'docs/backlog.md',
       'docs/consume.md',
       'docs/delay.md',
       'docs/transactions.md',
@@ -62,7 +63,7 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines:
-      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|accounts|orders|transfers|dead-letters)/,
+      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|accounts|orders|transfers|dead-letters|backlog|doctor)/,
     notRun: 'a long run that adds to the reports of this checkout',
   },
 ]

@@ -11,6 +11,7 @@ import { commandPath, commandsBelow } from '../../src/cli/command-path.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { optionTable } from '../../src/config-table.ts'
 import { defaultNatsDoorLimits } from '../../src/doors/nats/limits.ts'
+import { verdictTable } from '../../src/handlers/doctor/verdicts.ts'
 import { anomalyTable } from '../../src/laboratory/history/anomaly.ts'
 import { type FaultRow, faultTable } from '../../src/laboratory/plan/fault-table.ts'
 import { probeNames } from '../../src/laboratory/plan/probe-table.ts'
@@ -34,6 +35,7 @@ export const pages: Readonly<Record<string, string>> = {
   'storage limits': 'config.md',
   'client limits': 'config.md',
   metrics: 'observability.md',
+  verdicts: '../backlog.md',
   anomalies: 'testing.md',
   'trace kinds': 'testing.md',
   ...Object.fromEntries(Object.keys(testingParts).map((part) => [part, 'testing.md'])),
@@ -63,6 +65,11 @@ export function render(part: string): string {
       return traceKinds()
     case 'metrics':
       return metricsTable()
+    case 'verdicts':
+      return table(
+        ['Verdict', 'Code', 'When', 'Remedy'],
+        Object.entries(verdictTable).map(([name, row]) => [`\`${name}\``, ...Object.values(row)]),
+      )
     case 'anomalies':
       return anomalies()
     case 'faults':

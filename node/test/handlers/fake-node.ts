@@ -37,6 +37,7 @@ export interface Forwarded {
 export class FakeNode implements OwnNode {
   groups: OwnNode['groups'] = noGroups()
   held = noOthers()
+  diskMs = () => undefined
   readonly node: string = 'n1'
   readonly builder = new MetadataBuilder(3)
   readonly leaders = new LeaderTable()

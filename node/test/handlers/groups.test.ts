@@ -37,6 +37,7 @@ function leading(
         },
         reset: () => {},
         select: () => {},
+        inspect: () => expect.unreachable('no test here asks for it'),
         deadLetters: () => [],
         read: () => {},
         ...more(partition),

@@ -46,6 +46,12 @@ const alter: Table['alter'] = {
     ['drop', 'unsettled is "keep" or "expire"'],
     ['keep', passed],
   ],
+  importance: [
+    ['urgent', 'importance: Invalid option'],
+    ['low', passed],
+  ],
+  maxBacklog: [...[0, -2, 1.5, '3'].map((value): Row => [value, 'maxBacklog: ']), [-1, passed]],
+  whenFull: [['drop', 'whenFull: Invalid option']],
 }
 
 const each = (words: string, ...values: unknown[]): Row[] => values.map((value) => [value, words])
@@ -95,6 +101,18 @@ const table: Table = {
       { a: '€'.repeat(1400) },
     ),
   },
+  'group-members': { after: each('after is not the next', 7) },
+  'group-inflight': { sort: each('sort: ', 'oldest', 1), limit: each('limit: ', 0, 501, '5') },
+  degrade: { below: each('below: ', undefined, 'low', true) },
+  diagnose: {
+    name: each('name is no text', 7, null),
+    after: each('after is not the next', 7, '1'),
+  },
+  trace: {
+    partition: number('partition'),
+    offset: [...number('offset'), [undefined, 'offset is missing']],
+  },
+  'find-key': { keyHash: each('keyHash: ', undefined, 'order-17') },
   'group-list': { after },
   'group-describe': { after },
   'group-reset': {
@@ -187,6 +205,12 @@ const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   'txn-check': { id: 'a'.repeat(32) },
   'txn-decide': { id: 'a'.repeat(32), decision: 'commit' },
   join: { topic: 'orders' },
+  'group-members': {},
+  'group-inflight': {},
+  degrade: { below: 'off' },
+  diagnose: {},
+  trace: { partition: 0, offset: 0 },
+  'find-key': { keyHash: 'a'.repeat(32) },
   'group-list': {},
   'group-describe': {},
   'group-reset': { to: 'latest' },

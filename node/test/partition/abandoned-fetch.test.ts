@@ -51,6 +51,7 @@ test.each<[string, (rig: Rig) => void]>([
   const listeners = new Set<() => void>()
   const caller: Caller = {
     door: 'nats',
+    peer: '',
     connection: 1,
     closed: false,
     whenClosed: (listener) => {

@@ -131,6 +131,32 @@ test('a delayed record is cancelled by the id that was printed, and nothing is u
   expect([...lines.left]).toEqual([])
 })
 
+test('a backlog is diagnosed, looked into, parked, forwarded and limited as its page says', async () => {
+  const { lines, run } = reader('docs/backlog.md')
+  await terminal.run('quorate topic create orders --if-not-exists && quorate topic rm orders --yes')
+  await terminal.run('quorate topic create orders')
+  await terminal.run('quorate consume orders --group billing --yes')
+  await terminal.run('seq 3 | quorate produce orders --key customer-7')
+  const shown = {
+    'quorate doctor': /^billing at orders: no-member \[D02\]\n {2}cause: 3 records/,
+    'quorate group describe billing --members': /no member/,
+    'quorate group describe billing --inflight': /in flight/,
+    'quorate group stacks': /no member/,
+    'quorate trace': /sent by producer \d+ from 127.0.0.1:\d+.*\n {2}billing: ready/,
+    'quorate group park': /^parked 3 records of billing/,
+    'quorate park ls': /customer-7 +1\n.*customer-7 +2\n.*customer-7 +3\n/,
+    'quorate park replay': /^replayed 3 /,
+    'quorate topic create': /orders-late/,
+    'quorate group forward': /^forwarded 0 /,
+    'quorate topic alter orders --importance': /high/,
+    'quorate cluster degrade --below': /^degraded below high/,
+    'quorate cluster degrade off': /^not degraded/,
+    'quorate topic alter orders --max-backlog': /100000/,
+  }
+  for (const [line, text] of Object.entries(shown)) expect(await run(line)).toMatch(text)
+  expect([...lines.left]).toEqual([])
+})
+
 // Guarantees 2, 38 and 40.
 test('the tests that the pages give as proof pass', async () => {
   const { lines, run } = reader('docs/no-loss.md', 'docs/order.md', 'docs/test-your-handlers.md')

@@ -59,7 +59,7 @@ test('an operator finds a dead letter, takes records from its group, pauses, mov
   const reset = await quorate('group reset shipping parcels --to latest --partition 0 --yes')
   expect(reset.stderr).toContain('repeats 0 records, skips 2, forgets attempts and dead letters')
   expect((await quorate('group ls')).stdout).toMatch(
-    /^shipping +parcels +partition +yes +0 +0 +- +0 +0$/m,
+    /^shipping +parcels +partition +yes +0 +0 +- +0 +0 +0$/m,
   )
   await quorate('group rm shipping --yes')
   await expect(described()).rejects.toMatchObject({ code: 'QUORATE_UNKNOWN_GROUP' })

@@ -38,6 +38,16 @@ for await (const { value } of client.stream(orders, { from: { partition, offset 
 await client.close()
 `
 
+/** The thread that watches the event loop has a file of its own, which no import names. */
+const blocking = `import { connect, topic } from 'quorate'
+
+const client = await connect(process.argv[2])
+await client.consume(topic('orders'), { group: 'slow', diagnostics: true }, () => {
+  for (const endMs = Date.now() + 4000; Date.now() < endMs; );
+  void client.close()
+})
+`
+
 async function run(where: string, command: string, ...words: string[]): Promise<string> {
   const result = await runCommand(command, words, {
     input: 'hello\n',
@@ -82,6 +92,8 @@ async function doMainJob(own: string): Promise<void> {
   const strict = ['--strict', '--target', 'es2024', '--module', 'nodenext', ...types]
   await run(own, compiler, ...strict, 'orders.ts')
   expect(await run(own, 'node', 'orders.js', server)).toBe('order 7\n')
+  writeFileSync(join(own, 'blocking.js'), blocking)
+  expect(await run(own, 'sh', '-c', `node blocking.js ${server} 2>&1`)).toContain('blocking.js:5:')
 }
 
 beforeAll(async () => {

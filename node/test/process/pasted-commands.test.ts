@@ -49,6 +49,14 @@ async function manageGroups(terminal: Terminal, lines: Lines): Promise<void> {
   await run('quorate dlq ls')
   await run('quorate dlq replay')
   await run('quorate dlq rm')
+  for (const begin of ['doctor', 'trace', 'group stacks', 'group park', 'park replay', 'park drop'])
+    await run(`quorate ${begin}`)
+  await terminal.run('quorate topic create orders-late --partitions 1')
+  expect(await run('quorate group forward')).toContain('would forward')
+  await run('quorate park ls billing')
+  await run('quorate park ls')
+  expect(await run('quorate cluster degrade')).toContain('degraded below')
+  await terminal.run('quorate cluster degrade off')
   await run('quorate group rm')
 }
 

@@ -4,11 +4,11 @@ import type { Host, TimerHandle } from '@quorate/actors'
 
 export class Alarm {
   readonly #host: Host
-  readonly #ring: () => void
+  readonly #ring: (dueMs: number) => void
   #timer: TimerHandle | undefined
   #dueMs = Number.POSITIVE_INFINITY
 
-  constructor(host: Host, ring: () => void) {
+  constructor(host: Host, ring: (dueMs: number) => void) {
     this.#host = host
     this.#ring = ring
   }
@@ -20,7 +20,7 @@ export class Alarm {
     const fire = (): void => {
       this.#timer = undefined
       this.clear()
-      this.#ring()
+      this.#ring(dueMs)
     }
     this.#timer = this.#host.setTimer(fire, Math.max(dueMs - this.#host.monotonicMs(), 1))
   }

@@ -12,6 +12,7 @@ import { Hand } from './hand.ts'
 import type { Lease, Settled, Verdict, Work } from './lease.ts'
 import type { MemberOwner } from './member.ts'
 import { type ConsumerParts, Membership } from './membership.ts'
+import { SelfReport } from './self-report.ts'
 import { randomName } from './shared-parts.ts'
 import { Tempo } from './tempo.ts'
 import { WorkWatch } from './work-watch.ts'
@@ -27,6 +28,7 @@ export class ConsumerCore {
   readonly #hand: Hand
   readonly #tempo: Tempo
   readonly #watch: WorkWatch
+  readonly #report: SelfReport
   readonly #membership: Membership
   readonly #end: EndWatch | undefined
   readonly #alarm: Alarm
@@ -66,7 +68,9 @@ export class ConsumerCore {
         this.#readySoon()
       },
     })
-    this.#membership = new Membership(parts, settings, this.#asOwner(), (error) =>
+    const name = randomName(environment.random).slice(0, 10)
+    this.#report = new SelfReport(environment, name)
+    this.#membership = new Membership(parts, settings, this.#asOwner(name), (error) =>
       this.destroy(error),
     )
     this.#end = settings.untilEnd
@@ -122,6 +126,7 @@ export class ConsumerCore {
     if (this.commits.keeps(work)) return
     work.isOver = true
     this.#watch.delete(work, nowMs)
+    this.#report.finished(work, nowMs)
     this.#tempo.busy(this.#isBusy(), nowMs)
     this.#tempo.finished(work.leases.length, work.startedMs, nowMs)
     if (work.abortedMs !== undefined) this.#parts.keyFreed()
@@ -210,9 +215,8 @@ export class ConsumerCore {
     for (const lease of work.leases) if (lease.state === 'started') this.#hand.giveBack(lease)
   }
 
-  #asOwner(): MemberOwner {
-    const { orderBy, concurrency, batch, marks } = this.#settings
-    const name = randomName(this.#parts.environment.random).slice(0, 10)
+  #asOwner(name: string): MemberOwner {
+    const { orderBy, concurrency, batch, marks, diagnostics } = this.#settings
     return {
       describe: () => ({
         name,
@@ -224,6 +228,9 @@ export class ConsumerCore {
         ...(batch > 1 ? { batch } : {}),
         ...(this.#isPaused ? { paused: true } : {}),
       }),
+      report: (nowMs) => this.#report.report(this.running, nowMs),
+      failed: (lease) => this.#report.failed(lease),
+      callStack: () => (diagnostics ? this.#parts.environment.insight?.callStack() : undefined),
       receive: (member, taken, nowMs) => {
         this.#hand.add(member, taken, !this.#isPaused && member.session.isConfirmed, nowMs)
         this.#membership.credits.delivered(member, taken.dedicated)

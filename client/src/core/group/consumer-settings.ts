@@ -18,6 +18,7 @@ export interface ConsumerSettings extends GroupSettings {
   readonly untilEnd: boolean
   /** It has a store, and needs what names the mark of a message. */
   readonly marks?: boolean
+  readonly diagnostics?: boolean
 }
 
 export interface ConsumerListener {

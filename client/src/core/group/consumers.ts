@@ -12,6 +12,7 @@ import { ConsumerCore } from './consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
 import { idsOf } from './lease.ts'
+import { LoopWatch } from './loop-watch.ts'
 import type { ConsumerParts } from './membership.ts'
 import { Session } from './session.ts'
 import type { Flushed, Planned } from './shared-parts.ts'
@@ -31,12 +32,13 @@ export class Consumers {
   #seenMs = 0
 
   constructor(parts: TransactionParts, calls: Calls) {
-    this.#alarm = new Alarm(parts.environment.host, () => this.#beat())
+    this.#alarm = new Alarm(parts.environment.host, (dueMs) => this.#beat(dueMs))
     this.#parts = {
       ...parts,
       calls,
       budget: new ByteBudget(),
       stragglers: new Stragglers(),
+      loop: new LoopWatch(parts.environment),
       subscriptions: new Set(),
       nowMs: () => this.#nowMs(),
       planSoon: (consumer) => {
@@ -57,8 +59,10 @@ export class Consumers {
 
   add(settings: ConsumerSettings, listener: ConsumerListener): ConsumerCore {
     this.#alarm.at(this.#nowMs() + groupLimits.beatMs)
+    const stopSampling = settings.diagnostics ? this.#parts.loop.sample() : undefined
     const consumer: ConsumerCore = new ConsumerCore(this.#parts, settings, listener, () => {
       this.#consumers.delete(consumer)
+      stopSampling?.()
     })
     this.#consumers.add(consumer)
     return consumer
@@ -146,8 +150,9 @@ export class Consumers {
     if (this.#toPlan.length > 0) this.#askForTurn()
   }
 
-  #beat(): void {
+  #beat(dueMs: number): void {
     const nowMs = this.#nowMs()
+    this.#parts.loop.beat(nowMs - dueMs, nowMs)
     if (this.#consumers.size + this.#sessions.size > 0) this.#alarm.at(nowMs + groupLimits.beatMs)
     this.#parts.stragglers.expire(nowMs)
     const away = new Set<string>()

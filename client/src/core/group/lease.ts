@@ -41,6 +41,12 @@ export interface Work {
   /** When one of its records was aborted last. */
   abortedMs: number | undefined
   isOver: boolean
+  /** Where its handler has said that it stands. */
+  step?: {
+    readonly label: string
+    readonly sinceMs: number
+    readonly stack: (() => string) | undefined
+  }
 }
 
 export class Lease implements Settlement {

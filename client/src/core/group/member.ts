@@ -3,17 +3,23 @@
 import type {
   Credit,
   JoinedTopic,
+  MemberReport,
   QuorateError,
   RunName,
   SessionMember,
   TakenRecord,
 } from '@quorate/protocol'
-import type { Run } from './lease.ts'
+import type { Lease, Run } from './lease.ts'
 import type { Session } from './session.ts'
 
 /** The consumer, as its members see it. */
 export interface MemberOwner {
   describe(): Omit<SessionMember, 'member' | 'topicId' | 'groupId' | 'revision'>
+  report(nowMs: number): MemberReport | undefined
+  /** Its failure is on its way to the node. */
+  failed(lease: Lease): void
+  /** With `diagnostics`: where the program is. */
+  callStack(): (() => string) | undefined
   receive(member: Member, taken: TakenRecord, nowMs: number): void
   /** After the last record of an answer. */
   received(): void

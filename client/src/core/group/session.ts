@@ -21,6 +21,7 @@ import { EndedRuns } from './ended-runs.ts'
 import { groupLimits } from './group-limits.ts'
 import type { Lease } from './lease.ts'
 import type { Member, MemberOwner } from './member.ts'
+import { withinBudget } from './self-report.ts'
 import { readSessionReply, SessionLine } from './session-line.ts'
 import { Settlements } from './settlements.ts'
 import { randomName, type SharedParts } from './shared-parts.ts'
@@ -133,6 +134,7 @@ export class Session {
   }
 
   settle(lease: Lease): void {
+    if (lease.error !== undefined) lease.run.member.owner.failed(lease)
     this.#settlements.add(lease)
     this.wake()
   }
@@ -188,6 +190,8 @@ export class Session {
     this.#sequence += 1
     // Half a beat early: a beat that comes a little early must not put it off to the next one.
     this.#tellMs = nowMs + groupLimits.sessionEveryMs - groupLimits.beatMs / 2
+    const owners = new Set([...this.#members.values()].map(({ owner }) => owner))
+    const reports = withinBudget([...owners].flatMap((owner) => owner.report(nowMs) ?? []))
     const request: SessionRequest = {
       session: this.#id,
       sequence: this.#sequence,
@@ -195,6 +199,8 @@ export class Session {
       received: this.#received,
       process: this.#parts.environment.processName ?? 'unknown',
       members: [...this.#members.values()].map((member) => member.describe()),
+      loop: this.#parts.loop.report(),
+      ...(reports.length > 0 && { reports }),
     }
     this.#line.request('session', jsonBytes(request), readSessionReply, (reply) => {
       if (reply instanceof QuorateError) this.#refused(reply)

@@ -3,6 +3,7 @@ import type { Random } from '@quorate/actors'
 import type { Calls } from '../calls.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { ByteBudget } from './byte-budget.ts'
+import type { LoopWatch } from './loop-watch.ts'
 import type { Stragglers } from './stragglers.ts'
 
 export interface Flushed {
@@ -17,6 +18,7 @@ export interface SharedParts extends TransactionParts {
   readonly calls: Calls
   readonly budget: ByteBudget
   readonly stragglers: Stragglers
+  readonly loop: LoopWatch
   /** Monotonic. If the event loop stood still, all that follows from it has happened when this returns. */
   nowMs(): number
   /** In the next turn: consumers first, so that credit and settlements leave together. */

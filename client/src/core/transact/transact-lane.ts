@@ -3,11 +3,13 @@
 // mean. Previous stop: transact-line.ts; the next is the door of the leader.
 import {
   apiSubject,
+  carriedBy,
   decodeTransactReply,
   type ErrorCode,
   encodeTransactRequest,
   errorByCode,
   heldLimits,
+  isCarried,
   type TransactReply,
   type Verdict,
 } from '@quorate/protocol'
@@ -152,7 +154,7 @@ export class TransactLane {
         continue
       }
       submission.uncertain ||= errorByCode(result.error).outcome !== 'not-applied'
-      submission.refusal = { code: result.error, detail: result.detail }
+      submission.refusal = carriedBy(result.error, result.detail)
       if (isCurrent) this.#refused(submission, submission.refusal, request.address)
     }
     if (this.#resting.length === 0) this.#backoff.reset()
@@ -165,14 +167,16 @@ export class TransactLane {
     const { routing } = this.#parts
     const { topic, topicId, partition } = this.target
     const { code } = refusal
+    // One that a leader may have is asked about until that is known.
+    const isTold = isCarried(code) && !submission.uncertain && submission.attempts === 0
     if (notLeading.includes(code)) routing.notLeader(topicId, partition, address)
-    else if (!errorByCode(code).retriable && !behind.includes(code)) {
+    else if (isTold || (!errorByCode(code).retriable && !behind.includes(code))) {
       this.#listener.end(submission, refusal)
       return
     }
     this.rest(submission)
     // What follows may be the decision that makes room.
-    if (code === 'QUORATE_HELD_FULL') return
+    if (code === 'QUORATE_HELD_FULL' || isCarried(code)) return
     this.#isStopped = true
     routing.refresh(topic, 'read', address)
   }

@@ -4,7 +4,12 @@ import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import type { Target } from './submission.ts'
 
 /** Somebody has to make room, so a program should tell them from bad luck. */
-const full: readonly ErrorCode[] = ['QUORATE_HELD_FULL', 'QUORATE_DISK_FULL']
+const full: readonly ErrorCode[] = [
+  'QUORATE_HELD_FULL',
+  'QUORATE_DISK_FULL',
+  'QUORATE_DEGRADED',
+  'QUORATE_BACKLOG_FULL',
+]
 
 export function aborted(detail: string, cause?: unknown): QuorateError {
   return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail, { cause })

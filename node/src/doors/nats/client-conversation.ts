@@ -78,7 +78,7 @@ export class ClientConversation {
     this.#link = link
     this.#clientId = clientId
     this.#events = events
-    this.#caller = new ConnectedCaller('nats', clientId)
+    this.#caller = new ConnectedCaller('nats', clientId, link.peer)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
     this.#publisher = this.#asPublisher()

@@ -61,3 +61,31 @@ export function together<Item, Result>(
     })
   }
 }
+
+const readsAtOnce = 16
+
+/** For reads of logs. `done` is called once: when all have ended, or their time is over. */
+export function fewAtOnce<Item>(
+  ownNode: OwnNode,
+  items: readonly Item[],
+  begin: (item: Item, ended: () => void) => void,
+  timeMs: number,
+  done: () => void,
+): void {
+  const left = [...items]
+  let isOver = false
+  const end = (): void => {
+    if (isOver) return
+    isOver = true
+    done()
+  }
+  const goOn = (): void => {
+    if (isOver) return
+    together<Item, void>(left.splice(0, readsAtOnce), begin, () => {
+      if (left.length === 0) end()
+      else ownNode.after(0, goOn)
+    })
+  }
+  goOn()
+  if (!isOver) ownNode.after(timeMs, end)
+}

@@ -1,16 +1,20 @@
 // All questions about groups and transactions that a peer may put to this node, by name.
 // Previous stop: ../node-requests.ts.
 import type { Respond } from '../../metadata/metadata-message.ts'
+import { factsQuestion } from '../doctor/facts-question.ts'
 import { invalidRequest, type JsonBody } from '../json-body.ts'
 import { forgetQuestion } from '../letters/forget.ts'
 import { cursorSearchQuestion, shelfSearchQuestion } from '../letters/search-questions.ts'
 import { sweepQuestion } from '../letters/sweep.ts'
 import { givenQuestion } from '../letters/take.ts'
 import type { OwnNode } from '../own-node.ts'
+import { keyQuestion, memoryQuestion, storedQuestion } from '../trace/questions.ts'
 import { undecidedQuestion } from '../transactions/list.ts'
 import { decideQuestion, placesQuestion } from '../transactions/places.ts'
 import { catchUpQuestion, processesQuestion } from './change.ts'
 import { seenQuestion } from './idle.ts'
+import { inFlightQuestion } from './in-flight.ts'
+import { membersQuestion } from './members.ts'
 import type { Question } from './question.ts'
 import { resetQuestion } from './reset-partitions.ts'
 import { startedQuestion } from './start-watch.ts'
@@ -20,7 +24,13 @@ const questions: readonly Question<unknown, unknown>[] = [
   catchUpQuestion,
   cursorSearchQuestion,
   forgetQuestion,
+  factsQuestion,
   givenQuestion,
+  inFlightQuestion,
+  keyQuestion,
+  membersQuestion,
+  memoryQuestion,
+  storedQuestion,
   processesQuestion,
   resetQuestion,
   seenQuestion,

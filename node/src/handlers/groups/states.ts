@@ -6,7 +6,7 @@ import { limits } from '../../limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { OwnNode } from '../own-node.ts'
 import { cutText, firstWithin } from '../page.ts'
-import { type Question, together } from './question.ts'
+import { fewAtOnce, type Question } from './question.ts'
 
 export interface StatesWanted {
   readonly groupIds: readonly number[]
@@ -41,11 +41,10 @@ export const listBytesMax: number = limits.pageBytesMax / 2
 const nameBytesMax = 160
 /** Time for reading logs. After it a partition tells what it knows without. */
 const readMs = { inDetail: limits.peerQuestionTimeoutMs / 2, inShort: 100 }
-const readsAtOnce = 16
 
 const count = z.exactOptional(z.number())
 const text = z.exactOptional(z.string())
-const stateSchema = z.object({
+export const stateSchema = z.object({
   partition: z.int(),
   offset: count,
   lag: count,
@@ -119,7 +118,7 @@ function shelfHere(ownNode: OwnNode, groupId: number): ShelfHere | undefined {
   }
 }
 
-function readStates(
+export function readStates(
   ownNode: OwnNode,
   all: readonly LedGroup[],
   inDetail: boolean,
@@ -127,23 +126,12 @@ function readStates(
 ): void {
   const states = new Map(all.map((led) => [led, led.state()]))
   const unread = all.filter((led) => inDetail || lacksAge(states.get(led)!))
-  let isOver = false
-  const end = (): void => {
-    if (isOver) return
-    isOver = true
-    done(states)
-  }
-  const read = (led: LedGroup, ended: (result: unknown) => void): void =>
-    led.describe((state) => ended(states.set(led, state)))
-  const readOn = (): void => {
-    if (isOver) return
-    together(unread.splice(0, readsAtOnce), read, () => {
-      if (unread.length === 0) end()
-      else ownNode.after(0, readOn)
+  const read = (led: LedGroup, ended: () => void): void =>
+    led.describe((state) => {
+      states.set(led, state)
+      ended()
     })
-  }
-  readOn()
-  if (!isOver) ownNode.after(inDetail ? readMs.inDetail : readMs.inShort, end)
+  fewAtOnce(ownNode, unread, read, inDetail ? readMs.inDetail : readMs.inShort, () => done(states))
 }
 
 export function lacksAge({ lag, oldestTimestampMs }: Partial<GroupPartition>): boolean {

@@ -38,6 +38,7 @@ export class DeliveryService implements LeaderService, LedPartition {
   readonly batches: PartitionBatches
   readonly appendTimes: AppendTimes
   readonly counts: NodeCounts
+  readonly attempts: LedPartition['attempts']
   readonly event: TellEvent
   readonly shareRate: LedPartition['shareRate']
   readonly #node: NodeGroups
@@ -67,6 +68,7 @@ export class DeliveryService implements LeaderService, LedPartition {
     this.event = event
     this.shareRate = node.moves.shareRate
     this.counts = node.counts
+    this.attempts = node.attempts
     this.appendTimes = new AppendTimes(leadership)
     this.writer = new CursorWriter(() => leadership.proposeSoon())
     this.#mover = new Mover(this, node, this.#groups)

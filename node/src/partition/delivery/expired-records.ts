@@ -19,7 +19,8 @@ export function isExpired(context: GroupContext, expiryMs: number): boolean {
   return expiryMs !== neverMs && expiryMs <= context.calendarMs()
 }
 
-export function settleExpired({ writer, group, counts }: GroupContext, offset: number): void {
+export function settleExpired({ writer, group, counts, flow }: GroupContext, offset: number): void {
+  flow.passedOver += 1
   writer.progressOf(group.id).settled.push(offset)
   counts.expired += 1
 }

@@ -4,7 +4,10 @@ import type { Clock } from '@quorate/actors'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { Cursor } from '../cursors/cursor.ts'
+import type { Failure } from '../cursors/failures.ts'
+import type { Flow } from '../inspection/flow.ts'
 import type { CursorWriter } from './cursor-writer.ts'
+import type { Run } from './leases.ts'
 import type { DeliveryCounts } from './local-groups.ts'
 import type { PartitionBatches } from './partition-batches.ts'
 
@@ -28,6 +31,7 @@ export interface GroupContext {
   readonly writer: CursorWriter
   readonly batches: Pick<PartitionBatches, 'at' | 'walkedBytes'>
   readonly counts: NodeCounts
+  readonly flow: Flow
   readonly clock: Clock
   readonly probe: NodeProbe
   logTimeMs(): number
@@ -36,5 +40,5 @@ export interface GroupContext {
   /** There may be something to hand out. */
   wake(): void
   wakeAt(monotonicMs: number): void
-  attemptFailed(): void
+  attemptFailed(run: Run, failure: Failure): void
 }

@@ -18,7 +18,10 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import { type Cursor, firstNeeded, firstOpen } from '../cursors/cursor.ts'
+import { type Cursor, firstNeeded, firstOpen, openBelow } from '../cursors/cursor.ts'
+import type { Failure } from '../cursors/failures.ts'
+import { Flow } from '../inspection/flow.ts'
+import { Inspection } from '../inspection/inspection.ts'
 import { cursors } from '../parts/cursors.ts'
 import type { Order, SelectedGroup } from '../selections/order.ts'
 import { Selections } from '../selections/selections.ts'
@@ -53,8 +56,8 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   readonly counts: NodeCounts
   readonly clock: Clock
   readonly probe: NodeProbe
+  readonly flow: Flow
   group: GroupRecord
-  failures = 0
   epoch = 0
   readonly #led: LedPartition
   readonly #roster: Roster
@@ -89,6 +92,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.probe = probe
     this.group = group
     this.#cursor = machine.part(cursors).get(group.id)!
+    this.flow = new Flow(this.#lookedMs, this.endOffset)
     this.#report = new GroupReport(led, this, () => this.#handOut)
     this.#pace = this.#paceOf(group)
     roster.led.set(this.partition, this)
@@ -112,6 +116,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
   get shard(): ShardId {
     return this.#led.leadership.host.shard
+  }
+  get failures(): number {
+    return this.flow.failed
   }
   get moved(): number {
     return this.cursor.moved
@@ -145,8 +152,20 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#led.wakeAt(this, monotonicMs)
   }
 
-  attemptFailed(): void {
-    this.failures += 1
+  attemptFailed({ member, sinceMs }: Run, { offset, attempts, error }: Failure): void {
+    const { process } = member.recipient
+    const who = { member: member.told.name, ...(process !== undefined && { process }) }
+    const failed = { attempt: attempts, timestampMs: this.calendarMs(), error: error.text, ...who }
+    this.flow.failed += 1
+    this.#led.attempts.add(
+      { groupId: this.group.id, partition: this.partition, offset },
+      failed,
+      sinceMs,
+    )
+  }
+
+  inspect(): Inspection {
+    return new Inspection(this, this.#handOut, this.#led.attempts)
   }
 
   runs(): Run[] {
@@ -285,6 +304,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     if (isSpare && !this.hasRuns) this.beginAnew()
     this.#report.look()
     this.#selections?.look(nowMs)
+    const busy = (this.#handOut?.leases.leased ?? 0) + this.cursor.failures.all.length
+    const queued = openBelow(this.cursor, this.endOffset) - busy
+    this.flow.look(nowMs, this.endOffset, queued, this.#roster.handlerMs(nowMs))
     if (this.partition === replayPartition && this.group.sharesRate) {
       if (firstOpen(this.cursor) >= this.endOffset) this.#led.shareRate(this.group, false)
       return false

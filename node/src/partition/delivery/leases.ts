@@ -210,8 +210,9 @@ export class Leases {
     const dead = cause === 'terminal' || isLastAttempt(retry, attempts)
     const pauseMs = dead ? 0 : (afterMs ?? backoffMs(retry, attempts, offset + run.token))
     const timeMs = Math.floor(context.logTimeMs() + Math.min(pauseMs, pauseMsMax))
-    this.#progressFor(run).failures.push({ offset, attempts, crashes, dead, timeMs, error })
-    context.attemptFailed()
+    const failure = { offset, attempts, crashes, dead, timeMs, error }
+    this.#progressFor(run).failures.push(failure)
+    context.attemptFailed(run, failure)
     this.giveBack(run, offset)
     if (dead) this.#finishFirst(run, offset)
   }
@@ -223,6 +224,7 @@ export class Leases {
   }
 
   #finishFirst({ key }: Run, offset: number): void {
+    this.#context.flow.handled += 1
     this.#window.removeFirst(key)
     this.#cuts.finished(this.#window.hashOf(key), offset)
   }

@@ -3,6 +3,7 @@
 
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import type { AttemptLog } from '../inspection/attempt-log.ts'
 import type { Leadership } from '../leader-service.ts'
 import type { AppendTimes } from './append-times.ts'
 import type { CursorWriter } from './cursor-writer.ts'
@@ -19,6 +20,7 @@ export interface LedPartition {
   readonly batches: PartitionBatches
   readonly appendTimes: AppendTimes
   readonly counts: NodeCounts
+  readonly attempts: AttemptLog
   readonly event: TellEvent
   /** Asks the metadata once for `sharesRate`. */
   readonly shareRate: (group: GroupRecord, shares: boolean) => void

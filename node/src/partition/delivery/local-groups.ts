@@ -7,6 +7,7 @@ import type {
   GroupMember,
   GroupPartition,
   GroupStart,
+  MemberDescription,
   QuorateError,
   SelectionReply,
   Settlement,
@@ -14,6 +15,10 @@ import type {
 } from '@quorate/protocol'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
+import type { AttemptLog } from '../inspection/attempt-log.ts'
+import type { Inspection } from '../inspection/inspection.ts'
+import type { Senders } from '../inspection/senders.ts'
+import type { Degrading } from '../intake/degrading.ts'
 import type { Shelf } from '../letters/shelf.ts'
 import type { Order } from '../selections/order.ts'
 import type { Sessions } from './sessions.ts'
@@ -30,6 +35,13 @@ export interface LocalGroups {
   replaysOf(groupId: number): LedGroup | undefined
   /** Those with a session here. A member has one with every node that has a replica of its topic. */
   membersOf(groupId: number): readonly GroupMember[]
+  /** The same with what they report. */
+  describeMembers(groupId: number): readonly MemberDescription[]
+  /** The process whose session has ended by silence last, while its connection stays open. */
+  silentOf(groupId: number): { readonly process: string; readonly silentMs: number } | undefined
+  readonly attempts: Pick<AttemptLog, 'of'>
+  readonly senders: Pick<Senders, 'of'>
+  readonly degrading: Pick<Degrading, 'now'>
   readonly sessions: Pick<Sessions, 'renew' | 'get' | 'has' | 'acknowledge'>
   readonly plain: PlainConsumers
   readonly counts: Readonly<DeliveryCounts>
@@ -58,6 +70,7 @@ export interface LedGroup {
    * QUORATE_OFFSET_OUT_OF_RANGE, QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME, those of reading.
    */
   reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void
+  inspect(): Inspection
   /** Takes the order some way further: see selections/selections.ts. */
   select(order: Order, done: Respond<SelectionReply>): void
   /** Those that are still here, by offset. */
@@ -122,4 +135,6 @@ export interface DeliveryCounts {
   delivered: number
   acknowledged: number
   expired: number
+  /** Batches and transactions, for a degraded cluster or a full backlog. */
+  refused: number
 }

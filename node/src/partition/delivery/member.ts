@@ -5,6 +5,8 @@
 import {
   type Credit,
   type DeliveryFields,
+  type LoopReport,
+  type MemberReport,
   murmur2,
   type RunName,
   type SessionMember,
@@ -15,10 +17,18 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { HotKey } from './hot-key.ts'
 import type { Run } from './leases.ts'
 
+/** What a session has told last of its process and its consumers. */
+export interface Reports {
+  readonly heardMs: number
+  readonly loop: LoopReport | undefined
+  readonly byName: ReadonlyMap<string, MemberReport>
+}
+
 /** Where the records of a member go. */
 export interface Recipient {
   /** Undefined for a plain NATS client, which has no session and owns no partition. */
   readonly process: string | undefined
+  readonly reports?: Reports | undefined
   readonly connected: boolean
   /** When it last asked for records. */
   readonly askedMs: number

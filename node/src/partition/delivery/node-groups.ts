@@ -3,7 +3,12 @@
 // assembly/node-parts.ts; used by handlers and by the delivery service of each leader.
 
 import type { Host } from '@quorate/actors'
-import { type GroupMember, type QuorateError, replayPartition } from '@quorate/protocol'
+import {
+  type GroupMember,
+  type MemberDescription,
+  type QuorateError,
+  replayPartition,
+} from '@quorate/protocol'
 import type { ClusterLevel } from '../../level.ts'
 import { limits } from '../../limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
@@ -12,6 +17,9 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { NodeHolds } from '../held/node-holds.ts'
+import { AttemptLog } from '../inspection/attempt-log.ts'
+import { Senders } from '../inspection/senders.ts'
+import { Degrading } from '../intake/degrading.ts'
 import type { Shelf } from '../letters/shelf.ts'
 import { BatchBudget } from './batch-budget.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -54,6 +62,7 @@ export class NodeGroups implements LocalGroups {
     delivered: 0,
     acknowledged: 0,
     expired: 0,
+    refused: 0,
     token: 0,
     runs: 0,
   }
@@ -61,6 +70,9 @@ export class NodeGroups implements LocalGroups {
   /** The delivery services of the partitions that are led here. */
   readonly leading = new Set<{ followMetadata(): void }>()
   readonly shelves = new Map<number, Shelf>()
+  readonly attempts = new AttemptLog()
+  readonly senders = new Senders()
+  readonly degrading = new Degrading(() => this.metadata())
   readonly sessions: Sessions
   readonly plain: PlainLeases
   readonly holds: LogHolds
@@ -129,6 +141,26 @@ export class NodeGroups implements LocalGroups {
       },
     )
     return [...inSessions, ...this.plain.membersOf(groupId)]
+  }
+
+  describeMembers(groupId: number): readonly MemberDescription[] {
+    const members = [...(this.#dispatcher.rosters.get(groupId)?.members ?? [])]
+    const nowMs = this.#dispatcher.nowMs()
+    const inSessions = members.flatMap(({ recipient: { process, reports }, told }) => {
+      if (process === undefined || reports === undefined) return []
+      const { name: member, working, concurrency, paused } = told
+      const { name: _name, ...report } = reports.byName.get(member) ?? {}
+      const { loop, heardMs } = reports
+      const state = { silentMs: nowMs - heardMs, ...(paused && { paused }), ...(loop && { loop }) }
+      return { member, process, working, concurrency, ...state, ...report }
+    })
+    return [...inSessions, ...this.plain.membersOf(groupId)]
+  }
+
+  silentOf(groupId: number): ReturnType<LocalGroups['silentOf']> {
+    const silent = this.#dispatcher.rosters.get(groupId)?.silent
+    if (silent === undefined || silent.caller.closed) return undefined
+    return { process: silent.process, silentMs: this.#dispatcher.nowMs() - silent.sinceMs }
   }
 
   /** The metadata have moved. */

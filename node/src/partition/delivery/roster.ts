@@ -2,6 +2,8 @@
 // partitions that have something are asked, so an idle group costs nothing; and one that has given
 // goes to the back, so none starves. Kept by node-groups.ts; next stop: group-delivery.ts.
 import { replayPartition } from '@quorate/protocol'
+import type { Caller } from '../../caller.ts'
+import { handlerMsOf } from '../inspection/scale.ts'
 import type { GroupDelivery } from './group-delivery.ts'
 import type { Member } from './member.ts'
 import { owners } from './preference.ts'
@@ -19,6 +21,11 @@ export class Roster {
   plainMs: number | undefined
   /** The node's count of delivered records when it last added to it. */
   servedAt = 0
+  /** The last session that has ended although its connection was open: its process may be blocked. */
+  silent:
+    | { readonly process: string; readonly caller: Caller; readonly sinceMs: number }
+    | undefined
+  #timed: { readonly atMs: number; readonly handlerMs: number | undefined } | undefined
   readonly #due: (roster: Roster) => void
   /** Those that may have records for members with room. */
   readonly #offering = new Set<GroupDelivery>()
@@ -30,6 +37,18 @@ export class Roster {
 
   get offers(): boolean {
     return this.#offering.size > 0
+  }
+
+  /** For one record, as its members report. All partitions ask, so it is worked out once a second. */
+  handlerMs(nowMs: number): number | undefined {
+    if (this.members.size === 0) return undefined
+    if (this.#timed === undefined || nowMs - this.#timed.atMs >= 1000) {
+      const times = [...this.members].map(
+        ({ recipient, told }) => recipient.reports?.byName.get(told.name)?.handler,
+      )
+      this.#timed = { atMs: nowMs, handlerMs: handlerMsOf(times) }
+    }
+    return this.#timed.handlerMs
   }
 
   offer(delivery: GroupDelivery): void {

@@ -23,12 +23,13 @@ import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
 import type { Run } from './leases.ts'
-import { Member, type Recipient } from './member.ts'
+import { Member, type Recipient, type Reports } from './member.ts'
 import { OpenTakes, type Take } from './open-takes.ts'
 
 export class Session implements Recipient {
   readonly id: string
   process = ''
+  reports: Reports | undefined
   askedMs: number = Number.NEGATIVE_INFINITY
   readonly #dispatcher: Dispatcher
   readonly #takes: OpenTakes
@@ -79,6 +80,8 @@ export class Session implements Recipient {
     }
     this.#sequence = request.sequence
     this.process = request.process
+    const byName = new Map(request.reports?.map((report) => [report.name, report]))
+    this.reports = { heardMs: this.#dispatcher.nowMs(), loop: request.loop, byName }
     const isNew = caller !== this.#caller
     if (isNew || this.connected) this.#endMs = this.#dispatcher.awakeMs() + limits.sessionSilenceMs
     this.#takes.confirm(request.received)
@@ -113,7 +116,9 @@ export class Session implements Recipient {
       if (this.#members.has(told.member)) continue
       const member = new Member(this, told)
       this.#members.set(member.number, member)
-      dispatcher.rosterOf(member.groupId).members.add(member)
+      const roster = dispatcher.rosterOf(member.groupId)
+      roster.members.add(member)
+      if (roster.silent?.process === this.process) roster.silent = undefined
     }
     if (endsTakes) this.#takes.endUntil(Number.POSITIVE_INFINITY)
     this.#stir()
@@ -195,7 +200,15 @@ export class Session implements Recipient {
   end(): void {
     this.#unwatch?.()
     this.#takes.abandon()
-    for (const member of this.#members.values()) this.#remove(member, this.id)
+    for (const member of this.#members.values()) {
+      const silent = {
+        process: this.process,
+        caller: this.#caller!,
+        sinceMs: this.reports!.heardMs,
+      }
+      if (this.connected) this.#dispatcher.rosterOf(member.groupId).silent = silent
+      this.#remove(member, this.id)
+    }
   }
 
   #check(caller: Caller): void {

@@ -140,9 +140,10 @@ export class WindowFiller {
     const { writer, group } = this.#context
     // One dead letter for the batch: how many records it has is only its sender's word.
     if (records === undefined && offset === from) this.#giveUp(offset, undecodable)
-    else if (records === undefined || !test(records, offset))
+    else if (records === undefined || !test(records, offset)) {
       writer.progressOf(group.id).settled.push(offset)
-    else if (records.isTooLarge(offset)) this.#giveUp(offset, tooLarge)
+      this.#context.flow.passedOver += 1
+    } else if (records.isTooLarge(offset)) this.#giveUp(offset, tooLarge)
     else if (group.orderBy === 'key') {
       const hash = records.keyHashOf(offset)
       if (this.#isDeferred(hash, offset)) this.#cuts.defer(hash, offset)

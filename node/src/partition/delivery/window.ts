@@ -72,6 +72,10 @@ export class Window {
   keyOf(hash: number): number {
     return this.#keyByHash.get(hash) ?? none
   }
+  /** All but those of records that are keys of their own. */
+  orderedKeys(): Iterable<number> {
+    return this.#keyByHash.values()
+  }
   placesOf(hash: number): number {
     const key = this.keyOf(hash)
     return key === none ? 0 : this.countOf(key)

@@ -215,7 +215,7 @@ export class HeldService implements LeaderService, LedHolds {
   #admit(operation: HeldOperation, draft: CompoundDraft): TransactResult {
     draft.reserve(batchBytesOf(operation))
     expireIfLate(operation, draft)
-    const refusal = this.#unlessWritable(operation, draft)
+    const refusal = this.#unlessWritable(operation, draft) ?? this.#unlessTaken(operation, draft)
     if (refusal !== undefined) return refusal
     if (operation.kind === 'commit') return this.#commit(operation, draft)
     if (operation.kind === 'ask') return judgeAsk(operation.id, draft)
@@ -230,18 +230,32 @@ export class HeldService implements LeaderService, LedHolds {
   /** A repeated request stores nothing, and is told what is known. */
   #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
     if (!('batch' in operation) || operation.batch.byteLength === 0) return undefined
-    const { id, batch } = operation
+    const { batch } = operation
     const isAllowed = this.#forLetters.refusal() === undefined
     const error = this.leadership.storage.writable()
     if (error === undefined) return undefined
-    const isKnown =
-      operation.kind === 'commit'
-        ? judgeAsk(id, draft) !== 'open'
-        : this.hold(id)?.places[operation.part] !== undefined
-    if (isKnown) return undefined
+    if (this.#isKnown(operation, draft)) return undefined
     if (!isAllowed || !holdsLetters(readBatchHeader(batch))) return { error }
     this.#forLetters.spend(batch.byteLength)
     return undefined
+  }
+
+  /** Only the home knows whether a transaction acknowledges a message, so it judges for all. */
+  #unlessTaken(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
+    const isOfProducer =
+      operation.kind === 'half' || (operation.kind === 'commit' && !operation.settle)
+    if (!isOfProducer || this.#isKnown(operation, draft)) return undefined
+    // Parts that follow the first, and a late copy of a decided one, are no new send.
+    if (operation.kind === 'half' && draft.part(holds).stateOf(operation.id) !== 'unknown')
+      return undefined
+    const others = operation.kind === 'commit' ? operation.others.map(({ topicId }) => topicId) : []
+    const detail = this.leadership.intakeRefusal(others)
+    return detail === undefined ? undefined : { error: 'QUORATE_OVERLOADED', detail }
+  }
+
+  #isKnown(operation: Extract<HeldOperation, { batch: Chunks }>, draft: CompoundDraft): boolean {
+    if (operation.kind === 'commit') return judgeAsk(operation.id, draft) !== 'open'
+    return this.hold(operation.id)?.places[operation.part] !== undefined
   }
 
   #commit(operation: HeldOperation & { kind: 'commit' }, draft: CompoundDraft): TransactResult {

@@ -2,7 +2,9 @@
 // come meanwhile are gathered into the next batch, so under load one sync carries many shards. Calls
 // back when a request is on disk, in the order requests came. After a failed write it writes no more
 // and the node must stop. Previous stop: storage.ts; files: wal-files.ts; bytes: wal-batch.ts.
+
 import type { Actor, ActorContext } from '@quorate/actors'
+import { RecentTimes } from '../../observe/recent-times.ts'
 import type { DiskError } from '../disk/disk.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { ShardLogState } from '../log/shard-log.ts'
@@ -52,8 +54,8 @@ export interface WalMetrics {
   seals: number
   /** Bytes of entries that wait for or are in a write. */
   pendingBytes: number
-  /** Monotonic time since when a write is outstanding; undefined while there is none. */
-  outstandingSinceMs: number | undefined
+  /** By the monotonic clock. */
+  readonly writes: RecentTimes
 }
 
 export class WalActor implements Actor<WalMessage> {
@@ -63,7 +65,7 @@ export class WalActor implements Actor<WalMessage> {
     entries: 0,
     seals: 0,
     pendingBytes: 0,
-    outstandingSinceMs: undefined,
+    writes: new RecentTimes(),
   }
   readonly #options: WalOptions
   readonly #files: WalFiles
@@ -242,7 +244,7 @@ export class WalActor implements Actor<WalMessage> {
     }
     this.#busy = true
     this.#context.cancelTimer('seal')
-    this.metrics.outstandingSinceMs = this.#context.clock.monotonicMs()
+    this.metrics.writes.sinceMs = this.#context.clock.monotonicMs()
     const { position } = file
     file.position += sizeBytes
     this.metrics.bytes += sizeBytes
@@ -253,7 +255,7 @@ export class WalActor implements Actor<WalMessage> {
 
   #written(error: DiskError | undefined): void {
     this.#busy = false
-    this.metrics.outstandingSinceMs = undefined
+    this.metrics.writes.end(this.#context.clock.monotonicMs())
     if (error !== undefined) {
       this.#writeFailed(error)
       return

@@ -1,13 +1,22 @@
-// The part of Admin that forwards and parks records of a group, and replays and drops parked ones. It finds
-// the partitions that are meant; selection-run.ts takes the order through them. Arguments are checked in
-// selection-options.ts.
-import { type ParkedRecord, QuorateError, type SelectionReply, type Verb } from '@quorate/protocol'
+// The part of Admin that acts on a backlog: it forwards and parks records of a group, replays and drops parked
+// ones, and degrades the cluster. It finds the partitions that are meant; selection-run.ts takes an order
+// through them. Arguments are checked in selection-options.ts.
+
+import {
+  type DegradeReply,
+  type DegradeRequest,
+  type ParkedRecord,
+  QuorateError,
+  type SelectionReply,
+  type Verb,
+} from '@quorate/protocol'
 import { adminCall, type CallSettings, timeLeft } from './admin-call.ts'
 import { invalid, isGiven, shown, wholeNumber } from './arguments.ts'
 import { stepMsOfRate } from './check-group-options.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { randomName } from './core/group/shared-parts.ts'
 import { groupName, isDry } from './group-admin-options.ts'
+import { checkOptions } from './options.ts'
 import {
   type ForwardOptions,
   type ParkOptions,
@@ -26,7 +35,7 @@ type Counted = Promise<{ readonly count: number }>
 
 const ofAll = ['dryRun', 'onProgress']
 
-export class SelectionAdmin extends TransactionAdmin {
+export class BacklogAdmin extends TransactionAdmin {
   readonly #core: ClientCore
 
   constructor(core: ClientCore) {
@@ -89,6 +98,18 @@ export class SelectionAdmin extends TransactionAdmin {
       }
     }
     return found
+  }
+
+  /**
+   * Sends to topics of less importance than `below` reject with QUORATE_DEGRADED, until `'off'`. Gives what
+   * holds then: a node at one of its limits may still degrade the cluster.
+   */
+  async degrade(options: DegradeRequest & CallSettings): Promise<DegradeReply> {
+    checkOptions('degrade', options, { below: true, timeout: true, signal: true })
+    const { below } = options
+    if (!['normal', 'high', 'off'].includes(below))
+      throw invalid(`below is ${shown(below)}, not 'normal', 'high' or 'off'`)
+    return adminCall(this.#core, { verb: 'degrade', body: { below }, repeat: 'once' }, options)
   }
 
   async #run(

@@ -1,0 +1,50 @@
+// How long the calls of one handler have taken of late, in buckets that are a tenth wider each. Figures stay
+// until there are new ones, so a handler that takes minutes has them too. Part of self-report.ts.
+import type { HandlerTimes } from '@quorate/protocol'
+
+class Period {
+  readonly buckets = new Map<number, number>()
+  calls = 0
+  records = 0
+}
+
+const growth = 1.1
+const periodMs = 5000
+/** A period lasts until it has so many calls. */
+const callsMin = 4
+
+export class CallTimes {
+  #before = new Period()
+  #now = new Period()
+  #sinceMs = 0
+
+  add(durationMs: number, records: number, nowMs: number): void {
+    if (nowMs - this.#sinceMs >= periodMs && this.#now.calls >= callsMin) {
+      this.#before = this.#now
+      this.#now = new Period()
+      this.#sinceMs = nowMs
+    }
+    const period = this.#now
+    const bucket = Math.round(Math.log1p(durationMs) / Math.log(growth))
+    period.buckets.set(bucket, (period.buckets.get(bucket) ?? 0) + 1)
+    period.calls += 1
+    period.records += records
+  }
+
+  times(): HandlerTimes | undefined {
+    const [before, now] = [this.#before, this.#now]
+    const calls = before.calls + now.calls
+    if (calls === 0) return undefined
+    const buckets = [...before.buckets, ...now.buckets].sort(([one], [other]) => one - other)
+    const percentile = (share: number): number => {
+      let below = 0
+      for (const [bucket, count] of buckets) {
+        below += count
+        if (below >= share * calls) return Math.round(growth ** bucket - 1)
+      }
+      return 0
+    }
+    const recordsPerCall = Math.round((10 * (before.records + now.records)) / calls) / 10
+    return { p50Ms: percentile(0.5), p99Ms: percentile(0.99), recordsPerCall }
+  }
+}

@@ -1,0 +1,93 @@
+// What a consumer tells the nodes of itself, for `quorate doctor` and `group stacks`: how long its handler
+// takes, its last errors, and where the running ones stand. Nothing depends on it. Told by consumer-core.ts;
+// next stop: session.ts.
+import {
+  keptError,
+  type MemberError,
+  type MemberReport,
+  type RunningHandler,
+  reportLimits,
+} from '@quorate/protocol'
+import type { Environment } from '../environment.ts'
+import { jsonBytes } from '../reply.ts'
+import { CallTimes } from './call-times.ts'
+import type { Lease, Work } from './lease.ts'
+
+export class SelfReport {
+  readonly #environment: Environment
+  readonly #name: string
+  readonly #startStack: string | undefined
+  readonly #times = new CallTimes()
+  /** By text, the latest last. */
+  readonly #errors = new Map<string, MemberError>()
+
+  constructor(environment: Environment, name: string) {
+    this.#environment = environment
+    this.#name = name
+    this.#startStack = environment.insight?.callStack()()
+  }
+
+  /** One that was aborted, or never got its store, tells nothing of how long the work takes. */
+  finished({ leases, startedMs, abortedMs, isWaiting }: Work, nowMs: number): void {
+    if (abortedMs === undefined && !isWaiting)
+      this.#times.add(nowMs - startedMs, leases.length, nowMs)
+  }
+
+  failed(lease: Lease): void {
+    const errors = this.#errors
+    const error = keptError(lease.error!)
+    const count = (errors.get(error)?.count ?? 0) + 1
+    errors.delete(error)
+    errors.set(error, { error, count, id: lease.id, timestampMs: this.#environment.host.wallMs() })
+    if (errors.size > reportLimits.errors) errors.delete(errors.keys().next().value!)
+  }
+
+  /** Undefined: there is nothing to tell. */
+  report(works: Iterable<Work>, nowMs: number): MemberReport | undefined {
+    const handler = this.#times.times()
+    const errors = [...this.#errors.values()].reverse()
+    const running: RunningHandler[] = []
+    for (const work of works) {
+      if (running.push(runningOf(work, nowMs)) === reportLimits.running) break
+    }
+    if (handler === undefined && errors.length + running.length === 0) return undefined
+    return {
+      name: this.#name,
+      ...(handler && { handler }),
+      ...(errors.length > 0 && { errors }),
+      ...(running.length > 0 && { running }),
+      ...(running.length > 0 && this.#startStack && { startStack: this.#startStack }),
+    }
+  }
+}
+
+function runningOf(work: Work, nowMs: number): RunningHandler {
+  const { leases, startedMs, abortedMs, step, isWaiting } = work
+  const { id, taken } = leases[0]!
+  const running = {
+    id,
+    attempt: taken.attempt,
+    runningMs: nowMs - startedMs,
+    ...(abortedMs !== undefined && { aborted: true as const }),
+  }
+  if (isWaiting) return { ...running, step: 'waiting for a connection or a lock of its store' }
+  if (step === undefined) return running
+  const stepStack = step.stack?.()
+  return {
+    ...running,
+    step: step.label,
+    stepMs: nowMs - step.sinceMs,
+    ...(stepStack && { stepStack }),
+  }
+}
+
+/** As many as one request may carry: details go first. */
+export function withinBudget(reports: readonly MemberReport[]): MemberReport[] {
+  const brief = reports.map(({ name, handler }) => ({ name, ...(handler && { handler }) }))
+  let leftBytes = reportLimits.bytes
+  const fits = (report: MemberReport): boolean => {
+    leftBytes -= leftBytes < 0 ? 0 : jsonBytes(report).byteLength
+    return leftBytes >= 0
+  }
+  return brief.filter(fits).map((each, at) => (fits(reports[at]!) ? reports[at]! : each))
+}

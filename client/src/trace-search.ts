@@ -1,0 +1,126 @@
+// Finds the records that a trace means. Nodes have no index of keys, so the key's partition is read from its
+// end, in stretches that grow. Previous stop: inspection-admin.ts.
+import {
+  type FindKeyReply,
+  type OffsetsReply,
+  partitionForKey,
+  QuorateError,
+  type RecordTrace,
+  type TraceRequest,
+} from '@quorate/protocol'
+import { adminCall, type CallSettings, timeLeft } from './admin-call.ts'
+import { invalid, isGiven, shown, wholeNumber } from './arguments.ts'
+import type { ClientCore } from './core/client-core.ts'
+import { delayedId } from './delayed-id.ts'
+import { refuseUnknown } from './options.ts'
+import { idempotencyKeyHash } from './send-terms.ts'
+import { RecordStream, readerSettings } from './stream.ts'
+import { topic } from './topic.ts'
+
+/** One of: `partition` with `offset`, `key`, `idempotencyKey`. */
+export interface TraceOptions extends CallSettings {
+  /** With `key`: where its records were sent to a partition of the producer's choice. */
+  readonly partition?: number
+  readonly offset?: number
+  readonly key?: string
+  /** With `key`: so many of its last records. Default 10. */
+  readonly limit?: number
+  /** Found for as long as the topic's window remembers it. */
+  readonly idempotencyKey?: string
+}
+
+const names = ['partition', 'offset', 'key', 'limit', 'idempotencyKey', 'timeout', 'signal']
+const firstStretch = 1024
+
+/** A delayed record that is not due has no more trace than this. */
+export async function findTraced(
+  core: ClientCore,
+  name: string,
+  options: TraceOptions,
+): Promise<readonly (TraceRequest | RecordTrace)[]> {
+  const { partition, offset, key, idempotencyKey } = options ?? {}
+  if ([offset, key, idempotencyKey].filter(isGiven).length !== 1)
+    throw invalid('trace takes one of { partition, offset }, { key } and { idempotencyKey }')
+  refuseUnknown('trace', options, names)
+  if (isGiven(key)) return new KeySearch(core, name, options).last()
+  if (!isGiven(idempotencyKey))
+    return [
+      { partition: wholeNumber('partition', partition), offset: wholeNumber('offset', offset) },
+    ]
+  const body = { keyHash: idempotencyKeyHash(idempotencyKey) }
+  const request = { verb: 'find-key', topic: name, body, repeat: 'gathering' } as const
+  const { topicId, sends } = await adminCall<FindKeyReply>(core, request, options)
+  return sends.map(({ partition, offset, number, dueMs }) => {
+    if (offset >= 0) return { partition, offset }
+    const id = delayedId({ topic: name, topicId, partition, number })
+    return { id, topic: name, partition, deliverAtMs: dueMs, groups: [] }
+  })
+}
+
+class KeySearch {
+  readonly #core: ClientCore
+  readonly #topic: string
+  readonly #options: TraceOptions
+  readonly #key: Buffer
+  readonly #leftMs: () => number
+
+  constructor(core: ClientCore, name: string, options: TraceOptions) {
+    if (typeof options.key !== 'string') throw invalid(`key is ${shown(options.key)}, not a text`)
+    this.#core = core
+    this.#topic = name
+    this.#options = options
+    this.#key = Buffer.from(options.key)
+    this.#leftMs = timeLeft(core, options)
+  }
+
+  async last(): Promise<TraceRequest[]> {
+    const limit = wholeNumber('limit', this.#options.limit ?? 10, 1, 1000)
+    const { partitions } = await this.#call<{ readonly partitions: readonly unknown[] }>(
+      'route',
+      {},
+    )
+    const partition = wholeNumber(
+      'partition',
+      this.#options.partition ?? partitionForKey(this.#key, partitions.length),
+    )
+    const offsetAt = async (at: string): Promise<number> =>
+      (await this.#call<OffsetsReply>('offsets', { partition, at })).offset
+    const start = await offsetAt('earliest')
+    const found: number[] = []
+    let to = await offsetAt('latest')
+    for (let length = firstStretch; to > start && found.length < limit; length *= 4) {
+      const from = Math.max(start, to - length)
+      found.push(...(await this.#between(partition, from, to, limit)).reverse())
+      to = from
+    }
+    return found.slice(0, limit).map((offset) => ({ partition, offset }))
+  }
+
+  /** The last ones, by offset. */
+  async #between(partition: number, from: number, to: number, limit: number): Promise<number[]> {
+    const { host } = this.#core.environment
+    const source = topic(this.#topic, { codec: 'bytes' })
+    const range = { from: { partition, offset: from }, until: 'end', overtaken: 'skip' } as const
+    const settings = { ...readerSettings(source.name, range), givesExpired: true }
+    const signal = this.#options.signal ?? undefined
+    const stream = new RecordStream(this.#core, source, settings, signal, () => {})
+    const late = new QuorateError('QUORATE_TIMEOUT', `the key was looked for back to offset ${to}`)
+    const timer = host.setTimer(() => stream.fail(late), this.#leftMs())
+    const offsets: number[] = []
+    try {
+      for await (const { offset, keyBytes } of stream) {
+        if (offset >= to) break
+        if (keyBytes !== null && this.#key.equals(keyBytes) && offsets.push(offset) > limit)
+          offsets.shift()
+      }
+      return offsets
+    } finally {
+      host.clearTimer(timer)
+    }
+  }
+
+  #call<Reply>(verb: 'route' | 'offsets', body: object): Promise<Reply> {
+    const request = { verb, topic: this.#topic, body, repeat: 'repeatable' } as const
+    return adminCall(this.#core, request, { ...this.#options, timeout: this.#leftMs() })
+  }
+}

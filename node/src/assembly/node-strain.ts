@@ -1,0 +1,99 @@
+// Whether this node is at one of the limits at which the cluster degrades by itself: of its disk, of its
+// memory, or of the lag of an important group. It leaves a limit only with some room to spare, so that it
+// does not flap. Looked at by node-watch.ts; next stops: partition/intake/degrading.ts here and at the peers.
+import type { MetadataMachine } from '../metadata/machine.ts'
+import type { NodeGroups } from '../partition/delivery/node-groups.ts'
+import type { Strain } from '../replication/leader-gossip.ts'
+import { roughDurationText, roughSizeText } from '../units.ts'
+
+/** 0: no limit. */
+export interface DegradeLimits {
+  readonly freeDiskBytes: number
+  readonly memoryBytes: number
+  readonly lagMs: number
+}
+
+export interface StrainSurroundings {
+  readonly limits: DegradeLimits
+  readonly groups: NodeGroups
+  metadata(): MetadataMachine
+  freeDiskBytes(): number | undefined
+  memoryBytes(): number | undefined
+  /** Also when only its figures have changed: then `isNews` is false. */
+  tell(strain: Strain | undefined, isNews: boolean): void
+}
+
+export const defaultLagMs = 60_000
+/** Of the reserve, below which every topic is refused. */
+export const diskReserves = 4
+/** Of the limit: from here on it is severe. */
+const severe = { disk: 2, memory: 1.125 }
+const spare = 1.1
+
+export class NodeStrain {
+  readonly #around: StrainSurroundings
+  #strain: Strain | undefined
+
+  constructor(around: StrainSurroundings) {
+    this.#around = around
+  }
+
+  look(): void {
+    const { degrading } = this.#around.groups
+    const before = this.#strain
+    const matters = degrading.isGiven('low') || degrading.isGiven('high')
+    const all = matters ? [this.#ofDisk(), this.#ofMemory(), this.#ofLag()] : []
+    const strain = all.find((each) => each?.severe) ?? all.find((each) => each !== undefined)
+    this.#strain = strain
+    if ((strain ?? before) !== undefined)
+      this.#around.tell(strain, strain?.severe !== before?.severe)
+  }
+
+  /** `share`: of the limit. */
+  #at(share: number, severeShare: number, cause: string): Strain | undefined {
+    const before = this.#strain
+    if (!(share * (before ? spare : 1) > 1)) return undefined
+    return { severe: share * (before?.severe ? spare : 1) > severeShare, cause }
+  }
+
+  #ofDisk(): Strain | undefined {
+    const freeBytes = this.#around.freeDiskBytes()
+    if (freeBytes === undefined) return undefined
+    const share = this.#around.limits.freeDiskBytes / freeBytes
+    return this.#at(share, severe.disk, `${roughSizeText(freeBytes)} of disk are free`)
+  }
+
+  #ofMemory(): Strain | undefined {
+    const { memoryBytes: limit } = this.#around.limits
+    const usedBytes = limit > 0 ? this.#around.memoryBytes() : undefined
+    if (usedBytes === undefined) return undefined
+    return this.#at(
+      usedBytes / limit,
+      severe.memory,
+      `it takes ${roughSizeText(usedBytes)} of memory`,
+    )
+  }
+
+  /** Refusing others does nothing for a group that is paused, or has no member. */
+  #ofLag(): Strain | undefined {
+    const { groups, limits, metadata } = this.#around
+    if (limits.lagMs === 0 || !groups.degrading.isGiven('high')) return undefined
+    const important = metadata()
+      .topics()
+      .filter(({ config }) => config.importance === 'high')
+    for (const topic of important) {
+      for (const { id, name, paused } of metadata().groupsOfTopic(topic.id)) {
+        const behindMs = Math.max(
+          0,
+          ...groups.ledOf(id).map((led) => led.inspect().flow().behindMs),
+        )
+        if (paused || behindMs < limits.lagMs || groups.membersOf(id).length === 0) continue
+        return {
+          severe: false,
+          cause: `${name} has not kept up with ${topic.name} for ${roughDurationText(behindMs)}`,
+        }
+      }
+    }
+    return undefined
+  }
+}

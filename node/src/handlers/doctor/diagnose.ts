@@ -1,0 +1,83 @@
+// `diagnose`: for each group and topic that is meant, asks all nodes what they know (facts-question.ts), and
+// has the rules judge it (findings.ts). Changes nothing. Pages go by the ids of topic and group.
+import { type DiagnoseReply, isLetterTopic, QuorateError } from '@quorate/protocol'
+import { type ApiRequest, jsonReply } from '../../api.ts'
+import { limits } from '../../limits.ts'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import type { MetadataMachine, Topic } from '../../metadata/machine.ts'
+import { answering } from '../answering.ts'
+import { askAll } from '../groups/question.ts'
+import { invalidRequest } from '../json-body.ts'
+import type { OwnNode } from '../own-node.ts'
+import { compareRanks, firstWithin, pageStart } from '../page.ts'
+import { requestBody } from '../request-fields.ts'
+import { factsOf } from './facts.ts'
+import { factsQuestion, type NodeFacts } from './facts-question.ts'
+import { diagnosisOf } from './findings.ts'
+
+interface Patient {
+  readonly topic: Topic
+  readonly group: GroupRecord | undefined
+}
+
+/** Then this node's own metadata have to do: without a quorum is when people ask. */
+const synchronizeMs = 300
+
+export function handleDiagnose(ownNode: OwnNode, request: ApiRequest): void {
+  const body = requestBody(request)
+  const { name } = body
+  const after = pageStart(body, 2) ?? [0, 0]
+  if (name !== undefined && typeof name !== 'string') throw invalidRequest('name is no text')
+  const goOn = (): void => {
+    const left = patientsOf(ownNode.metadata(), name).filter(
+      (each) => compareRanks(rankOf(each), after) > 0,
+    )
+    const asked = firstWithin(
+      left,
+      limits.partitionsPerTopicMax,
+      ({ topic }) => topic.partitions.length,
+    )
+    const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
+    const answered = (answers: readonly NodeFacts[]): void =>
+      request.respond(jsonReply(replyOf(left, answers, ownNode.held.calendarMs())))
+    if (asked.length === 0) request.respond(jsonReply({ diagnoses: [] } satisfies DiagnoseReply))
+    else askAll(ownNode, factsQuestion, { subjects }, answering(ownNode, request, answered))
+  }
+  ownNode.synchronize(ownNode.monotonicMs() + synchronizeMs, answering(ownNode, request, goOn))
+}
+
+/** By rank. A name may be that of a topic and of a group. */
+function patientsOf(metadata: MetadataMachine, name: string | undefined): Patient[] {
+  const isKnown =
+    name === undefined || metadata.topicByName(name) || metadata.state.groups.all.has(name)
+  if (!isKnown)
+    throw new QuorateError('QUORATE_UNKNOWN_GROUP', `${name}, and no topic of this name`)
+  const all = metadata.topics().flatMap((topic): Patient[] => {
+    const groups = [...metadata.groupsOfTopic(topic.id)]
+    if (name !== undefined && name !== topic.name)
+      return groups.filter((group) => group.name === name).map((group) => ({ topic, group }))
+    if (groups.length > 0) return groups.map((group) => ({ topic, group }))
+    return name === undefined && isLetterTopic(topic.name) ? [] : [{ topic, group: undefined }]
+  })
+  return all.sort((one, other) => compareRanks(rankOf(one), rankOf(other)))
+}
+
+function rankOf({ topic, group }: Patient): number[] {
+  return [topic.id, group?.id ?? 0]
+}
+
+function replyOf(
+  left: readonly Patient[],
+  answers: readonly NodeFacts[],
+  nowMs: number,
+): DiagnoseReply {
+  const told = left.slice(0, Math.min(...answers.map(({ facts }) => facts.length)))
+  const diagnoses = firstWithin(
+    told.map(({ topic, group }, at) => {
+      const ofNodes = answers.map(({ facts, ...node }) => ({ ...node, here: facts[at]! }))
+      return diagnosisOf(factsOf(topic, group, ofNodes, nowMs))
+    }),
+  )
+  if (diagnoses.length === left.length) return { diagnoses }
+  return { diagnoses, next: rankOf(left[diagnoses.length - 1]!).join('-') }
+}

@@ -1,0 +1,139 @@
+// What one node knows for a diagnosis: of the partitions that it leads, of the members that have a session
+// with it, and of its own disk. diagnose.ts puts the answers of all nodes together.
+import {
+  type GroupPartition,
+  type MemberDescription,
+  replayPartition,
+  shortKey,
+} from '@quorate/protocol'
+import { z } from 'zod'
+import { limits } from '../../limits.ts'
+import type { LedGroup } from '../../partition/delivery/local-groups.ts'
+import type { Leadership } from '../../partition/leader-service.ts'
+import { delays } from '../../partition/parts/delays.ts'
+import { fewAtOnce, type Question } from '../groups/question.ts'
+import { descriptionSchema } from '../groups/report-schemas.ts'
+import { listBytesMax, readStates } from '../groups/states.ts'
+import type { OwnNode } from '../own-node.ts'
+import { firstWithin } from '../page.ts'
+import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
+import { stuckAfterMs } from './thresholds.ts'
+
+const subjectSchema = z.object({ topicId: z.int(), groupId: z.int().optional() })
+const factsSchema = z.object({
+  /** Partitions that are led here. */
+  led: z.array(z.int()),
+  delayed: z.number(),
+  slowest: z.object({ partition: z.int(), commitMs: z.number() }).optional(),
+  summary: summarySchema,
+  memberCount: z.int(),
+  handlers: z.number(),
+  /** Those with most to tell first; each with its oldest running handler, and without errors. */
+  members: z.array(descriptionSchema),
+  silent: z.object({ process: z.string(), silentMs: z.number() }).optional(),
+})
+const answerSchema = z.object({
+  node: z.string(),
+  diskMs: z.number().optional(),
+  /** Of the first subjects, as many as fit a page. */
+  facts: z.array(factsSchema).min(1),
+})
+
+export type Subject = z.infer<typeof subjectSchema>
+export type FactsHere = z.infer<typeof factsSchema>
+export type NodeFacts = z.infer<typeof answerSchema>
+
+export const factsQuestion: Question<{ subjects: Subject[] }, NodeFacts> = {
+  name: 'doctor-facts',
+  body: z.object({ subjects: z.array(subjectSchema) }),
+  answer: answerSchema,
+  here: (ownNode, { subjects }, done) => {
+    const lanes = subjects.map(({ groupId = 0 }) =>
+      [...ownNode.groups.ledOf(groupId), ownNode.groups.replaysOf(groupId) ?? []].flat(),
+    )
+    readStates(ownNode, lanes.flat(), true, (states) => {
+      const leaders = [...ownNode.held.led.values()].map(({ leadership }) => leadership)
+      const byTopic = Map.groupBy(leaders, ({ host }) => host.shard.topicId)
+      const facts = subjects.map(({ topicId, groupId = 0 }, at) => ({
+        ...ofTopic(byTopic.get(topicId) ?? [], ownNode.monotonicMs()),
+        ...ofGroup(ownNode, groupId, lanes[at]!, states),
+      }))
+      const hot = facts.flatMap(({ summary }, at) =>
+        summary.hot.map((key) => ({ key, lanes: lanes[at]! })),
+      )
+      fewAtOnce(ownNode, hot, nameKey, limits.peerQuestionTimeoutMs / 4, () =>
+        done({
+          value: { node: ownNode.node, diskMs: ownNode.diskMs(), facts: firstWithin(facts) },
+        }),
+      )
+    })
+  },
+}
+
+function ofTopic(
+  leaders: readonly Leadership[],
+  nowMs: number,
+): Pick<FactsHere, 'led' | 'delayed' | 'slowest'> {
+  const times = leaders.flatMap(({ host, commitTimes }) => {
+    const commitMs = commitTimes.typicalMs(nowMs)
+    return commitMs === undefined ? [] : { partition: host.shard.partition, commitMs }
+  })
+  return {
+    led: leaders.map(({ host }) => host.shard.partition),
+    delayed: sum(leaders.map(({ machine }) => machine.part(delays).size)),
+    slowest: times.sort((one, other) => other.commitMs - one.commitMs)[0],
+  }
+}
+
+function ofGroup(
+  { groups }: OwnNode,
+  groupId: number,
+  lanes: readonly LedGroup[],
+  states: ReadonlyMap<LedGroup, GroupPartition>,
+): Omit<FactsHere, 'led' | 'delayed' | 'slowest'> {
+  const all = groups.describeMembers(groupId)
+  const stuckMs = stuckAfterMs(all)
+  const summary = sumOf(lanes.map((led) => summaryHere(led, states.get(led)!, stuckMs)))
+  const named = new Set(summary.stuck.map(({ member }) => member))
+  const weightOf = ({ member, loop, silentMs = 0 }: MemberDescription): number =>
+    named.has(member) ? Number.MAX_SAFE_INTEGER : Math.max(loop?.delayMs ?? 0, silentMs - 3000)
+  const members = all
+    .toSorted((one, other) => weightOf(other) - weightOf(one))
+    .map(({ errors: _errors, running, ...member }) => ({
+      ...member,
+      ...(running && { running: running.slice(0, named.has(member.member) ? 10 : 1) }),
+    }))
+  return {
+    summary,
+    memberCount: all.length,
+    handlers: sum(all.map(({ concurrency, paused }) => (paused ? 0 : concurrency))),
+    members: firstWithin(members, listBytesMax),
+    silent: groups.silentOf(groupId),
+  }
+}
+
+function summaryHere(led: LedGroup, state: GroupPartition, stuckMs: number): Summary {
+  const inspection = led.inspect()
+  const [flow, obstacles] = [inspection.flow(), inspection.obstacles(stuckMs)]
+  if (led.partition !== replayPartition) return summaryOf(state, flow, obstacles)
+  // What arrives in `$dlq` is not for the group, and its offsets are none that a command could name.
+  const now = { settle: 0, failure: 0, ...flow.now, arrival: 0 }
+  const unnamed = { ...obstacles, worst: undefined, stuck: [], hot: [] }
+  return summaryOf(
+    state,
+    { now, usual: { ...now, settle: 0, failure: 0 }, peak: 0, behindMs: 0, excess: 0 },
+    unnamed,
+  )
+}
+
+function nameKey(
+  { key, lanes }: { readonly key: Summary['hot'][number]; readonly lanes: readonly LedGroup[] },
+  ended: () => void,
+): void {
+  const led = lanes.find(({ partition }) => partition === key.partition)!
+  led.read(key.offset, (_error, record) => {
+    const isWhole = (record?.key?.byteLength ?? 0) <= 256
+    key.key = isWhole ? shortKey(record?.key ?? null).key : undefined
+    ended()
+  })
+}

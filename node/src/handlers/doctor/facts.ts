@@ -1,0 +1,127 @@
+// All that is known of one group at one topic, or of a topic without a group: the answers of the nodes put
+// together, and the figures that several rules need. Pure. Previous stop: diagnose.ts; next: findings.ts.
+import {
+  type Evidence,
+  type MemberDescription,
+  type Rates,
+  replayPartition,
+} from '@quorate/protocol'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import type { Topic } from '../../metadata/machine.ts'
+import { handlerMsOf } from '../../partition/inspection/scale.ts'
+import { latestOf } from '../groups/members.ts'
+import type { FactsHere, NodeFacts } from './facts-question.ts'
+import { noOldestMs, type Summary, sum, sumOf } from './summary.ts'
+
+export interface Facts extends Summary, Omit<FactsHere, 'led' | 'summary'> {
+  readonly topic: Topic
+  readonly group: GroupRecord | undefined
+  readonly nowMs: number
+  /** Partitions that nobody has answered for. With one, all sums are too low. */
+  readonly leaderless: readonly number[]
+  /** Of the nodes that have replicas of the topic, the slowest. */
+  readonly disk: { readonly node: string; readonly diskMs: number } | undefined
+  readonly ageMs: number | undefined
+  readonly handlerMs: number | undefined
+}
+
+export interface Answer extends Omit<NodeFacts, 'facts'> {
+  readonly here: FactsHere
+}
+
+const membersShown = 50
+
+export function factsOf(
+  topic: Topic,
+  group: GroupRecord | undefined,
+  answers: readonly Answer[],
+  nowMs: number,
+): Facts {
+  const all = answers.map(({ here }) => here)
+  const summary = sumOf(all.map((here) => here.summary))
+  const led = new Set(
+    group ? summary.lags.map(([partition]) => partition) : all.flatMap((here) => here.led),
+  )
+  const nodes = new Set(
+    topic.partitions.flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId)),
+  )
+  const disks = answers.flatMap(({ node, diskMs }) =>
+    diskMs !== undefined && nodes.has(node) ? { node, diskMs } : [],
+  )
+  const members = latestOf(all.flatMap((here) => here.members))
+  const { oldestTimestampMs: oldestMs } = summary
+  return {
+    ...summary,
+    ...{ topic, group, nowMs, members },
+    lags: summary.lags.filter(([partition]) => partition !== replayPartition),
+    leaderless: [...topic.partitions.keys()].filter((partition) => !led.has(partition)),
+    disk: disks.sort((one, other) => other.diskMs - one.diskMs)[0],
+    slowest: all
+      .flatMap(({ slowest }) => slowest ?? [])
+      .sort((one, other) => other.commitMs - one.commitMs)[0],
+    delayed: sum(all.map(({ delayed }) => delayed)),
+    memberCount: Math.max(members.length, ...all.map(({ memberCount }) => memberCount)),
+    handlers: Math.max(...all.map(({ handlers }) => handlers)),
+    silent: all.find(({ silent }) => silent !== undefined)?.silent,
+    ageMs: oldestMs === null || oldestMs === noOldestMs ? undefined : Math.max(0, nowMs - oldestMs),
+    handlerMs: handlerMsOf(members.map(({ handler }) => handler)),
+  }
+}
+
+export function evidenceOf(facts: Facts): Evidence {
+  const { group, leaderless, sums, now, usual, ageMs, handlerMs, usualHandlerMs, slowest, disk } =
+    facts
+  const isWhole = leaderless.length === 0
+  const ofTopic = {
+    members: slowestMembers(facts.members),
+    ...(isWhole && { delayed: facts.delayed }),
+    ...(slowest && { commitMs: slowest.commitMs }),
+    ...(disk && { diskMs: disk.diskMs }),
+  }
+  if (group === undefined || !isWhole) return ofTopic
+  const drainMs = drainMsOf(facts)
+  return {
+    lag: sums.lag,
+    ...(ageMs !== undefined && { ageMs }),
+    ...(now && { now: roundedRates(now) }),
+    ...(usual && usual.arrival > 0 && { usual: roundedRates(usual) }),
+    ...(handlerMs !== undefined && { handlerMs: rounded(handlerMs) }),
+    ...(usualHandlerMs !== undefined && { usualHandlerMs: rounded(usualHandlerMs) }),
+    ...(drainMs !== undefined && { drainMs }),
+    ...ofTopic,
+  }
+}
+
+export function drainMsOf({ sums, now, ageMs }: Facts): Evidence['drainMs'] {
+  if (sums.lag === 0) return 0
+  if (now === null) return undefined
+  const gain = now.settle - now.arrival
+  // In a group that keeps up both rates are the same, and what is there is through in a moment.
+  const keepsUp = sums.lag <= now.settle && (ageMs ?? Number.POSITIVE_INFINITY) < 1000
+  if (keepsUp) return Math.round((1000 * sums.lag) / now.settle)
+  return gain > 0 ? Math.round((1000 * sums.lag) / gain) : 'never'
+}
+
+function slowestMembers(members: readonly MemberDescription[]): Evidence['members'] {
+  return members
+    .toSorted((one, other) => (other.handler?.p99Ms ?? 0) - (one.handler?.p99Ms ?? 0))
+    .slice(0, membersShown)
+    .map(({ member, process, concurrency, handler, loop }) => {
+      return {
+        member,
+        process,
+        concurrency,
+        ...handler,
+        ...(loop && { loopDelayMs: loop.delayMs }),
+      }
+    })
+}
+
+function roundedRates({ arrival, settle, failure }: Rates): Rates {
+  return { arrival: rounded(arrival), settle: rounded(settle), failure: rounded(failure) }
+}
+
+/** Two digits at least. */
+export function rounded(value: number): number {
+  return value >= 10 ? Math.round(value) : Number(value.toPrecision(2))
+}

@@ -1,0 +1,121 @@
+// Causes that stop a whole group or its topic: a pause, no member, a blocked event loop, a slow disk, slow
+// replication. And those that are no backlog yet: a log that is held, records that are not due. Pure rules;
+// findings.ts orders them.
+import type { Finding, MemberDescription } from '@quorate/protocol'
+import { counted, roughDurationText, roughSizeText } from '../../units.ts'
+import { some } from '../groups/known-group.ts'
+import type { Facts } from './facts.ts'
+import { forwardTo, type GroupFacts, placeOf } from './remedies.ts'
+import { thresholds } from './thresholds.ts'
+import { command, finding, option } from './verdicts.ts'
+
+export function paused({ group, memberCount, handlers }: GroupFacts): Finding | undefined {
+  if (group.paused) {
+    const words = { cause: 'the group is paused', advice: 'let it go on' }
+    return finding('paused', { ...words, run: [command('group resume', group.name)] })
+  }
+  if (memberCount === 0 || handlers > 0) return undefined
+  return finding('paused', {
+    cause: 'all its members have paused themselves, or are closing',
+    advice: 'find out why the program does not call consumer.resume()',
+    look: command('group describe', group.name, '--members'),
+  })
+}
+
+export function noMember({ group, memberCount, sums }: GroupFacts): Finding | undefined {
+  if (memberCount > 0 || sums.lag === 0) return undefined
+  return finding('no-member', {
+    cause: `${counted(sums.lag, 'record')} to handle, and nobody consumes`,
+    advice: `start a consumer; if the group is of no use any more, remove it with group rm`,
+    look: command('group describe', group.name),
+  })
+}
+
+export function loopBlocked({ group, members, silent, nowMs }: GroupFacts): Finding | undefined {
+  const isSilent = ({ silentMs = 0 }: MemberDescription): boolean => silentMs >= thresholds.silentMs
+  const isLate = ({ loop }: MemberDescription): boolean =>
+    (loop?.delayMs ?? 0) >= thresholds.loopDelayMs
+  const mute = members.find(isSilent) ?? silent
+  const late = members.find(isLate)
+  const look = command('group stacks', group.name)
+  if (mute !== undefined) {
+    return finding('event-loop-blocked', {
+      cause: `${mute.process} is connected, and has said nothing for ${roughDurationText(mute.silentMs!)}: its event loop is blocked, or it is frozen or cut off`,
+      advice:
+        'restart it; with diagnostics: true its standard error names the line at which it stands',
+      look,
+    })
+  }
+  if (late === undefined) return undefined
+  const { delayMs, blocked } = late.loop!
+  const where = blocked && nowMs - blocked.timestampMs < 60_000 ? placeOf(blocked.stack) : ''
+  return finding('event-loop-blocked', {
+    cause: `the event loop of ${late.process} has stood still for ${roughDurationText(delayMs)} or more${where}`,
+    advice: `move long computing to a worker thread${where ? '' : '; diagnostics: true finds the line'}`,
+    look,
+  })
+}
+
+export function diskSlow({ disk }: Facts): Finding | undefined {
+  if (disk === undefined || disk.diskMs < thresholds.diskMs) return undefined
+  return finding('disk-slow', {
+    cause: `a synced write of ${disk.node} takes ${roughDurationText(disk.diskMs)}`,
+    advice: `look at the disk of ${disk.node} and at what else uses it`,
+    look: ['cluster', 'status'],
+  })
+}
+
+export function replicationSlow({ topic, leaderless, slowest }: Facts): Finding | undefined {
+  if (leaderless.length > 0) {
+    return finding('replication-slow', {
+      cause: `no leader answers for partition ${some(leaderless)}`,
+      advice: 'a partition needs more than half of its replicas: start the nodes that are missing',
+      look: ['cluster', 'status'],
+    })
+  }
+  if (slowest === undefined || slowest.commitMs < thresholds.commitMs) return undefined
+  return finding('replication-slow', {
+    cause: `a commit in partition ${slowest.partition} takes ${roughDurationText(slowest.commitMs)}`,
+    advice:
+      'every send and ack waits for that: look at the network between the nodes, and at their load',
+    look: command('topic describe', topic.name),
+  })
+}
+
+export function retentionHeld(facts: GroupFacts): Finding | undefined {
+  const { group, topic, sums, ageMs = 0 } = facts
+  if (sums.heldBytes === 0) return undefined
+  const { retentionMs } = topic.config
+  const isByAge = retentionMs >= 0 && ageMs > retentionMs
+  const held = `${roughSizeText(sums.heldBytes)} of log past its retention`
+  if (sums.parked > 0 && !isByAge) {
+    return finding('retention-held', {
+      cause: `${counted(sums.parked, 'parked record')} keep ${held}`,
+      advice: 'replay them, or forget them with park drop',
+      run: [command('park replay', group.name, ...option('--topic', topic.name), '--yes')],
+    })
+  }
+  const until = isByAge ? [`--until=-${Math.floor(retentionMs / 1000)}s`] : []
+  return finding('retention-held', {
+    cause: `unsettled records keep ${held}`,
+    advice: 'move them to a topic of their own, where they stay; the log then goes',
+    run: forwardTo(facts, 'held', ['--retention', 'unlimited'], until),
+  })
+}
+
+export function scheduledOnly({ group, sums, delayed, ageMs = 0 }: Facts): Finding | undefined {
+  const retries = sums.waiting > 0 && ageMs >= thresholds.ageMs
+  if (delayed === 0 && !retries) return undefined
+  const behind = sums.behindFailing > 0 ? `, ${sums.behindFailing} behind them` : ''
+  const causes = [
+    ...(delayed > 0 ? [`${counted(delayed, 'delayed record')} not due yet`] : []),
+    ...(retries
+      ? [`${counted(sums.waiting, 'record')} waiting for the next attempt${behind}`]
+      : []),
+  ]
+  return finding('scheduled-only', {
+    cause: causes.join('; '),
+    advice: 'nothing to do: they come in their time',
+    ...(retries && { look: command('group describe', group!.name, '--inflight') }),
+  })
+}

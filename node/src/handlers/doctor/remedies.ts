@@ -1,0 +1,39 @@
+// Commands and words that several rules of `quorate doctor` share. Pure.
+import { maxTopicNameLength } from '@quorate/protocol'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import { wantedReplicas } from '../../metadata/state.ts'
+import type { Facts } from './facts.ts'
+import { command, option } from './verdicts.ts'
+
+export interface GroupFacts extends Facts {
+  readonly group: GroupRecord
+}
+
+type Command = readonly string[]
+
+export function park({ group, topic }: GroupFacts, selector: readonly string[]): Command {
+  return command('group park', group.name, ...option('--topic', topic.name), ...selector, '--yes')
+}
+
+/** Makes a topic whose name ends so, and forwards to it. */
+export function forwardTo(
+  { group, topic }: GroupFacts,
+  ending: string,
+  settings: readonly string[],
+  selector: readonly string[] = [],
+): Command[] {
+  const to = `${topic.name.replace('$', '').slice(0, maxTopicNameLength - ending.length - 1)}-${ending}`
+  const [from, replicas] = [
+    option('--topic', topic.name),
+    option('--replicas', wantedReplicas(topic)),
+  ]
+  return [
+    command('topic create', to, ...settings, ...replicas, '--if-not-exists'),
+    command('group forward', group.name, ...from, ...option('--to', to), ...selector, '--yes'),
+  ]
+}
+
+/** The first frame of a stack, to end a sentence. */
+export function placeOf(stack: string | undefined): string {
+  return stack ? ` ${stack.split('\n', 1)[0]!.trim()}` : ''
+}

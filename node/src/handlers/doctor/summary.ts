@@ -1,0 +1,113 @@
+// How one group stands in some partitions of one topic, in a few figures. Summaries add up: a node makes one
+// of the partitions that it leads, and diagnose.ts one of those of all nodes. Pure.
+import type { GroupPartition, Rates } from '@quorate/protocol'
+import { z } from 'zod'
+import type { FlowFacts } from '../../partition/inspection/flow.ts'
+import type { Obstacles } from '../../partition/inspection/obstacles.ts'
+
+const rates = z.object({ arrival: z.number(), settle: z.number(), failure: z.number() })
+const place = { partition: z.int(), offset: z.int() }
+const sums = [
+  ...['lag', 'leased', 'waiting', 'parked', 'heldBytes', 'work', 'peak', 'excess'],
+  ...['behindFailing', 'behindStuck', 'failing', 'stuckCount'],
+] as const
+
+export const summarySchema = z.object({
+  /** Partition and lag of each that is in it. */
+  lags: z.array(z.tuple([z.int(), z.number()])),
+  /** `excess`: records beyond the usual ones, where they came at twice the usual rate or more. */
+  sums: z.record(z.enum(sums), z.number()),
+  /** These three are null when a partition could not tell. */
+  oldestTimestampMs: z.number().nullable(),
+  now: rates.nullable(),
+  usual: rates.nullable(),
+  usualHandlerMs: z.number().optional(),
+  /** Since it has kept up last, in the partition where that is longest. */
+  behindMs: z.number(),
+  stopped: z.object({ partition: z.int(), why: z.string() }).optional(),
+  worst: z.object({ ...place, attempts: z.int(), error: z.string() }).optional(),
+  stuck: z.array(z.object({ ...place, member: z.string(), forMs: z.number() })),
+  /** `key`: absent unless it is text. */
+  hot: z.array(z.object({ ...place, records: z.number(), key: z.string().optional() })),
+})
+
+export type Summary = z.infer<typeof summarySchema>
+
+/** Of a partition without lag. */
+export const noOldestMs = Number.MAX_SAFE_INTEGER
+export const burstFactor = 2
+const namedMax = 3
+const still: Rates = { arrival: 0, settle: 0, failure: 0 }
+
+export function summaryOf(state: GroupPartition, flow: FlowFacts, obstacles: Obstacles): Summary {
+  const { partition, lag = 0, leased = 0, waiting = 0, parked = 0, heldBytes = 0, stopped } = state
+  const { now, work = 0, peak, usualHandlerMs, behindMs } = flow
+  const { behindFailing, behindStuck, failing, stuckCount, worst } = obstacles
+  const isBurst = flow.usual !== undefined && peak >= burstFactor * flow.usual.arrival
+  const excess = isBurst ? Math.max(0, flow.excess!) : 0
+  return {
+    lags: [[partition, lag]],
+    sums: {
+      ...{ lag, leased, waiting, parked, heldBytes, work, peak, excess },
+      ...{ behindFailing, behindStuck, failing, stuckCount },
+    },
+    oldestTimestampMs: lag === 0 ? noOldestMs : (state.oldestTimestampMs ?? null),
+    now: now ?? null,
+    // A partition that has had no record adds nothing to what is usual.
+    usual: flow.usual ?? (peak === 0 && lag === 0 ? still : null),
+    usualHandlerMs,
+    behindMs,
+    stopped: stopped === undefined ? undefined : { partition, why: stopped },
+    worst: worst && {
+      partition,
+      offset: worst.offset,
+      attempts: worst.attempts,
+      error: worst.error,
+    },
+    stuck: obstacles.stuck.map((each) => ({ partition, ...each })),
+    hot: obstacles.hot.map((each) => ({ partition, ...each })),
+  }
+}
+
+export function sumOf(all: readonly Summary[]): Summary {
+  const oldest = all.map(({ oldestTimestampMs }) => oldestTimestampMs)
+  const handlerMs = all.flatMap(({ usualHandlerMs }) => usualHandlerMs ?? [])
+  const total = (name: (typeof sums)[number]): number => sum(all.map((each) => each.sums[name]))
+  return {
+    lags: all.flatMap(({ lags }) => lags),
+    sums: Object.fromEntries(sums.map((name) => [name, total(name)])) as Summary['sums'],
+    oldestTimestampMs: oldest.every((ms) => ms !== null) ? Math.min(noOldestMs, ...oldest) : null,
+    now: sumOfRates(all.map(({ now }) => now)),
+    usual: sumOfRates(all.map(({ usual }) => usual)),
+    usualHandlerMs: handlerMs.length === 0 ? undefined : sum(handlerMs) / handlerMs.length,
+    behindMs: Math.max(0, ...all.map(({ behindMs }) => behindMs)),
+    stopped: all.find(({ stopped }) => stopped !== undefined)?.stopped,
+    worst: most(
+      all.flatMap(({ worst }) => worst ?? []),
+      ({ attempts }) => attempts,
+    )[0],
+    stuck: most(
+      all.flatMap(({ stuck }) => stuck),
+      ({ forMs }) => forMs,
+    ),
+    hot: most(
+      all.flatMap(({ hot }) => hot),
+      ({ records }) => records,
+    ),
+  }
+}
+
+function sumOfRates(all: readonly (Rates | null)[]): Rates | null {
+  if (!all.every((each) => each !== null)) return null
+  const total = (name: keyof Rates): number => sum(all.map((each) => each[name]))
+  return { arrival: total('arrival'), settle: total('settle'), failure: total('failure') }
+}
+
+export function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0)
+}
+
+/** The first few. */
+export function most<Item>(items: readonly Item[], weightOf: (item: Item) => number): Item[] {
+  return items.toSorted((one, other) => weightOf(other) - weightOf(one)).slice(0, namedMax)
+}

@@ -1,0 +1,34 @@
+// From where on `quorate doctor` calls something a cause. They are meant to be passed by real trouble within
+// half a minute, and by a busy machine never. verdicts.ts says them in words.
+import type { MemberDescription } from '@quorate/protocol'
+
+export const thresholds = {
+  /** A backlog is so old, and so much work; or it is much more work, however young. */
+  ageMs: 5000,
+  workMs: 2000,
+  youngWorkMs: 10_000,
+  poisonAttempts: 3,
+  /** From so many failing records on, no single one is at fault. */
+  outageRecords: 20,
+  loopDelayMs: 1000,
+  /** Two reports are missing. */
+  silentMs: 7000,
+  diskMs: 100,
+  commitMs: 250,
+  slowFactor: 2,
+  /** So long it takes until the medians of the members show a change. */
+  mediansMs: 15_000,
+  /** Of the backlog. */
+  hotKeyShare: 0.5,
+  hotPartitionShare: 0.75,
+  stuckMs: 10_000,
+  stuckFactor: 5,
+} as const
+
+/** Twice the least while no call of the handler has ended: nobody knows how long it may take. */
+export function stuckAfterMs(members: readonly MemberDescription[]): number {
+  const known = members.flatMap(({ handler }) => handler?.p99Ms ?? [])
+  if (known.length === 0) return 2 * thresholds.stuckMs
+  const p99Ms = known.reduce((most, ms) => Math.max(most, ms))
+  return Math.max(thresholds.stuckMs, thresholds.stuckFactor * p99Ms)
+}

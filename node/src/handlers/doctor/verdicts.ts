@@ -1,0 +1,109 @@
+// The verdicts of `quorate doctor`, as data: each with its code, which never changes, and when it is given.
+// docs/backlog.md holds the same table; a test compares them. The rules stand in findings.ts.
+import type { BacklogVerdict, Finding } from '@quorate/protocol'
+import { shellLine } from '../../shell.ts'
+import { burstFactor } from './summary.ts'
+import { thresholds as from } from './thresholds.ts'
+
+interface VerdictRow {
+  readonly code: string
+  readonly when: string
+  readonly remedy: string
+}
+
+const row = (code: string, when: string, remedy: string): VerdictRow => ({ code, when, remedy })
+
+/** Of several the first comes first, unless a later one explains more of the backlog. */
+export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
+  paused: row('D01', 'the group is paused, or all its members are', '`group resume`'),
+  'no-member': row('D02', 'there is lag, and nobody consumes', 'start a consumer'),
+  'event-loop-blocked': row(
+    'D03',
+    `a member's timers are ${from.loopDelayMs / 1000} s late, or it is connected and silent for ${from.silentMs / 1000} s`,
+    'mend the line that `group stacks` shows',
+  ),
+  'disk-slow': row(
+    'D04',
+    `a node's synced writes take ${from.diskMs} ms`,
+    'mend or replace its disk',
+  ),
+  'replication-slow': row(
+    'D05',
+    `commits take ${from.commitMs} ms, or a partition has no leader`,
+    'mend the network, or start the missing nodes',
+  ),
+  'window-full': row('D06', 'too many records fail or stay unsettled', '`group park --attempts 1`'),
+  'poison-message': row(
+    'D07',
+    `a record has failed ${from.poisonAttempts} times, or most records fail`,
+    '`group park --attempts`; when most fail, mend what the handler needs',
+  ),
+  'stuck-handler': row(
+    'D08',
+    `a handler has run for ${from.stuckMs / 1000} s and ${from.stuckFactor} times its p99`,
+    '`group park --id`; when many hang, mend what `group stacks` shows',
+  ),
+  'hot-key': row('D09', 'up to three keys have half of the backlog', '`group park --key`'),
+  'hot-partition': row(
+    'D10',
+    `in partition order one partition has ${100 * from.hotPartitionShare} % of it`,
+    '`topic create`, `group forward`',
+  ),
+  'slow-handler': row(
+    'D11',
+    `the handler takes ${from.slowFactor} times as long as usual`,
+    'mend it, or add handlers',
+  ),
+  'producer-burst': row(
+    'D12',
+    `records came at ${burstFactor} times the usual rate, or faster than the group's \`rate\``,
+    'wait, or `topic alter --max-backlog`',
+  ),
+  'too-few-members': row(
+    'D13',
+    'a backlog without any of these causes',
+    'raise what limits: concurrency, members, or partitions by `group forward`',
+  ),
+  'retention-held': row(
+    'D14',
+    'unsettled or parked records keep the log past its retention',
+    '`group forward`, or `park replay`',
+  ),
+  'scheduled-only': row(
+    'D15',
+    'records wait only for their delay or their next attempt',
+    'none needed',
+  ),
+  healthy: row('D00', 'none of these', 'none needed'),
+}
+
+type Command = readonly string[]
+
+interface Words extends Pick<Finding, 'cause' | 'advice'> {
+  /** Remove the backlog. */
+  readonly run?: readonly Command[]
+  /** Show more. */
+  readonly look?: Command
+}
+
+export function finding(verdict: BacklogVerdict, { cause, advice, run, look }: Words): Finding {
+  const commands = (run ?? (look ? [look] : [])).map((words) => shellLine(['quorate', ...words]))
+  return {
+    verdict,
+    code: verdictTable[verdict].code,
+    cause,
+    advice,
+    commands,
+    remediable: run !== undefined,
+  }
+}
+
+/** A name may begin as an option does. */
+export function command(verbs: string, name: string, ...options: readonly string[]): Command {
+  const words = verbs.split(' ')
+  return name.startsWith('-') ? [...words, ...options, '--', name] : [...words, name, ...options]
+}
+
+export function option(flag: string, value: string | number): string[] {
+  return `${value}`.startsWith('-') ? [`${flag}=${value}`] : [flag, `${value}`]
+}

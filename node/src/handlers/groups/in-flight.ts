@@ -1,0 +1,116 @@
+// `group-inflight`: the records of a group that are with a member or wait for a retry, those with most
+// attempts or the oldest first. Each node chooses its first ones, and reads only those for their keys.
+import {
+  type InFlightRecord,
+  type InFlightReply,
+  type InFlightRequest,
+  messageIdOf,
+  originalOf,
+  replayPartition,
+  shortKey,
+} from '@quorate/protocol'
+import { z } from 'zod'
+import { type ApiRequest, jsonReply } from '../../api.ts'
+import { limits } from '../../limits.ts'
+import type { LedGroup } from '../../partition/delivery/local-groups.ts'
+import type { InFlightHere } from '../../partition/inspection/inspection.ts'
+import { answering } from '../answering.ts'
+import { fitted } from '../json-body.ts'
+import type { OwnNode } from '../own-node.ts'
+import { firstWithin } from '../page.ts'
+import { requestBody } from '../request-fields.ts'
+import { withGroup } from './known-group.ts'
+import { askAll, fewAtOnce, type Question } from './question.ts'
+
+const wantedSchema = z.object({
+  sort: z.enum(['attempts', 'age']).default('attempts'),
+  limit: z.int().min(1).max(500).default(100),
+})
+const text = z.exactOptional(z.string())
+const recordSchema: z.ZodType<InFlightRecord> = z.object({
+  id: z.string(),
+  topic: z.string(),
+  partition: z.int(),
+  offset: z.int(),
+  key: text,
+  keyBase64: text,
+  state: z.enum(['leased', 'waiting']),
+  attempt: z.int(),
+  ageMs: z.exactOptional(z.number()),
+  member: text,
+  error: text,
+  replayed: z.exactOptional(z.literal(true)),
+})
+
+export const inFlightQuestion: Question<
+  Required<InFlightRequest> & { groupIds: number[] },
+  InFlightRecord[]
+> = {
+  name: 'group-inflight',
+  body: wantedSchema.extend({ groupIds: z.array(z.int()) }),
+  answer: z.array(recordSchema),
+  here: (ownNode, { groupIds, sort, limit }, done) => {
+    const { groups } = ownNode
+    const first = <Each extends InFlightHere>(all: Each[]): Each[] =>
+      all.sort(orders[sort]).slice(0, limit)
+    const chosen = first(
+      groupIds
+        .flatMap((groupId) => [...groups.ledOf(groupId), groups.replaysOf(groupId) ?? []].flat())
+        .flatMap((led) => first(led.inspect().inFlight()).map((record) => ({ ...record, led }))),
+    )
+    const records = chosen.map(({ led, ...record }) => placed(ownNode, led, record))
+    const read = (at: number, ended: () => void): void => {
+      const { led, offset } = chosen[at]!
+      led.read(offset, (_error, stored) => {
+        const original = stored && originalOf(records[at]!.topic, led.partition, stored)
+        if (original !== undefined) {
+          const { partition, record } = original
+          const place = { id: messageIdOf(original), partition, offset: record.offset }
+          records[at] = { ...records[at]!, ...place, ...shortKey(record.key) }
+        }
+        ended()
+      })
+    }
+    fewAtOnce(ownNode, [...chosen.keys()], read, limits.peerQuestionTimeoutMs / 2, () =>
+      done({ value: firstWithin(records) }),
+    )
+  },
+}
+
+type Order = (one: InFlightHere, other: InFlightHere) => number
+
+/** One whose age is unknown has been failing since before its leader began. */
+const ageOf = ({ ageMs = Number.MAX_SAFE_INTEGER }: InFlightHere): number => ageMs
+const orders: Readonly<Record<'attempts' | 'age', Order>> = {
+  attempts: (one, other) => other.attempt - one.attempt || ageOf(other) - ageOf(one),
+  age: (one, other) => ageOf(other) - ageOf(one) || other.attempt - one.attempt,
+}
+
+function placed(
+  ownNode: OwnNode,
+  { group, partition }: LedGroup,
+  record: InFlightHere,
+): InFlightRecord {
+  const topic = ownNode.metadata().topicById(group.topicId)?.name ?? ''
+  const replayed = partition === replayPartition && ({ replayed: true } as const)
+  return { id: `${topic}/${partition}/${record.offset}`, topic, partition, ...record, ...replayed }
+}
+
+export function handleInFlight(ownNode: OwnNode, request: ApiRequest): void {
+  const wanted = fitted(requestBody(request), wantedSchema)
+  const answered = (answers: readonly InFlightRecord[][]): void => {
+    const all = answers.flat().sort(orders[wanted.sort])
+    request.respond(
+      jsonReply({ records: firstWithin(all.slice(0, wanted.limit)) } satisfies InFlightReply),
+    )
+  }
+  withGroup(ownNode, request, (found) => {
+    const groupIds = found.map(({ record }) => record.id)
+    askAll(
+      ownNode,
+      inFlightQuestion,
+      { ...wanted, groupIds },
+      answering(ownNode, request, answered),
+    )
+  })
+}

@@ -1,0 +1,221 @@
+// What each node knows of one record: the leader of its partition how it was stored and how the groups
+// stand with it, the leader of a `$dlq` its copy, and whoever has led who sent it and who tried it.
+// trace.ts puts the answers together.
+import {
+  type FailedAttempt,
+  type FindKeyReply,
+  type GroupTrace,
+  originHeader,
+  QuorateError,
+  type RecordTrace,
+  readBatchHeader,
+  type Sender,
+  shortKey,
+} from '@quorate/protocol'
+import { z } from 'zod'
+import { limits } from '../../limits.ts'
+import type { Respond } from '../../metadata/metadata-message.ts'
+import { walked } from '../../partition/delivery/partition-batches.ts'
+import { readEntry } from '../../partition/delivery/read-record.ts'
+import { type FoundLetter, findLetter } from '../../partition/inspection/find-letter.ts'
+import type { StateHere } from '../../partition/inspection/inspection.ts'
+import { idempotencyKeys } from '../../partition/parts/idempotency-keys.ts'
+import { batchesOf } from '../../storage/log/compound-entry.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import { fewAtOnce, type Question } from '../groups/question.ts'
+import type { OwnNode } from '../own-node.ts'
+import { cutText, firstWithin } from '../page.ts'
+
+interface Place {
+  readonly topicId: number
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface StoredHere {
+  /** In which this node leads, and in which the record was stored. */
+  readonly term: number
+  readonly storedTerm: number
+  readonly record: Omit<RecordTrace, 'id' | 'topic' | 'partition' | 'groups'>
+  readonly states: readonly (StateHere & { readonly groupId: number })[]
+}
+
+export interface MemoryHere {
+  readonly groupId: number
+  readonly failures: GroupTrace['failures']
+  /** Present where this node leads `$dlq.<group>`; null: there is no copy. */
+  readonly letter?: FoundLetter | null | undefined
+}
+
+const [number, text] = [z.exactOptional(z.number()), z.exactOptional(z.string())]
+const placeSchema = z.object({ topicId: z.int(), partition: z.int(), offset: z.int() })
+const states = [
+  'ready',
+  'leased',
+  'waiting',
+  'blocked',
+  'settled',
+  'filtered',
+  'parked',
+  'dead-letter',
+] as const
+const stateSchema = z.object({
+  state: z.exactOptional(z.enum(states)),
+  attempts: number,
+  member: text,
+  error: text,
+  nextAttemptTimestampMs: number,
+})
+const failureSchema: z.ZodType<FailedAttempt> = z.object({
+  attempt: z.int(),
+  timestampMs: z.number(),
+  member: z.string(),
+  process: text,
+  error: z.string(),
+})
+const decoder = new TextDecoder()
+
+/** Null where this node does not lead. */
+export const storedQuestion: Question<Place, StoredHere | null> = {
+  name: 'trace-stored',
+  body: placeSchema,
+  answer: z
+    .object({
+      term: z.int(),
+      storedTerm: z.int(),
+      record: z.object({
+        key: text,
+        keyBase64: text,
+        timestampMs: number,
+        storedTimestampMs: number,
+        producerId: number,
+        origin: text,
+      }),
+      states: z.array(stateSchema.extend({ groupId: z.int() })),
+    })
+    .nullable(),
+  here: storedHere,
+}
+
+function storedHere(ownNode: OwnNode, place: Place, done: Respond<StoredHere | null>): void {
+  const { topicId, partition, offset } = place
+  const leadership = ownNode.held.led.get(shardKey(place))?.leadership
+  if (leadership === undefined) {
+    done({ value: null })
+    return
+  }
+  const { logStart, nextOffset } = leadership.machine
+  if (offset < logStart.offset || offset >= nextOffset) {
+    const range =
+      nextOffset > logStart.offset ? `${logStart.offset} to ${nextOffset - 1}` : 'no record'
+    const detail = `${offset}; partition ${partition} holds ${range}`
+    done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
+    return
+  }
+  readEntry(leadership, offset, (error, entry) => {
+    if (entry === undefined) {
+      done({ error: error! })
+      return
+    }
+    const batch = batchesOf(entry).find((each) => each.nextOffset > offset)!
+    const { producerId } = readBatchHeader(batch.payload)
+    const records = walked(batch)
+    const stored = records?.recordAt(offset)
+    const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
+    const record = {
+      ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
+      storedTimestampMs: entry.appendTimeMs,
+      ...(producerId >= 0 && { producerId }),
+      ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
+    }
+    const states = [...ownNode.metadata().groupsOfTopic(topicId)].flatMap(({ id: groupId }) => {
+      const led = ownNode.groups.ledOf(groupId).find((each) => each.partition === partition)
+      return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
+    })
+    done({
+      value: {
+        term: leadership.host.term,
+        storedTerm: entry.term,
+        record,
+        states: firstWithin(states),
+      },
+    })
+  })
+}
+
+interface Wanted extends Place {
+  readonly storedTerm: number
+  readonly producerId: number
+}
+
+export const memoryQuestion: Question<
+  Wanted,
+  { sender?: Sender | undefined; groups: MemoryHere[] }
+> = {
+  name: 'trace-memory',
+  body: placeSchema.extend({ storedTerm: z.int(), producerId: z.int() }),
+  answer: z.object({
+    sender: z.object({ node: z.string(), peer: z.string(), connection: number }).optional(),
+    groups: z.array(
+      z.object({
+        groupId: z.int(),
+        failures: z.array(failureSchema),
+        letter: stateSchema.extend({ copyOffset: number }).nullish(),
+      }),
+    ),
+  }),
+  here: (ownNode, { topicId, partition, offset, storedTerm: term, producerId }, done) => {
+    const { groups, node } = ownNode
+    const row = groups.senders.of({ shard: { topicId, partition }, term, producerId }, offset)
+    const sender = row && {
+      node,
+      peer: row.peer,
+      ...(row.door !== 'mesh' && { connection: row.connection }),
+    }
+    const found: MemoryHere[] = []
+    const look = ({ id: groupId, name }: { id: number; name: string }, ended: () => void): void => {
+      const record = { groupId, partition, offset }
+      const failures = groups.attempts.of(record)?.failures ?? []
+      const shelf = groups.shelfOf(name)
+      const tell = (letter?: FoundLetter | null): void => {
+        if (letter !== undefined || failures.length > 0) found.push({ groupId, failures, letter })
+        ended()
+      }
+      if (shelf === undefined) tell()
+      else findLetter(shelf, groups.replaysOf(groupId), record, (letter) => tell(letter ?? null))
+    }
+    const all = [...ownNode.metadata().groupsOfTopic(topicId)]
+    fewAtOnce(ownNode, all, look, limits.peerQuestionTimeoutMs / 2, () =>
+      done({ value: { sender, groups: firstWithin(found) } }),
+    )
+  },
+}
+
+type KeysHere = { readonly led: readonly number[] } & Pick<FindKeyReply, 'sends'>
+
+export const keyQuestion: Question<{ topicId: number; keyHash: string }, KeysHere> = {
+  name: 'trace-key',
+  body: z.object({ topicId: z.int(), keyHash: z.string() }),
+  answer: z.object({
+    led: z.array(z.int()),
+    sends: z.array(
+      z.object({ partition: z.int(), offset: z.int(), number: z.int(), dueMs: z.number() }),
+    ),
+  }),
+  here: ({ held }, { topicId, keyHash }, done) => {
+    const leaders = [...held.led.values()]
+      .map(({ leadership }) => leadership)
+      .filter(({ host }) => host.shard.topicId === topicId)
+    const sends = leaders.flatMap(({ host, machine }) => {
+      const send = machine.part(idempotencyKeys).find(keyHash, host.logTimeMs())
+      if (send === undefined) return []
+      return {
+        partition: host.shard.partition,
+        offset: send.offset,
+        number: send.number,
+        dueMs: send.dueMs,
+      }
+    })
+    done({ value: { led: leaders.map(({ host }) => host.shard.partition), sends } })
+  },
+}

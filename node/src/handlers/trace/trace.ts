@@ -1,0 +1,136 @@
+// `trace` and `find-key`: what has become of one record, and where the one with an idempotency key lies.
+// Puts together what the nodes answer to questions.ts. What nobody could tell is left out.
+import {
+  type FindKeyReply,
+  type GroupTrace,
+  letterTopicName,
+  QuorateError,
+  type RecordTrace,
+} from '@quorate/protocol'
+import { z } from 'zod'
+import { type ApiRequest, jsonReply } from '../../api.ts'
+import { limits } from '../../limits.ts'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import { letterTopicOf } from '../../metadata/letter-topics.ts'
+import type { Topic } from '../../metadata/machine.ts'
+import { answering } from '../answering.ts'
+import { some, synchronized } from '../groups/known-group.ts'
+import { askAll } from '../groups/question.ts'
+import { fitted, wholeNumber } from '../json-body.ts'
+import type { OwnNode } from '../own-node.ts'
+import { firstWithin } from '../page.ts'
+import { requestBody } from '../request-fields.ts'
+import { checkPartition } from '../resolve-topic.ts'
+import {
+  keyQuestion,
+  type MemoryHere,
+  memoryQuestion,
+  type StoredHere,
+  storedQuestion,
+} from './questions.ts'
+
+export function handleTrace(ownNode: OwnNode, request: ApiRequest): void {
+  const body = requestBody(request)
+  const [partition, offset] = [wholeNumber(body, 'partition'), wholeNumber(body, 'offset')]
+  withTopic(ownNode, request, (topic) => {
+    checkPartition(topic, partition)
+    const place = { topicId: topic.id, partition, offset }
+    const found = (answers: (StoredHere | null)[], failures: QuorateError[]): void => {
+      const [stored] = answers
+        .filter((each) => each !== null)
+        .sort((one, other) => other.term - one.term)
+      if (stored !== undefined) complete(ownNode, request, topic, place, stored)
+      else throw failures[0] ?? new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`)
+    }
+    askAll(ownNode, storedQuestion, place, answering(ownNode, request, found))
+  })
+}
+
+function complete(
+  ownNode: OwnNode,
+  request: ApiRequest,
+  { name: topic }: Topic,
+  place: { readonly topicId: number; readonly partition: number; readonly offset: number },
+  { record, storedTerm, states }: StoredHere,
+): void {
+  const { topicId, partition, offset } = place
+  const wanted = { ...place, storedTerm, producerId: record.producerId ?? -1 }
+  askAll(
+    ownNode,
+    memoryQuestion,
+    wanted,
+    answering(ownNode, request, (answers) => {
+      const sender = answers.find((answer) => answer.sender !== undefined)?.sender
+      const memories = Map.groupBy(
+        answers.flatMap(({ groups }) => groups),
+        ({ groupId }) => groupId,
+      )
+      const byGroup = new Map(states.map(({ groupId, ...state }) => [groupId, state]))
+      const groups = [...ownNode.metadata().groupsOfTopic(topicId)].map((group) =>
+        groupTrace(ownNode, group, byGroup.get(group.id), memories.get(group.id) ?? []),
+      )
+      const id = `${topic}/${partition}/${offset}`
+      const reply: RecordTrace = {
+        ...{ id, topic, partition, offset, ...record, ...(sender && { sender }) },
+        groups: firstWithin(groups, limits.pageBytesMax),
+      }
+      request.respond(jsonReply(reply))
+    }),
+  )
+}
+
+function groupTrace(
+  ownNode: OwnNode,
+  { name: group }: GroupRecord,
+  state: Omit<GroupTrace, 'group' | 'failures'> | undefined,
+  memories: readonly MemoryHere[],
+): GroupTrace {
+  const failures = memories.flatMap((memory) => memory.failures)
+  failures.sort((one, other) => one.timestampMs - other.timestampMs)
+  // A dead letter that has moved is settled in its partition.
+  const mayHaveCopy =
+    (state?.state === 'settled' || state?.state === 'filtered') &&
+    letterTopicOf(ownNode.metadata().state, group) !== undefined
+  const letter = memories.find((memory) => memory.letter !== undefined)?.letter
+  if (!mayHaveCopy || letter === null) return { group, ...state, failures }
+  const { copyOffset, ...ofCopy } = letter ?? {}
+  const deadLetter = `${letterTopicName(group)}/0/${copyOffset}`
+  return { group, ...ofCopy, ...(copyOffset !== undefined && { deadLetter }), failures }
+}
+
+const keySchema = z.object({ keyHash: z.string().regex(/^[0-9a-f]{32}$/) })
+
+/** Rather no answer than one that leaves a partition out. */
+export function handleFindKey(ownNode: OwnNode, request: ApiRequest): void {
+  const { keyHash } = fitted(requestBody(request), keySchema)
+  withTopic(ownNode, request, ({ id: topicId, name, partitions }) =>
+    askAll(
+      ownNode,
+      keyQuestion,
+      { topicId, keyHash },
+      answering(ownNode, request, (answers) => {
+        const led = new Set(answers.flatMap((answer) => answer.led))
+        const missing = [...partitions.keys()].filter((partition) => !led.has(partition))
+        if (missing.length > 0)
+          throw new QuorateError('QUORATE_NO_LEADER', `${name}, ${some(missing)}`)
+        const found = new Map(
+          answers.flatMap(({ sends }) => sends).map((each) => [each.partition, each]),
+        )
+        const reply: FindKeyReply = {
+          topicId: ownNode.topicIds.toClient(topicId),
+          sends: [...found.values()],
+        }
+        request.respond(jsonReply(reply))
+      }),
+    ),
+  )
+}
+
+/** After a linearizable read: a group that was registered through another node is known. */
+function withTopic(ownNode: OwnNode, request: ApiRequest, then: (topic: Topic) => void): void {
+  synchronized(ownNode, request, () => {
+    const topic = ownNode.metadata().topicByName(request.topic!)
+    if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', request.topic)
+    then(topic)
+  })
+}

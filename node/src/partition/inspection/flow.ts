@@ -1,0 +1,129 @@
+// How fast records come and go for one group in one partition: now, and as is usual. Usual is the last hour
+// in which the group kept up, so a backlog does not become its own measure however long it lasts. A few
+// numbers, which end with the leadership. Counted by leases.ts and window-filler.ts; read by inspection.ts.
+import type { Rates } from '@quorate/protocol'
+
+interface Sample {
+  readonly atMs: number
+  readonly arrived: number
+  readonly handled: number
+  readonly passedOver: number
+  readonly failed: number
+}
+
+export interface FlowFacts {
+  readonly now?: Rates | undefined
+  /** Arrivals a second that a handler gets: without those that a filter or a ttl takes. */
+  readonly work?: number | undefined
+  readonly usual?: Rates | undefined
+  readonly usualHandlerMs?: number | undefined
+  /** Since it kept up last: the highest arrival rate, and the records beyond the usual ones. */
+  readonly peak: number
+  /** Since then, as of the last look. */
+  readonly behindMs: number
+  readonly excess?: number | undefined
+}
+
+const nowSpanMs = 10_000
+const usualSpanMs = 3_600_000
+/** Less says nothing. */
+const spanMsMin = 1000
+
+export class Flow {
+  /** Acknowledged, or dead. */
+  handled = 0
+  passedOver = 0
+  failed = 0
+  /** Oldest first. Invariant: not empty. */
+  #samples: readonly Sample[]
+  /** The last one at which it kept up. */
+  #calm: Sample
+  #peak = 0
+  readonly #usual = { ms: 0, arrived: 0, settled: 0, failed: 0, timed: 0, handlerMs: 0 }
+
+  constructor(nowMs: number, arrived: number) {
+    this.#samples = [this.#sample(nowMs, arrived)]
+    this.#calm = this.#samples[0]!
+  }
+
+  /** Now and then. `queued`: records that wait for a handler. */
+  look(nowMs: number, arrived: number, queued: number, handlerMs: number | undefined): void {
+    const [last, sample] = [this.#samples.at(-1)!, this.#sample(nowMs, arrived)]
+    if (nowMs - last.atMs < spanMsMin) return
+    const { arrival } = ratesBetween(last, sample)
+    const isCalm = queued <= Math.max(1, arrival)
+    if (isCalm && this.#calm === last) this.#learn(last, sample, handlerMs)
+    if (isCalm) this.#calm = sample
+    this.#peak = isCalm ? 0 : Math.max(this.#peak, arrival)
+    this.#samples = [...this.#samples.slice(-2), sample]
+  }
+
+  facts(nowMs: number, arrived: number): FlowFacts {
+    const sample = this.#sample(nowMs, arrived)
+    const old = this.#samples.filter(({ atMs }) => nowMs - atMs >= spanMsMin)
+    const from = old.find(({ atMs }) => nowMs - atMs <= nowSpanMs) ?? old.at(-1) ?? sample
+    const now = from === sample ? undefined : ratesBetween(from, sample)
+    const [handled, passedOver] = [
+      sample.handled - from.handled,
+      sample.passedOver - from.passedOver,
+    ]
+    const work = now && now.arrival * (passedOver === 0 ? 1 : handled / (handled + passedOver))
+    const peak = Math.max(this.#peak, now?.arrival ?? 0)
+    const { ms, timed, handlerMs, ...sums } = this.#usual
+    const behindMs = this.#samples.at(-1)!.atMs - this.#calm.atMs
+    if (ms === 0) return { now, work, peak, behindMs }
+    const usual = ratesOf(sums.arrived, sums.settled, sums.failed, ms)
+    const calm = this.#calm
+    const excess = arrived - calm.arrived - (usual.arrival * (nowMs - calm.atMs)) / 1000
+    return {
+      now,
+      work,
+      usual,
+      usualHandlerMs: timed > 0 ? handlerMs / timed : undefined,
+      peak,
+      behindMs,
+      excess,
+    }
+  }
+
+  #learn(from: Sample, to: Sample, handlerMs: number | undefined): void {
+    const usual = this.#usual
+    // Before the first record nothing is usual.
+    if (usual.ms === 0 && to.arrived === from.arrived) return
+    const handled = to.handled - from.handled
+    const ms = Math.min(to.atMs - from.atMs, usualSpanMs)
+    const kept = Math.min(1, (usualSpanMs - ms) / (usual.ms || 1))
+    usual.ms = kept * usual.ms + ms
+    usual.arrived = kept * usual.arrived + to.arrived - from.arrived
+    usual.settled = kept * usual.settled + handled + to.passedOver - from.passedOver
+    usual.failed = kept * usual.failed + to.failed - from.failed
+    if (handlerMs === undefined) return
+    usual.timed = kept * usual.timed + handled
+    usual.handlerMs = kept * usual.handlerMs + handled * handlerMs
+  }
+
+  #sample(atMs: number, arrived: number): Sample {
+    return {
+      atMs,
+      arrived,
+      handled: this.handled,
+      passedOver: this.passedOver,
+      failed: this.failed,
+    }
+  }
+}
+
+/** A group that rests is not looked at, but only until a record comes: all that has happened is recent. */
+function ratesBetween(from: Sample, to: Sample): Rates {
+  const settled = to.handled + to.passedOver - from.handled - from.passedOver
+  const ms = Math.min(to.atMs - from.atMs, nowSpanMs)
+  return ratesOf(to.arrived - from.arrived, settled, to.failed - from.failed, ms)
+}
+
+function ratesOf(arrived: number, settled: number, failed: number, ms: number): Rates {
+  return {
+    arrival: (1000 * arrived) / ms,
+    settle: (1000 * settled) / ms,
+    failure: (1000 * failed) / ms,
+  }
+}

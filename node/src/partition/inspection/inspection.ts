@@ -1,0 +1,114 @@
+// One group in one partition as `quorate doctor`, `group describe --inflight` and `trace` see it. Works on
+// what the leader has anyway, when it is asked, and changes nothing. Made by group-delivery.ts.
+import type { GroupTrace, InFlightRecord, WalkedBatch } from '@quorate/protocol'
+import type { Cursor } from '../cursors/cursor.ts'
+import type { GroupContext } from '../delivery/group-context.ts'
+import type { HandOut } from '../delivery/hand-out.ts'
+import { recordTest } from '../delivery/header-filter.ts'
+import type { Run } from '../delivery/leases.ts'
+import { none } from '../delivery/window.ts'
+import type { AttemptLog } from './attempt-log.ts'
+import type { FlowFacts } from './flow.ts'
+import { type Obstacles, obstaclesOf } from './obstacles.ts'
+
+export type InFlightHere = Pick<
+  InFlightRecord,
+  'offset' | 'state' | 'attempt' | 'ageMs' | 'member' | 'error'
+>
+export type StateHere = Omit<GroupTrace, 'group' | 'failures' | 'deadLetter'>
+
+export class Inspection {
+  readonly #group: GroupContext
+  readonly #handOut: HandOut | undefined
+  readonly #attempts: AttemptLog
+
+  /** To be used at once: the window may end. */
+  constructor(group: GroupContext, handOut: HandOut | undefined, attempts: AttemptLog) {
+    this.#group = group
+    this.#handOut = handOut
+    this.#attempts = attempts
+  }
+
+  get cursor(): Cursor {
+    return this.#group.cursor
+  }
+
+  flow(): FlowFacts {
+    const { flow, clock, endOffset } = this.#group
+    return flow.facts(clock.monotonicMs(), endOffset)
+  }
+
+  obstacles(stuckMs: number): Obstacles {
+    return obstaclesOf(this.#group, this.#handOut, stuckMs)
+  }
+
+  inFlight(): InFlightHere[] {
+    const leased = this.#leased()
+    const failing = this.cursor.failures.all.filter(({ dead }) => !dead).map(({ offset }) => offset)
+    return [...new Set([...leased.keys(), ...failing])].map((offset) =>
+      this.#inFlightAt(offset, leased.get(offset)),
+    )
+  }
+
+  #inFlightAt(offset: number, run: Run | undefined): InFlightHere {
+    const { group, partition, clock } = this.#group
+    const failure = this.cursor.failures.at(offset)
+    const logged = failure && this.#attempts.of({ groupId: group.id, partition, offset })
+    const last = logged?.failures.at(-1)
+    const sinceMs = failure === undefined ? run!.sinceMs : logged?.firstMs
+    const member = run?.member.told.name ?? last?.member
+    const error = failure?.error.text || last?.error
+    return {
+      offset,
+      state: run === undefined ? 'waiting' : 'leased',
+      attempt: (failure?.attempts ?? 0) + (run === undefined ? 0 : 1),
+      ...(sinceMs !== undefined && { ageMs: clock.monotonicMs() - sinceMs }),
+      ...(member !== undefined && { member }),
+      ...(error && { error }),
+    }
+  }
+
+  /** `records`: its batch; undefined when that cannot be decoded. */
+  stateOf(offset: number, records: WalkedBatch | undefined): StateHere {
+    const { cursor, group } = this.#group
+    const failure = cursor.failures.at(offset)
+    const failed = failure && { attempts: failure.attempts, error: failure.error.text }
+    if (failure?.dead) return { state: 'dead-letter', ...failed }
+    if (!cursor.unparked.has(offset)) return { state: 'parked' }
+    const run = this.#leased().get(offset)
+    if (run !== undefined)
+      return { state: 'leased', member: run.member.told.name, attempts: 0, ...failed }
+    if (failure !== undefined)
+      return { state: 'waiting', ...failed, nextAttemptTimestampMs: failure.timeMs }
+    if (records && !recordTest(group.filter)(records, offset)) return { state: 'filtered' }
+    const hash = records?.keyHashOf(offset)
+    const cut = cursor.cuts.find(({ keyHash }) => keyHash === hash)
+    const isInCut = cut !== undefined && offset >= cut.from && offset < cut.to
+    if (cursor.passed.has(offset) && !isInCut) return { state: 'settled' }
+    return { state: this.#isBehindOther(offset, hash) ? 'blocked' : 'ready', attempts: 0 }
+  }
+
+  #isBehindOther(offset: number, hash: number | undefined): boolean {
+    const window = this.#handOut?.window
+    if (window === undefined) return false
+    const [whole = none] = window.orderedKeys()
+    const key = this.#group.group.orderBy === 'key' ? window.keyOf(hash ?? 0) : whole
+    const first = key === none ? none : window.firstOf(key)
+    return first !== none && window.offsetAt(first) !== offset
+  }
+
+  /** By offset. */
+  #leased(): Map<number, Run> {
+    const found = new Map<number, Run>()
+    if (this.#handOut === undefined) return found
+    const { window, leases } = this.#handOut
+    for (const run of leases.runs()) {
+      let place = window.firstOf(run.key)
+      for (let left = run.leased; left > 0; left -= 1) {
+        found.set(window.offsetAt(place), run)
+        place = window.after(place)
+      }
+    }
+    return found
+  }
+}

@@ -1,0 +1,52 @@
+// Why a leader takes no new records of a producer although it could store them: the cluster is degraded, or a
+// group has the backlog that its topic allows. Asked after it is known that they are no repetition, by
+// write-service.ts and held/held-service.ts. What handlers send with their acks is never refused so.
+import { carrying } from '@quorate/protocol'
+import { defaultIntake } from '../../metadata/intake-commands.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
+import { openBelow } from '../cursors/cursor.ts'
+import type { Leadership } from '../leader-service.ts'
+import { cursors } from '../parts/cursors.ts'
+import { type Degrading, isBelow } from './degrading.ts'
+
+export interface IntakeSurroundings {
+  readonly degrading: Degrading
+  metadata(): MetadataMachine
+}
+
+/** The detail of a QUORATE_OVERLOADED. `others`: ids of further topics that would get records with these. */
+export function intakeRefusal(
+  leadership: Leadership,
+  { degrading, metadata }: IntakeSurroundings,
+  others: readonly number[],
+): string | undefined {
+  const { topicId } = leadership.host.shard
+  const degraded = degrading.now()
+  for (const id of degraded === undefined ? [] : [topicId, ...others]) {
+    const topic = metadata().topicById(id)
+    const importance = topic?.config.importance ?? defaultIntake.importance
+    if (topic === undefined || !isBelow(importance, degraded!)) continue
+    const why = `${topic.name} has ${importance} importance; degraded by ${degraded!.causes[0]}`
+    return carrying('QUORATE_DEGRADED', `${why}; retry after 1 s`)
+  }
+  return backlogRefusal(leadership, metadata())
+}
+
+/** A batch that begins below the limit is taken whole. */
+function backlogRefusal(
+  { host, machine, admission }: Leadership,
+  metadata: MetadataMachine,
+): string | undefined {
+  const topic = metadata.topicById(host.shard.topicId)
+  if (topic === undefined || (topic.config.maxBacklog ?? -1) === -1) return undefined
+  const { maxBacklog, whenFull } = { ...defaultIntake, ...topic.config }
+  const share = Math.ceil(maxBacklog / topic.partitions.length)
+  for (const cursor of machine.part(cursors).all()) {
+    const lag = openBelow(cursor, admission!.nextOffset)
+    const group = lag >= share ? metadata.groupById(cursor.groupId)?.name : undefined
+    if (group === undefined) continue
+    const why = `${group} has ${lag} unsettled records in ${topic.name}/${host.shard.partition}, which allows ${share}`
+    return whenFull === 'slow' ? why : carrying('QUORATE_BACKLOG_FULL', `${why}; retry after 1 s`)
+  }
+  return undefined
+}
