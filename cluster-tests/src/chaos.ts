@@ -5,10 +5,12 @@
 import { pathToFileURL } from 'node:url'
 import { quorateScript } from 'quorate/laboratory'
 import { accountsChaos, accountsUsage } from './accounts/accounts-chaos.ts'
+import { doctorChaos, doctorUsage } from './doctor/doctor-chaos.ts'
 import { modelChaos, modelUsage } from './group-model/model-chaos.ts'
 import { heldModelChaos, heldModelUsage } from './held-model/model-chaos.ts'
 import { mutantsChaos, mutantsUsage } from './mutants/mutants-chaos.ts'
 import { ordersChaos, ordersUsage } from './orders/orders-chaos.ts'
+import { backlogChaos, backlogUsage } from './process/backlog-chaos.ts'
 import { lettersChaos, lettersUsage } from './process/letters-chaos.ts'
 import { lifeChaos, lifeUsage } from './process/life-chaos.ts'
 import { membershipChaos, membershipUsage } from './process/membership-chaos.ts'
@@ -21,6 +23,8 @@ const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promi
   membership: membershipChaos,
   transfers: transfersChaos,
   'dead-letters': lettersChaos,
+  backlog: backlogChaos,
+  doctor: doctorChaos,
   life: lifeChaos,
   orders: ordersChaos,
   accounts: accountsChaos,
@@ -45,6 +49,8 @@ if (run === undefined) {
       membershipUsage,
       transfersUsage,
       lettersUsage,
+      backlogUsage,
+      doctorUsage,
       lifeUsage,
       ordersUsage,
       accountsUsage,

@@ -21,7 +21,7 @@ export {
   temporaryFolder,
   waitUntil,
 } from 'quorate/laboratory'
-export { memoryArguments, memoryInUse } from './process/node-usage.ts'
+export { memoryArguments, memoryInUse, residentBytesOf } from './process/node-usage.ts'
 export { RawConnection } from './process/raw-connection.ts'
 export type { Acknowledged, Refused } from './process/steady-producer.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'

@@ -30,10 +30,14 @@ const kib = 1024
 /** Of what `stat` counts as blocks. */
 const blockBytes = 512
 
+export function residentBytesOf({ pid }: LocalNode): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+  return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]) * kib
+}
+
 export function usageOf(node: LocalNode): NodeUsage {
-  const status = readFileSync(`/proc/${node.pid}/status`, 'utf8')
   return {
-    residentBytes: Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]) * kib,
+    residentBytes: residentBytesOf(node),
     openFiles: readdirSync(`/proc/${node.pid}/fd`).length,
     diskBytes: bytesBelow(node.data),
     folders: replicaFolders(node).length + trashOf(node).length,

@@ -1,7 +1,13 @@
 // Nodes and clients of the first released version beside those of this checkout, as processes.
 
 import { type Client, connect, topic } from '@quorate/client'
-import { PlannedCluster, quorateScript, RecordedLoad, runCommand } from 'quorate/laboratory'
+import {
+  PlannedCluster,
+  quorate,
+  quorateScript,
+  RecordedLoad,
+  runCommand,
+} from 'quorate/laboratory'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../src/released/released-client.ts'
 import { releasedProblem, releasedProgram } from '../../src/released/released-program.ts'
@@ -146,5 +152,51 @@ describe.skipIf(problem !== undefined)(title, () => {
       for await (const { value } of all) stored.push(value)
       expect(stored).toEqual(['a payment'])
     }
+  })
+
+  test('level 4 refuses what it cannot store; then a node at its limit of memory degrades all', async () => {
+    const cluster = stoppedAfterwards(await PlannedCluster.format({ script: released }))
+    const held = { script: quorateScript, arguments: ['--level-max', '4'] }
+    await Promise.all([...cluster.nodes].map(({ id }) => cluster.restartWith(id, held)))
+    const client = await cluster.connect()
+    const { admin } = client
+    const [logs, producer] = [topic('logs'), client.producer()]
+    const reaches = (level: number) =>
+      cluster.waitUntil(`level ${level}`, async () => (await admin.clusterStatus()).level === level)
+    await reaches(4)
+    await admin.createTopic(logs, { partitions: 1 })
+    await (await client.consume(logs, { group: 'index' }, () => {})).close()
+    await Promise.all([1, 2].map((value) => producer.send(logs, value)))
+    for (const call of [
+      () => admin.parkGroup('index'),
+      () => admin.degrade({ below: 'high' }),
+      () => admin.alterTopic(logs, { importance: 'low' }),
+    ])
+      await expect(call()).rejects.toMatchObject({ message: expect.stringContaining('level 5') })
+    expect(await admin.trace(logs, { partition: 0, offset: 0 })).toHaveLength(1)
+
+    for (const { id } of [...cluster.nodes]) {
+      await cluster.node(id).stop()
+      await cluster.restartWith(id, {
+        script: quorateScript,
+        arguments: id === 'n3' ? ['--degrade-memory-bytes', '1'] : [],
+      })
+    }
+    await reaches(5)
+    await admin.parkGroup('index', { ids: ['logs/0/0'] })
+    await admin.alterTopic(logs, { importance: 'low' })
+    const leader = await cluster.leaderOf(client, 'logs', 0)
+    await cluster.waitUntil('it is degraded', () => leader.metric('quorate_degraded'))
+    const refused = await quorate(['produce', 'logs', '--server', cluster.servers[0]!], {
+      input: '3',
+    })
+    expect(refused.stderr).toMatch(/QUORATE_DEGRADED: .*n3: it takes \d+MiB of memory/)
+    expect(cluster.node('n3').events()).toContainEqual(
+      expect.objectContaining({ event: 'node.strained' }),
+    )
+    const text = await (await fetch(`http://${leader.http}/metrics`)).text()
+    expect(text).toMatch(/^quorate_intake_refusals_total [1-9]/m)
+    expect(text).toMatch(/^quorate_group_parked_records\{group="index".*\} 1$/m)
+    expect(text).toMatch(/^quorate_group_desired_members\{group="index".*\} 0\.25$/m)
   })
 })

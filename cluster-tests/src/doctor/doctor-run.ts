@@ -1,0 +1,132 @@
+// Cases of faults.ts side by side in one cluster of real processes: a healthy time, the fault, what doctor
+// says each second and after 25 s, and its commands in a shell, word for word. For doctor-chaos.ts.
+import { delimiter, dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { BacklogVerdict, Client, Diagnosis, Finding } from '@quorate/client'
+import { PlannedCluster, runCommand } from 'quorate/laboratory'
+import type { Case } from './faults.ts'
+import { Patient } from './patient.ts'
+
+export interface CaseResult {
+  readonly name: string
+  /** Verdicts other than healthy while there was no fault. */
+  readonly falseAlarms: readonly string[]
+  /** In their order, each with the seconds from the fault to its first time. */
+  readonly verdicts: Readonly<Partial<Record<BacklogVerdict, number>>>
+  /** Of the command, 25 s after the fault. */
+  readonly last: Diagnosis
+  /** That verdict is the one of the first fault. */
+  readonly isRight: boolean
+  /** And the earliest was one of its faults: a flood of bad records is a burst until they have failed. */
+  readonly wasRightAtOnce: boolean
+  /** Absent unless doctor has offered one. */
+  readonly remedy?: {
+    readonly commands: readonly string[]
+    readonly lagAfter: number | undefined
+    readonly seconds: number | 'never'
+  }
+}
+
+const [healthyMs, judgedMs, remedyMs] = [15_000, 25_000, 240_000]
+const path = [
+  dirname(process.execPath),
+  join(import.meta.dirname, '../../../node_modules/.bin'),
+  process.env['PATH'],
+].join(delimiter)
+
+export const slowDiskArguments: readonly string[] = [
+  '--no-warnings',
+  '--import',
+  new URL('./slow-disk.ts', import.meta.url).href,
+]
+
+export async function runCases(cases: readonly Case[]): Promise<CaseResult[]> {
+  await using cluster = await PlannedCluster.start({
+    proxies: cases.some(({ faults }) => faults.some((each) => each.verdict === 'replication-slow')),
+    runtimeArguments: slowDiskArguments,
+  })
+  const client = await cluster.connect()
+  await using stack = new AsyncDisposableStack()
+  const patients = cases.map(({ name, habits }) =>
+    stack.use(new Patient(name, client, cluster.servers, habits)),
+  )
+  for (const patient of patients) await patient.admit()
+  for (const patient of patients) patient.startLoad()
+  const before = await watch(client, healthyMs)
+  const strikes = cases.map(async ({ faults }, at) => {
+    for (const fault of faults) await fault.strike(patients[at]!, cluster)
+  })
+  const [after] = await Promise.all([watch(client, judgedMs), ...strikes])
+  const told = await shell(`quorate doctor -o json --server ${cluster.servers.join(',')}`)
+  const lasts: readonly Diagnosis[] = JSON.parse(told)
+  const results = cases.map(async ({ name, faults }): Promise<CaseResult> => {
+    const [early = {}, verdicts = {}] = [before.get(name), after.get(name)]
+    const last = lasts.find(({ group }) => group === name)!
+    const causes: readonly string[] = faults.map(({ verdict }) => verdict)
+    const [earliest = last.verdict] = Object.keys(verdicts)
+    const [wanted = 'healthy'] = causes
+    return {
+      name,
+      falseAlarms: Object.keys(faults.length > 0 ? early : { ...early, ...verdicts }),
+      verdicts,
+      last,
+      isRight: last.verdict === wanted,
+      wasRightAtOnce: last.verdict === wanted && [wanted, ...causes].includes(earliest),
+      ...(last.remediable && { remedy: await cure(client, last, causes) }),
+    }
+  })
+  return await Promise.all(results)
+}
+
+async function watch(client: Client, forMs: number): Promise<Map<string, CaseResult['verdicts']>> {
+  const found = new Map<string, CaseResult['verdicts']>()
+  for (const startMs = performance.now(); performance.now() - startMs < forMs; ) {
+    await sleep(1000)
+    for (const { group = '', verdict } of await client.admin.diagnose()) {
+      if (verdict === 'healthy' || found.get(group)?.[verdict] !== undefined) continue
+      found.set(group, { ...found.get(group), [verdict]: secondsSince(startMs) })
+    }
+  }
+  return found
+}
+
+/** Runs the commands of each verdict once, until none is left but a fault that no command mends. */
+async function cure(
+  client: Client,
+  first: Diagnosis,
+  causes: readonly string[],
+): Promise<NonNullable<CaseResult['remedy']>> {
+  const startMs = performance.now()
+  const treated = new Set<string>()
+  const commands: string[] = []
+  const server = first.commands[0]!.replace(/.*(?= --server )/, '')
+  for (let now = first; ; now = (await client.admin.diagnose(first.group))[0]!) {
+    if (now.remediable && !treated.has(now.verdict)) {
+      treated.add(now.verdict)
+      const printed = now === first ? now.commands : now.commands.map((line) => line + server)
+      for (const line of printed) await shell(line)
+      commands.push(...printed)
+    }
+    const isOver = ({ verdict }: Finding): boolean =>
+      verdict === 'healthy' || (causes.includes(verdict) && !treated.has(verdict))
+    const outcome = { commands, lagAfter: now.evidence.lag }
+    // A group is healthy, too, while a key waits for a handler that was aborted.
+    const isFresh = now.verdict !== 'healthy' || (now.evidence.ageMs ?? 0) < 5000
+    if (isFresh && [now, ...now.also].every(isOver))
+      return { ...outcome, seconds: secondsSince(startMs) }
+    if (performance.now() - startMs > remedyMs) return { ...outcome, seconds: 'never' }
+    await sleep(1000)
+  }
+}
+
+/** It has to succeed. */
+export async function shell(line: string): Promise<string> {
+  const options = { environment: { PATH: path }, timeoutMs: remedyMs }
+  const { exitCode, stdout, stderr } = await runCommand('sh', ['-c', line], options)
+  if (exitCode !== 0) throw new Error(`${line}: ${stderr}`)
+  return stdout
+}
+
+function secondsSince(startMs: number): number {
+  return Math.round((performance.now() - startMs) / 1000)
+}
