@@ -16,6 +16,7 @@ import { halfMessages } from './half-messages.ts'
 import { largeState } from './large-state/large-state.ts'
 import { latency } from './latency.ts'
 import { limit } from './limit.ts'
+import { overload } from './overload/overload.ts'
 import { manyPartitions } from './partitions.ts'
 import { defaultFile, newReport, type Outcome, tableText, writeReport } from './report.ts'
 import { simulation } from './simulation.ts'
@@ -25,10 +26,11 @@ import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
-                transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups or all
+                transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
+                overload or all
   --seconds N   of each single run (default 5)
-  --rounds N    of throughput, latency, large-state, groups and simulation (default 3), and of
-                partitions (default 1)
+  --rounds N    of throughput, latency, large-state, groups, overload and simulation (default 3),
+                and of partitions (default 1)
   --minutes N   of steady (default 10)
   --records N   of groups and delay (default 1000000), members (60000) and unsettled (10000000)
   --profile     throughput and groups: print where the time of a leader goes
@@ -68,6 +70,7 @@ async function main(): Promise<number> {
     latency: () => latency(options),
     failover,
     transactions: () => transactions(rounds, seconds),
+    overload: () => overload(rounds, seconds),
     partitions: () => manyPartitions(rounds),
     'half-messages': () => halfMessages({ ...options, profile: values.profile }),
     'core-messaging': coreMessaging,
