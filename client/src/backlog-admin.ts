@@ -140,6 +140,9 @@ export class BacklogAdmin extends TransactionAdmin {
       partitions.map(({ partition }) => ({ topic, partition })),
     )
     const { places, selector } = selection
+    const hasOffsets = (selector.firstOffset ?? selector.lastOffset) !== undefined
+    if (hasOffsets && selection.topic === undefined && described.length > 1)
+      throw invalid(`offsets needs a topic: ${group} has ${described.length}, each with its own`)
     for (const named of [selection, ...(places ?? [])]) {
       if (!all.some((each) => isIn(each, named))) checkNamed(group, named, described)
     }

@@ -172,7 +172,7 @@ function retryOf(retry: RetryOptions): RetryPolicy {
   }
 }
 
-function isObject(value: unknown): boolean {
+export function isObject(value: unknown): boolean {
   return Object.prototype.toString.call(value) === '[object Object]'
 }
 

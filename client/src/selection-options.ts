@@ -4,7 +4,7 @@
 import type { HeaderFilter, Rate, Selector } from '@quorate/protocol'
 import type { CallSettings } from './admin-call.ts'
 import { invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'
-import { filterOf } from './check-group-options.ts'
+import { filterOf, isObject } from './check-group-options.ts'
 import { type MessagePlace, placeOfMessage } from './message-id.ts'
 import { refuseUnknown } from './options.ts'
 import { topicName } from './topic.ts'
@@ -13,7 +13,7 @@ import { topicName } from './topic.ts'
 export interface RecordSelector {
   readonly topic?: string | { readonly name: string }
   readonly partition?: number
-  /** Both ends count. Needs `partition`. */
+  /** Both ends count. Needs `partition`, and `topic` if the group has several. */
   readonly offsets?: { readonly first?: number; readonly last?: number }
   /** Of messages, e.g. `'orders/3/17'`. */
   readonly ids?: readonly string[]
@@ -71,7 +71,7 @@ export function selectionOf(
   options: ParkOptions,
   others: readonly string[],
 ): Selection {
-  if (typeof options !== 'object' || options === null || Array.isArray(options))
+  if (!isObject(options))
     throw invalid(`${call}: options are ${shown(options)}, not an object; {} means all records`)
   const names = [...selectors, ...others, 'timeout', 'signal']
   refuseUnknown(call, options, names)
@@ -95,6 +95,9 @@ function rangeOf({ offsets, partition, since, until }: RecordSelector): Selector
     if (!isGiven(offsets.first) && !isGiven(offsets.last))
       throw invalid(`offsets is ${shown(offsets)}, not { first, last }`)
     refuseUnknown('offsets', offsets, ['first', 'last'])
+    const unset = Object.entries(offsets).find(([, value]) => !isGiven(value))
+    if (unset !== undefined)
+      throw invalid(`offsets.${unset[0]} has no value; for no end leave it out`)
   }
   const { first, last } = offsets ?? {}
   return {
@@ -109,6 +112,8 @@ function testsOf({ key, headers, attempts }: ParkOptions): Selector {
   const keys = isGiven(key) ? [key].flat() : undefined
   if (keys?.some((each) => typeof each !== 'string'))
     throw invalid(`key is ${shown(key)}, not a text or a list of texts`)
+  if (isObject(headers) && Object.keys(headers!).length === 0)
+    throw invalid('headers is empty; for all records leave it out')
   return {
     ...(keys && { keys }),
     ...(isGiven(headers) && { headers: filterOf(headers, 'headers') }),

@@ -112,12 +112,15 @@ export class SelectionRun {
     const timeout = this.#leftMs()
     if (timeout <= 1) throw new QuorateError('QUORATE_TIMEOUT', this.#request.verb)
     const end = first && { lastOffset: Math.max(0, first.endOffset - 1) }
-    const body = { ...part.body, ...end, ...more, call: this.#call }
+    // Of open records those that a leader has looked at need not be taken yet.
+    const start = last && this.#request.verb.startsWith('park-') && { firstOffset: last.offset }
+    const body = { ...part.body, ...start, ...end, ...more, call: this.#call }
     const request = { ...this.#request, topic, body, repeat: 'gathering' } as const
     const settings = { timeout, ...(isGiven(signal) && { signal }) }
     const reply = await adminCall<SelectionReply>(this.#core, request, settings)
-    // A dry run that begins anew finds the same records again.
-    if (last !== undefined && last.pass !== reply.pass && !dryRun) part.earlier += last.count
+    // A dry run that begins at the same place finds the same records again.
+    if (last !== undefined && last.pass !== reply.pass && (start || !dryRun))
+      part.earlier += last.count
     part.first ??= reply
     part.last = reply
     onProgress?.({ count: this.#count, share: this.#share() })

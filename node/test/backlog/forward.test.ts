@@ -109,3 +109,17 @@ test.each([
   await expect(scene.client.admin.forwardGroup('g', { to: to! })).rejects.toThrow(message)
   expect(await scene.group()).toMatchObject({ lag: 3 })
 })
+
+test('a record that the target could never hold is named, and the group goes on', async () => {
+  const scene = await backlogOf(0)
+  const { admin } = scene.client
+  await admin.createTopic('small', { partitions: 1, retentionBytes: 2 ** 21 })
+  await scene.client.producer().send(topic('jobs', { codec: 'bytes' }), new Uint8Array(900_000))
+  await expect(admin.forwardGroup('g', { to: 'small' })).rejects.toMatchObject({
+    code: 'QUORATE_RECORD_TOO_LARGE',
+    detail: expect.stringContaining('jobs/0/0'),
+  })
+  await scene.member('a')
+  await scene.send(1)
+  await scene.handled(1, 1000)
+})

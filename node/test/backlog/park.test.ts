@@ -196,7 +196,7 @@ test('a list shows bytes and leaves out what is large', async () => {
 
 test('at the bound of scattered records a park is refused, and what it did stays', async () => {
   const { scatteredPagesMax } = limits
-  Object.assign(limits, { scatteredPagesMax: 2 })
+  Object.assign(limits, { scatteredPagesMax: 4 })
   onTestFinished(() => void Object.assign(limits, { scatteredPagesMax }))
   const scene = await backlogOf(20_000, { keys: 2 })
   await expect(scene.client.admin.parkGroup('g', { key: 'k1' })).rejects.toMatchObject({
@@ -206,7 +206,90 @@ test('at the bound of scattered records a park is refused, and what it did stays
   expect([lag! + parked!, parked! > 0]).toEqual([20_000, true])
 })
 
+test('at that bound a drop by key is refused too, and whole ranges are the way out', async () => {
+  const { scatteredPagesMax } = limits
+  Object.assign(limits, { scatteredPagesMax: 4 })
+  onTestFinished(() => void Object.assign(limits, { scatteredPagesMax }))
+  const scene = await backlogOf(30_000, { keys: 2 })
+  const { admin } = scene.client
+  const scattered = { code: 'QUORATE_TOO_SCATTERED' }
+  await expect(admin.parkGroup('g', { key: 'k1' })).rejects.toMatchObject(scattered)
+  await admin.parkGroup('g')
+  await expect(admin.dropParked('g', { key: 'k1' })).rejects.toMatchObject(scattered)
+  await admin.dropParked('g', {})
+  expect(await scene.group()).toMatchObject({ lag: 0, parked: 0 })
+})
+
+// Guarantee 41.
+test.each(['behind it', 'replayed'])(
+  'a failing key stops no other when records are parked: %s',
+  async (how) => {
+    const { windowRecordsMax, keyRecordsMax } = limits
+    Object.assign(limits, { windowRecordsMax: 200, keyRecordsMax: 10 })
+    onTestFinished(() => void Object.assign(limits, { windowRecordsMax, keyRecordsMax }))
+    const scene = await backlogOf(1000, { keys: 1 })
+    const { admin } = scene.client
+    await scene.send(1)
+    await admin.parkGroup('g', { key: how === 'replayed' ? 'k0' : 'k1000' })
+    let isMended = false
+    await scene.member('a', { retry: { attempts: 'unlimited', backoff: '1s' } }, ({ value }) => {
+      if (value.key === 'k0' && !isMended) throw new Error('no such country')
+    })
+    await scene.cluster.advance('1s')
+    await admin.replayParked('g')
+    await scene.send(10)
+    await scene.send(300, () => 0)
+    await scene.handled(11)
+    await scene.cluster.advance('100ms')
+    expect((await scene.group()).partitions).toMatchObject([{ lag: 1300, blocked: 1299 }])
+    isMended = true
+    await scene.settled()
+    const firsts = scene.starts.filter(({ attempt }) => attempt === 1)
+    expect([firsts.length, outOfOrder(firsts)]).toEqual([1311, []])
+  },
+)
+
+test('a new order repeats nothing for the sake of a parked record, which stays so', async () => {
+  const scene = await backlogOf(1)
+  const { admin } = scene.client
+  await admin.parkGroup('g')
+  const retry = { attempts: 'unlimited', backoff: '1s' } as const
+  const member = await scene.member('a', { retry }, ({ value }) => {
+    if (value.key === 'khot') throw new Error('no such country')
+  })
+  await scene.send(100)
+  await scene.send(3000, () => 'hot')
+  await scene.cluster.advance('3s')
+  await member.close()
+  await admin.resetGroup('g', jobs, { orderBy: 'none' })
+  scene.starts.length = 0
+  await scene.member('b', { orderBy: 'none' })
+  await scene.settled()
+  expect([Math.min(...numbersOf(scene.starts)), (await scene.group()).parked]).toEqual([101, 1])
+})
+
+test('handlers of other records get their 10 s from the park on, however long they have run', async () => {
+  const scene = await sceneOf()
+  await scene.member('a', {}, ({ value }) => (value.number ? scene.cluster.sleep('15s') : never()))
+  await scene.send(4)
+  await scene.cluster.advance('11s')
+  const tookMs = await scene.timeOf(() => scene.client.admin.parkGroup('g', { ids: ['jobs/0/0'] }))
+  await scene.settled()
+  expect([Math.round(tookMs / 1000), scene.starts.length]).toEqual([4, 4])
+})
+
+test('offsets of a group with several topics need one of them', async () => {
+  const scene = await backlogOf(3)
+  await scene.client.admin.createTopic('other')
+  await scene.client.consume(topic('other'), { group: 'g' }, () => {})
+  const park = scene.client.admin.parkGroup('g', { partition: 0, offsets: { last: 1 } })
+  await expect(park).rejects.toThrow('offsets needs a topic: g has 2')
+})
+
 test.each([
+  [{ partition: 0, offsets: { first: 1, last: undefined } }, /offsets.last has no value/],
+  [{ headers: {} }, /headers is empty/],
+  [new Map([['key', 'a']]), /not an object/],
   [{ keys: ['a'] }, /no option 'keys', but 'key'/],
   [{ error: 'x' }, /no option 'error'/],
   [{ key: undefined }, /key has no value/],

@@ -161,10 +161,19 @@ export function firstOpen({ passed, cuts }: Cursor): number {
   return cuts.reduce((first, { from }) => Math.min(first, from), passed.floor)
 }
 
+/** The same, nor a dead letter that has yet to move. */
+export function firstUnsettled(cursor: Cursor): number {
+  return Math.min(firstOpen(cursor), cursor.failures.dead[0]?.offset ?? Number.POSITIVE_INFINITY)
+}
+
 /** The group needs the log from here on. */
 export function firstNeeded(cursor: Cursor): number {
-  const firstDead = cursor.failures.dead[0]?.offset ?? Number.POSITIVE_INFINITY
-  return Math.min(firstOpen(cursor), firstDead, cursor.unparked.floor)
+  return Math.min(firstUnsettled(cursor), cursor.unparked.floor)
+}
+
+/** A leader goes back by itself: what is parked before that offset stays so. */
+export function unparkedAfterStart({ unparked }: Cursor, offset: number): OffsetSet {
+  return unparked.with([offset, beyondOffsets])
 }
 
 /** Records below this offset that are still to be handed out. */

@@ -18,12 +18,12 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Outcome, Respond } from '../../metadata/metadata-message.ts'
 import type { NodeProbe } from '../../probes.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import { type Cursor, firstNeeded, firstOpen, openBelow } from '../cursors/cursor.ts'
+import { type Cursor, firstOpen, firstUnsettled, openBelow } from '../cursors/cursor.ts'
 import type { Failure } from '../cursors/failures.ts'
 import { Flow } from '../inspection/flow.ts'
 import { Inspection } from '../inspection/inspection.ts'
 import { cursors } from '../parts/cursors.ts'
-import type { Order, SelectedGroup } from '../selections/order.ts'
+import type { Order, SelectedGroup, Suspension } from '../selections/order.ts'
 import { Selections } from '../selections/selections.ts'
 import type { CursorWriter } from './cursor-writer.ts'
 import type { NodeCounts } from './group-context.ts'
@@ -202,9 +202,12 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     if (Number.isFinite(untilMs)) this.wakeAt(untilMs)
   }
 
-  endWindow(): boolean {
-    const sinceMs = this.clock.monotonicMs() - limits.drainMs
-    const isAwaited = (run: Run): boolean => run.leased > 0 && run.sinceMs > sinceMs
+  endWindow({ sinceMs, offsets }: Suspension): boolean {
+    const overMs = this.clock.monotonicMs() - limits.drainMs
+    const window = this.#handOut?.window
+    const isMeant = (run: Run): boolean => offsets.has(window!.offsetAt(window!.firstOf(run.key)))
+    const isAwaited = (run: Run): boolean =>
+      run.leased > 0 && Math.max(run.sinceMs, isMeant(run) ? 0 : sinceMs) > overMs
     if (this.#handOut !== undefined && !this.runs().some(isAwaited)) this.beginAnew()
     return this.#handOut === undefined && this.isSteady
   }
@@ -244,7 +247,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.epoch += 1
     if (this.group.orderBy === 'key' || this.cursor.cuts.length === 0) return new HandOut(this)
     // Only the order by key can settle cut keys. Going back repeats records, and loses none.
-    this.#startAt(firstNeeded(this.cursor))
+    this.#startAt(firstUnsettled(this.cursor))
     return undefined
   }
 

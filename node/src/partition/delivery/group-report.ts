@@ -111,13 +111,17 @@ export class GroupReport {
     if (orderBy === 'partition') return busy === 0 ? 0 : lag - busy
     const handOut = this.#handOut()
     if (handOut === undefined) return busy === 0 ? 0 : undefined
-    const { window, leases, cuts } = handOut
+    const { window, leases, cuts, filler } = handOut
+    const skipped = filler.skipped.all().reduce((sum, { count }) => sum + count, 0)
     const ahead = leases.runs().reduce((sum, run) => sum + Math.max(0, run.leased - 1), 0)
     // The first record of a cut key that has no place is ready.
     const deferred = cuts.all().reduce((sum, { keyHash, count, placed }) => {
       return sum + count - (window.placesOf(keyHash) === 0 ? 1 : placed)
     }, 0)
-    return Math.min(lag - busy, Math.max(0, window.size - window.heads - ahead + deferred))
+    return Math.min(
+      lag - busy,
+      Math.max(0, window.size - window.heads - ahead + deferred + skipped),
+    )
   }
 
   #meanBytesFrom(offset: number): number {

@@ -1,6 +1,6 @@
 // Walks the log for one group, a step at a time and only while members ask for more. Each open record
 // gets a place in the window, or is filtered, deferred to the cut of its key, or dead because nobody could
-// read it. A second walk fetches deferred records when their key goes on, a third one parked records that
+// read it. Further walks fetch deferred and skipped records when their key goes on, and parked ones that
 // are replayed. Called by hand-out.ts; next stop: leases.ts.
 
 import { maxBatchBytes, replayPartition, type WalkedBatch } from '@quorate/protocol'
@@ -15,6 +15,7 @@ import type { GroupContext } from './group-context.ts'
 import { type RecordTest, recordTest } from './header-filter.ts'
 import type { Leases } from './leases.ts'
 import type { Asker, ReadyBatch } from './partition-batches.ts'
+import { type SkippedKey, SkippedKeys } from './skipped-keys.ts'
 import { unordered, type Window } from './window.ts'
 
 export interface WindowBounds {
@@ -39,6 +40,7 @@ export function isCursorFull({ passed, failures }: Cursor): boolean {
 }
 
 export class WindowFiller {
+  readonly skipped: SkippedKeys = new SkippedKeys()
   readonly #context: GroupContext
   readonly #window: Window
   readonly #leases: Leases
@@ -46,9 +48,9 @@ export class WindowFiller {
   /** Of its own, so that a long walk does not keep records from being handed out. */
   readonly #asker: Asker
   readonly #bounds: WindowBounds
-  /** Below it a key may have been settled under another order, and a cut would open that again. */
+  /** Below it records of a key may be parked, or settled under another order, and a cut would open that again. */
   readonly #cutsFrom: number
-  /** Invariant: each open record below it has a place, or belongs to a cut. */
+  /** Invariant: each open record below it has a place, is skipped or missed, or belongs to a cut. */
   #position = 0
   /** Behind the last record that it has met. */
   #metTo = 0
@@ -81,12 +83,15 @@ export class WindowFiller {
     const { cursor, endOffset, writer, group, probe } = this.#context
     this.#position = cursor.passed.nextMissing(this.#position)
     this.#window.isCatchingUp = this.#position < this.#cutsFrom && this.#cutsFrom <= endOffset
+    this.skipped.endStep()
+    const skipped = this.skipped.size === 0 ? undefined : this.skipped.all().find(this.#runsShort)
     const wanting = this.#cuts.size === 0 ? undefined : this.#firstWanting()
     const hasMissed = this.#notMissed.floor < endOffset
-    if (wanting === undefined && this.#position >= endOffset && !hasMissed) return 'at-end'
+    if (!(wanting ?? skipped) && this.#position >= endOffset && !hasMissed) return 'at-end'
     if (this.#window.isFull) probe.reached('delivery.window-full')
     if (this.#window.isFull || writer.isFull(group.id)) return 'later'
     if (hasMissed) return this.#walkMissed()
+    if (skipped !== undefined) return this.#fetchSkipped(skipped)
     return wanting === undefined ? this.#walkOn() : this.#fetchBack(wanting)
   }
 
@@ -146,7 +151,9 @@ export class WindowFiller {
     } else if (records.isTooLarge(offset)) this.#giveUp(offset, tooLarge)
     else if (group.orderBy === 'key') {
       const hash = records.keyHashOf(offset)
-      if (this.#isDeferred(hash, offset)) this.#cuts.defer(hash, offset)
+      const cut = this.#cuts.of(hash)
+      if (this.#isDeferred(cut, hash, offset)) this.#cuts.defer(hash, offset)
+      else if (offset < this.#cutsFrom && this.#hasEnough(hash)) this.skipped.skip(hash, offset)
       else this.#place(hash, records, offset)
     } else {
       const hash = group.orderBy === 'none' ? unordered : wholePartition
@@ -163,13 +170,17 @@ export class WindowFiller {
     return isLive
   }
 
-  /** A cut costs a second walk, so a key that flows is cut only in a flood, or when room gets short. */
-  #isDeferred(hash: number, offset: number): boolean {
-    const cut = this.#cuts.of(hash)
+  #isDeferred(cut: CutKey | undefined, hash: number, offset: number): boolean {
     if (cut !== undefined) return offset >= cut.from
+    return offset >= this.#cutsFrom && this.#hasEnough(hash)
+  }
+
+  /** A second walk costs, so a key that flows has enough only in a flood, or when room gets short. */
+  #hasEnough(hash: number): boolean {
+    if (this.skipped.countOf(hash) > 0) return true
     const window = this.#window
     if (window.size - window.heads + 1 < this.#keyRecordsMax) return false
-    if (offset < this.#cutsFrom || window.placesOf(hash) < this.#keyRecordsMax) return false
+    if (window.placesOf(hash) < this.#keyRecordsMax) return false
     const first = window.offsetAt(window.firstOf(window.keyOf(hash)))
     const isShort = window.isFlooded || 2 * window.size >= window.room
     return isShort || this.#context.cursor.failures.at(first) !== undefined
@@ -186,16 +197,36 @@ export class WindowFiller {
   #firstWanting(): CutKey | undefined {
     let first: CutKey | undefined
     for (const cut of this.#cuts.all()) {
-      if (!this.#mayFetch(cut) || 2 * this.#window.placesOf(cut.keyHash) > this.#keyRecordsMax)
-        continue
+      if (!this.#mayFetch(cut) || !this.#runsShort(cut)) continue
       if (first === undefined || cut.walked < first.walked) first = cut
     }
     return first
   }
 
+  readonly #runsShort = ({ keyHash }: { readonly keyHash: number }): boolean =>
+    2 * this.#window.placesOf(keyHash) <= this.#keyRecordsMax
+
+  #fetchSkipped(key: SkippedKey): Walk {
+    const { skipped } = this
+    let offset = skipped.next(key.from)
+    const batch = this.#context.batches.at(offset, this.#asker)
+    if (batch === undefined) return 'later'
+    const end = Math.min(batch.to, offset + stepRecords)
+    const fetched: number[] = []
+    for (; offset < end; offset = skipped.next(offset + 1)) {
+      if (batch.records?.keyHashOf(offset) !== key.keyHash) continue
+      if (this.#window.isFull || this.#window.placesOf(key.keyHash) >= this.#keyRecordsMax) break
+      this.#place(key.keyHash, batch.records, offset)
+      fetched.push(offset)
+    }
+    skipped.fetched(key, fetched, offset)
+    return 'walked'
+  }
+
   /** Not before the open records in front of the cut have their places. */
   #mayFetch(cut: CutKey): boolean {
-    return cut.walked < cut.to && cut.from <= this.#position
+    const isNext = cut.from <= this.#position && this.skipped.countOf(cut.keyHash) === 0
+    return cut.walked < cut.to && isNext
   }
 
   /** Other cuts that have got to the same batch come along, so that it is read once for all. */

@@ -62,7 +62,7 @@ export function obstaclesOf(
 
 function keysOf(
   { cursor, endOffset, group }: GroupContext,
-  { window, cuts }: HandOut,
+  { window, cuts, filler }: HandOut,
   stuck: ReadonlySet<number>,
 ): Pick<Obstacles, 'behindFailing' | 'behindStuck' | 'hot'> {
   const hot: { offset: number; records: number }[] = []
@@ -72,10 +72,11 @@ function keysOf(
     if (place === none) continue
     const offset = window.offsetAt(place)
     const cut = cuts.of(window.hashOf(key))
+    const unplaced =
+      filler.skipped.countOf(window.hashOf(key)) +
+      (cut === undefined ? 0 : Math.max(0, cut.count - cut.placed))
     const records =
-      group.orderBy === 'partition'
-        ? openBelow(cursor, endOffset)
-        : window.countOf(key) + (cut === undefined ? 0 : Math.max(0, cut.count - cut.placed))
+      group.orderBy === 'partition' ? openBelow(cursor, endOffset) : window.countOf(key) + unplaced
     if (stuck.has(key)) behindStuck += records - 1
     else if (cursor.failures.at(offset) !== undefined) behindFailing += records - 1
     else if (group.orderBy === 'key' && records > (hot[hotMax - 1]?.records ?? 1)) {

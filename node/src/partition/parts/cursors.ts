@@ -15,6 +15,7 @@ import {
   progressed,
   replaysStart,
   resetsAfter,
+  unparkedAfterStart,
 } from '../cursors/cursor.ts'
 import {
   byteLengthOf,
@@ -132,7 +133,9 @@ export class Cursors implements Part<void> {
     if (change.kind === 'start' || change.kind === 'reset') {
       const resets =
         change.kind === 'reset' ? resetsAfter(cursor, change.offset, endOffset) : cursor.resets
-      return { ...cursorAt(groupId, change.offset, nowMs), moved: cursor.moved, resets }
+      const begun = { ...cursorAt(groupId, change.offset, nowMs), moved: cursor.moved, resets }
+      if (change.kind === 'reset') return begun
+      return { ...begun, unparked: unparkedAfterStart(cursor, change.offset) }
     }
     if (change.kind === 'replay') {
       return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }

@@ -35,6 +35,11 @@ export class Choice {
     this.#hasHeaders = recordTest(headers)
   }
 
+  /** It means all records between two offsets. */
+  get isRange(): boolean {
+    return !this.readsRecords && this.#offsets === undefined && this.#attempts === 0
+  }
+
   /** Behind the last record that it can mean now. */
   endIn({ failures }: Cursor): number {
     if (this.#attempts === 0) return this.to

@@ -58,6 +58,15 @@ export function runForward(
     done(new QuorateError('QUORATE_TIMEOUT', 'a change of the metadata is under way'))
     return
   }
+  const large = forward.records.find(
+    (record) => batchHeaderBytes + recordByteLength(record) > heldBytesMax(target.topic.config),
+  )
+  if (large !== undefined) {
+    const id = messageIdOf({ topic: forward.from, partition: home.partition, record: large })
+    const detail = `${id} is more than a quarter of the retention-bytes of ${target.topic.name}`
+    done(new QuorateError('QUORATE_RECORD_TOO_LARGE', detail))
+    return
+  }
   const { nowMs } = leadership.machine.part(commits).passed.at(leadership.calendarMs())
   const id = transactionId(nowMs + timeoutMs, target.draw)
   const shares = sharesOf(forward, home.partition)

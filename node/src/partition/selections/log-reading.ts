@@ -56,6 +56,11 @@ export class LogReading {
     )
   }
 
+  forget(): void {
+    this.#batches = []
+    this.#last = undefined
+  }
+
   #storedAt(offset: number): ReadableBatch | undefined {
     const found = this.#batches[firstThat(this.#batches, ({ nextOffset }) => nextOffset > offset)]
     return found !== undefined && found.baseOffset <= offset ? found : undefined

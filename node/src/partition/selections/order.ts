@@ -26,6 +26,12 @@ export interface Target extends Pick<MoveSurroundings, 'held' | 'draw'> {
   readonly topic: Topic
 }
 
+export interface Suspension {
+  readonly sinceMs: number
+  /** The first records that are meant. A handler that has hung on one of them is not waited for anew. */
+  readonly offsets: ReadonlySet<number>
+}
+
 export interface SelectedGroup extends GroupContext {
   /** Rises when a window begins or ends, and when the cursor is moved from outside. */
   readonly epoch: number
@@ -37,7 +43,7 @@ export interface SelectedGroup extends GroupContext {
    * Ends all runs, unless a handler may still be through in time. True once the applied cursor is all
    * there is to know of the group.
    */
-  endWindow(): boolean
+  endWindow(suspension: Suspension): boolean
   /** In the turn of their commit. */
   unparked(offsets: readonly number[]): void
 }

@@ -4,13 +4,14 @@
 // Previous stop: selections.ts; next stops: the walks, forward.ts, the cursor writer.
 import { type DecodedRecord, QuorateError } from '@quorate/protocol'
 import { limits } from '../../limits.ts'
+import { afterRemoval, afterUnparking, type Cursor } from '../cursors/cursor.ts'
 import { offsetsOf, rangesOf } from '../cursors/offset-set.ts'
 import type { LedPartition } from '../delivery/led-partition.ts'
 import type { Choice } from './choice.ts'
 import { forwardRoom, runForward } from './forward.ts'
 import { LogReading } from './log-reading.ts'
 import { OpenWalk } from './open-walk.ts'
-import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'
+import { changes, type Order, type SelectedGroup, type Suspension, takesOpen } from './order.ts'
 import { ParkedWalk } from './parked-walk.ts'
 import type { Found, Room, Walk } from './walk.ts'
 
@@ -24,14 +25,13 @@ export class Pass {
   readonly startOffset: number
   readonly endOffset: number
   count = 0
-  /** It has found an open record, and wants the group to itself. */
-  suspends = false
   readonly #led: LedPartition
   readonly #group: SelectedGroup
   readonly #order: Order
   readonly #choice: Choice
   readonly #reading: LogReading
   #walk: Walk
+  #suspension: Suspension | undefined
   /** Of the group, when the walk that takes open records began. */
   #epoch: number | undefined
 
@@ -46,6 +46,10 @@ export class Pass {
     this.startOffset = this.offset
   }
 
+  /** It has found an open record, and wants the group to itself. */
+  get suspends(): boolean {
+    return this.#suspension !== undefined
+  }
   get offset(): number {
     return Math.min(this.#walk.position, this.endOffset)
   }
@@ -68,8 +72,16 @@ export class Pass {
     }
   }
 
+  /** The group goes on meanwhile: its handlers get their time again, should the pass be taken further. */
+  letGo(): void {
+    this.#reading.forget()
+    if (!this.suspends || this.hasEnded) return
+    this.#suspension = undefined
+    this.#walk = this.#newWalk()
+  }
+
   #begin(done: Stepped): void {
-    if (this.#group.endWindow()) {
+    if (this.#group.endWindow(this.#suspension!)) {
       this.#epoch = this.#group.epoch
       this.#walk = this.#newWalk()
       done()
@@ -102,7 +114,7 @@ export class Pass {
     else if (!takesOpen(order)) this.#unpark(offsets, taken)
     else if (this.suspends) this.#remove(found, taken)
     else {
-      this.suspends = true
+      this.#suspension = { sinceMs: this.#group.clock.monotonicMs(), offsets: new Set(offsets) }
       done()
     }
   }
@@ -119,10 +131,12 @@ export class Pass {
     const { writer, group, cursor } = this.#group
     const { target, topic: from } = this.#order
     const change = { kind: 'remove', groupId: group.id, ...beside } as const
-    if (cursor.passed.pages + cursor.unparked.pages >= limits.scatteredPagesMax) {
-      done(new QuorateError('QUORATE_TOO_SCATTERED', `in ${from}/${this.#group.partition}`))
-    } else if (target === undefined || offsets.length === 0) {
-      writer.add({ ...change, parked: rangesOf(offsets) })
+    const taken = rangesOf(offsets)
+    const removal = { ...beside, ...(target ? { settled: taken, parked: [] } : { parked: taken }) }
+    const refusal = this.#unlessCompact(afterRemoval(cursor, removal))
+    if (refusal !== undefined) done(refusal)
+    else if (target === undefined || offsets.length === 0) {
+      writer.add({ ...change, parked: taken })
       this.#afterCommit(done)
     } else {
       const settled = rangesOf([...offsets, ...offsetsOf(beside.settled)])
@@ -139,13 +153,29 @@ export class Pass {
   #unpark(offsets: readonly number[], done: Stepped): void {
     const group = this.#group
     const kind = this.#order.action === 'replay' ? 'unpark' : 'drop-parked'
-    group.writer.add({ kind, groupId: group.group.id, ranges: rangesOf(offsets) })
+    const ranges = rangesOf(offsets)
+    const refusal = this.#unlessCompact(afterUnparking(group.cursor, ranges, kind === 'unpark'))
+    if (refusal !== undefined) {
+      this.#walk = this.#newWalk()
+      done(refusal)
+      return
+    }
+    group.writer.add({ kind, groupId: group.group.id, ranges })
     this.#afterCommit((error) => {
       // Retention may have taken some in the same commit.
       const open = offsets.filter((offset) => !group.cursor.passed.has(offset))
       if (error === undefined && kind === 'unpark') group.unparked(open)
       done(error)
     })
+  }
+
+  /** What takes whole ranges adds a page at either end at most, and is the way out. */
+  #unlessCompact(after: Cursor): QuorateError | undefined {
+    const { cursor, partition } = this.#group
+    const pagesOf = ({ passed, unparked }: Cursor): number => passed.pages + unparked.pages
+    const most = Math.max(limits.scatteredPagesMax, pagesOf(cursor))
+    if (pagesOf(after) <= most || this.#choice.isRange) return undefined
+    return new QuorateError('QUORATE_TOO_SCATTERED', `in ${this.#order.topic}/${partition}`)
   }
 
   #afterCommit(done: Stepped): void {

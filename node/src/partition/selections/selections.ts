@@ -67,6 +67,8 @@ export class Selections {
     for (const [name, { answeredMs }] of this.#calls) {
       if (nowMs - answeredMs > keptMs) this.#calls.delete(name)
     }
+    const isLeft = this.#serving.size === 0 && nowMs - (this.#suspender?.answeredMs ?? 0) > keptMs
+    if (isLeft) this.#suspender = undefined
   }
 
   close(): void {
@@ -129,13 +131,15 @@ export class Selections {
     this.#answer(request, { value: action === 'list' ? { ...value, records } : value })
   }
 
+  /** A target that is away does not keep the group from its work. */
   #fail(request: Request, call: Call, error: QuorateError): void {
-    this.#rest(call, error.retriable)
+    this.#rest(call, false)
     this.#answer(request, { error })
   }
 
   #rest(call: Call, staysSuspended: boolean): void {
     call.answeredMs = this.#group.clock.monotonicMs()
+    if (!staysSuspended) call.pass.letGo()
     if (this.#suspender !== call) return
     this.#group.suspend(call.answeredMs + (staysSuspended ? suspendedMs : 0))
     if (!staysSuspended) this.#suspender = undefined
