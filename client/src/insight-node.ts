@@ -1,7 +1,7 @@
 // What this process can tell of itself: where the program called from, how busy its event loop is, and where
 // it stands while it is blocked. For the last, all consumers share one thread: loop-sampler-node.ts.
 import { extname } from 'node:path'
-import { Worker } from 'node:worker_threads'
+import { isMainThread, Worker } from 'node:worker_threads'
 import { keptError } from '@quorate/protocol'
 import type { Insight } from './core/environment.ts'
 import { errorText } from './handler-errors.ts'
@@ -53,6 +53,7 @@ function startSampler(): () => void {
   const failed = (error: unknown): void =>
     warn('QUORATE_UNSUPPORTED', `diagnostics cannot watch the event loop: ${errorText(error)}`)
   try {
+    if (!isMainThread) throw new Error('only that of the main thread can be sampled')
     const script = new URL(`./loop-sampler-node${extname(import.meta.url)}`, import.meta.url)
     // Options of the program, such as a loader or --input-type, are not for this thread.
     const worker = new Worker(script, { workerData: { ticks, tickMs }, execArgv: [] })

@@ -42,7 +42,9 @@ export class InspectionAdmin extends BacklogAdmin {
     options: CallSettings = {},
   ): Promise<readonly Diagnosis[]> {
     checkOptions('diagnose', options, settings)
-    const body = isGiven(name) ? { name: text('name', Object(name).name ?? name) } : {}
+    const body = isGiven(name)
+      ? { name: text('name', typeof name === 'object' ? name.name : name) }
+      : {}
     const pages = await allPages<DiagnoseReply>(this.#core, { verb: 'diagnose', body }, options)
     return pages.flatMap(({ diagnoses }) => diagnoses).sort(worstFirst)
   }

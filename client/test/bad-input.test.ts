@@ -38,6 +38,7 @@ interface Call {
   /** Name in errors, then what is taken. */
   readonly arguments?: readonly (readonly [name: string, taken: string])[]
   readonly options?: Readonly<Record<string, string>>
+  readonly isStrict?: true
 }
 
 const orders = topic('orders', { codec: 'bytes' })
@@ -49,6 +50,9 @@ const durations = 'number zero fraction null'
 const settings = { timeout: durations, signal: 'null' }
 const alterable = {
   unsettled: 'null',
+  importance: 'null',
+  maxBacklog: `${wholes} negative`,
+  whenFull: 'null',
   replicas: wholes,
   retention: durations,
   retentionBytes: `${counts} negative`,
@@ -81,6 +85,27 @@ const admin = (name: string, usual: readonly unknown[] = []) =>
 
 const node = { node: 'n9', incarnation: '0123456789abcdef', address: 'h:1' }
 const nodeOptions = { node: 'digits text', incarnation: 'digits text', ...settings }
+
+const selectors = {
+  topic: 'digits text',
+  partition: 'number bigint digits zero',
+  offsets: '',
+  ids: 'empty-list',
+  since: 'Date number bigint digits zero',
+  until: 'Date number bigint digits zero',
+  key: 'digits text empty empty-list',
+  headers: '',
+  ...settings,
+}
+const taking = { ...selectors, dryRun: 'null true', onProgress: 'null function' }
+const attempts = 'number bigint digits'
+
+/** An unknown name could be a selector, so these refuse it. */
+function selecting(name: string, options: Call['options'], usual = {}): Call {
+  const run: Call['run'] = (rig, given, more) =>
+    admin(name, ['a'])(rig, given, { ...usual, ...more })
+  return { run, arguments: groups, options: options!, isStrict: true }
+}
 
 const calls: Readonly<Record<string, Call>> = {
   connect: {
@@ -193,6 +218,7 @@ const calls: Readonly<Record<string, Call>> = {
       store: 'null',
       idempotencyKey: 'null',
       onError: 'null function',
+      diagnostics: 'null true',
       signal: 'null',
     },
   },
@@ -359,6 +385,54 @@ const calls: Readonly<Record<string, Call>> = {
       ...settings,
     },
   },
+  'Admin.parkGroup': selecting('parkGroup', { ...taking, attempts }),
+  'Admin.forwardGroup': selecting(
+    'forwardGroup',
+    { ...taking, attempts, to: 'digits text' },
+    { to: 'b' },
+  ),
+  'Admin.replayParked': selecting('replayParked', { ...taking, rate: 'null' }),
+  'Admin.dropParked': selecting('dropParked', taking),
+  'Admin.listParked': selecting('listParked', { ...selectors, limit: wholes }),
+  'Admin.degrade': {
+    run: (rig, _given, options) => admin('degrade')(rig, [], { below: 'off', ...options }),
+    options: { below: '', ...settings },
+  },
+  'Admin.diagnose': {
+    run: admin('diagnose', ['a']),
+    arguments: [['name', 'digits text null']],
+    options: settings,
+  },
+  'Admin.describeMembers': {
+    run: admin('describeMembers', ['a']),
+    arguments: groups,
+    options: settings,
+  },
+  'Admin.listInFlight': {
+    run: admin('listInFlight', ['a']),
+    arguments: groups,
+    options: { sort: 'null', limit: wholes, ...settings },
+  },
+  'Admin.trace': {
+    run: (rig, given, options = {}) => {
+      const byKey =
+        'key' in options || 'limit' in options ? { key: 'k' } : { partition: 0, offset: 0 }
+      return admin('trace', ['orders'])(rig, given, {
+        ...('idempotencyKey' in options ? {} : byKey),
+        ...options,
+      })
+    },
+    arguments: names,
+    options: {
+      partition: 'number bigint digits zero',
+      offset: 'number bigint digits zero',
+      key: 'digits text empty',
+      limit: wholes,
+      idempotencyKey: 'digits text',
+      ...settings,
+    },
+    isStrict: true,
+  },
   'Admin.rebalance': { run: admin('rebalance'), options: { dryRun: 'null true', ...settings } },
   'Admin.offsets': {
     run: (rig, [name], options) =>
@@ -444,7 +518,7 @@ describe.each(withOptions)('%s', (_name, { run, options }) => {
 })
 
 // `consume` refuses every name that it does not know.
-const lenient = withOptions.filter(([name]) => name !== 'Client.consume')
+const lenient = withOptions.filter(([name, { isStrict }]) => name !== 'Client.consume' && !isStrict)
 
 describe.each(lenient)('%s', (_name, { run }) => {
   test('ignores a name that is nothing like an option, with one warning', async () => {
@@ -490,8 +564,9 @@ test('every public function is in the table', () => {
       .filter((name) => name !== 'constructor' && isMethod(name))
       .map((name) => `${owner}.${name}`)
   })
-  const parent: object = Object.getPrototypeOf(Admin.prototype)
-  const inherited = [parent, Object.getPrototypeOf(parent)].flatMap(Object.getOwnPropertyNames)
+  const parentsOf = (child: object, parent = Object.getPrototypeOf(child)): object[] =>
+    parent === Object.prototype ? [] : [parent, ...parentsOf(parent)]
+  const inherited = parentsOf(Admin.prototype).flatMap(Object.getOwnPropertyNames)
   methods.push(...inherited.filter((name) => name !== 'constructor').map((name) => `Admin.${name}`))
   const isClass = (name: string) => /^[A-Z]/.test(name)
   const functions = Object.keys(library).filter((name) => !isClass(name))

@@ -199,7 +199,7 @@ export const optionTable: readonly OptionRow[] = [
     unit: 'ms',
     default: '60000',
     range: '0 to 86400000, 0 for never',
-    relation: 'looked at every 5 s; not of a group that is paused or has no member',
+    relation: 'looked at every 5 s; not of a group that stands still, or whose records fail',
     about: 'time for which a group of a high topic does not keep up before low ones are refused',
   },
 ]

@@ -79,6 +79,8 @@ export interface Evidence {
   readonly members: readonly MemberEvidence[]
   /** Records that are not due yet. */
   readonly delayed?: number
+  /** For people: why sends are refused or slowed just now. */
+  readonly refusal?: string
   /** From a write to its commit in the slowest partition, and a synced write of the slowest node. */
   readonly commitMs?: number
   readonly diskMs?: number

@@ -139,7 +139,7 @@ export type {
 } from './group-types.ts'
 export { heldLimits } from './held-limits.ts'
 export type { Degradation, DegradeReply, DegradeRequest, Importance, Intake } from './intake.ts'
-export { carriedBy, carrying, importances, isCarried } from './intake.ts'
+export { carriedBy, carrying, importances, isCarried, slowedDetail } from './intake.ts'
 export {
   type DeathCause,
   decodeLetterCopy,

@@ -32,6 +32,9 @@ export interface DegradeReply {
   readonly degraded?: Degradation
 }
 
+/** Begins the detail of the QUORATE_OVERLOADED by which a topic has its producers wait. */
+export const slowedDetail = 'slowed: '
+
 const carriedCodes = ['QUORATE_DEGRADED', 'QUORATE_BACKLOG_FULL'] as const
 export type CarriedCode = (typeof carriedCodes)[number]
 

@@ -19,7 +19,7 @@ export interface GroupMetricSources {
 interface Row extends GroupPartition {
   readonly labels: Labels
   readonly failures: number
-  readonly desiredMembers: number
+  readonly desiredMembers: number | undefined
 }
 
 export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSources): void {

@@ -2,6 +2,7 @@
 // memory, or of the lag of an important group. It leaves a limit only with some room to spare, so that it
 // does not flap. Looked at by node-watch.ts; next stops: partition/intake/degrading.ts here and at the peers.
 import type { MetadataMachine } from '../metadata/machine.ts'
+import type { LedGroup } from '../partition/delivery/local-groups.ts'
 import type { NodeGroups } from '../partition/delivery/node-groups.ts'
 import type { Strain } from '../replication/leader-gossip.ts'
 import { roughDurationText, roughSizeText } from '../units.ts'
@@ -74,7 +75,7 @@ export class NodeStrain {
     )
   }
 
-  /** Refusing others does nothing for a group that is paused, or has no member. */
+  /** Refusing others does nothing for a group that is paused. */
   #ofLag(): Strain | undefined {
     const { groups, limits, metadata } = this.#around
     if (limits.lagMs === 0 || !groups.degrading.isGiven('high')) return undefined
@@ -83,11 +84,8 @@ export class NodeStrain {
       .filter(({ config }) => config.importance === 'high')
     for (const topic of important) {
       for (const { id, name, paused } of metadata().groupsOfTopic(topic.id)) {
-        const behindMs = Math.max(
-          0,
-          ...groups.ledOf(id).map((led) => led.inspect().flow().behindMs),
-        )
-        if (paused || behindMs < limits.lagMs || groups.membersOf(id).length === 0) continue
+        const behindMs = Math.max(0, ...groups.ledOf(id).map((led) => slowMsOf(led, limits.lagMs)))
+        if (paused || behindMs === 0) continue
         return {
           severe: false,
           cause: `${name} has not kept up with ${topic.name} for ${roughDurationText(behindMs)}`,
@@ -96,4 +94,17 @@ export class NodeStrain {
     }
     return undefined
   }
+}
+
+/**
+ * For how long it has not kept up, if that is `leastMs` or more, and it lacks nothing but speed. A group that
+ * stands still or fails may do so because a send of its handler is refused: that would never end.
+ */
+function slowMsOf(led: LedGroup, leastMs: number): number {
+  const inspection = led.inspect()
+  const { behindMs, now } = inspection.flow()
+  if (behindMs < leastMs || now === undefined || now.settle <= now.failure) return 0
+  const { lag = 0, leased = 0 } = led.state()
+  const { failing, behindFailing, behindStuck } = inspection.obstacles(leastMs)
+  return lag - leased - failing - behindFailing - behindStuck > now.arrival ? behindMs : 0
 }

@@ -38,7 +38,10 @@ function atServer(line: string, server: string): string {
 
 /** `inDetail`: also of those that are healthy. */
 export function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
-  const byKind = Map.groupBy(all, ({ verdict }) => inDetail || verdict !== 'healthy')
+  const byKind = Map.groupBy(
+    all,
+    ({ verdict, evidence }) => inDetail || verdict !== 'healthy' || evidence.refusal !== undefined,
+  )
   const lines = (byKind.get(false) ?? []).map((each) => `${nameOf(each)}: healthy`)
   return `${[...(byKind.get(true) ?? []).map(diagnosisText), lines.join('\n')].filter(Boolean).join('\n\n')}\n`
 }
@@ -55,6 +58,7 @@ function diagnosisText(diagnosis: Diagnosis): string {
       ...(group === undefined ? [] : groupLines(evidence)),
       ...scaleLines(scale),
       brokerLine(evidence),
+      ...(evidence.refusal ? [`! sends are not taken: ${printable(evidence.refusal)}`] : []),
     ],
     ...also.map((each) => [`also ${each.verdict} [${each.code}]`, ...findingLines(each)]),
   ]

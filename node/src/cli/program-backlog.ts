@@ -24,7 +24,7 @@ export function addSelections(group: Command, server: string): void {
     .option('--to <topic>', 'the topic that gets them')
     .option('--attempts <count>', attemptsText)
     .action(async (name, options) => (await import('./selection.ts')).runForward(name, options))
-  example(forward, 'quorate group forward billing --to orders-late --until -1h --dry-run')
+  example(forward, 'quorate group forward billing --to orders-late --key customer-7 --dry-run')
   const park = taking(client(group.command('park <group>'), server))
     .description('set unsettled records aside; the group goes on without them')
     .option('--attempts <count>', attemptsText)

@@ -43,6 +43,8 @@ export interface Leadership {
   config(): TopicConfig | undefined
   /** Why new records of a producer are not taken: see intake/refusal.ts. */
   intakeRefusal(others?: readonly number[]): string | undefined
+  /** The same for somebody who only looks. */
+  wouldRefuse(): string | undefined
   /** The time that the nodes agree on. */
   calendarMs(): number
   /** Asks for `propose`, behind everything that is ready in this turn. */

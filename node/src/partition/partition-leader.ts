@@ -123,6 +123,10 @@ export class PartitionLeader implements Leadership {
     return refusal
   }
 
+  wouldRefuse(): string | undefined {
+    return intakeRefusal(this, this.#around.groups, [])
+  }
+
   serve(command: ServedCommand): void {
     if (command.type === 'write') this.#writes.write(command, this.handingOver)
     else if (command.type === 'fetch') this.#fetches.fetch(command)

@@ -1,10 +1,9 @@
 // Importance, degrading and limits of backlog, in a simulated cluster.
-import { topic } from '@quorate/client'
+import { RetryAfterError, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { NodeStrain } from '../../src/assembly/node-strain.ts'
 import {
   jobs,
-  never,
   numbersOf,
   outOfOrder,
   range,
@@ -193,8 +192,8 @@ test('an important group that does not keep up has low topics refused, unless it
   const scene = await rankedScene()
   const { cluster, client } = scene
   await client.admin.alterTopic(jobs, { importance: 'high' })
-  await scene.member('a', {}, never)
-  await scene.send(100)
+  await scene.member('a', { concurrency: 1 }, () => cluster.sleep('1s'))
+  await scene.send(200)
   await cluster.advance('50s')
   expect(await taken(scene)).toHaveLength(3)
   await cluster.advance('20s')
@@ -202,6 +201,43 @@ test('an important group that does not keep up has low topics refused, unless it
   await client.admin.pauseGroup('g')
   await cluster.advance('1s')
   expect(await taken(scene)).toHaveLength(3)
+})
+
+test('a group that fails, or that has a burst after a rest, degrades nothing', async () => {
+  const scene = await rankedScene()
+  const { cluster, client } = scene
+  await client.admin.alterTopic(jobs, { importance: 'high' })
+  await scene.member('a', { concurrency: 1 }, ({ value }) => {
+    if (value.key === 'klater') throw new RetryAfterError('closed', '1h')
+    return cluster.sleep(130)
+  })
+  const staysOpen = async (seconds: number) => {
+    for (const _each of range(seconds / 2)) {
+      await cluster.advance('2s')
+      expect((await client.admin.clusterStatus()).degraded).toBeUndefined()
+    }
+  }
+  for (const restMs of [114_000, 100_000, 107_000]) {
+    await cluster.advance(restMs)
+    await scene.send(150)
+    await staysOpen(24)
+  }
+  await scene.send(30, () => 'later')
+  for (const _each of range(20)) await scene.send(1).then(() => staysOpen(4))
+})
+
+test('a transaction that has to wait does not hold up the handlers that make room', async () => {
+  const scene = await backlogOf(300, { keys: 1 })
+  const { client } = scene
+  await client.admin.createTopic(low, { partitions: 1 })
+  await client.admin.alterTopic(jobs, { maxBacklog: 10, whenFull: 'slow' })
+  const waiting = client.producer().transaction((send) => {
+    send(jobs, { key: 'x'.repeat(100), number: 300 })
+    send(low, 0)
+  })
+  await scene.member('a', {}, ({ send }) => send(low, 1), client)
+  await waiting
+  await scene.handled(301)
 })
 
 test('at its limit of backlog a topic refuses, and names the group', async () => {
@@ -213,6 +249,8 @@ test('at its limit of backlog a topic refuses, and names the group', async () =>
     code: 'QUORATE_BACKLOG_FULL',
     detail: expect.stringContaining('g has 3 unsettled records in jobs/0'),
   })
+  const [diagnosis] = await scene.client.admin.diagnose('jobs')
+  expect(diagnosis!.evidence.refusal).toContain('QUORATE_BACKLOG_FULL: g has 3')
   await scene.client.admin.parkGroup('g', { ids: ['jobs/0/0'] })
   await scene.send(1)
   expect(await scene.group()).toMatchObject({ lag: 3 })

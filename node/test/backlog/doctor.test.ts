@@ -41,12 +41,10 @@ test('after a rest the rates are known from the first record on', async () => {
 test('a burst stays one however long it lasts; when it is over, the time to drain is told', async () => {
   const clinic = await clinicOf()
   clinic.rate = 200
-  expect(await clinic.verdict()).toMatchObject({ verdict: 'producer-burst', remediable: true })
+  expect(await clinic.verdict()).toMatchObject({ verdict: 'producer-burst' })
   expect(await clinic.after(40)).toMatchObject({
     verdict: 'producer-burst',
-    commands: [
-      expect.stringMatching(/^quorate topic alter jobs --max-backlog \d\d --when-full slow$/),
-    ],
+    advice: expect.stringMatching(/--max-backlog \d{4} --when-full slow$/),
     evidence: { now: { arrival: near(200) }, usual: { arrival: near(20) }, drainMs: 'never' },
     scale: { neededHandlers: near(14.5), limitedBy: 'members' },
   })
@@ -149,6 +147,13 @@ test('handlers that take minutes are healthy, once one has ended', async () => {
   expect(await clinic.second()).toMatchObject({ verdict: 'healthy' })
 })
 
+test('the first call of a handler is not offered for parking: it may just be long', async () => {
+  const scene = await backlogOf(1)
+  await scene.member('a', {}, () => scene.cluster.sleep('45s'))
+  await scene.cluster.advance('25s')
+  expect(await scene.client.admin.diagnose()).toMatchObject([{ remediable: false }])
+})
+
 test('a hot key is named, and quoted for the shell', async () => {
   const clinic = await clinicOf()
   await clinic.strike("-o'clock", 1500)
@@ -170,8 +175,8 @@ test('in partition order a hot partition, and too few of them, get a new topic',
   expect(await clinic.after(12)).toMatchObject({ verdict: 'hot-partition', commands })
   await clinic.scene.client.admin.parkGroup('g')
   expect(await clinic.after(8)).toMatchObject({ verdict: 'healthy' })
-  clinic.rate = 36
-  clinic.handlerMs = 80
+  clinic.rate = 32
+  clinic.handlerMs = 90
   expect(await clinic.after(40)).toMatchObject({
     verdict: 'too-few-members',
     commands: [expect.stringContaining('topic create'), expect.stringContaining('group forward')],

@@ -3,6 +3,7 @@ import { TerminalError, topic } from '@quorate/client'
 import { reportLimits } from '@quorate/protocol'
 import { expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../src/limits.ts'
+import { memberShareOf, teamOf } from '../../src/partition/inspection/scale.ts'
 import { jobs, never, range, sceneOf } from '../consuming/support/scene.ts'
 import { backlogOf } from './support/backlog.ts'
 
@@ -182,4 +183,26 @@ test('records are found by key far back, and by idempotency key; each has its ow
     { origin: traces.at(-1)!.id },
   ])
   await expect(admin.trace(jobs, { key: 'a', offset: 1 })).rejects.toThrow('takes one of')
+})
+
+test('without a leader, members and records in flight are unknown, not none', async () => {
+  const scene = await sceneOf(3)
+  const { cluster, client } = scene
+  const lone = topic('lone')
+  await client.admin.createTopic(lone, { partitions: 1, replicas: 1 })
+  await client.consume(lone, { group: 'h' }, () => {})
+  await cluster.crash(await cluster.leader(lone))
+  await cluster.advance('3s')
+  await expect(client.admin.listInFlight('h')).rejects.toThrow('no leader answers')
+  await expect(client.admin.describeMembers('h')).rejects.toThrow('no leader answers')
+})
+
+test('the share of members is unknown until one has told a time; without any, work asks for one', () => {
+  const led = { group: {}, partition: 0, inspect: () => ({ flow: () => ({ work: 70 }) }) } as never
+  const member = { concurrency: 2 }
+  const timed = { ...member, handler: { p50Ms: 100, recordsPerCall: 1 } }
+  const shares = [[], [member], [timed]].map((all) =>
+    memberShareOf(led, 0, teamOf(all as never), 1),
+  )
+  expect(shares).toEqual([0.25, undefined, 5])
 })

@@ -34,11 +34,18 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate produce': ['orders', '--file', 'TEXT'],
   'quorate cancel': ['orders/0/h1-1'],
   'quorate consume': ['orders'],
-  'quorate group describe': ['billing'],
+  'quorate group describe': ['billing', '--inflight'],
   'quorate group reset': ['billing', 'orders', '--to', 'earliest'],
   'quorate group pause': ['billing'],
   'quorate group resume': ['billing'],
   'quorate group rm': ['billing', '--yes'],
+  'quorate group stacks': ['billing'],
+  'quorate group forward': ['billing', '--to', 'late', '--partition', '0', '--yes'],
+  'quorate group park': ['billing', '--partition', '0', '--yes'],
+  'quorate park ls': ['billing', '--partition', '0'],
+  'quorate park replay': ['billing', '--partition', '0', '--yes'],
+  'quorate park drop': ['billing', '--partition', '0', '--yes'],
+  'quorate trace': ['orders', '0', '17'],
   'quorate txn ls': [],
   'quorate txn check': ['7f3a'],
   'quorate txn commit': ['7f3a', '--yes'],
@@ -109,7 +116,80 @@ const folder: readonly Row[] = [
 /** `$'M\xfcller'`, as it comes from the shell. */
 const notUtf8 = (flag: string, value = 'M\ufffdller'): Row => [value, `${flag} is not UTF-8`]
 
+const moment: readonly Row[] = [
+  ['yesterday', 'an age such as -1h or a time'],
+  ['1h', 'not 1h'],
+  ['2026-02-30', 'there is no time 2026-02-30'],
+  ['-90m', accepted],
+  ['2026-12-18T09:00:00Z', accepted],
+]
+const selectors: Readonly<Record<string, readonly Row[]>> = {
+  group: groupName,
+  '--topic': [['', '--topic is empty']],
+  '--partition': partition,
+  '--offsets': [
+    ['', '--offsets is empty'],
+    ['200-100', 'from 200 on, not 100'],
+    ['1,2', 'is 17, 100-200 or 100-, not 1,2'],
+    ['1..5', accepted],
+    ['100-', accepted],
+  ],
+  '--id': [['orders/0/17', accepted]],
+  '--since': moment,
+  '--until': moment,
+  '--key': [notUtf8('--key'), ['Müller', accepted], ['', accepted]],
+  '--header': [
+    ['region', 'NAME=VALUE, not region'],
+    ['=eu', 'not =eu'],
+    ['region=e=u', accepted],
+  ],
+}
+const intake: Readonly<Record<string, readonly Row[]>> = {
+  '--importance': [['HIGH', 'low, normal or high, not HIGH']],
+  '--max-backlog': [...count, ['unlimited', accepted]],
+  '--when-full': [['wait', 'refuse or slow, not wait']],
+}
+
+function ofEach(
+  commands: readonly string[],
+  rows: Readonly<Record<string, readonly Row[]>>,
+): Record<string, readonly Row[]> {
+  const named = (command: string) =>
+    Object.entries(rows).map(([name, each]) => [`quorate ${command} ${name}`, each])
+  return Object.fromEntries(commands.flatMap(named))
+}
+
 export const oddInput: Readonly<Record<string, readonly Row[]>> = {
+  ...ofEach(['group forward', 'group park', 'park ls', 'park replay', 'park drop'], selectors),
+  ...ofEach(['group forward', 'group park'], { '--attempts': count }),
+  ...ofEach(['topic create', 'topic alter'], intake),
+  ...ofEach(['park ls', 'group describe'], { '--limit': count }),
+  'quorate group forward --to': [['', '--to is empty']],
+  'quorate park replay --rate': [
+    ['200', 'like 200/s, 600/m or 50/h, not 200'],
+    ['0/s', 'not 0/s'],
+    ['600/m', accepted],
+  ],
+  'quorate server start --degrade-disk-bytes': [['10GB', 'is not a whole number; allowed: 0 to']],
+  'quorate server start --degrade-memory-bytes': [['80%', 'is not a whole number; allowed: 0 to']],
+  'quorate server start --degrade-lag-ms': [['-1', 'is not a whole number; allowed: 0 to']],
+  'quorate group stacks group': groupName,
+  'quorate group describe --sort': [['oldest', 'not oldest']],
+  'quorate doctor name': [['', 'the name is empty']],
+  'quorate trace --limit': [['5', '--limit belongs to --key']],
+  'quorate trace topic': topicName,
+  'quorate trace partition': partition,
+  'quorate trace offset': [
+    ['1.5', 'not 1.5'],
+    ['last', 'not last'],
+  ],
+  'quorate trace --key': [['k', 'name the record by TOPIC PARTITION OFFSET']],
+  'quorate trace --idempotency-key': [['k', 'name the record by TOPIC PARTITION OFFSET']],
+  'quorate cluster degrade off': [['on', 'degrade takes --below normal, --below high, or off']],
+  'quorate cluster degrade --below': [
+    ['low', 'not low'],
+    ['off', accepted],
+  ],
   'quorate dev --nodes': [['2', '--nodes is 1, 3 or 5, not 2']],
   'quorate dev --data': [['', '--data is empty']],
   'quorate dev --port': [

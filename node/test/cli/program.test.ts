@@ -83,7 +83,7 @@ describe('the command line', () => {
     ['quorate topic describ orders', 'Did you mean describe?'],
     ['quorate topic delete orders', 'here it is quorate topic rm'],
     ['quorate status', 'here it is quorate cluster status'],
-    ['quorate cluster destroy', 'there are status, add-node, '],
+    ['quorate cluster destroy', 'there are status, degrade, add-node, '],
     ['quorate topic create orders --partitions --replicas 3', '--partitions has no value'],
     ['quorate topic create orders --partitions --replicas', '--replicas follows it'],
   ])('calls %s a usage error', async (line, words) => {

@@ -10,6 +10,7 @@ import {
   errorByCode,
   heldLimits,
   isCarried,
+  slowedDetail,
   type TransactReply,
   type Verdict,
 } from '@quorate/protocol'
@@ -177,6 +178,7 @@ export class TransactLane {
     this.rest(submission)
     // What follows may be the decision that makes room.
     if (code === 'QUORATE_HELD_FULL' || isCarried(code)) return
+    if (code === 'QUORATE_OVERLOADED' && refusal.detail?.startsWith(slowedDetail)) return
     this.#isStopped = true
     routing.refresh(topic, 'read', address)
   }

@@ -76,6 +76,11 @@ export function stuckHandler(facts: GroupFacts): Finding | undefined {
   const who = `the handler of ${ids[0]}${member ? ` in ${member.process}` : ''}`
   const others = sums.stuckCount > 1 ? `; ${sums.stuckCount - 1} more hang too` : ''
   const cause = `${who} has run for ${roughDurationText(oldest.forMs)}${where ?? ''}${behind(sums.behindStuck)}${others}`
+  if (facts.handlerMs === undefined) {
+    const advice =
+      'no member has told how long it usually takes; if it hangs, group park --id ends it'
+    return finding('stuck-handler', { cause, advice, look: command('group stacks', group.name) })
+  }
   if (manyAreStuck(facts)) {
     const advice =
       'mend what they all wait for, such as a pool of connections; the option timeout ends a wait'

@@ -164,19 +164,12 @@ function producerBurst(facts: GroupFacts): Finding | undefined {
       look: command('group describe', group.name, '--watch'),
     })
   }
-  const records = Math.max(10 * topic.partitions.length, Math.ceil(now.settle))
+  // No command to run: a limit below the lag would stop all producers until their sends time out.
+  const records = topic.partitions.length * Math.max(1, ...facts.lags.map(([, lag]) => lag))
   return finding('producer-burst', {
     cause,
-    advice: `${toRaise(facts)}; or let the producers wait for the slowest group, until --max-backlog unlimited`,
-    run: [
-      command(
-        'topic alter',
-        topic.name,
-        ...option('--max-backlog', records),
-        '--when-full',
-        'slow',
-      ),
-    ],
+    advice: `${toRaise(facts)}; to end its growth, have producers wait for the slowest group: topic alter --max-backlog ${records} --when-full slow`,
+    look: command('group describe', group.name, '--watch'),
   })
 }
 

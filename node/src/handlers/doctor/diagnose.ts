@@ -11,7 +11,7 @@ import { invalidRequest } from '../json-body.ts'
 import type { OwnNode } from '../own-node.ts'
 import { compareRanks, firstWithin, pageStart } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
-import { factsOf } from './facts.ts'
+import { type Facts, factsOf } from './facts.ts'
 import { factsQuestion, type NodeFacts } from './facts-question.ts'
 import { diagnosisOf } from './findings.ts'
 
@@ -38,8 +38,10 @@ export function handleDiagnose(ownNode: OwnNode, request: ApiRequest): void {
       ({ topic }) => topic.partitions.length,
     )
     const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
-    const answered = (answers: readonly NodeFacts[]): void =>
-      request.respond(jsonReply(replyOf(left, answers, ownNode.held.calendarMs())))
+    const answered = (answers: readonly NodeFacts[], failures: readonly unknown[]): void => {
+      const round = { nowMs: ownNode.held.calendarMs(), unanswered: failures.length }
+      request.respond(jsonReply(replyOf(left, answers, round)))
+    }
     if (asked.length === 0) request.respond(jsonReply({ diagnoses: [] } satisfies DiagnoseReply))
     else askAll(ownNode, factsQuestion, { subjects }, answering(ownNode, request, answered))
   }
@@ -69,13 +71,13 @@ function rankOf({ topic, group }: Patient): number[] {
 function replyOf(
   left: readonly Patient[],
   answers: readonly NodeFacts[],
-  nowMs: number,
+  round: Pick<Facts, 'nowMs' | 'unanswered'>,
 ): DiagnoseReply {
   const told = left.slice(0, Math.min(...answers.map(({ facts }) => facts.length)))
   const diagnoses = firstWithin(
     told.map(({ topic, group }, at) => {
       const ofNodes = answers.map(({ facts, ...node }) => ({ ...node, here: facts[at]! }))
-      return diagnosisOf(factsOf(topic, group, ofNodes, nowMs))
+      return diagnosisOf(factsOf(topic, group, ofNodes, round))
     }),
   )
   if (diagnoses.length === left.length) return { diagnoses }

@@ -24,6 +24,8 @@ const factsSchema = z.object({
   /** Partitions that are led here. */
   led: z.array(z.int()),
   delayed: z.number(),
+  /** Why one of them takes no sends. */
+  refusal: z.string().optional(),
   slowest: z.object({ partition: z.int(), commitMs: z.number() }).optional(),
   summary: summarySchema,
   memberCount: z.int(),
@@ -73,7 +75,7 @@ export const factsQuestion: Question<{ subjects: Subject[] }, NodeFacts> = {
 function ofTopic(
   leaders: readonly Leadership[],
   nowMs: number,
-): Pick<FactsHere, 'led' | 'delayed' | 'slowest'> {
+): Pick<FactsHere, 'led' | 'delayed' | 'refusal' | 'slowest'> {
   const times = leaders.flatMap(({ host, commitTimes }) => {
     const commitMs = commitTimes.typicalMs(nowMs)
     return commitMs === undefined ? [] : { partition: host.shard.partition, commitMs }
@@ -81,6 +83,7 @@ function ofTopic(
   return {
     led: leaders.map(({ host }) => host.shard.partition),
     delayed: sum(leaders.map(({ machine }) => machine.part(delays).size)),
+    refusal: leaders.map((each) => each.wouldRefuse()).find(Boolean),
     slowest: times.sort((one, other) => other.commitMs - one.commitMs)[0],
   }
 }
@@ -90,7 +93,7 @@ function ofGroup(
   groupId: number,
   lanes: readonly LedGroup[],
   states: ReadonlyMap<LedGroup, GroupPartition>,
-): Omit<FactsHere, 'led' | 'delayed' | 'slowest'> {
+): Omit<FactsHere, 'led' | 'delayed' | 'refusal' | 'slowest'> {
   const all = groups.describeMembers(groupId)
   const stuckMs = stuckAfterMs(all)
   const summary = sumOf(lanes.map((led) => summaryHere(led, states.get(led)!, stuckMs)))

@@ -17,6 +17,8 @@ export interface Facts extends Summary, Omit<FactsHere, 'led' | 'summary'> {
   readonly topic: Topic
   readonly group: GroupRecord | undefined
   readonly nowMs: number
+  /** Nodes that are up and gave no answer. */
+  readonly unanswered: number
   /** Partitions that nobody has answered for. With one, all sums are too low. */
   readonly leaderless: readonly number[]
   /** Of the nodes that have replicas of the topic, the slowest. */
@@ -35,7 +37,7 @@ export function factsOf(
   topic: Topic,
   group: GroupRecord | undefined,
   answers: readonly Answer[],
-  nowMs: number,
+  { nowMs, unanswered }: Pick<Facts, 'nowMs' | 'unanswered'>,
 ): Facts {
   const all = answers.map(({ here }) => here)
   const summary = sumOf(all.map((here) => here.summary))
@@ -52,13 +54,14 @@ export function factsOf(
   const { oldestTimestampMs: oldestMs } = summary
   return {
     ...summary,
-    ...{ topic, group, nowMs, members },
+    ...{ topic, group, nowMs, unanswered, members },
     lags: summary.lags.filter(([partition]) => partition !== replayPartition),
     leaderless: [...topic.partitions.keys()].filter((partition) => !led.has(partition)),
     disk: disks.sort((one, other) => other.diskMs - one.diskMs)[0],
     slowest: all
       .flatMap(({ slowest }) => slowest ?? [])
       .sort((one, other) => other.commitMs - one.commitMs)[0],
+    refusal: all.find(({ refusal }) => refusal !== undefined)?.refusal,
     delayed: sum(all.map(({ delayed }) => delayed)),
     memberCount: Math.max(members.length, ...all.map(({ memberCount }) => memberCount)),
     handlers: Math.max(...all.map(({ handlers }) => handlers)),
@@ -75,6 +78,7 @@ export function evidenceOf(facts: Facts): Evidence {
   const ofTopic = {
     members: slowestMembers(facts.members),
     ...(isWhole && { delayed: facts.delayed }),
+    ...(facts.refusal !== undefined && { refusal: facts.refusal }),
     ...(slowest && { commitMs: slowest.commitMs }),
     ...(disk && { diskMs: disk.diskMs }),
   }

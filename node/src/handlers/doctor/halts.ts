@@ -65,11 +65,15 @@ export function diskSlow({ disk }: Facts): Finding | undefined {
   })
 }
 
-export function replicationSlow({ topic, leaderless, slowest }: Facts): Finding | undefined {
+export function replicationSlow(facts: Facts): Finding | undefined {
+  const { topic, leaderless, slowest, unanswered } = facts
   if (leaderless.length > 0) {
     return finding('replication-slow', {
       cause: `no leader answers for partition ${some(leaderless)}`,
-      advice: 'a partition needs more than half of its replicas: start the nodes that are missing',
+      advice:
+        unanswered > 0
+          ? `see to ${counted(unanswered, 'node')} without an answer: frozen, cut off, or of an older version`
+          : 'a partition needs more than half of its replicas: start the nodes that are missing',
       look: ['cluster', 'status'],
     })
   }

@@ -40,7 +40,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   ),
   'stuck-handler': row(
     'D08',
-    `a handler has run for ${from.stuckMs / 1000} s and ${from.stuckFactor} times its p99`,
+    `a handler has run for ${from.stuckMs / 1000} s and ${from.stuckFactor} times its p99; while none is known, ${(2 * from.stuckMs) / 1000} s`,
     '`group park --id`; when many hang, mend what `group stacks` shows',
   ),
   'hot-key': row('D09', 'up to three keys have half of the backlog', '`group park --key`'),
@@ -57,7 +57,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   'producer-burst': row(
     'D12',
     `records came at ${burstFactor} times the usual rate, or faster than the group's \`rate\``,
-    'wait, or `topic alter --max-backlog`',
+    'wait, add handlers, or limit the backlog',
   ),
   'too-few-members': row(
     'D13',

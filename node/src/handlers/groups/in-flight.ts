@@ -6,6 +6,7 @@ import {
   type InFlightRequest,
   messageIdOf,
   originalOf,
+  QuorateError,
   replayPartition,
   shortKey,
 } from '@quorate/protocol'
@@ -14,12 +15,13 @@ import { type ApiRequest, jsonReply } from '../../api.ts'
 import { limits } from '../../limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { InFlightHere } from '../../partition/inspection/inspection.ts'
+import { counted } from '../../units.ts'
 import { answering } from '../answering.ts'
 import { fitted } from '../json-body.ts'
 import type { OwnNode } from '../own-node.ts'
 import { firstWithin } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
-import { withGroup } from './known-group.ts'
+import { type GroupAtTopic, ledCount, unledCount, withGroup } from './known-group.ts'
 import { askAll, fewAtOnce, type Question } from './question.ts'
 
 const wantedSchema = z.object({
@@ -42,13 +44,18 @@ const recordSchema: z.ZodType<InFlightRecord> = z.object({
   replayed: z.exactOptional(z.literal(true)),
 })
 
+interface InFlightAnswer {
+  readonly records: readonly InFlightRecord[]
+  readonly led: number
+}
+
 export const inFlightQuestion: Question<
   Required<InFlightRequest> & { groupIds: number[] },
-  InFlightRecord[]
+  InFlightAnswer
 > = {
   name: 'group-inflight',
   body: wantedSchema.extend({ groupIds: z.array(z.int()) }),
-  answer: z.array(recordSchema),
+  answer: z.object({ records: z.array(recordSchema), led: z.int() }),
   here: (ownNode, { groupIds, sort, limit }, done) => {
     const { groups } = ownNode
     const first = <Each extends InFlightHere>(all: Each[]): Each[] =>
@@ -58,6 +65,7 @@ export const inFlightQuestion: Question<
         .flatMap((groupId) => [...groups.ledOf(groupId), groups.replaysOf(groupId) ?? []].flat())
         .flatMap((led) => first(led.inspect().inFlight()).map((record) => ({ ...record, led }))),
     )
+    const led = ledCount(ownNode, groupIds)
     const records = chosen.map(({ led, ...record }) => placed(ownNode, led, record))
     const read = (at: number, ended: () => void): void => {
       const { led, offset } = chosen[at]!
@@ -72,7 +80,7 @@ export const inFlightQuestion: Question<
       })
     }
     fewAtOnce(ownNode, [...chosen.keys()], read, limits.peerQuestionTimeoutMs / 2, () =>
-      done({ value: firstWithin(records) }),
+      done({ value: { records: firstWithin(records), led } }),
     )
   },
 }
@@ -98,8 +106,14 @@ function placed(
 
 export function handleInFlight(ownNode: OwnNode, request: ApiRequest): void {
   const wanted = fitted(requestBody(request), wantedSchema)
-  const answered = (answers: readonly InFlightRecord[][]): void => {
-    const all = answers.flat().sort(orders[wanted.sort])
+  const answered = (found: readonly GroupAtTopic[], answers: readonly InFlightAnswer[]): void => {
+    const unled = unledCount(found, answers)
+    if (unled > 0)
+      throw new QuorateError(
+        'QUORATE_NO_LEADER',
+        `no leader answers for ${counted(unled, 'partition')}`,
+      )
+    const all = answers.flatMap(({ records }) => records).sort(orders[wanted.sort])
     request.respond(
       jsonReply({ records: firstWithin(all.slice(0, wanted.limit)) } satisfies InFlightReply),
     )
@@ -110,7 +124,7 @@ export function handleInFlight(ownNode: OwnNode, request: ApiRequest): void {
       ownNode,
       inFlightQuestion,
       { ...wanted, groupIds },
-      answering(ownNode, request, answered),
+      answering(ownNode, request, (answers) => answered(found, answers)),
     )
   })
 }

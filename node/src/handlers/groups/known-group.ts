@@ -56,3 +56,17 @@ export function some(names: readonly (string | number)[]): string {
   const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : ''
   return names.slice(0, namedMax).join(', ') + more
 }
+
+/** Of these groups, as this node leads them. */
+export function ledCount({ groups }: OwnNode, groupIds: readonly number[]): number {
+  return groupIds.reduce((sum, groupId) => sum + groups.ledOf(groupId).length, 0)
+}
+
+/** Partitions that no node has answered for: a list without them would pass for a whole one. */
+export function unledCount(
+  found: readonly GroupAtTopic[],
+  answers: readonly { readonly led: number }[],
+): number {
+  const partitions = found.reduce((sum, { topic }) => sum + topic.partitions.length, 0)
+  return answers.reduce((left, { led }) => left - led, partitions)
+}

@@ -1,6 +1,6 @@
 // `group-members`: what the members of a group have reported, at all its topics. A member has a session with
 // several nodes; the one that has heard of it last is right. Pages go by name.
-import type { MemberDescription, MembersReply } from '@quorate/protocol'
+import { type MemberDescription, type MembersReply, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import { type ApiRequest, jsonReply } from '../../api.ts'
 import { answering } from '../answering.ts'
@@ -8,31 +8,37 @@ import { invalidRequest } from '../json-body.ts'
 import type { OwnNode } from '../own-node.ts'
 import { firstWithin } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
-import { withGroup } from './known-group.ts'
+import { type GroupAtTopic, ledCount, withGroup } from './known-group.ts'
 import { askAll, type Question } from './question.ts'
 import { descriptionSchema } from './report-schemas.ts'
 
 interface MembersHere {
   readonly members: readonly MemberDescription[]
   readonly hasMore: boolean
+  readonly led: number
 }
 
 export const membersQuestion: Question<{ groupIds: number[]; after: string }, MembersHere> = {
   name: 'group-members',
   body: z.object({ groupIds: z.array(z.int()), after: z.string() }),
-  answer: z.object({ members: z.array(descriptionSchema), hasMore: z.boolean() }),
-  here: ({ groups }, { groupIds, after }, done) => {
-    const all = latestOf(groupIds.flatMap((groupId) => groups.describeMembers(groupId)))
+  answer: z.object({ members: z.array(descriptionSchema), hasMore: z.boolean(), led: z.int() }),
+  here: (ownNode, { groupIds, after }, done) => {
+    const all = latestOf(groupIds.flatMap((groupId) => ownNode.groups.describeMembers(groupId)))
     const left = all.filter(({ member }) => member > after)
     const members = firstWithin(left)
-    done({ value: { members, hasMore: members.length < left.length } })
+    done({
+      value: { members, hasMore: members.length < left.length, led: ledCount(ownNode, groupIds) },
+    })
   },
 }
 
 export function handleGroupMembers(ownNode: OwnNode, request: ApiRequest): void {
   const { after = '' } = requestBody(request)
   if (typeof after !== 'string') throw invalidRequest('after is not the next of an earlier page')
-  const answered = (answers: readonly MembersHere[]): void => {
+  const answered = (found: readonly GroupAtTopic[], answers: readonly MembersHere[]): void => {
+    // One leader is enough: members have a session with each.
+    if (found.length > 0 && answers.every(({ led }) => led === 0))
+      throw new QuorateError('QUORATE_NO_LEADER', `no leader answers for ${request.group}`)
     // Behind the end of a node's answer others may be missing.
     const ends = answers
       .filter(({ hasMore }) => hasMore)
@@ -45,7 +51,12 @@ export function handleGroupMembers(ownNode: OwnNode, request: ApiRequest): void 
   }
   withGroup(ownNode, request, (found) => {
     const groupIds = found.map(({ record }) => record.id)
-    askAll(ownNode, membersQuestion, { groupIds, after }, answering(ownNode, request, answered))
+    askAll(
+      ownNode,
+      membersQuestion,
+      { groupIds, after },
+      answering(ownNode, request, (answers) => answered(found, answers)),
+    )
   })
 }
 

@@ -39,6 +39,7 @@ export class Flow {
   /** The last one at which it kept up. */
   #calm: Sample
   #peak = 0
+  #behindMs = 0
   readonly #usual = { ms: 0, arrived: 0, settled: 0, failed: 0, timed: 0, handlerMs: 0 }
 
   constructor(nowMs: number, arrived: number) {
@@ -54,6 +55,8 @@ export class Flow {
     const isCalm = queued <= Math.max(1, arrival)
     if (isCalm && this.#calm === last) this.#learn(last, sample, handlerMs)
     if (isCalm) this.#calm = sample
+    // It may have rested for most of the time since the last look.
+    this.#behindMs = isCalm ? 0 : this.#behindMs + Math.min(nowMs - last.atMs, nowSpanMs / 2)
     this.#peak = isCalm ? 0 : Math.max(this.#peak, arrival)
     this.#samples = [...this.#samples.slice(-2), sample]
   }
@@ -70,7 +73,7 @@ export class Flow {
     const work = now && now.arrival * (passedOver === 0 ? 1 : handled / (handled + passedOver))
     const peak = Math.max(this.#peak, now?.arrival ?? 0)
     const { ms, timed, handlerMs, ...sums } = this.#usual
-    const behindMs = this.#samples.at(-1)!.atMs - this.#calm.atMs
+    const behindMs = this.#behindMs
     if (ms === 0) return { now, work, peak, behindMs }
     const usual = ratesOf(sums.arrived, sums.settled, sums.failed, ms)
     const calm = this.#calm

@@ -32,11 +32,20 @@ export interface Team {
 export function teamOf(members: readonly MemberDescription[]): Team {
   const handlers = members.reduce((sum, { concurrency }) => sum + concurrency, 0)
   const handlerMs = handlerMsOf(members.map(({ handler }) => handler))
-  return { handlerMs, concurrency: handlers / members.length }
+  return { handlerMs, concurrency: handlers / (members.length || 1) }
 }
 
-/** What one partition needs. With any work the shares ask for one member, also when nobody has told a time. */
-export function memberShareOf(led: LedGroup, lag: number, team: Team, partitions: number): number {
+/**
+ * What one partition needs. With any work the shares ask for one member. Unknown while there are members and
+ * none has told a time: an autoscaler then keeps what it has.
+ */
+export function memberShareOf(
+  led: LedGroup,
+  lag: number,
+  team: Team,
+  partitions: number,
+): number | undefined {
+  if (team.handlerMs === undefined && team.concurrency > 0) return undefined
   const { paused, orderBy } = led.group
   const rate = led.partition === replayPartition ? 0 : (led.inspect().flow().work ?? 0)
   if (paused || rate + lag === 0) return 0

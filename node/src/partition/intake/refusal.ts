@@ -1,7 +1,7 @@
 // Why a leader takes no new records of a producer although it could store them: the cluster is degraded, or a
 // group has the backlog that its topic allows. Asked after it is known that they are no repetition, by
 // write-service.ts and held/held-service.ts. What handlers send with their acks is never refused so.
-import { carrying } from '@quorate/protocol'
+import { carrying, slowedDetail } from '@quorate/protocol'
 import { defaultIntake } from '../../metadata/intake-commands.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { openBelow } from '../cursors/cursor.ts'
@@ -46,7 +46,9 @@ function backlogRefusal(
     const group = lag >= share ? metadata.groupById(cursor.groupId)?.name : undefined
     if (group === undefined) continue
     const why = `${group} has ${lag} unsettled records in ${topic.name}/${host.shard.partition}, which allows ${share}`
-    return whenFull === 'slow' ? why : carrying('QUORATE_BACKLOG_FULL', `${why}; retry after 1 s`)
+    return whenFull === 'slow'
+      ? slowedDetail + why
+      : carrying('QUORATE_BACKLOG_FULL', `${why}; retry after 1 s`)
   }
   return undefined
 }
