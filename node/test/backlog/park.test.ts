@@ -138,6 +138,37 @@ test('a replayed record behind later ones of its key is not taken for settled wi
   expect(numbersOf(scene.starts).sort()).toEqual(range(440).sort())
 })
 
+test('a member that closes with a replayed record in hand keeps the later one that it works on', async () => {
+  const scene = await backlogOf(1, { keys: 1 })
+  await scene.client.admin.parkGroup('g')
+  const member = await scene.member('a', {}, ({ value }) =>
+    scene.cluster.sleep(value.number === 50 ? 2000 : 1),
+  )
+  await scene.send(50, () => 0)
+  await scene.started(50)
+  await scene.client.admin.replayParked('g')
+  await scene.cluster.advance(100)
+  await member.close()
+  await scene.member('b')
+  await scene.settled()
+  expect(numbersOf(scene.starts).slice(49)).toEqual([50, 0])
+})
+
+test('floods in front of parked records keep their order while new records of their keys come', async () => {
+  const { windowRecordsMax, keyRecordsMax } = limits
+  Object.assign(limits, { windowRecordsMax: 40, keyRecordsMax: 10 })
+  onTestFinished(() => void Object.assign(limits, { windowRecordsMax, keyRecordsMax }))
+  const scene = await backlogOf(603, { keys: 3 })
+  await scene.client.admin.parkGroup('g', { partition: 0, offsets: { first: 600 } })
+  await scene.member('a', {}, ({ value }) => scene.cluster.sleep(1 + 4 * (value.number % 3)))
+  for (const _round of range(100)) {
+    await scene.cluster.advance(17)
+    await scene.send(6, (number) => number % 3)
+  }
+  await scene.settled()
+  expect([scene.starts.length, outOfOrder(scene.starts)]).toEqual([1200, []])
+})
+
 test('dropped records never come; a reset forgets what is parked, and says so', async () => {
   const scene = await backlogOf(10)
   const { admin } = scene.client
