@@ -57,10 +57,14 @@ test('of too many partitions those most behind have samples, and an unknown age 
     return { group, partition, concern: lag, state: () => ({ partition, lag }) } as LedGroup
   })
   const metrics = new Metrics()
-  const groups = { ...ownNode.groups, allLed: () => led }
+  const groups = {
+    ...ownNode.groups,
+    allLed: () => led,
+    describeMembers: () => [{ concurrency: 1 }] as never,
+  }
   registerGroupMetrics(metrics, { groups, metadata: () => ownNode.metadata(), wallMs: () => 0 })
   const text = metrics.render()
   expect(text).toContain('\nquorate_group_omitted_partitions 1\n')
   expect(text.match(/^quorate_group_lag_records/gm)).toHaveLength(limits.groupMetricRowsMax)
-  expect(text).not.toMatch(/partition="0"|^quorate_group_lag_seconds/m)
+  expect(text).not.toMatch(/partition="0"|^quorate_group_(?:lag_seconds|desired_members)/m)
 })

@@ -297,7 +297,7 @@ test('a topic is altered, found as it is, and read by pattern and key', async ()
   const unasked = await quorate('topic alter rooms.a --retention 30m')
   expect(unasked.stderr).toContain('from 7d to 30 min): without a terminal it takes --yes')
   const altered = await quorate('topic alter rooms.a --retention 2h --unsettled expire --yes')
-  expect(altered.stdout).toMatch(/^rooms\.a .* 2h .* 30m +expire +1h$/m)
+  expect(altered.stdout).toMatch(/^rooms\.a .* 2h .* 30m +expire +1h +normal +unlimited$/m)
   const found = await quorate('topic create rooms.a --retention 2h --if-not-exists')
   expect(found.stdout).toBe(altered.stdout)
   expect(jsonLines((await quorate('consume rooms.* --key ada -o jsonl')).stdout)).toMatchObject([
