@@ -94,7 +94,7 @@ describe.skipIf(problem !== undefined)(title, () => {
     await restartAll(() => ({ script: released }))
     expect(await level()).toEqual({ reached: undefined, levelHeldBy: undefined })
     await restartAll(() => ({ script: quorateScript }))
-    await cluster.waitUntil('the level is raised', async () => (await level()).reached === 4)
+    await cluster.waitUntil('the level is raised', async () => (await level()).reached === 5)
     const raisedMs = performance.now()
     await cluster.waitUntil('records flow', () => load.ackedSince(raisedMs) >= 50)
     await load.stop()
