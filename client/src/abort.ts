@@ -1,4 +1,5 @@
 // From callbacks to a promise that an AbortSignal can end.
+import type { Host } from '@quorate/actors'
 
 /**
  * Runs `start`, which returns the function that gives the work up. An aborted signal rejects with
@@ -31,5 +32,16 @@ export function abortable<Result>(
     signal.addEventListener('abort', onAbort, { once: true })
     // Last: what settles at once leaves no listener behind.
     giveUp = start(settle(resolve), settle(reject))
+  })
+}
+
+/** Rejects with the reason of the signal. */
+export function pause(
+  { host, signal }: { readonly host: Host; readonly signal?: AbortSignal | undefined },
+  ms: number,
+): Promise<void> {
+  return abortable<void>(signal, (resolve) => {
+    const timer = host.setTimer(resolve, ms)
+    return () => host.clearTimer(timer)
   })
 }

@@ -5,12 +5,15 @@ import { abortable } from './abort.ts'
 import { checkSignal } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { type Duration, durationMs } from './duration.ts'
+import type { KnownOptions } from './options.ts'
 
 export interface CallSettings {
   /** Time for the call with all its attempts. Default `'10s'`. */
   readonly timeout?: Duration
   readonly signal?: AbortSignal
 }
+
+export const callSettings: KnownOptions<CallSettings> = { timeout: true, signal: true }
 
 /** Whether the same request may be done again; `gathering`: yes, and its node asks all others. */
 export type Repeat = 'repeatable' | 'gathering' | 'once'
@@ -66,13 +69,4 @@ export async function allPages<Page extends { readonly next?: string }>(
     pages.push(await adminCall<Page>(core, next, { ...options, timeout: leftMs() }))
   } while (pages.at(-1)!.next !== undefined)
   return pages
-}
-
-/** Between two requests of a call. Rejects with the reason of its signal. */
-export function pause(core: ClientCore, pauseMs: number, { signal }: CallSettings): Promise<void> {
-  const { host } = core.environment
-  return abortable<void>(signal ?? undefined, (resolve) => {
-    const timer = host.setTimer(resolve, pauseMs)
-    return () => host.clearTimer(timer)
-  })
 }

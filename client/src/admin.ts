@@ -22,7 +22,7 @@ import type {
 } from '@quorate/protocol'
 import { QuorateError } from '@quorate/protocol'
 import { abortable } from './abort.ts'
-import { adminCall, type CallSettings, type Repeat, timeLeft } from './admin-call.ts'
+import { adminCall, type CallSettings, callSettings, type Repeat, timeLeft } from './admin-call.ts'
 import { checkSignal, invalid, isGiven, shown, text, timeMs, wholeNumber } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { listMatching } from './core/topic-pages.ts'
@@ -95,21 +95,20 @@ export interface PartitionOffset {
   readonly offset: number
 }
 
-const settings = { timeout: true, signal: true } as const
 const creation: KnownOptions<CreateTopicOptions> = {
-  ...settings,
+  ...callSettings,
   partitions: true,
   ...alterable,
   ifNotExists: true,
 }
 const adding: KnownOptions<AddNodeOptions> = {
-  ...settings,
+  ...callSettings,
   node: true,
   incarnation: true,
   address: true,
 }
 
-const givingUp: KnownOptions<GiveUpNodeOptions> = { ...settings, incarnation: true }
+const givingUp: KnownOptions<GiveUpNodeOptions> = { ...callSettings, incarnation: true }
 
 function positionOf(at: OffsetsOptions['at']): OffsetsRequest['at'] {
   if (at === 'earliest' || at === 'latest') return at
@@ -201,7 +200,7 @@ export class Admin extends InspectionAdmin {
     if (isGiven((options as TopicSettings | undefined)?.partitions)) {
       throw invalid('alterTopic: the number of partitions is fixed when a topic is created')
     }
-    checkOptions('alterTopic', options, { ...settings, ...alterable })
+    checkOptions('alterTopic', options, { ...callSettings, ...alterable })
     const request = topicRequest(options)
     if (Object.keys(request).length === 0) {
       throw invalid(`alterTopic: nothing to change; it takes ${Object.keys(alterable).join(', ')}`)
@@ -217,7 +216,7 @@ export class Admin extends InspectionAdmin {
    * if that takes long, QUORATE_TIMEOUT says why, and the topic is `closing` until it goes by itself.
    */
   async deleteTopic(topic: TopicName, options: DeleteTopicOptions = {}): Promise<DeleteReply> {
-    checkOptions('deleteTopic', options, { ...settings, force: true })
+    checkOptions('deleteTopic', options, { ...callSettings, force: true })
     const name = topicName(topic)
     const { force } = options
     if (isGiven(force) && typeof force !== 'boolean') {
@@ -230,7 +229,7 @@ export class Admin extends InspectionAdmin {
   }
 
   async listTopics(options: CallSettings = {}): Promise<readonly TopicSummary[]> {
-    checkOptions('listTopics', options, settings)
+    checkOptions('listTopics', options, callSettings)
     return this.#matching('>', options)
   }
 
@@ -247,14 +246,14 @@ export class Admin extends InspectionAdmin {
 
   /** The topic with the state of every replica. */
   async describeTopic(topic: TopicName, options: CallSettings = {}): Promise<TopicDescription> {
-    checkOptions('describeTopic', options, settings)
+    checkOptions('describeTopic', options, callSettings)
     const name = topicName(topic)
     return this.#call<TopicDescription>('describe', name, undefined, 'gathering', options)
   }
 
   /** The cluster as one node sees it. */
   async clusterStatus(options: CallSettings = {}): Promise<ClusterStatus> {
-    checkOptions('clusterStatus', options, settings)
+    checkOptions('clusterStatus', options, callSettings)
     return this.#call<ClusterStatus>('status', undefined, undefined, 'gathering', options)
   }
 
@@ -283,7 +282,7 @@ export class Admin extends InspectionAdmin {
 
   /** Resolves when the cluster begins to move everything off the node; see `clusterStatus`. */
   async removeNode(node: string, options: CallSettings = {}): Promise<void> {
-    checkOptions('removeNode', options, settings)
+    checkOptions('removeNode', options, callSettings)
     await this.#call<NodeRequest>(
       'node-remove',
       undefined,
@@ -315,7 +314,7 @@ export class Admin extends InspectionAdmin {
     replicas: readonly string[],
     options: CallSettings = {},
   ): Promise<MoveReply> {
-    checkOptions('movePartition', options, settings)
+    checkOptions('movePartition', options, callSettings)
     if (!Array.isArray(replicas) || replicas.length === 0)
       throw invalid(`replicas is ${shown(replicas)}, not a list of nodes`)
     const body: MoveRequest = {
@@ -327,7 +326,7 @@ export class Admin extends InspectionAdmin {
 
   /** Resolves with what is to be done; `clusterStatus` shows when it is. */
   async rebalance(options: RebalanceOptions = {}): Promise<RebalanceReply> {
-    checkOptions('rebalance', options, { ...settings, dryRun: true })
+    checkOptions('rebalance', options, { ...callSettings, dryRun: true })
     const { dryRun } = options
     if (isGiven(dryRun) && typeof dryRun !== 'boolean') {
       throw invalid(`dryRun is ${shown(dryRun)}, neither true nor false`)
@@ -338,7 +337,7 @@ export class Admin extends InspectionAdmin {
 
   /** Whether every shard keeps a quorum without the node. */
   async canStop(node: string, options: CallSettings = {}): Promise<CanStopReply> {
-    checkOptions('canStop', options, settings)
+    checkOptions('canStop', options, callSettings)
     return this.#call<CanStopReply>(
       'can-stop',
       undefined,
@@ -351,7 +350,7 @@ export class Admin extends InspectionAdmin {
   /** Offsets by partition, in order. `latest` is the offset the next record will get. */
   async offsets(topic: TopicName, options: OffsetsOptions): Promise<readonly PartitionOffset[]> {
     const name = topicName(topic)
-    checkOptions('offsets', options, { ...settings, at: true, partitions: true })
+    checkOptions('offsets', options, { ...callSettings, at: true, partitions: true })
     const at = positionOf(options.at)
     const partitions = partitionList(options.partitions) ?? (await this.#partitions(name, options))
     const replies = partitions.map((partition) =>

@@ -10,7 +10,7 @@ import {
   type SelectionReply,
   type Verb,
 } from '@quorate/protocol'
-import { adminCall, type CallSettings, timeLeft } from './admin-call.ts'
+import { adminCall, type CallSettings, callSettings, timeLeft } from './admin-call.ts'
 import { invalid, isGiven, shown, wholeNumber } from './arguments.ts'
 import { stepMsOfRate } from './check-group-options.ts'
 import type { ClientCore } from './core/client-core.ts'
@@ -105,7 +105,7 @@ export class BacklogAdmin extends TransactionAdmin {
    * holds then: a node at one of its limits may still degrade the cluster.
    */
   async degrade(options: DegradeRequest & CallSettings): Promise<DegradeReply> {
-    checkOptions('degrade', options, { below: true, timeout: true, signal: true })
+    checkOptions('degrade', options, { ...callSettings, below: true })
     const { below } = options
     if (!['normal', 'high', 'off'].includes(below))
       throw invalid(`below is ${shown(below)}, not 'normal', 'high' or 'off'`)

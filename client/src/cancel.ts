@@ -1,7 +1,7 @@
 // One call of `producer.cancel` as a promise, with its arguments checked. Previous stop: producer.ts; next
 // stop: core/cancellations.ts.
 import { abortable } from './abort.ts'
-import type { CallSettings } from './admin-call.ts'
+import { type CallSettings, callSettings } from './admin-call.ts'
 import { checkSignal, isGiven } from './arguments.ts'
 import type { Cancellations } from './core/cancellations.ts'
 import { parseDelayedId } from './delayed-id.ts'
@@ -14,7 +14,7 @@ export async function cancelDelayed(
   options: CallSettings,
 ): Promise<boolean> {
   const name = parseDelayedId(id)
-  checkOptions('cancel', options, { timeout: true, signal: true })
+  checkOptions('cancel', options, callSettings)
   const { timeout, signal } = options
   checkSignal('cancel', signal)
   const timeoutMs = isGiven(timeout) ? durationMs('timeout', timeout) : undefined

@@ -8,7 +8,7 @@ import {
   type TakeDeadLetters,
   validGroupName,
 } from '@quorate/protocol'
-import type { CallSettings } from './admin-call.ts'
+import { type CallSettings, callSettings } from './admin-call.ts'
 import { invalid, isGiven, shown, text, timeMs, wholeNumber } from './arguments.ts'
 import { checkOptions } from './options.ts'
 import { topicName } from './topic.ts'
@@ -26,7 +26,6 @@ export interface ResetGroupOptions extends CallSettings {
   readonly dryRun?: boolean
 }
 
-const settings = { timeout: true, signal: true } as const
 const filter = { ids: true, topic: true, key: true, error: true } as const
 
 export function groupName(group: unknown): string {
@@ -35,7 +34,7 @@ export function groupName(group: unknown): string {
 }
 
 export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
-  checkOptions('resetGroup', options, { ...settings, to: true, orderBy: true, dryRun: true })
+  checkOptions('resetGroup', options, { ...callSettings, to: true, orderBy: true, dryRun: true })
   const { to, orderBy, dryRun } = options
   if (!isGiven(to) && !isGiven(orderBy)) {
     throw invalid("resetGroup needs to or orderBy, e.g. { to: 'earliest' }")
@@ -75,7 +74,7 @@ function target(to: NonNullable<ResetGroupOptions['to']>): NonNullable<GroupRese
 export function deadLettersRequest(
   options: DeadLetterFilter & CallSettings & { readonly limit?: number },
 ): DeadLetterFilter & { readonly limit: number } {
-  checkOptions('listDeadLetters', options, { ...settings, ...filter, limit: true })
+  checkOptions('listDeadLetters', options, { ...callSettings, ...filter, limit: true })
   return { ...filterOf(options), limit: wholeNumber('limit', options.limit ?? 100, 1) }
 }
 
@@ -83,7 +82,7 @@ export type TakeLettersOptions = DeadLetterFilter & CallSettings & { readonly dr
 
 export function takeLettersRequest(call: string, options: TakeLettersOptions): TakeDeadLetters {
   if (!isGiven(options)) throw invalid(`${call} needs a filter, or {} for all dead letters`)
-  checkOptions(call, options, { ...settings, ...filter, dryRun: true })
+  checkOptions(call, options, { ...callSettings, ...filter, dryRun: true })
   return { ...filterOf(options), dryRun: isDry(options.dryRun) }
 }
 

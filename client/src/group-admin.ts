@@ -19,6 +19,7 @@ import {
   adminCall,
   allPages,
   type CallSettings,
+  callSettings,
   timeLeft,
 } from './admin-call.ts'
 import { isGiven } from './arguments.ts'
@@ -36,8 +37,6 @@ import { withContent } from './large-dead-letter.ts'
 import { checkOptions } from './options.ts'
 import { topicName } from './topic.ts'
 
-const settings = { timeout: true, signal: true } as const
-
 export class GroupAdmin {
   readonly #core: ClientCore
 
@@ -47,7 +46,7 @@ export class GroupAdmin {
 
   /** One entry for each group and topic, by name. What is unknown is absent, never 0. */
   async listGroups(options: CallSettings = {}): Promise<readonly GroupSummary[]> {
-    checkOptions('listGroups', options, settings)
+    checkOptions('listGroups', options, callSettings)
     const pages = await allPages<GroupListReply>(this.#core, { verb: 'group-list' }, options)
     return pages.flatMap(({ groups }) => groups).sort(byName)
   }
@@ -57,7 +56,7 @@ export class GroupAdmin {
     group: string,
     options: CallSettings = {},
   ): Promise<readonly GroupDescription[]> {
-    checkOptions('describeGroup', options, settings)
+    checkOptions('describeGroup', options, callSettings)
     const request = { verb: 'group-describe', group: groupName(group) } as const
     const pages = await allPages<GroupDescribeReply>(this.#core, request, options)
     return pages.flatMap(({ topics }) => topics).sort(byName)
@@ -80,18 +79,18 @@ export class GroupAdmin {
 
   /** No member gets messages until `resumeGroup`. What members have in hand is still handled. */
   async pauseGroup(group: string, options: CallSettings = {}): Promise<void> {
-    checkOptions('pauseGroup', options, settings)
+    checkOptions('pauseGroup', options, callSettings)
     await this.#change({ verb: 'group-pause', group: groupName(group) }, options)
   }
 
   async resumeGroup(group: string, options: CallSettings = {}): Promise<void> {
-    checkOptions('resumeGroup', options, settings)
+    checkOptions('resumeGroup', options, callSettings)
     await this.#change({ verb: 'group-resume', group: groupName(group) }, options)
   }
 
   /** Forgets the group, its positions and its dead letters. Refused while it has members. */
   async deleteGroup(group: string, options: CallSettings = {}): Promise<void> {
-    checkOptions('deleteGroup', options, settings)
+    checkOptions('deleteGroup', options, callSettings)
     await this.#change({ verb: 'group-delete', group: groupName(group) }, options)
   }
 

@@ -10,7 +10,8 @@ import type {
   MembersReply,
   RecordTrace,
 } from '@quorate/protocol'
-import { adminCall, allPages, type CallSettings, pause, timeLeft } from './admin-call.ts'
+import { pause } from './abort.ts'
+import { adminCall, allPages, type CallSettings, callSettings, timeLeft } from './admin-call.ts'
 import { invalid, isGiven, shown, text, wholeNumber } from './arguments.ts'
 import { BacklogAdmin } from './backlog-admin.ts'
 import type { ClientCore } from './core/client-core.ts'
@@ -20,7 +21,6 @@ import { checkOptions } from './options.ts'
 import { topicName } from './topic.ts'
 import { findTraced, type TraceOptions } from './trace-search.ts'
 
-const settings = { timeout: true, signal: true } as const
 /** A member that is silent for longer is not waited for. */
 const reportMs = groupLimits.sessionEveryMs + groupLimits.beatMs / 2
 const lookAgainMs = 250
@@ -41,7 +41,7 @@ export class InspectionAdmin extends BacklogAdmin {
     name?: string | { readonly name: string },
     options: CallSettings = {},
   ): Promise<readonly Diagnosis[]> {
-    checkOptions('diagnose', options, settings)
+    checkOptions('diagnose', options, callSettings)
     const body = isGiven(name)
       ? { name: text('name', typeof name === 'object' ? name.name : name) }
       : {}
@@ -57,7 +57,7 @@ export class InspectionAdmin extends BacklogAdmin {
     group: string,
     options: CallSettings = {},
   ): Promise<readonly MemberDescription[]> {
-    checkOptions('describeMembers', options, settings)
+    checkOptions('describeMembers', options, callSettings)
     const { host } = this.#core.environment
     const request = { verb: 'group-members', group: groupName(group) } as const
     const leftMs = timeLeft(this.#core, options)
@@ -70,7 +70,7 @@ export class InspectionAdmin extends BacklogAdmin {
       const isDue = ({ silentMs = 0 }: MemberDescription): boolean =>
         silentMs > waitedMs && silentMs < reportMs
       if (!members.some(isDue) || leftMs() < 4 * lookAgainMs) return members
-      await pause(this.#core, lookAgainMs, options)
+      await pause({ host, signal: options.signal ?? undefined }, lookAgainMs)
     }
   }
 
@@ -79,7 +79,7 @@ export class InspectionAdmin extends BacklogAdmin {
     group: string,
     options: InFlightRequest & CallSettings = {},
   ): Promise<readonly InFlightRecord[]> {
-    checkOptions('listInFlight', options, { ...settings, sort: true, limit: true })
+    checkOptions('listInFlight', options, { ...callSettings, sort: true, limit: true })
     const sort = options.sort ?? 'attempts'
     if (sort !== 'attempts' && sort !== 'age')
       throw invalid(`sort is ${shown(sort)}, neither 'attempts' nor 'age'`)

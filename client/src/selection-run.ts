@@ -7,7 +7,8 @@ import {
   type SelectionRequest,
   type Verb,
 } from '@quorate/protocol'
-import { adminCall, pause, timeLeft } from './admin-call.ts'
+import { pause } from './abort.ts'
+import { adminCall, timeLeft } from './admin-call.ts'
 import { isGiven } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { randomName } from './core/group/shared-parts.ts'
@@ -103,7 +104,8 @@ export class SelectionRun {
     const { host } = this.#core.environment
     const longestMs = isGiven(this.#options.timeout) ? this.#leftMs() : Number.POSITIVE_INFINITY
     const pauseMs = Math.min(Math.ceil(monotonicMs - host.monotonicMs()), longestMs)
-    return pauseMs <= 0 ? Promise.resolve() : pause(this.#core, pauseMs, this.#options)
+    const signal = this.#options.signal ?? undefined
+    return pauseMs <= 0 ? Promise.resolve() : pause({ host, signal }, pauseMs)
   }
 
   async #ask(part: Progress, more: Pick<SelectionRequest, 'limit'>): Promise<void> {

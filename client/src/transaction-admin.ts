@@ -8,7 +8,8 @@ import type {
   TransactionSummary,
   Verb,
 } from '@quorate/protocol'
-import { adminCall, type CallSettings, timeLeft } from './admin-call.ts'
+import { pause } from './abort.ts'
+import { adminCall, type CallSettings, callSettings, timeLeft } from './admin-call.ts'
 import { invalid, isGiven, shown } from './arguments.ts'
 import type { ClientCore } from './core/client-core.ts'
 import { GroupAdmin } from './group-admin.ts'
@@ -20,7 +21,6 @@ interface Requests {
   send<Reply>(verb: Verb, body: object): Promise<Reply>
 }
 
-const settings = { timeout: true, signal: true } as const
 const idDigits = 32
 const lookAgainMs = 100
 
@@ -39,7 +39,7 @@ export class TransactionAdmin extends GroupAdmin {
   async listTransactions(
     options: CallSettings & { readonly state?: 'open' | 'unanswered' } = {},
   ): Promise<readonly TransactionSummary[]> {
-    checkOptions('listTransactions', options, { ...settings, state: true })
+    checkOptions('listTransactions', options, { ...callSettings, state: true })
     const { state } = options
     if (isGiven(state) && state !== 'open' && state !== 'unanswered') {
       throw invalid(`state is ${shown(state)}, not 'open' or 'unanswered'`)
@@ -52,14 +52,12 @@ export class TransactionAdmin extends GroupAdmin {
    * when nobody answers in time. While it is undecided, an end of its id that no other has is enough.
    */
   async checkTransaction(id: string, options: CallSettings = {}): Promise<Decision> {
-    checkOptions('checkTransaction', options, settings)
+    checkOptions('checkTransaction', options, callSettings)
     const requests = this.#requests(options)
     const whole = await wholeId(requests, id)
     let reply = await requests.send<DecisionReply>('txn-check', { id: whole })
     while (reply.decision === undefined && requests.leftMs() > 5 * lookAgainMs) {
-      await new Promise<void>((resolve) =>
-        this.#core.environment.host.setTimer(resolve, lookAgainMs),
-      )
+      await pause(this.#core.environment, lookAgainMs)
       reply = await requests.send<DecisionReply>('txn-check', { id: whole, dryRun: true })
     }
     return reply.decision ?? 'unknown'
@@ -74,7 +72,7 @@ export class TransactionAdmin extends GroupAdmin {
     decision: 'commit' | 'rollback',
     options: CallSettings = {},
   ): Promise<'commit' | 'rollback'> {
-    checkOptions('decideTransaction', options, settings)
+    checkOptions('decideTransaction', options, callSettings)
     if (decision !== 'commit' && decision !== 'rollback') {
       throw invalid(`decision is ${shown(decision)}, not 'commit' or 'rollback'`)
     }

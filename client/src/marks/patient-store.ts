@@ -3,9 +3,10 @@
 // Previous stop: marked-attempt.ts; next stop: stores/public-store.ts.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { QuorateError } from '@quorate/protocol'
+import { pause } from '../abort.ts'
 import type { Environment } from '../core/environment.ts'
 import { groupLimits } from '../core/group/group-limits.ts'
-import { type Caller, pause, processCaller, withStoreCaller } from '../stores/caller.ts'
+import { type Caller, processCaller, withStoreCaller } from '../stores/caller.ts'
 import { type CalledOnce, calledOnce } from '../stores/public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../stores/store.ts'
 import { isConflict } from '../stores/store-errors.ts'

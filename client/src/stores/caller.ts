@@ -49,13 +49,6 @@ export function settlesWithin(
   })
 }
 
-export function pause({ host, signal }: Caller, ms: number): Promise<void> {
-  return abortable<void>(signal, (resolve) => {
-    const timer = host.setTimer(resolve, ms)
-    return () => host.clearTimer(timer)
-  })
-}
-
 /** What `run` gives, unless the signal comes first. Then nobody hears of it any more. */
 export function unlessAborted<Result>(
   signal: AbortSignal | undefined,

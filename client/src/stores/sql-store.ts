@@ -2,8 +2,9 @@
 // Says no SQL: the tables in postgres/ and sqlite/ do.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Decision } from '@quorate/protocol'
+import { pause } from '../abort.ts'
 import { invalid, shown } from '../arguments.ts'
-import { type Caller, pause } from './caller.ts'
+import type { Caller } from './caller.ts'
 import { RightOfWay } from './right-of-way.ts'
 import type { StoreEntry, StoreResult } from './store.ts'
 import { isConflict, noTurn } from './store-errors.ts'

@@ -1,8 +1,10 @@
 // Makes a producer a member of its database's producer group, at once and also when it sends nothing:
 // after a crash somebody has to answer. Answers come from the store. Next stop: core/half/half-member.ts.
+
+import { pause } from '../../abort.ts'
 import type { ClientCore } from '../../core/client-core.ts'
 import type { HalfMember } from '../../core/half/half-member.ts'
-import { type Caller, pause } from '../caller.ts'
+import type { Caller } from '../caller.ts'
 import { producerGroupOf } from '../public-store.ts'
 import type { CalledStore } from '../sql-store.ts'
 import { textOf } from '../store-errors.ts'

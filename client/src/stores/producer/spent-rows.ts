@@ -1,6 +1,8 @@
 // Removes the rows of transactions that the broker will not ask about any more, many with one statement.
 // A row that stays does no harm, so nothing here fails a call.
-import { type Caller, pause } from '../caller.ts'
+
+import { pause } from '../../abort.ts'
+import type { Caller } from '../caller.ts'
 import type { CalledStore } from '../sql-store.ts'
 import { textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'

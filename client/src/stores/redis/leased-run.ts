@@ -2,7 +2,8 @@
 // how long to wait and what to tell the caller; who has the key is decided in scripts.ts.
 import { randomUUID } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
-import { type Caller, inTime, pause, unlessAborted } from '../caller.ts'
+import { pause } from '../../abort.ts'
+import { type Caller, inTime, unlessAborted } from '../caller.ts'
 import { keptText } from '../sql-store.ts'
 import type { Lease, StoreEntry, StoreResult } from '../store.ts'
 import { aborted, textOf } from '../store-errors.ts'
