@@ -33,6 +33,14 @@ export function oneOf<const Word extends string>(
   )
 }
 
+export function optionalOneOf<const Word extends string>(
+  flag: string,
+  text: string | undefined,
+  words: readonly Word[],
+): Word | undefined {
+  return text === undefined ? undefined : oneOf(flag, text, words)
+}
+
 /** Bytes. A number without unit is bytes. */
 export function sizeBytes(flag: string, text: string): number {
   return quantity(flag, text, [...sizeUnits, ['', 1]], 'a size such as 64MiB')

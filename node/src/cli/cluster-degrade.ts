@@ -2,7 +2,7 @@
 // all are `normal` unless somebody has said otherwise.
 import type { Degradation } from '@quorate/client'
 import { isBelow } from '../partition/intake/degrading.ts'
-import { oneOf } from './arguments.ts'
+import { optionalOneOf } from './arguments.ts'
 import { formats } from './group.ts'
 import { outputFormat, printRows } from './output.ts'
 import { UsageError } from './usage-error.ts'
@@ -15,8 +15,7 @@ export async function runDegrade(
   const format = outputFormat(options.output, formats)
   if (word !== undefined && (word !== 'off' || options.below !== undefined))
     throw new UsageError('degrade takes --below normal, --below high, or off')
-  const given = word ?? options.below
-  const below = given === undefined ? undefined : oneOf('--below', given, ['normal', 'high', 'off'])
+  const below = optionalOneOf('--below', word ?? options.below, ['normal', 'high', 'off'])
   await withClient(options, async ({ admin }) => {
     const { degraded } = await (below ? admin.degrade({ below }) : admin.clusterStatus())
     const row = degraded === undefined ? {} : { degraded }

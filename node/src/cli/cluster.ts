@@ -11,11 +11,7 @@ export async function runStatus(options: ClientOptions): Promise<void> {
   const format = outputFormat(options.output, ['table', 'json', 'jsonl'])
   const status = await withClient(options, (client) => client.admin.clusterStatus())
   const { nodes } = status
-  printRows(
-    format,
-    format === 'table' ? nodes.map(nodeRow) : nodes.map((node) => ({ ...node })),
-    status,
-  )
+  printRows(format, format === 'table' ? nodes.map(nodeRow) : nodes, status)
   if (format === 'table') process.stdout.write(`${statusLines(status).join('\n')}\n`)
 }
 

@@ -1,16 +1,15 @@
 // `quorate completion`: a script with which a shell completes commands and options. It is made of the
 // tree of commands, so it knows what this version knows.
 import type { Command } from 'commander'
+import { oneOf } from './arguments.ts'
 import { commandPath, commandsBelow } from './command-path.ts'
-import { UsageError } from './usage-error.ts'
 
 const shells = ['bash', 'zsh'] as const
 
 export function completionScript(shell: string, program: Command): string {
-  if (shell === 'bash') return bashScript(program)
+  if (oneOf('the shell', shell, shells) === 'bash') return bashScript(program)
   // zsh reads such functions of bash.
-  if (shell === 'zsh') return `autoload -U +X bashcompinit && bashcompinit\n${bashScript(program)}`
-  throw new UsageError(`the shell is ${shells.join(' or ')}, not ${shell}`)
+  return `autoload -U +X bashcompinit && bashcompinit\n${bashScript(program)}`
 }
 
 function bashScript(program: Command): string {

@@ -21,12 +21,7 @@ export async function runDoctor(name: string | undefined, options: ClientOptions
     return isUsual ? finding : { ...finding, commands }
   }
   const all = found.map((each) => at({ ...each, also: each.also.map(at) }))
-  if (format !== 'table')
-    printRows(
-      format,
-      all.map((each) => ({ ...each })),
-      all,
-    )
+  if (format !== 'table') printRows(format, all)
   else if (all.length > 0) process.stdout.write(doctorText(all, name !== undefined))
   if (all.length === 0) process.stderr.write(`${name ?? 'the cluster'} has no topic\n`)
 }
@@ -37,7 +32,7 @@ function atServer(line: string, server: string): string {
 }
 
 /** `inDetail`: also of those that are healthy. */
-export function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
+function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
   const byKind = Map.groupBy(
     all,
     ({ verdict, evidence }) => inDetail || verdict !== 'healthy' || evidence.refusal !== undefined,

@@ -1,7 +1,7 @@
 // `quorate group reset`: shows what a reset would repeat and leave out, asks, and does it.
 import { type Admin, type GroupReset, type ResetGroupOptions, topic } from '@quorate/client'
 import { counted } from '../units.ts'
-import { optionalWholeNumber, wholeNumber } from './arguments.ts'
+import { optionalOneOf, optionalWholeNumber, wholeNumber } from './arguments.ts'
 import { checkGroup, confirmGroup, formats } from './group.ts'
 import { outputFormat, printRows } from './output.ts'
 import { timeOf } from './position.ts'
@@ -50,10 +50,7 @@ export async function runReset(group: string, name: string, options: ResetOption
 
 export function resetWish(options: WishOptions, nowMs: number = Date.now()): Wish {
   const partition = optionalWholeNumber('--partition', options.partition, 0, 1023)
-  const orderBy = orders.find((each) => each === options.orderBy)
-  if (orderBy !== options.orderBy) {
-    throw new UsageError(`--order-by is key, partition or none, not ${options.orderBy}`)
-  }
+  const orderBy = optionalOneOf('--order-by', options.orderBy, orders)
   if (options.to === undefined && (orderBy === undefined || partition !== undefined)) {
     throw new UsageError('--to is missing: earliest, latest, a time, or an offset')
   }

@@ -84,23 +84,14 @@ function viewOf(name: string, options: DescribeOptions, format: OutputFormat): V
   return async ({ admin }, settings) => {
     const records = await admin.listInFlight(name, { ...settings, sort, limit })
     if (format === 'table' && records.length === 0) return `${name} has no record in flight\n`
-    return formatRows(
-      format,
-      records.map((each) => (format === 'table' ? inFlightRow(each) : { ...each })),
-      records,
-    )
+    return formatRows(format, format === 'table' ? records.map(inFlightRow) : records, records)
   }
 }
 
 function membersView(name: string, format: OutputFormat, textOf: typeof membersText): View {
   return async ({ admin }, settings) => {
     const members = await admin.describeMembers(name, settings)
-    if (format !== 'table')
-      return formatRows(
-        format,
-        members.map((each) => ({ ...each })),
-        members,
-      )
+    if (format !== 'table') return formatRows(format, members, members)
     return members.length === 0 ? `${name} has no member\n` : textOf(members, Date.now())
   }
 }
@@ -136,12 +127,7 @@ function described(
   topics: readonly GroupDescription[],
   format: OutputFormat,
 ): string {
-  if (format !== 'table')
-    return formatRows(
-      format,
-      topics.map((topic) => ({ ...topic })),
-      topics,
-    )
+  if (format !== 'table') return formatRows(format, topics, topics)
   if (topics.length === 0)
     return `${name} has no topic: what it consumes is deleted, or not made yet\n`
   return topics.map((topic) => descriptionText(topic, Date.now())).join('\n')

@@ -110,7 +110,7 @@ export function inFlightRow(record: InFlightRecord): Row {
   }
 }
 
-export function indented(text: string, columns: number): string {
+function indented(text: string, columns: number): string {
   return text
     .split('\n')
     .map((line, at) => ' '.repeat(columns) + printable(at === 0 ? line.trim() : line))

@@ -31,13 +31,17 @@ export function table(rows: readonly Row[]): string {
 }
 
 /** Rows as the format asks: a table, one JSON document (`whole`), or one JSON line per row. */
-export function formatRows(format: OutputFormat, rows: readonly Row[], whole: unknown): string {
+export function formatRows(format: OutputFormat, rows: readonly object[], whole: unknown): string {
   if (format === 'json') return `${JSON.stringify(whole, null, 2)}\n`
   if (format === 'jsonl') return rows.map((row) => `${JSON.stringify(row)}\n`).join('')
-  return rows.length === 0 ? '' : `${table(rows)}\n`
+  return rows.length === 0 ? '' : `${table(rows as readonly Row[])}\n`
 }
 
-export function printRows(format: OutputFormat, rows: readonly Row[], whole: unknown = rows): void {
+export function printRows(
+  format: OutputFormat,
+  rows: readonly object[],
+  whole: unknown = rows,
+): void {
   process.stdout.write(formatRows(format, rows, whole))
 }
 

@@ -3,6 +3,7 @@
 // the producer.
 import type { SendOptions } from '@quorate/client'
 import { QuorateError } from '@quorate/protocol'
+import { oneOf } from './arguments.ts'
 import { jsonField, jsonOf } from './json-field.ts'
 import { recordOf } from './json-record.ts'
 import { UsageError } from './usage-error.ts'
@@ -33,9 +34,7 @@ export function lineReader(options: LineOptions): LineReader {
     const all = { ...headers, ...given }
     return Object.keys(all).length === 0 ? {} : { headers: all }
   }
-  if (!inputFormats.some((format) => format === input)) {
-    throw new UsageError(`--input is ${inputFormats.join(' or ')}, not ${input}`)
-  }
+  oneOf('--input', input, inputFormats)
   checkKeys(options)
   checkText('--key', key)
   checkText('--key-field', keyField)

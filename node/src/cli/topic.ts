@@ -9,7 +9,14 @@ import {
 import { importances } from '@quorate/protocol'
 import { topicIndexOf } from '../handlers/topic-ids.ts'
 import { durationText, roughSizeText, sizeText } from '../units.ts'
-import { durationMs, oneOf, optionalWholeNumber, sizeBytes, wholeNumber } from './arguments.ts'
+import {
+  durationMs,
+  oneOf,
+  optionalOneOf,
+  optionalWholeNumber,
+  sizeBytes,
+  wholeNumber,
+} from './arguments.ts'
 import { confirmed } from './confirmed.ts'
 import { type OutputFormat, outputFormat, printRows, type Row } from './output.ts'
 import { sizesOf } from './topic-size.ts'
@@ -50,10 +57,8 @@ export function checkName(name: string): void {
 }
 
 export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>): TopicSettings {
-  const { retention, retentionBytes, segmentBytes, segmentTime, unsettled, ifNotExists } = options
-  if (unsettled !== undefined && unsettled !== 'keep' && unsettled !== 'expire') {
-    throw new UsageError(`--unsettled is keep or expire, not ${unsettled}`)
-  }
+  const { retention, retentionBytes, segmentBytes, segmentTime, ifNotExists } = options
+  const unsettled = optionalOneOf('--unsettled', options.unsettled, ['keep', 'expire'])
   const partitions = optionalWholeNumber('--partitions', options.partitions, 1, 1024)
   const replicas = optionalWholeNumber('--replicas', options.replicas, 1, 5)
   return {

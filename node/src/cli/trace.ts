@@ -27,12 +27,7 @@ export async function runTrace(words: Words, options: Options): Promise<void> {
   const traces = await withClient(options, ({ admin }) =>
     admin.trace(name, { ...wanted, timeout: '2m' }),
   )
-  if (format !== 'table')
-    printRows(
-      format,
-      traces.map((trace) => ({ ...trace })),
-      traces,
-    )
+  if (format !== 'table') printRows(format, traces)
   else process.stdout.write(traces.map(traceText).join('\n'))
   if (traces.length > 0) return
   const why =
@@ -63,7 +58,7 @@ function wantedOf(place: readonly string[], { key, idempotencyKey, limit }: Opti
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
 }
 
-export function traceText(trace: RecordTrace): string {
+function traceText(trace: RecordTrace): string {
   const { id, deliverAtMs, storedTimestampMs, timestampMs, origin, groups } = trace
   if (deliverAtMs !== undefined) return `${id}: delayed until ${timeText(deliverAtMs)}\n`
   const key = keyText(trace)
