@@ -48,7 +48,11 @@ export function isLetterTopic(name: string): boolean {
   return name.startsWith(topicPrefix) && validGroupName(name.slice(topicPrefix.length))
 }
 
-export function messageIdOf({ topic, partition, record }: PlacedRecord): string {
+export function messageIdOf({
+  topic,
+  partition,
+  record,
+}: Omit<PlacedRecord, 'record'> & { readonly record: Pick<DecodedRecord, 'offset'> }): string {
   return `${topic}/${partition}/${record.offset}`
 }
 

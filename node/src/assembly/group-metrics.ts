@@ -92,16 +92,16 @@ function rowsOf(groups: readonly LedGroup[], sources: GroupMetricSources): Row[]
   const groupIds = new Set(groups.map(({ group }) => group.id))
   const teams = new Map([...groupIds].map((id) => [id, teamOf(sources.groups.describeMembers(id))]))
   return groups.flatMap((led): Row[] => {
-    const topic = metadata().topicById(led.group.topicId)?.name
+    const topic = metadata().topicById(led.group.topicId)
     if (topic === undefined) return []
     const partition = led.partition === replayPartition ? 'replayed' : `${led.partition}`
-    const labels = { group: led.group.name, topic, partition }
+    const labels = { group: led.group.name, topic: topic.name, partition }
     const state = led.state()
     const desiredMembers = memberShareOf(
       led,
       state.lag!,
       teams.get(led.group.id)!,
-      metadata().topicById(led.group.topicId)!.partitions.length,
+      topic.partitions.length,
     )
     return [{ ...state, labels, failures: led.failures, desiredMembers }]
   })

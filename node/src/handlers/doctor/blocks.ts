@@ -3,7 +3,7 @@
 import type { Finding } from '@quorate/protocol'
 import { counted, roughDurationText } from '../../units.ts'
 import { cutText } from '../page.ts'
-import { type GroupFacts, park, placeOf } from './remedies.ts'
+import { type GroupFacts, idOf, park, placeOf } from './remedies.ts'
 import { thresholds } from './thresholds.ts'
 import { command, finding, option } from './verdicts.ts'
 
@@ -26,7 +26,7 @@ export function windowFull(facts: GroupFacts): Finding | undefined {
 }
 
 export function poisonMessage(facts: GroupFacts): Finding | undefined {
-  const { group, topic, worst, sums, now } = facts
+  const { group, worst, sums, now } = facts
   if (worst === undefined) return undefined
   const isPoison = worst.attempts >= thresholds.poisonAttempts
   // With a long backoff an outage shows in first attempts alone.
@@ -40,7 +40,7 @@ export function poisonMessage(facts: GroupFacts): Finding | undefined {
     })
   }
   if (!isPoison) return undefined
-  const id = `${topic.name}/${worst.partition}/${worst.offset}`
+  const id = idOf(facts, worst)
   const others = sums.failing > 1 ? `; ${sums.failing - 1} more fail too` : ''
   return finding('poison-message', {
     cause: `${id} has failed ${worst.attempts} times${behind(sums.behindFailing)}${others}${lastError(facts)}`,
@@ -55,10 +55,10 @@ export function manyAreStuck({ sums, handlers, stuck }: GroupFacts): boolean {
 }
 
 export function stuckHandler(facts: GroupFacts): Finding | undefined {
-  const { group, topic, stuck, sums, members } = facts
+  const { group, stuck, sums, members } = facts
   const [oldest] = stuck
   if (oldest === undefined) return undefined
-  const ids = stuck.map(({ partition, offset }) => `${topic.name}/${partition}/${offset}`)
+  const ids = stuck.map((each) => idOf(facts, each))
   const member = members.find((each) => each.member === oldest.member)
   const running = member?.running?.find(({ id }) => id === ids[0])
   const aborted = member?.running?.find((each) => each.aborted)

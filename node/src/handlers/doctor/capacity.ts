@@ -9,10 +9,10 @@ import {
 } from '../../partition/inspection/scale.ts'
 import { counted, durationText, roughDurationText } from '../../units.ts'
 import { drainMsOf, rounded } from './facts.ts'
-import { forwardTo, type GroupFacts, park } from './remedies.ts'
+import { forwardTo, type GroupFacts, idOf, park } from './remedies.ts'
 import { most, sum } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import { command, finding, option } from './verdicts.ts'
+import { type Command, command, finding, option } from './verdicts.ts'
 
 /** Records that wait for nothing but a handler. */
 export function flowing({ sums }: GroupFacts): number {
@@ -70,8 +70,8 @@ function hotKey(facts: GroupFacts): Finding | undefined {
   const isFew = hot.length === 1 || 2 * hot.length <= facts.handlers
   if (first === undefined || !isFew || records < thresholds.hotKeyShare * flowing(facts))
     return undefined
-  const names = hot.map(({ key, partition, offset }) =>
-    key === undefined ? `of ${facts.topic.name}/${partition}/${offset}` : JSON.stringify(key),
+  const names = hot.map(({ key, ...place }) =>
+    key === undefined ? `of ${idOf(facts, place)}` : JSON.stringify(key),
   )
   const has = hot.length === 1 ? `key ${names[0]} has` : `keys ${names.join(', ')} have`
   const cause = `${has} ${records} of ${facts.sums.lag} records, and one handler at a time works on a key`
@@ -112,7 +112,7 @@ function hotPartition(facts: GroupFacts): Finding | undefined {
   })
 }
 
-function morePartitions(facts: GroupFacts): { advice: string; run: (readonly string[])[] } {
+function morePartitions(facts: GroupFacts): { advice: string; run: Command[] } {
   const { topic, sums, handlerMs = 0 } = facts
   const { retentionMs } = topic.config
   const wanted = Math.max(

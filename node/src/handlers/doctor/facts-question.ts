@@ -11,6 +11,7 @@ import { limits } from '../../limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Leadership } from '../../partition/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
+import { lanesOf } from '../groups/known-group.ts'
 import { fewAtOnce, type Question } from '../groups/question.ts'
 import { descriptionSchema } from '../groups/report-schemas.ts'
 import { listBytesMax, readStates } from '../groups/states.ts'
@@ -50,9 +51,7 @@ export const factsQuestion: Question<{ subjects: Subject[] }, NodeFacts> = {
   body: z.object({ subjects: z.array(subjectSchema) }),
   answer: answerSchema,
   here: (ownNode, { subjects }, done) => {
-    const lanes = subjects.map(({ groupId = 0 }) =>
-      [...ownNode.groups.ledOf(groupId), ownNode.groups.replaysOf(groupId) ?? []].flat(),
-    )
+    const lanes = subjects.map(({ groupId = 0 }) => lanesOf(ownNode, groupId))
     readStates(ownNode, lanes.flat(), true, (states) => {
       const leaders = [...ownNode.held.led.values()].map(({ leadership }) => leadership)
       const byTopic = Map.groupBy(leaders, ({ host }) => host.shard.topicId)

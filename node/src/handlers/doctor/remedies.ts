@@ -1,15 +1,20 @@
 // Commands and words that several rules of `quorate doctor` share. Pure.
-import { maxTopicNameLength } from '@quorate/protocol'
+import { maxTopicNameLength, messageIdOf } from '@quorate/protocol'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import type { Facts } from './facts.ts'
-import { command, option } from './verdicts.ts'
+import { type Command, command, option } from './verdicts.ts'
 
 export interface GroupFacts extends Facts {
   readonly group: GroupRecord
 }
 
-type Command = readonly string[]
+export function idOf(
+  { topic }: Facts,
+  record: { readonly partition: number; readonly offset: number },
+): string {
+  return messageIdOf({ topic: topic.name, partition: record.partition, record })
+}
 
 export function park({ group, topic }: GroupFacts, selector: readonly string[]): Command {
   return command('group park', group.name, ...option('--topic', topic.name), ...selector, '--yes')

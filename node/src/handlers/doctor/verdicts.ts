@@ -77,7 +77,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   healthy: row('D00', 'none of these', 'none needed'),
 }
 
-type Command = readonly string[]
+export type Command = readonly string[]
 
 interface Words extends Pick<Finding, 'cause' | 'advice'> {
   /** Remove the backlog. */

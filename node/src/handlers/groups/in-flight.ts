@@ -21,7 +21,7 @@ import { fitted } from '../json-body.ts'
 import type { OwnNode } from '../own-node.ts'
 import { firstWithin } from '../page.ts'
 import { requestBody } from '../request-fields.ts'
-import { type GroupAtTopic, ledCount, unledCount, withGroup } from './known-group.ts'
+import { type GroupAtTopic, lanesOf, ledCount, unledCount, withGroup } from './known-group.ts'
 import { askAll, fewAtOnce, type Question } from './question.ts'
 
 const wantedSchema = z.object({
@@ -57,12 +57,11 @@ export const inFlightQuestion: Question<
   body: wantedSchema.extend({ groupIds: z.array(z.int()) }),
   answer: z.object({ records: z.array(recordSchema), led: z.int() }),
   here: (ownNode, { groupIds, sort, limit }, done) => {
-    const { groups } = ownNode
     const first = <Each extends InFlightHere>(all: Each[]): Each[] =>
       all.sort(orders[sort]).slice(0, limit)
     const chosen = first(
       groupIds
-        .flatMap((groupId) => [...groups.ledOf(groupId), groups.replaysOf(groupId) ?? []].flat())
+        .flatMap((groupId) => lanesOf(ownNode, groupId))
         .flatMap((led) => first(led.inspect().inFlight()).map((record) => ({ ...record, led }))),
     )
     const led = ledCount(ownNode, groupIds)
@@ -101,7 +100,7 @@ function placed(
 ): InFlightRecord {
   const topic = ownNode.metadata().topicById(group.topicId)?.name ?? ''
   const replayed = partition === replayPartition && ({ replayed: true } as const)
-  return { id: `${topic}/${partition}/${record.offset}`, topic, partition, ...record, ...replayed }
+  return { id: messageIdOf({ topic, partition, record }), topic, partition, ...record, ...replayed }
 }
 
 export function handleInFlight(ownNode: OwnNode, request: ApiRequest): void {

@@ -5,6 +5,7 @@ import type { ApiRequest } from '../../api.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Topic } from '../../metadata/machine.ts'
 import type { Outcome } from '../../metadata/metadata-message.ts'
+import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import { answering } from '../answering.ts'
 import type { OwnNode } from '../own-node.ts'
 import { adminDeadlineMs } from '../patience.ts'
@@ -55,6 +56,11 @@ const namedMax = 10
 export function some(names: readonly (string | number)[]): string {
   const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : ''
   return names.slice(0, namedMax).join(', ') + more
+}
+
+/** What this node leads of a group: partitions, and its replayed dead letters. */
+export function lanesOf({ groups }: OwnNode, groupId: number): LedGroup[] {
+  return [...groups.ledOf(groupId), groups.replaysOf(groupId) ?? []].flat()
 }
 
 /** Of these groups, as this node leads them. */

@@ -44,7 +44,7 @@ const readMs = { inDetail: limits.peerQuestionTimeoutMs / 2, inShort: 100 }
 
 const count = z.exactOptional(z.number())
 const text = z.exactOptional(z.string())
-export const stateSchema = z.object({
+const stateSchema = z.object({
   partition: z.int(),
   offset: count,
   lag: count,

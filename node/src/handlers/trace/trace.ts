@@ -4,6 +4,7 @@ import {
   type FindKeyReply,
   type GroupTrace,
   letterTopicName,
+  messageIdOf,
   QuorateError,
   type RecordTrace,
 } from '@quorate/protocol'
@@ -32,7 +33,7 @@ import {
 export function handleTrace(ownNode: OwnNode, request: ApiRequest): void {
   const body = requestBody(request)
   const [partition, offset] = [wholeNumber(body, 'partition'), wholeNumber(body, 'offset')]
-  withTopic(ownNode, request, (topic) => {
+  withNamedTopic(ownNode, request, (topic) => {
     checkPartition(topic, partition)
     const place = { topicId: topic.id, partition, offset }
     const found = (answers: (StoredHere | null)[], failures: QuorateError[]): void => {
@@ -69,7 +70,7 @@ function complete(
       const groups = [...ownNode.metadata().groupsOfTopic(topicId)].map((group) =>
         groupTrace(ownNode, group, byGroup.get(group.id), memories.get(group.id) ?? []),
       )
-      const id = `${topic}/${partition}/${offset}`
+      const id = messageIdOf({ topic, partition, record: place })
       const reply: RecordTrace = {
         ...{ id, topic, partition, offset, ...record, ...(sender && { sender }) },
         groups: firstWithin(groups, limits.pageBytesMax),
@@ -103,7 +104,7 @@ const keySchema = z.object({ keyHash: z.string().regex(/^[0-9a-f]{32}$/) })
 /** Rather no answer than one that leaves a partition out. */
 export function handleFindKey(ownNode: OwnNode, request: ApiRequest): void {
   const { keyHash } = fitted(requestBody(request), keySchema)
-  withTopic(ownNode, request, ({ id: topicId, name, partitions }) =>
+  withNamedTopic(ownNode, request, ({ id: topicId, name, partitions }) =>
     askAll(
       ownNode,
       keyQuestion,
@@ -127,7 +128,7 @@ export function handleFindKey(ownNode: OwnNode, request: ApiRequest): void {
 }
 
 /** After a linearizable read: a group that was registered through another node is known. */
-function withTopic(ownNode: OwnNode, request: ApiRequest, then: (topic: Topic) => void): void {
+function withNamedTopic(ownNode: OwnNode, request: ApiRequest, then: (topic: Topic) => void): void {
   synchronized(ownNode, request, () => {
     const topic = ownNode.metadata().topicByName(request.topic!)
     if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', request.topic)
