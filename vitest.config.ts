@@ -15,7 +15,7 @@ const io = (name: string) => ({
   test: {
     name,
     include: [`${name}/test/**/*.test.ts`],
-    exclude: [`${name}/test/process/**`, `${name}/test/plans/**`],
+    exclude: [`${name}/test/process/**`, `${name}/test/full/**`],
     pool: 'forks' as const,
     testTimeout: 30_000,
     sequence: { groupOrder: 0 },
@@ -27,7 +27,7 @@ const plans = {
   extends: true as const,
   test: {
     name: 'plans',
-    include: ['*/test/plans/**/*.test.ts'],
+    include: ['*/test/full/plans/**/*.test.ts'],
     pool: 'forks' as const,
     sequence: { groupOrder: 1 },
   },
@@ -39,7 +39,7 @@ const processes = {
   extends: true as const,
   test: {
     name: 'process',
-    include: ['*/test/process/**/*.test.ts'],
+    include: ['*/test/process/**/*.test.ts', '*/test/full/process/**/*.test.ts'],
     pool: 'forks' as const,
     testTimeout: 180_000,
     hookTimeout: 60_000,

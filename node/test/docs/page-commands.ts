@@ -21,12 +21,12 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 export const elsewhere: readonly Row[] = [
   {
     lines: /-w examples\/(?!chaos-handlers|log-processing)|recipes\/(?:payment|charge-once)/,
-    runBy: 'cluster-tests/test/process/examples.test.ts',
+    runBy: 'cluster-tests/test/full/process/examples.test.ts',
   },
   {
     lines: /^npx |\| npx /,
     pages: ['README.md', 'docs/start.md'],
-    runBy: 'node/test/process/readme.test.ts',
+    runBy: 'node/test/full/process/readme.test.ts',
   },
   {
     lines: /^npx |\| npx /,
@@ -40,14 +40,14 @@ export const elsewhere: readonly Row[] = [
       'docs/test-your-handlers.md',
       'examples/recipes/README.md',
     ],
-    runBy: 'node/test/process/group-pages.test.ts',
+    runBy: 'node/test/full/process/group-pages.test.ts',
   },
   {
     lines: /(?:^|\$\()nats /,
     pages: ['README.md', 'docs/clients.md', 'docs/consume.md'],
-    runBy: 'cluster-tests/test/process/nats-interop.test.ts',
+    runBy: 'cluster-tests/test/full/process/nats-interop.test.ts',
   },
-  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'node/test/process/install.test.ts' },
+  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'node/test/full/process/install.test.ts' },
   { lines: /-w examples\/chaos-handlers$/, runBy: 'node/test/testing/example.test.ts' },
   { lines: /^npm (?:test|run check)$/, runBy: '.ci/run' },
   { lines: /\bnpx vitest run /, notRun: 'a part of the suite itself, some with many more runs' },

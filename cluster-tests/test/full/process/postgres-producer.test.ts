@@ -1,0 +1,175 @@
+import { type Client, postgresStore, type Topic, topic } from '@quorate/client'
+import type { Pool } from 'pg'
+import { PlannedCluster } from 'quorate/laboratory'
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { OrdersRun } from '../../../src/orders/orders-run.ts'
+import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { statementProxy } from '../../support/statement-proxy.ts'
+
+describe.runIf(hasPostgres('producers with postgresStore'))('a producer with postgresStore', () => {
+  let server: PostgresServer
+  let cluster: PlannedCluster
+  let client: Client
+  let pool: Pool
+  let things: Topic<number>
+  let tests = 0
+  beforeAll(async () => {
+    server = await PostgresServer.start()
+    cluster = await PlannedCluster.start()
+    client = await cluster.connect()
+    pool = server.pool()
+  })
+  afterAll(() => Promise.all([cluster?.stop(), server?.stop()]))
+  beforeEach(async () => {
+    things = topic<number>(`things-${tests++}`)
+    await client.admin.createTopic(things.name, { partitions: 1 })
+    await pool.query('drop table if exists things, quorate_once')
+    await pool.query('create table things (id int unique deferrable initially deferred)')
+  })
+
+  const insert = 'insert into things values ($1)'
+  const column = async (sql: string) => (await pool.query(sql)).rows.flatMap(Object.values)
+  async function delivered(from: Topic<never, unknown> = things): Promise<unknown[]> {
+    const isDecided = async () => (await client.admin.listTransactions()).length === 0
+    await cluster.waitUntil('all are decided', isDecided, { timeoutMs: 60_000, everyMs: 200 })
+    const values: unknown[] = []
+    for await (const { value } of client.stream(from, { from: 'earliest', until: 'end' }))
+      values.push(value)
+    return values
+  }
+
+  /** `commits` loses COMMIT or its answer, and leaves the database away. */
+  async function undecided(lost: 'request' | 'answer') {
+    const proxy = await statementProxy(server.port)
+    const producer = client.producer({ store: postgresStore(server.pool({ port: proxy.port })) })
+    const commits = async (before: () => unknown = () => {}) => {
+      const done = producer.transaction(async (send, tx) => {
+        await tx.query(insert, [1])
+        send(things, 1)
+        await before()
+        proxy.next = { statement: 'commit', lost, after: 'away' }
+      })
+      await expect(done).rejects.toMatchObject({ code: 'QUORATE_UNDECIDED', outcome: 'unknown' })
+    }
+    return { proxy, producer, commits }
+  }
+
+  test('the payment program stores row and record', async () => {
+    await client.admin.createTopic('payments', { partitions: 1 })
+    await pool.query('create table payments (id serial, order_id text, cents int)')
+    const environment = { ...server.environment, QUORATE_SERVER: cluster.servers[0]! }
+    for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value)
+    const program = await import('../../support/payment.ts')
+    const payment = await program.pay('order-7', 1250)
+    await program.client.close()
+    await program.pool.end()
+    vi.unstubAllEnvs()
+    expect(payment).toEqual({ id: 1, order: 'order-7', cents: 1250 })
+    expect(await column('select * from payments')).toEqual([1, 'order-7', 1250])
+    expect(await delivered(topic('payments'))).toEqual([payment])
+  })
+
+  test('case 1: no record is seen before its row, and work that throws sends nothing', async () => {
+    const producer = client.producer({ store: postgresStore(pool) })
+    const ids = Array.from({ length: 200 }, (_, id) => id)
+    const sending = Promise.allSettled(
+      ids.map((id) =>
+        producer.transaction(async (send, tx) => {
+          send(things, id)
+          await tx.query(insert, [id])
+          await tx.query('select pg_sleep(0.02)')
+          if (id % 10 === 0) throw new Error('declined')
+        }),
+      ),
+    )
+    let seen = 0
+    for await (const { value } of client.stream(things, { from: 'earliest' })) {
+      expect(await column(`select id from things where id = ${value}`)).toEqual([value])
+      if (++seen === 180) break
+    }
+    expect((await sending).filter(({ status }) => status === 'rejected')).toHaveLength(20)
+    await producer.close()
+    expect(await delivered()).toHaveLength(180)
+    expect(await column('select key from quorate_once')).toEqual([])
+  })
+
+  test('case 9: a swallowed error sends nothing, and the failed statement is named', async () => {
+    await using producer = client.producer({ store: postgresStore(pool) })
+    const done = producer.transaction(async (send, tx) => {
+      await tx.query(insert, [1])
+      for (const sql of ['select 1 / 0', 'select 2']) await tx.query(sql).catch(() => {})
+      send(things, 1)
+    })
+    await expect(done).rejects.toThrow('"select 1 / 0" had failed: division by zero')
+    expect([await delivered(), await column('select id from things')]).toEqual([[], []])
+  })
+
+  test('what was held for a COMMIT that fails is dropped, also when the work runs again', async () => {
+    await pool.query(`create function conflict() returns trigger language plpgsql
+      as $$ begin raise serialization_failure; end $$;
+      create constraint trigger conflict after insert on things initially deferred
+      for each row when (new.id < 3) execute function conflict()`)
+    await using producer = client.producer({ store: postgresStore(pool) })
+    const ids = [1, 2, 3, 3]
+    const next = () =>
+      producer.transaction(async (send, tx) => {
+        const id = ids.shift()!
+        await tx.query(insert, [id])
+        send(things, id)
+        return id
+      })
+    expect(await next()).toBe(3)
+    await expect(next()).rejects.toMatchObject({ code: '23505' })
+    expect(await delivered()).toEqual([3])
+  })
+
+  test('a signal destroys the connection of a statement that hangs', async () => {
+    const [own, stop] = [server.pool(), new AbortController()]
+    await using producer = client.producer({ store: postgresStore(own) })
+    const done = producer.transaction(
+      (_send, tx) => Promise.all([tx.query('select pg_sleep(1)'), stop.abort()]),
+      { signal: stop.signal },
+    )
+    await expect(done).rejects.toMatchObject({ name: 'AbortError' })
+    expect(own.totalCount).toBe(0)
+  })
+
+  test.each([
+    ['answer', [1]],
+    ['request', []],
+  ] as const)('case 34: the %s of COMMIT is lost, and the cluster finds out', async (lost, ids) => {
+    const { proxy, producer, commits } = await undecided(lost)
+    await commits()
+    proxy.away = false
+    await expect.poll(() => delivered(), { timeout: 60_000 }).toEqual(ids)
+    expect(await column('select id from things')).toEqual(ids)
+    await producer.close()
+  })
+
+  test('case 48: a restored copy is never asked; the original answers later', async () => {
+    const { producer, commits } = await undecided('answer')
+    await commits(() => server.copyTo('staging'))
+    await producer.close()
+    const [original, copy] = [
+      postgresStore(pool),
+      postgresStore(server.pool({ database: 'staging' })),
+    ]
+    expect(await copy.databaseId()).not.toBe(await original.databaseId())
+    const decide = vi.fn(copy.decide)
+    await using staging = client.producer({ store: { ...copy, decide } })
+    await staging.transaction((send) => send(things, 2))
+    const [open] = await client.admin.listTransactions()
+    expect(await client.admin.checkTransaction(open!.id)).toBe('unknown')
+    await using _answering = client.producer({ store: original })
+    await expect.poll(() => delivered(), { timeout: 60_000 }).toEqual([2, 1])
+    expect(decide).not.toHaveBeenCalled()
+  })
+
+  // Guarantee 52.
+  test('case 22: while services and nodes are killed, the records are exactly the rows', async () => {
+    await using run = new OrdersRun(cluster, server, 600)
+    const { kills, ...result } = await run.run(1)
+    expect(result).toMatchObject({ rows: 600, delivered: 600, problems: [] })
+    expect(Math.min(kills.services, kills.nodes)).toBeGreaterThan(0)
+  })
+})

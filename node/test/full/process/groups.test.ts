@@ -1,0 +1,66 @@
+import { connect, TerminalError, topic } from '@quorate/client'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { Bench } from '../../process/command-line.ts'
+
+const bench = new Bench()
+afterAll(() => bench.clear())
+
+test('an operator finds a dead letter, takes records from its group, pauses, moves and removes it', async () => {
+  const { server } = await bench.dev(['--nodes', '1'])
+  const words = (line: string) => [...line.split(' '), '--server', server]
+  const quorate = (line: string) => bench.run(words(line))
+  const client = await connect(server)
+  onTestFinished(() => client.close({ signal: AbortSignal.abort() }))
+  const described = async () => (await client.admin.describeGroup('shipping'))[0]
+  const parcels = topic('parcels', { codec: 'text' })
+  await client.admin.createTopic(parcels, { partitions: 1 })
+  const producer = client.producer()
+  await Promise.all([...'abcd'].map((value) => producer.send(parcels, value)))
+  const settings = { orderBy: 'partition', retry: { attempts: 3 }, rate: '5000/s' } as const
+  for await (const message of client.stream(parcels, { group: 'shipping', ...settings })) {
+    await message.fail(new TerminalError('no such country'))
+    break
+  }
+
+  const letters = await quorate('dlq ls shipping --error country -o jsonl')
+  expect(JSON.parse(letters.stdout)).toMatchObject({ id: 'parcels/0/0', value: 'a', attempts: 1 })
+  expect(
+    await Promise.all(
+      [
+        'dlq replay shipping --dry-run',
+        'dlq replay shipping',
+        'dlq rm shipping --yes',
+        'dlq rm shipping --id parcels/0/9 --yes -o jsonl',
+      ].map((line) => quorate(line)),
+    ),
+  ).toMatchObject([
+    { stdout: 'would replay 1 dead letter of shipping\n' },
+    { exitCode: 2, stderr: expect.stringContaining('nothing was replayed') },
+    { exitCode: 2, stderr: expect.stringContaining('--all') },
+    { stdout: '{"group":"shipping","count":0,"dryRun":false}\n' },
+  ])
+  const unasked = await quorate('consume parcels --group shipping')
+  expect(unasked).toMatchObject({
+    exitCode: 2,
+    stdout: '',
+    stderr: expect.stringContaining('--yes'),
+  })
+  const taken = await quorate('consume parcels --group shipping --max 2 --yes')
+  expect(taken).toMatchObject({ exitCode: 0, stdout: 'b\nc\n', stderr: '' })
+  expect(await described()).toMatchObject({ ...settings, lag: 1, members: 0 })
+
+  const watching = bench.start(words('group describe shipping --watch'))
+  await watching.printed('! 1 dead letter: quorate dlq ls shipping')
+  await quorate('group pause shipping')
+  await watching.printed('! paused')
+  watching.signal('SIGINT')
+  expect(await watching.ended).toMatchObject({ exitCode: 0, stderr: '' })
+
+  const reset = await quorate('group reset shipping parcels --to latest --partition 0 --yes')
+  expect(reset.stderr).toContain('repeats 0 records, skips 2, forgets attempts and dead letters')
+  expect((await quorate('group ls')).stdout).toMatch(
+    /^shipping +parcels +partition +yes +0 +0 +- +0 +0 +0$/m,
+  )
+  await quorate('group rm shipping --yes')
+  await expect(described()).rejects.toMatchObject({ code: 'QUORATE_UNKNOWN_GROUP' })
+})

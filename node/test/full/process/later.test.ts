@@ -1,0 +1,42 @@
+// `produce` with a delay, a key or a ttl, and `cancel`, beside one node of `quorate dev`.
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Bench, type Dev } from '../../process/command-line.ts'
+
+const bench = new Bench()
+let dev: Dev
+beforeAll(async () => {
+  dev = await bench.dev(['--nodes', '1'])
+})
+afterAll(() => bench.clear())
+
+const quorate = (line: string, input = '') =>
+  bench.run(line.split(' '), { input, environment: { QUORATE_SERVER: dev.server } })
+
+test('an input with a key is stored once, equal lines too, and one that was cut off is completed', async () => {
+  const produce = 'produce loads -k k --idempotency-key monday'
+  await quorate(produce, 'a\na\n')
+  expect((await quorate(produce, 'a\na\nb\n')).stdout).toBe('3 records to loads, 2 stored before\n')
+  const changed = await quorate(produce, 'a\nc\nb\n')
+  expect(changed.stderr).toMatch(/QUORATE_IDEMPOTENCY_MISMATCH/)
+  expect(changed.stderr).toContain('line 2')
+  await quorate('produce loads --ttl 1ms', 'expired\n')
+  expect((await quorate('consume loads')).stdout).toBe('a\na\nb\n')
+})
+
+test('a delay prints ids, and cancel tells by its exit code whether it was in time', async () => {
+  const tooLong = await quorate('produce waits --delay 50d', 'a\n')
+  expect(tooLong.stderr).toContain('quorate topic alter waits --retention 50d')
+  await quorate('topic alter waits --retention 50d')
+  const past = JSON.parse(
+    (await quorate('produce waits --delay 2020-01-01T00:00:00Z -o json', 'now\n')).stdout,
+  )
+  expect(Object.keys(past)).toEqual(['topic', 'id', 'deliverAt'])
+  const { stdout } = await quorate('produce waits --delay 50d', 'a\nb\n')
+  expect(stdout).toMatch(/^(?:waits\/\d\/h\S+\n){2}$/)
+  const [id] = stdout.split('\n')
+  expect(await quorate(`cancel ${id}`)).toMatchObject({ exitCode: 0, stdout: `cancelled ${id}\n` })
+  expect((await quorate('consume waits --follow --max 1')).stdout).toBe('now\n')
+  const late = await quorate(`cancel ${past.id} -o json`)
+  expect([late.exitCode, JSON.parse(late.stdout)]).toEqual([1, { id: past.id, cancelled: false }])
+  expect(dev.started.stderr).not.toContain('TimeoutOverflowWarning')
+})
