@@ -200,12 +200,6 @@ describe('rules', () => {
       { 'README.md': `# T\n${lines(30, 'text')}\n\`\`\`sh\nnpm ci\n\`\`\`\n` },
       'README.md error [first-code]',
     ],
-    ['a manual of 15,000 words', { 'docs/x.md': `# A\n${lines(15_000, 'word')}` }, '[words]'],
-    [
-      'as many words in a table that nothing compares with the code',
-      { 'docs/x.md': `# A\n| Code |\n${lines(15_000, '| word |')}` },
-      '[words]',
-    ],
     ['a document without a title', { 'docs/x.md': 'No title.\n' }, '[one-title]'],
     ['a document with two titles', { 'docs/x.md': '# A\n\n# B\n' }, '[one-title]'],
     ['a link that leads nowhere', { 'docs/x.md': '# A\n\n[b](b.md)\n' }, "'b.md' leads nowhere"],
@@ -313,13 +307,6 @@ describe('rules', () => {
     expect(tidy(addToNode('main.ts', real))).toEqual([])
     expect(tidy(addToNode('partition/raft-hosting.ts', '// Math.random() is not used'))).toEqual([])
     expect(tidy(addToNode('doors/http/x.ts', "const words = line.split(' ')"))).toEqual([])
-  })
-
-  test('code, and what tests compare with the code, are no words of the manual', () => {
-    const many = lines(15_000, '| word |')
-    const parts = [`~\n${many}~`.replaceAll('~', '```'), `<!-- begin a -->\n${many}<!-- end a -->`]
-    const page = ['# Protocol', ...parts, `| Subject |\n${many}`].join('\n\n')
-    expect(tidy({ 'docs/reference/protocol.md': page })).toEqual([])
   })
 
   test('an exception allows exactly the present size and may only shrink', () => {

@@ -1,6 +1,6 @@
 // Random schedules with damaged logs under the checker of ../src/testing: what is committed stays,
 // nobody leads without it, and when the faults are over every log is whole and the shard goes on.
-// `PROPERTY_SEED=… npx vitest run --project raft damage` plays other runs.
+// `PROPERTY_SEED=… npx vitest run raft/test/damage` plays other runs.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { damageSchedule, playDamage } from './damage.ts'

@@ -1,7 +1,7 @@
 // Random schedules under the checker of ../src/testing: election safety, log matching, leader
 // completeness, committed entries never change, commit counts synced copies, nothing is promised
 // before it is durable, reads are linearizable, one change of members at a time; and when the faults
-// are over, the shard has the members it is to have and makes progress again. `PROPERTY_SEED=… npx vitest run --project raft model` plays other runs.
+// are over, the shard has the members it is to have and makes progress again. `PROPERTY_SEED=… npx vitest run raft/test/model` plays other runs.
 import { readFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'

@@ -1,6 +1,6 @@
 // A shard in which nothing happens takes a way of its own through the core (routine.ts). It must end as
 // the long one: whole runs, faults and all, are played both ways and compared step by step.
-// `PROPERTY_SEED=… npx vitest run --project raft routine` plays other runs.
+// `PROPERTY_SEED=… npx vitest run raft/test/routine` plays other runs.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {

@@ -9,7 +9,6 @@ import { checkPromises } from './promises.ts'
 import type { Repository } from './repository.ts'
 import { checkFileSizes, checkFunctionSizes } from './sizes.ts'
 import { checkHeaders, checkLeftovers } from './text.ts'
-import { checkWords } from './words.ts'
 
 const rules = [
   checkFileSizes,
@@ -20,7 +19,6 @@ const rules = [
   checkHeaders,
   checkLeftovers,
   checkMarkdown,
-  checkWords,
   checkPromises,
   checkErrorCodes,
 ]

@@ -16,7 +16,7 @@ export function powerCutProblem(): string | undefined {
     execFileSync('gcc', ['--version'], { stdio: 'ignore' })
     return undefined
   } catch {
-    return 'gcc is not there; .ci/run installs it'
+    return 'the power-cut library needs gcc, which is not installed'
   }
 }
 

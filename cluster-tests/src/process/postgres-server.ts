@@ -19,11 +19,8 @@ const programs = [
   ...(process.env['PATH'] ?? '').split(delimiter),
 ].find((folder) => ['initdb', 'postgres'].every((name) => existsSync(join(folder, name))))
 
-/** On CI the tests must run: then a missing server is a failure. */
-export function hasPostgres(tests: string): boolean {
-  if (programs !== undefined || process.env['CI'] !== undefined) return true
-  process.stderr.write(`SKIPPED ${tests}: ${missing}\n`)
-  return false
+export function isPostgresInstalled(): boolean {
+  return programs !== undefined
 }
 
 export class PostgresServer implements AsyncDisposable {

@@ -11,17 +11,10 @@ import { freePort, ownerOfServer, type PostgresServer } from '../../src/process/
 
 type Program = 'redis-server' | 'pgbouncer'
 
-const pathOf = (program: Program) =>
+export const pathOf = (program: Program) =>
   [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin']
     .map((folder) => join(folder, program))
     .find(existsSync)
-
-/** On CI the tests must run: then a missing server is a failure. */
-export function hasServer(program: Program): boolean {
-  if (pathOf(program) !== undefined || process.env['CI'] !== undefined) return true
-  process.stderr.write(`SKIPPED tests with ${program} (Debian: apt-get install ${program})\n`)
-  return false
-}
 
 /** One that servers may write to. */
 export function testFolder(name: string): string {

@@ -48,8 +48,9 @@ export const elsewhere: readonly Row[] = [
     runBy: 'cluster-tests/test/full/process/nats-interop.test.ts',
   },
   { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'node/test/full/process/install.test.ts' },
-  { lines: /-w examples\/chaos-handlers$/, runBy: 'node/test/testing/example.test.ts' },
-  { lines: /^npm (?:test|run check)$/, runBy: '.ci/run' },
+  { lines: /-w examples\/chaos-handlers$/, runBy: 'node/test/full/example.test.ts' },
+  { lines: /^npm (?:test|run check|run test:full)$/, runBy: '.ci/run' },
+  { lines: /^npm run test:coverage$/, notRun: 'it runs the quick tier again, only slower' },
   { lines: /\bnpx vitest run /, notRun: 'a part of the suite itself, some with many more runs' },
   { lines: /^npm run format$/, notRun: 'it rewrites the files under test' },
   {

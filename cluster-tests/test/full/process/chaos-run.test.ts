@@ -13,8 +13,8 @@ import {
   waitUntil,
 } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { has } from '../../support/needs.ts'
 
-const canMount = process.platform === 'linux' && process.getuid?.() === 0
 const rate = 300
 const waitOptions = { timeoutMs: 30_000 }
 
@@ -36,7 +36,7 @@ test('three processes under load with damage, kill, pause, partition and a full 
   const { exitCode, stdout, stderr } = await run(['--history', history])
   expect({ exitCode, stderr }).toMatchObject({ exitCode: 0 })
   const report = JSON.parse(stdout)
-  const fullDisk = canMount ? { 'full-disk': 1 } : {}
+  const fullDisk = has('mount') ? { 'full-disk': 1 } : {}
   expect(report).toMatchObject({
     faults: { flip: 1, kill: 1, pause: 1, isolate: 1, ...fullDisk },
     skipped: { 'jump-clock': expect.stringContaining('clock') },

@@ -9,12 +9,10 @@ import { PlannedCluster, temporaryFolder } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { RawConnection } from '../../../src/process/raw-connection.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
 const mebibyte = 1024 * 1024
 const valueBytes = 256 * 1024
-
-const canMount = process.platform === 'linux' && process.getuid?.() === 0
-if (!canMount) process.stderr.write('SKIPPED 1: mounting a small file system needs root on Linux\n')
 
 interface ProduceAnswer {
   readonly offset?: number
@@ -22,16 +20,18 @@ interface ProduceAnswer {
 }
 
 // Guarantee 20.
-test.skipIf(!canMount)(
+test(
   'on a full disk produce is refused as not applied, reads go on, and with new space everything goes on, nothing acknowledged is lost',
+  needs('mount'),
   async () => {
     await fillAndFree({ diskBytes: 320 * mebibyte, ballastBytes: 64 * mebibyte, reserveBytes: 0 })
   },
 )
 
 // Guarantee 20.
-test.skipIf(!canMount)(
+test(
   'below the reserve produce is refused while there is room for everything else',
+  needs('mount'),
   async () => {
     const reserveBytes = 160 * mebibyte
     // With the quarter of the reserve that is left at least, it is what the node asks for to go on.
@@ -46,21 +46,18 @@ test.skipIf(!canMount)(
   },
 )
 
-test.skipIf(!canMount)(
-  'a start on a disk without any room says that the disk is full',
-  async () => {
-    const disk = smallDisk(8 * mebibyte)
-    const folder = temporaryFolder('full')
-    const dataOf = () => join(disk, 'n1')
-    const cluster = stoppedAfterwards(await PlannedCluster.format({ nodes: 1, folder, dataOf }))
-    const filler = join(disk, 'filler')
-    expect(() => writeFileSync(filler, new Uint8Array(9 * mebibyte))).toThrow('ENOSPC')
-    const [node] = cluster.nodes
-    node!.start()
-    await node!.ended()
-    expect(node!.lastWords()).toMatch(/^QUORATE_DISK_FULL/)
-  },
-)
+test('a start on a disk without any room says that the disk is full', needs('mount'), async () => {
+  const disk = smallDisk(8 * mebibyte)
+  const folder = temporaryFolder('full')
+  const dataOf = () => join(disk, 'n1')
+  const cluster = stoppedAfterwards(await PlannedCluster.format({ nodes: 1, folder, dataOf }))
+  const filler = join(disk, 'filler')
+  expect(() => writeFileSync(filler, new Uint8Array(9 * mebibyte))).toThrow('ENOSPC')
+  const [node] = cluster.nodes
+  node!.start()
+  await node!.ended()
+  expect(node!.lastWords()).toMatch(/^QUORATE_DISK_FULL/)
+})
 
 interface Setting {
   readonly diskBytes: number

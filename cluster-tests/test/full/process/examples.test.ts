@@ -6,8 +6,9 @@ import { join, resolve } from 'node:path'
 import { topic } from '@quorate/client'
 import { isRunning, temporaryFolder, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
 const repository = resolve(import.meta.dirname, '../../../..')
 const readmeOf = (name: string) =>
@@ -109,7 +110,7 @@ test('Ctrl-C in the middle leaves no process and no file', async () => {
   expect(readdirSync(folder)).toEqual([])
 })
 
-test.runIf(hasPostgres('recipes'))('the recipes pay and charge once in PostgreSQL', async () => {
+test('the recipes pay and charge once in PostgreSQL', needs('postgres'), async () => {
   const postgres = stoppedAfterwards(await PostgresServer.start())
   const cluster = await plannedCluster({ nodes: 1 })
   await (await cluster.connect()).admin.createTopic(topic('payments'), { partitions: 1 })

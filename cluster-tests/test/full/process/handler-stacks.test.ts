@@ -5,8 +5,9 @@ import { join } from 'node:path'
 import { topic } from '@quorate/client'
 import { PlannedCluster, quorate, waitUntil } from 'quorate/laboratory'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
 const program = join(import.meta.dirname, '../../support/stuck-main.ts')
 const lines = readFileSync(program, 'utf8').split('\n')
@@ -64,8 +65,9 @@ test('a promise that never resolves is named by step and line', async () => {
   )
 })
 
-test.skipIf(!hasPostgres('an exhausted pool'))(
+test(
   'an exhausted pool is named by step and line; that of a store without any step',
+  needs('postgres'),
   async () => {
     const { environment } = stoppedAfterwards(await PostgresServer.start())
     for (const group of ['pool', 'store']) start(group, environment)

@@ -15,14 +15,8 @@ import {
 } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { StreamRun } from '../../../src/jetstream/stream-run.ts'
-import {
-  isNatsServerInstalled,
-  NatsServer,
-  natsServerCommand,
-} from '../../../src/stock-clients/nats-server.ts'
-
-const runs = isNatsServerInstalled() || process.env['CI'] !== undefined
-if (!runs) process.stderr.write(`SKIPPED 4: ${natsServerCommand} is not there; .ci/run builds it\n`)
+import { NatsServer } from '../../../src/stock-clients/nats-server.ts'
+import { needs } from '../../support/needs.ts'
 
 const folder = temporaryFolder('jetstream')
 const file = join(folder, 'history.jsonl')
@@ -64,7 +58,7 @@ function isOk({ f, type }: HistoryEvent, wanted: HistoryEvent['f']): boolean {
   return f === wanted && type === 'ok'
 }
 
-describe.skipIf(!runs)('a history of a stock NATS server with JetStream', () => {
+describe('a history of a stock NATS server with JetStream', needs('nats-server'), () => {
   beforeAll(recordHistory, 90_000)
 
   test('has acked and unknown sends, and is accepted', async () => {

@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest'
 import { MembershipRun, type MembershipStep } from '../../../src/process/membership-run.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
-import { hasPowerCut } from '../../support/power-cut.ts'
+import { has } from '../../support/needs.ts'
 
-const isCuttable = hasPowerCut(1)
+const isCuttable = has('power-cut')
 
 /** n1 and n2 are gone in the end, and n3 has lost its folder. */
 const steps: readonly MembershipStep[] = [

@@ -1,17 +1,11 @@
 // Programs that know nothing of quorate, the stock `nats` command and a stock @nats-io client, talk
 // to nodes of one cluster: produce requests under `$Q.`, and core messaging on all other subjects.
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { connect, headers, type NatsConnection } from '@nats-io/transport-node'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-
-const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
-const isInstalled = existsSync(natsCommand)
-const mustBeInstalled = process.env['CI'] !== undefined
-if (!isInstalled && !mustBeInstalled) {
-  process.stderr.write(`SKIPPED 8: ${natsCommand} is not there; .ci/run builds it\n`)
-}
+import { natsCommand, needs } from '../../support/needs.ts'
 
 let cluster: PlannedCluster
 
@@ -29,7 +23,7 @@ async function nats(node: string, ...args: string[]) {
   })
 }
 
-describe.skipIf(!isInstalled && !mustBeInstalled)('the nats command', () => {
+describe('the nats command', needs('nats-command'), () => {
   test('gets a JSON acknowledgement with partition and offset for a produce request, from any node', async () => {
     const offsets: number[] = []
     for (const node of ['n1', 'n2', 'n3']) {

@@ -1,8 +1,9 @@
 import { postgresStore, runOnce, TerminalError } from '@quorate/client'
 import type { Pool, PoolClient } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
-import { hasServer, startPgbouncer } from '../../support/small-servers.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
+import { needs } from '../../support/needs.ts'
+import { startPgbouncer } from '../../support/small-servers.ts'
 import { statementProxy } from '../../support/statement-proxy.ts'
 
 const call = (input: unknown = 1) => ({ operation: 'raise', caller: null, input })
@@ -11,7 +12,7 @@ const raise = async (tx: PoolClient | Pool): Promise<number> =>
 const times = <Result>(length: number, run: (index: number) => Promise<Result>) =>
   Promise.all(Array.from({ length }, (_, index) => run(index)))
 
-describe.runIf(hasPostgres('runOnce with postgresStore'))('runOnce with postgresStore', () => {
+describe('runOnce with postgresStore', needs('postgres'), () => {
   let server: PostgresServer
   let admin: Pool
   beforeAll(async () => {
@@ -48,11 +49,12 @@ describe.runIf(hasPostgres('runOnce with postgresStore'))('runOnce with postgres
     expect(await count()).toBe(0)
   })
 
-  test.runIf(hasServer('pgbouncer')).each([
+  test.each([
     [1, 2],
     [4, 8],
   ])(
     'case 26: no conflict reaches the writers of one counter, with %i pools and %i connections of pgbouncer',
+    needs('pgbouncer'),
     async (pools, connections) => {
       await strict()
       const port = await startPgbouncer(server, connections)

@@ -4,14 +4,13 @@ import { waitUntil } from 'quorate/laboratory'
 import { createCluster, createSentinel } from 'redis'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../../src/process/postgres-server.ts'
-import { hasServer, startRedis } from '../../support/small-servers.ts'
+import { needs } from '../../support/needs.ts'
+import { startRedis } from '../../support/small-servers.ts'
 import { redisClient } from '../../support/till.ts'
 
 const call = { operation: 'charge', caller: null, input: {} }
 const entry = { key: 'a', signature: '', waitMs: 0 }
 const tokenOf = ({ token }: Lease) => token
-const isThere = hasServer('redis-server')
-
 async function redis(kind: 'redis' | 'ioredis', settings: string[] = []) {
   const server = await startRedis(settings)
   const connected = await redisClient(kind, server.url)
@@ -34,7 +33,7 @@ async function expectOnce(store: Store<Lease>, input: string) {
   expect(await runOnce(store, { ...call, input }, tokenOf)).toBe(token)
 }
 
-describe.runIf(isThere).each(['redis', 'ioredis'] as const)('redisStore with %s', (kind) => {
+describe.each(['redis', 'ioredis'] as const)('redisStore with %s', needs('redis'), (kind) => {
   test('case 46: a throw frees the key at once, a TerminalError is kept for `keep`', async () => {
     const { client, send } = await redis(kind)
     const store = redisStore(client, { prefix: 'shop:', keep: '1h' })
@@ -81,7 +80,7 @@ describe.runIf(isThere).each(['redis', 'ioredis'] as const)('redisStore with %s'
   })
 })
 
-describe.runIf(isThere)('a lease', () => {
+describe('a lease', needs('redis'), () => {
   test('is renewed for as long as the work runs', async () => {
     const { client, send } = await redis('redis')
     const running = await begun(redisStore(client, { lease: 150 }))
@@ -176,7 +175,7 @@ describe.runIf(isThere)('a lease', () => {
   })
 })
 
-test.runIf(isThere)('case 25: clients of a cluster and of sentinels work', async () => {
+test('case 25: clients of a cluster and of sentinels work', needs('redis'), async () => {
   const host = '127.0.0.1'
   const inCluster = [
     'cluster-enabled yes',

@@ -5,12 +5,13 @@ import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { problemsOf } from '../../../src/accounts/accounts-chaos.ts'
 import { AccountsRun } from '../../../src/accounts/accounts-run.ts'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
+import { needs } from '../../support/needs.ts'
 import { statementProxy } from '../../support/statement-proxy.ts'
 
 type Work = (tx: PoolClient, message: Message<number>) => unknown
 
-describe.runIf(hasPostgres('consumers with postgresStore'))('a consumer with postgresStore', () => {
+describe('a consumer with postgresStore', needs('postgres'), () => {
   let server: PostgresServer
   let cluster: PlannedCluster
   let client: Client

@@ -3,10 +3,11 @@ import type { Pool } from 'pg'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { OrdersRun } from '../../../src/orders/orders-run.ts'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
+import { needs } from '../../support/needs.ts'
 import { statementProxy } from '../../support/statement-proxy.ts'
 
-describe.runIf(hasPostgres('producers with postgresStore'))('a producer with postgresStore', () => {
+describe('a producer with postgresStore', needs('postgres'), () => {
   let server: PostgresServer
   let cluster: PlannedCluster
   let client: Client

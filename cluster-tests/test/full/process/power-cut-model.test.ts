@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { powerCutEnvironment } from '../../../src/power-cut/library.ts'
 import { type PowerCutMode, powerCutModes, restore } from '../../../src/power-cut/restore.ts'
 import type { Step } from '../../support/file-steps.ts'
-import { hasPowerCut } from '../../support/power-cut.ts'
+import { needs } from '../../support/needs.ts'
 
 const script = join(import.meta.dirname, '../../support/file-steps.ts')
 const samples = Array.from({ length: 48 }, (_unused, index) => String(index).padStart(2, '0'))
@@ -303,7 +303,7 @@ const cases: readonly Case[] = [
 const byTitle = <Value>(value: (each: Case) => Value) =>
   Object.fromEntries(cases.map((each) => [each.title, value(each)]))
 
-describe.skipIf(!hasPowerCut(cases.length * powerCutModes.length + 5))('after a power cut', () => {
+describe('after a power cut', needs('power-cut'), () => {
   describe.for(powerCutModes)('of kind %s', (mode) => {
     beforeAll(async () => {
       inNewFolder()

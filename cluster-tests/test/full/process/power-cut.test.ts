@@ -8,16 +8,15 @@ import { powerCutEnvironment } from '../../../src/power-cut/library.ts'
 import { powerCutModes, restore } from '../../../src/power-cut/restore.ts'
 import { PowerCutRun, roundOf } from '../../../src/process/power-cut-round.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
-import { hasPowerCut } from '../../support/power-cut.ts'
+import { needs } from '../../support/needs.ts'
 
 const seed = 1
 const rounds = 4
 
-const isPossible = hasPowerCut(1 + powerCutModes.length)
-
 // Guarantee 2.
-test.skipIf(!isPossible)(
+test(
   'after power cuts of all nodes at once, also during recovery, nothing acknowledged is lost, moved or doubled',
+  needs('power-cut'),
   async () => {
     const run = stoppedAfterwards(await PowerCutRun.start())
     let lostPages = 0
@@ -31,8 +30,9 @@ test.skipIf(!isPossible)(
   },
 )
 
-test.skipIf(!isPossible).for(powerCutModes)(
+test.for(powerCutModes)(
   'a folder that was formatted is whole after a power cut of kind %s right behind it',
+  needs('power-cut'),
   async (mode) => {
     const home = temporaryFolder('format')
     onTestFinished(() => rmSync(home, { recursive: true }))

@@ -5,15 +5,11 @@ import { resolve } from 'node:path'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { exchange } from '../../../src/stock-clients/exchange.ts'
-import { isNatsServerInstalled } from '../../../src/stock-clients/nats-server.ts'
-import { isInstalled, languages, StockClient } from '../../../src/stock-clients/stock-client.ts'
+import { languages, StockClient } from '../../../src/stock-clients/stock-client.ts'
 import { StockCluster } from '../../../src/stock-clients/stock-cluster.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { type Exchange, exchanges } from '../../support/nats-exchanges.ts'
-
-const runs = isNatsServerInstalled() || process.env['CI'] !== undefined
-if (!runs)
-  process.stderr.write('SKIPPED: .ci/run builds the stock server that this compares with\n')
+import { has, needs } from '../../support/needs.ts'
 
 let ours: PlannedCluster
 let stock: StockCluster
@@ -25,7 +21,7 @@ interface Broker {
 }
 
 beforeAll(async () => {
-  if (!runs) return
+  if (!has('nats-server')) return
   ours = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
   stock = await StockCluster.start()
 })
@@ -58,7 +54,7 @@ function stockBroker(): Broker {
 /** A client that lost its connection pauses 2 s before it tries a server again. */
 const waits = { timeout: 15_000 }
 
-describe.skipIf(!runs)('a raw exchange', () => {
+describe('a raw exchange', needs('nats-server'), () => {
   const converse = (address: string, { send }: Exchange) => {
     const parts = send.map((part) => Buffer.from(part as string))
     return exchange(address, parts)
@@ -113,78 +109,82 @@ async function readNothingForLong(clients: readonly StockClient[], address: stri
   }
 }
 
-const installed = runs ? languages.filter(isInstalled) : []
-
-describe.skipIf(!runs).each([
+describe.each([
   { name: 'our nodes', broker: ourBroker },
   { name: 'stock servers', broker: stockBroker },
-])('clients of each language, with $name', ({ name, broker }) => {
-  let clients: { readonly language: string; readonly client: StockClient }[]
-  const by = (language: string) => clients.find((each) => each.language === language)!.client
+])(
+  'clients of each language, with $name',
+  needs('nats-server', 'nats-clients'),
+  ({ name, broker }) => {
+    let clients: { readonly language: string; readonly client: StockClient }[]
+    const by = (language: string) => clients.find((each) => each.language === language)!.client
 
-  beforeAll(() => {
-    clients = installed.map((language) => ({ language, client: StockClient.start(language) }))
-  })
-  afterAll(() => Promise.all(clients.map(({ client }) => client.stop())))
+    beforeAll(() => {
+      clients = languages.map((language) => ({ language, client: StockClient.start(language) }))
+    })
+    afterAll(() => Promise.all(clients.map(({ client }) => client.stop())))
 
-  test.each(installed)('%s gets what is published through another node, and replies', (language) =>
-    publishAndAsk(by(language), `numbers.${language}`, broker().addresses),
-  )
+    test.each(languages)(
+      '%s gets what is published through another node, and replies',
+      (language) => publishAndAsk(by(language), `numbers.${language}`, broker().addresses),
+    )
 
-  test.each(installed)(
-    '%s lives on after a subject that is none, and drains to the last message',
-    async (language) => {
-      const client = by(language)
-      await client.connect('drains', [broker().addresses[0]!])
-      // Some clients refuse it themselves.
-      await client.publish('drains', 'bad..subject').catch(() => {})
-      await client.subscribe('drains', 'drained', 'drained')
-      await client.publish('drains', 'drained', { count: 1000, bytes: 100 })
-      await client.drain('drains')
-      await expect.poll(() => client.eventsOf('drains')).toContain('closed')
-      expect(await client.received('drained')).toHaveLength(1000)
-    },
-  )
+    test.each(languages)(
+      '%s lives on after a subject that is none, and drains to the last message',
+      async (language) => {
+        const client = by(language)
+        await client.connect('drains', [broker().addresses[0]!])
+        // Some clients refuse it themselves.
+        await client.publish('drains', 'bad..subject').catch(() => {})
+        await client.subscribe('drains', 'drained', 'drained')
+        await client.publish('drains', 'drained', { count: 1000, bytes: 100 })
+        await client.drain('drains')
+        await expect.poll(() => client.eventsOf('drains')).toContain('closed')
+        expect(await client.received('drained')).toHaveLength(1000)
+      },
+    )
 
-  test('who did not read for too long is closed, and comes back', () =>
-    readNothingForLong(
-      clients.map(({ client }) => client),
-      broker().addresses[0]!,
-    ))
+    test('who did not read for too long is closed, and comes back', () =>
+      readNothingForLong(
+        clients.map(({ client }) => client),
+        broker().addresses[0]!,
+      ))
 
-  // Guarantee 37.
-  test('who knows one address comes through a restart of each, and leaves ours for another node', async () => {
-    const { addresses, restart } = broker()
-    // The stock servers stop without lame-duck mode, which takes them 30 s.
-    const isOurs = name === 'our nodes'
-    for (const { client } of clients) {
-      await client.connect('moves', [addresses[0]!])
-      await client.subscribe('moves', 'after', 'after')
-    }
-    for (const [index, address] of addresses.entries()) {
-      // While it is down: a client that pauses before it connects again might find it back.
-      await restart(index, async () => {
-        for (const { client } of clients) {
-          const moved = async () => {
-            const { connected, server } = await client.state('moves')
-            return connected && server !== address
+    // Guarantee 37.
+    test('who knows one address comes through a restart of each, and leaves ours for another node', async () => {
+      const { addresses, restart } = broker()
+      // The stock servers stop without lame-duck mode, which takes them 30 s.
+      const isOurs = name === 'our nodes'
+      for (const { client } of clients) {
+        await client.connect('moves', [addresses[0]!])
+        await client.subscribe('moves', 'after', 'after')
+      }
+      for (const [index, address] of addresses.entries()) {
+        // While it is down: a client that pauses before it connects again might find it back.
+        await restart(index, async () => {
+          for (const { client } of clients) {
+            const moved = async () => {
+              const { connected, server } = await client.state('moves')
+              return connected && server !== address
+            }
+            await expect.poll(moved, waits).toBe(true)
           }
-          await expect.poll(moved, waits).toBe(true)
-        }
-      })
-    }
-    for (const { client } of clients) {
-      const events = client.eventsOf('moves')
-      expect(events).not.toContain('closed')
-      expect(events.includes('lame-duck')).toBe(isOurs)
-      await client.publish('moves', 'after')
-      await expect.poll(() => client.received('after')).not.toEqual([])
-    }
-  })
-})
+        })
+      }
+      for (const { client } of clients) {
+        const events = client.eventsOf('moves')
+        expect(events).not.toContain('closed')
+        expect(events.includes('lame-duck')).toBe(isOurs)
+        await client.publish('moves', 'after')
+        await expect.poll(() => client.received('after')).not.toEqual([])
+      }
+    })
+  },
+)
 
-test.skipIf(!runs)(
+test(
   'a stock client is told before it gives up that there is no quorum',
+  needs('nats-server'),
   async () => {
     const [first, ...others] = ours.nodes
     const client = stoppedAfterwards(StockClient.start('javascript'))

@@ -6,7 +6,8 @@ import { withStoreCaller } from '@quorate/client/testing'
 import type { Pool, PoolClient } from 'pg'
 import { temporaryFolder, waitUntil } from 'quorate/laboratory'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
-import { hasPostgres, PostgresServer } from '../../../src/process/postgres-server.ts'
+import { PostgresServer } from '../../../src/process/postgres-server.ts'
+import { needs } from '../../support/needs.ts'
 import { statementProxy } from '../../support/statement-proxy.ts'
 
 const entry = (key: string, waitMs = 10_000) => ({ key, signature: `of ${key}`, waitMs })
@@ -256,7 +257,7 @@ describe('sqliteStore', () => {
   })
 })
 
-describe.runIf(hasPostgres('postgresStore'))('postgresStore', () => {
+describe('postgresStore', needs('postgres'), () => {
   let server: PostgresServer
   let admin: Pool
   beforeAll(async () => {

@@ -223,7 +223,8 @@ describe('consume', () => {
     expect(exitCode).toBe(0)
   })
 
-  test.runIf(existsSync('/dev/full'))('says so when its output cannot be written', async () => {
+  test('says so when its output cannot be written', async ({ skip }) => {
+    skip(!existsSync('/dev/full'), 'This system has no /dev/full. Run the tests on Linux.')
     const words = [process.execPath, bench.script, 'consume', 'numbers', '--server', dev.server]
     const full = `${words.join(' ')} > /dev/full`
     const { exitCode, stderr } = await bench.startCommand(['bash', '-c', full]).ended

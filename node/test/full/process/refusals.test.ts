@@ -122,19 +122,17 @@ describe('server start refuses', () => {
   })
 })
 
-test.runIf(process.platform === 'linux')(
-  'a node serves and stops though no line of its log can be written',
-  async () => {
-    const folder = await formatted()
-    const [http] = await freePorts(1)
-    const line = `server start --data ${folder} --listen 127.0.0.1:0 --http 127.0.0.1:${http}`
-    const shell = ['sh', '-c', `exec "$0" "$@" 2>/dev/full`, process.execPath, script]
-    const node = bench.startCommand([...shell, ...line.split(' ')])
-    await until('it is ready', () => isReady(`http://127.0.0.1:${http}`))
-    node.signal('SIGTERM')
-    expect((await node.ended).exitCode).toBe(0)
-  },
-)
+test('a node serves and stops though no line of its log can be written', async ({ skip }) => {
+  skip(process.platform !== 'linux', 'This system has no /dev/full. Run the tests on Linux.')
+  const folder = await formatted()
+  const [http] = await freePorts(1)
+  const line = `server start --data ${folder} --listen 127.0.0.1:0 --http 127.0.0.1:${http}`
+  const shell = ['sh', '-c', `exec "$0" "$@" 2>/dev/full`, process.execPath, script]
+  const node = bench.startCommand([...shell, ...line.split(' ')])
+  await until('it is ready', () => isReady(`http://127.0.0.1:${http}`))
+  node.signal('SIGTERM')
+  expect((await node.ended).exitCode).toBe(0)
+})
 
 describe('the command', () => {
   test.each([

@@ -1,7 +1,7 @@
 import type { FaultName, Plan } from 'quorate/laboratory'
 import { checkLostEntries, parsePlan, runPlan } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
-import kept from './support/beyond-plans.json' with { type: 'json' }
+import kept from '../support/beyond-plans.json' with { type: 'json' }
 
 const numbers = [1, 2, 3, 4]
 

@@ -1,4 +1,4 @@
-import { afterAll, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 
 vi.mock('node:zlib', async (original) => {
   const { default: zlib } = await original<{ default: typeof import('node:zlib') }>()
@@ -6,13 +6,6 @@ vi.mock('node:zlib', async (original) => {
   expect([typeof zstdCompressSync, typeof zstdDecompressSync]).toEqual(['function', 'function'])
   // No named exports: on such a version an import of one that is missing ends the program.
   return { default: older }
-})
-
-// Other test files share the modules of their worker: this one loads its own, and leaves none behind.
-vi.resetModules()
-afterAll(() => {
-  vi.doUnmock('node:zlib')
-  vi.resetModules()
 })
 
 test('a Node.js without zstd does everything else, and refuses zstd by name', async () => {

@@ -1,6 +1,6 @@
 import { limitNames, type Plan, type PlanLimits, runPlan, tinyLimits } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
-import { smallPlan } from './support/small-plan.ts'
+import { smallPlan } from '../support/small-plan.ts'
 
 /** Bursts, many files of shards with one leader, a follower that has to catch up, and a replica that begins with a snapshot. */
 function plan(limits: PlanLimits): Plan {

@@ -2,8 +2,8 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parsePlan, planOfSeed, quorate, temporaryFolder } from 'quorate/laboratory'
 import { afterAll, expect, test } from 'vitest'
-import { mutantOf } from '../src/mutants/table.ts'
-import { broken } from './support/break-sources.ts'
+import { mutantOf } from '../../src/mutants/table.ts'
+import { broken } from '../support/break-sources.ts'
 
 const folder = temporaryFolder('chaos')
 afterAll(() => rmSync(folder, { recursive: true, force: true }))

@@ -1,10 +1,7 @@
-// Bugs put into the build on purpose (src/mutants): the kept small plan of each must find it in each
-// run of the tests, and drawn plans must find those that they find soon. The whole search, with how
-// small the plans become, is `npm run chaos -- mutants`; its report is checked here against the
-// bounds.
+// Checks that the table of mutants still fits the sources, and that the recorded search for them stayed
+// within its budgets. full/mutants.test.ts runs the mutants.
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { parsePlan, runPlan } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 import { askMutant } from '../src/mutants/ask.ts'
 import { patchedText } from '../src/mutants/loader.ts'
@@ -12,46 +9,6 @@ import { keptPath, readReport } from '../src/mutants/mutants-chaos.ts'
 import { mutants } from '../src/mutants/table.ts'
 
 const repository = resolve(import.meta.dirname, '../..')
-const limitMs = 180_000
-const seedsTried = 20
-
-const keptPlan = (name: string) => parsePlan(JSON.parse(readFileSync(keptPath(name), 'utf8')))
-
-/** Found by one of the first plans, and of different kinds: core, storage, broker. */
-const searched: readonly string[] = [
-  'earlier-term-counted',
-  'rename-not-synced',
-  'resend-appended-again',
-]
-
-describe.each(mutants)('a build in which $harm', ({ name }) => {
-  // A change of timing anywhere shifts what happens under one seed, so a few are tried.
-  test('is found by its small plan, which the unbroken build passes', {
-    timeout: limitMs,
-  }, async () => {
-    const plan = keptPlan(name)
-    expect(plan.steps.length).toBeLessThanOrEqual(10)
-    const { violations, plans } = await askMutant(name, 'replay', keptPath(name), seedsTried)
-    expect(violations).not.toEqual([])
-    expect(runPlan({ ...plan, seed: plan.seed + plans - 1 }).violations).toEqual([])
-  })
-})
-
-describe.each(searched)('drawn plans', (name) => {
-  test(`find ${name}, and the one that does becomes small`, { timeout: limitMs }, async () => {
-    const { budget } = mutants.find((each) => each.name === name)!
-    const { violations, plans, cpuSeconds, shrunk } = await askMutant(
-      name,
-      'shrink',
-      1,
-      budget.plans,
-    )
-    process.stdout.write(`${name}: plan ${plans}, ${cpuSeconds} s: ${violations[0]}\n`)
-    expect(violations).not.toEqual([])
-    expect(cpuSeconds).toBeLessThanOrEqual(budget.cpuSeconds)
-    expect(shrunk!.plan.steps.length).toBeLessThanOrEqual(10)
-  })
-})
 
 describe('the report of the whole search', () => {
   const lines = readReport()

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { parsePlan, runPlan } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 
-const folder = resolve(import.meta.dirname, '../regressions')
+const folder = resolve(import.meta.dirname, '../../regressions')
 const names = readdirSync(folder).filter((name) => name.endsWith('.json'))
 
 test.each(names)('the plan %s, which once failed, holds', (name) => {

@@ -1,23 +1,11 @@
-// Known bugs, put back into the core, must be found: each mutant of mutants/table.ts runs in a child
-// process, patched while it loads. `RAFT_MUTANTS=long` gives the random schedules ten times the budget.
-import { execFile } from 'node:child_process'
+// Checks that the table of mutants still fits the sources. full/mutants.test.ts runs the mutants.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { patchedText } from './mutants/loader.ts'
-import type { Catch } from './mutants/mutant-main.ts'
 import { mutants } from './mutants/table.ts'
 
-const run = promisify(execFile)
-const main = resolve(import.meta.dirname, 'mutants/mutant-main.ts')
 const sources = resolve(import.meta.dirname, '../src')
-const factor = process.env['RAFT_MUTANTS'] === 'long' ? 10 : 1
-
-async function hunt(name: string, budget: number): Promise<Catch> {
-  const { stdout } = await run(process.execPath, [main, name, String(budget)])
-  return JSON.parse(stdout) as Catch
-}
 
 describe('the table', () => {
   test('holds at least twelve of the known bugs, and each patch has its one place', () => {
@@ -34,15 +22,4 @@ describe('the table', () => {
     const mutant = { ...mutants[0]!, patches: [['not in the file', '']] as const }
     expect(() => patchedText(mutant, 'text')).toThrow('holds 0 times')
   })
-})
-
-describe.concurrent('is found', () => {
-  test.each(mutants)(
-    '$name [$bug]',
-    async ({ name, budget = 0 }) => {
-      const { violation, tries } = await hunt(name, budget * factor)
-      expect(violation, `after ${tries} tries`).toBeDefined()
-    },
-    120_000,
-  )
 })

@@ -9,7 +9,7 @@ import {
   tameHeld,
 } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
-import { smallPlan } from './support/small-plan.ts'
+import { smallPlan } from '../support/small-plan.ts'
 
 const nodes5: Partial<Plan> = { nodes: 5 }
 

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { planKinds } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import type { DeterminismAnswer } from '../src/determinism/determinism-main.ts'
+import type { DeterminismAnswer } from '../../src/determinism/determinism-main.ts'
 
-const program = fileURLToPath(new URL('../src/determinism/determinism-main.ts', import.meta.url))
+const program = fileURLToPath(new URL('../../src/determinism/determinism-main.ts', import.meta.url))
 /** Also run by the tests of properties, which demand that nothing is violated. */
 const seeds = [5]
 const limitMs = 240_000

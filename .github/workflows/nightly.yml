@@ -1,0 +1,62 @@
+# Searches for new bugs every night. The two tiers of tests always use the same seeds, so that they
+# fail only because of a change. This workflow uses seeds that no earlier run has used.
+name: nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  properties:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    env:
+      PROPERTY_SEED: ${{ github.run_number }}000
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - name: Run the property tests with PROPERTY_SEED=${{ env.PROPERTY_SEED }}
+        run: npx vitest run --project quick --project full
+
+  fault-plans:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        kind:
+          - sim
+          - sim-storage
+          - sim-beyond
+          - sim-membership
+          - sim-mixed
+          - sim-shaped
+          - sim-life
+          - sim-groups
+          - sim-held
+    env:
+      KIND: ${{ matrix.kind }}
+      # Each run has its own range of 100,000 seeds.
+      FIRST_SEED: ${{ github.run_number }}00000
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - run: npx quorate chaos sim --kind "$KIND" --first-seed "$FIRST_SEED" --minutes 30
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failing-plans-${{ matrix.kind }}
+          path: failing-plan-*.json
+          if-no-files-found: ignore

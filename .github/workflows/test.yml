@@ -1,0 +1,62 @@
+# Runs both tiers of tests. The release workflow calls this one before it publishes anything.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      # Node 20 is the oldest version that can run `npm ci`, which installs the Node 24 that the tests use.
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - run: npm ci
+      - run: npm test
+
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    steps:
+      # The upgrade tests take the released versions from the git history.
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: |
+            .ci/install
+            cluster-tests/stock-clients/go/go.sum
+      - run: .ci/install nats
+      - run: sudo .ci/install packages
+      - run: npm ci
+      # The tests of full disks mount a small file system, which needs root.
+      - name: Run the full tier as root
+        run: |
+          sudo git config --system --add safe.directory '*'
+          sudo env "PATH=$PATH" CI=true npm run test:full
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failing-plans
+          path: failing-plan-*.json
+          if-no-files-found: ignore

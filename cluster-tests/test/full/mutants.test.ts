@@ -1,0 +1,50 @@
+// Mutants are bugs that are put into the build on purpose (src/mutants). The kept fault plan of each
+// mutant must find it, and random plans must find three of them. `npm run chaos -- mutants` searches
+// for all of them with random plans.
+import { readFileSync } from 'node:fs'
+import { parsePlan, runPlan } from 'quorate/laboratory'
+import { describe, expect, test } from 'vitest'
+import { askMutant } from '../../src/mutants/ask.ts'
+import { keptPath } from '../../src/mutants/mutants-chaos.ts'
+import { mutants } from '../../src/mutants/table.ts'
+
+const limitMs = 180_000
+const seedsTried = 20
+
+const keptPlan = (name: string) => parsePlan(JSON.parse(readFileSync(keptPath(name), 'utf8')))
+
+/** Found by one of the first plans, and of different kinds: core, storage, broker. */
+const searched: readonly string[] = [
+  'earlier-term-counted',
+  'rename-not-synced',
+  'resend-appended-again',
+]
+
+describe.each(mutants)('a build in which $harm', ({ name }) => {
+  // A change of timing anywhere shifts what happens under one seed, so a few are tried.
+  test('is found by its small plan, which the unbroken build passes', {
+    timeout: limitMs,
+  }, async () => {
+    const plan = keptPlan(name)
+    expect(plan.steps.length).toBeLessThanOrEqual(10)
+    const { violations, plans } = await askMutant(name, 'replay', keptPath(name), seedsTried)
+    expect(violations).not.toEqual([])
+    expect(runPlan({ ...plan, seed: plan.seed + plans - 1 }).violations).toEqual([])
+  })
+})
+
+describe.each(searched)('drawn plans', (name) => {
+  test(`find ${name}, and the one that does becomes small`, { timeout: limitMs }, async () => {
+    const { budget } = mutants.find((each) => each.name === name)!
+    const { violations, plans, cpuSeconds, shrunk } = await askMutant(
+      name,
+      'shrink',
+      1,
+      budget.plans,
+    )
+    process.stdout.write(`${name}: plan ${plans}, ${cpuSeconds} s: ${violations[0]}\n`)
+    expect(violations).not.toEqual([])
+    expect(cpuSeconds).toBeLessThanOrEqual(budget.cpuSeconds)
+    expect(shrunk!.plan.steps.length).toBeLessThanOrEqual(10)
+  })
+})

@@ -1,0 +1,40 @@
+// Runs one random fault plan of every kind, each with a network partition. `runPlan` checks order, no
+// loss and exactly-once results, and reports what broke them. full/plans/plans.test.ts runs hundreds.
+import {
+  type FaultName,
+  type PlanKind,
+  planKinds,
+  planOfSeed,
+  runPlan,
+} from 'quorate/laboratory'
+import { expect, test } from 'vitest'
+
+/** The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. */
+const firstSeed = 1005
+const seedsTried = 200
+
+const partitions: readonly FaultName[] = ['isolate', 'isolate-peers', 'split', 'cut', 'ring']
+
+function firstSeedWithPartition(kind: PlanKind): number {
+  for (let seed = firstSeed; seed < firstSeed + seedsTried; seed += 1) {
+    const { steps } = planOfSeed(seed, kind)
+    if (steps.some(({ fault }) => partitions.includes(fault))) return seed
+  }
+  throw new Error(`None of ${seedsTried} plans of the kind ${kind} has a network partition.`)
+}
+
+test.each(planKinds)(
+  'a cluster keeps its guarantees under a plan of the kind %s with a network partition',
+  { timeout: 180_000 },
+  (kind) => {
+    const seed = firstSeedWithPartition(kind)
+    const result = runPlan(planOfSeed(seed, kind))
+    expect(result.violations, `npx quorate chaos replay ${seed} --kind ${kind}`).toEqual([])
+    // A run proves something only if the partition took effect and there was work to check.
+    expect(partitions.filter((fault) => result.applied[fault] > 0)).not.toEqual([])
+    expect(result.acked).toBeGreaterThan(0)
+    expect(result.copiesChecked).toBeGreaterThan(0)
+    if (kind === 'sim-groups') expect(result.groups?.started).toBeGreaterThan(0)
+    if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
+  },
+)

@@ -1,0 +1,69 @@
+// The programs and rights that some tests of the full tier need, and how to get each of them.
+// A test whose needs are not met is skipped. scripts/testing/skip-reporter.ts lists those tests at
+// the end of the run, and fails the run in CI.
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
+import type { TestOptions } from 'vitest'
+import { powerCutProblem } from '../../src/power-cut/library.ts'
+import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
+import { releasedProblem } from '../../src/released/released-program.ts'
+import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
+import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
+import { pathOf } from './small-servers.ts'
+
+export const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
+
+const buildNats = 'Install Go, Python 3 and pip, then run .ci/install nats.'
+const apt = (name: string) => `On Debian or Ubuntu, run apt-get install ${name}.`
+
+const prerequisites = {
+  postgres: {
+    isMet: isPostgresInstalled,
+    advice: `PostgreSQL is not installed. ${apt('postgresql')}`,
+  },
+  pgbouncer: {
+    isMet: () => pathOf('pgbouncer') !== undefined,
+    advice: `PgBouncer is not installed. ${apt('pgbouncer')}`,
+  },
+  redis: {
+    isMet: () => pathOf('redis-server') !== undefined,
+    advice: `Redis is not installed. ${apt('redis-server')}`,
+  },
+  'nats-command': {
+    isMet: () => existsSync(natsCommand),
+    advice: `The nats command is not built. ${buildNats}`,
+  },
+  'nats-server': {
+    isMet: isNatsServerInstalled,
+    advice: `The stock NATS server is not built. ${buildNats}`,
+  },
+  'nats-clients': {
+    isMet: () => languages.every(isInstalled),
+    advice: `The NATS clients for Go and Python are not installed. ${buildNats}`,
+  },
+  'power-cut': {
+    isMet: () => powerCutProblem() === undefined,
+    advice: `The library that models power cuts needs Linux and gcc. ${apt('gcc libc6-dev')}`,
+  },
+  mount: {
+    isMet: () => process.platform === 'linux' && process.getuid?.() === 0,
+    advice: 'Mounting a small file system needs root on Linux. Run the tests as root.',
+  },
+  'git-history': {
+    isMet: () => releasedProblem() === undefined,
+    advice: 'The released commits are not in this clone. Run git fetch --unshallow.',
+  },
+}
+
+export type Prerequisite = keyof typeof prerequisites
+
+/** Returns options for `test` or `describe` that skip it unless all prerequisites are met. */
+export function needs(...names: readonly Prerequisite[]): Pick<TestOptions, 'skip' | 'meta'> {
+  const missing = names.filter((name) => !has(name))
+  if (missing.length === 0) return {}
+  return { skip: true, meta: { skipAdvice: missing.map((name) => prerequisites[name].advice) } }
+}
+
+export function has(name: Prerequisite): boolean {
+  return prerequisites[name].isMet()
+}
