@@ -3,6 +3,7 @@
 // nothing of the protocol above. Previous stop of outgoing bytes: a door connection or peer-link.ts;
 // of incoming bytes: the operating system. Listed among the files that may touch node:net.
 import net from 'node:net'
+import { Duplex } from 'node:stream'
 import type { Chunks } from '@quorate/protocol'
 import { formatAddress, parseAddress } from '../address.ts'
 import type { ByteLink, LinkHandlers, Listener, Network } from './network.ts'
@@ -71,11 +72,9 @@ function connect(
   const link = new TcpLink(socket, address)
   link.attach(handlers)
   let timer: NodeJS.Timeout | undefined
-  if (options.timeoutMs !== undefined) {
-    timer = setTimeout(() => {
-      const error = new Error(`no connection to ${address} within ${options.timeoutMs} ms`)
-      socket.destroy(Object.assign(error, { code: 'ETIMEDOUT' }))
-    }, options.timeoutMs)
+  const { timeoutMs } = options
+  if (timeoutMs !== undefined) {
+    timer = setTimeout(() => socket.destroy(connectTimeoutError(address, timeoutMs)), timeoutMs)
     socket.once('close', () => clearTimeout(timer))
   }
   socket.once('connect', () => {
@@ -84,13 +83,21 @@ function connect(
   })
 }
 
+export function connectTimeoutError(address: string, timeoutMs: number): Error {
+  const error = new Error(`no connection to ${address} within ${timeoutMs} ms`)
+  return Object.assign(error, { code: 'ETIMEDOUT' })
+}
+
 function peerOf(socket: net.Socket): string {
   return formatAddress(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
 }
 
-class TcpLink implements ByteLink {
+export class TcpLink implements ByteLink {
   readonly peer: string
-  readonly #socket: net.Socket
+  /** The TCP socket, or after `silence` a stream that discards what is written. */
+  #socket: Duplex
+  /** Removes the listeners that `attach` put on the socket, and puts them on the next one. */
+  #moveListeners: ((next: Duplex) => void) | undefined
   readonly #flush = (): void => this.#flushPending()
   readonly #taken = (): void => {
     if (this.#socket.destroyed || this.#socket.writableLength > 0) return
@@ -114,17 +121,36 @@ class TcpLink implements ByteLink {
     const socket = this.#socket
     let failure: Error | undefined
     this.#drained = handlers.drained?.bind(handlers)
-    socket.on('data', (chunk: Uint8Array) => handlers.data(chunk))
+    const data = (chunk: Uint8Array): void => handlers.data(chunk)
+    socket.on('data', data)
     socket.on('error', (error) => {
       failure = error
     })
-    socket.on('close', () => {
+    const closed = (): void => {
       this.#pending = []
       this.#pendingBytes = 0
       this.#waiting = []
       this.#waitingBytes = 0
       handlers.closed(failure)
-    })
+    }
+    socket.on('close', closed)
+    this.#moveListeners = (next) => {
+      socket.off('data', data).off('close', closed)
+      next.on('close', closed)
+    }
+  }
+
+  /**
+   * Detaches the link from its socket for good, for isolation-node.ts. Bytes in both directions are
+   * discarded, and neither end learns when the other one closes. Returns the socket, which the caller
+   * must close, or undefined if it is closed already.
+   */
+  silence(): Duplex | undefined {
+    const socket = this.#socket
+    if (socket.destroyed) return undefined
+    this.#socket = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() })
+    this.#moveListeners?.(this.#socket)
+    return socket.resume()
   }
 
   get backlogBytes(): number {
