@@ -161,7 +161,8 @@ function isHeld(path: string, done: (held: boolean) => void): void {
     socket.destroy()
     done(true)
   })
-  socket.once('error', () => done(false))
+  // EAGAIN: the holder is alive but accepts nothing, for example because it is frozen.
+  socket.once('error', (error: NodeJS.ErrnoException) => done(error.code === 'EAGAIN'))
 }
 
 function lockOf(folder: string, server: net.Server, path?: string): DataLock {
