@@ -13,6 +13,7 @@ import { addressesOf, type ServerConfig } from './config.ts'
 import { type HttpDoor, openHttpDoor } from './doors/http/http-node.ts'
 import type { NatsPages } from './doors/http/routes.ts'
 import { tuneGarbageCollection } from './garbage-collection-node.ts'
+import type { Network } from './mesh/network.ts'
 import { networkOfNode } from './mesh/network-node.ts'
 import type { EventLog } from './observe/log.ts'
 import { pinoLog } from './observe/log-node.ts'
@@ -37,7 +38,10 @@ function hostOfNode(): Host {
 }
 
 /** Resolves with the exit code once the node has stopped; rejects when it cannot start. */
-export async function runServer(config: ServerConfig): Promise<number> {
+export async function runServer(
+  config: ServerConfig,
+  network: Network = networkOfNode(),
+): Promise<number> {
   tuneGarbageCollection()
   const lock = await lockDataFolder(config.data)
   try {
@@ -45,7 +49,7 @@ export async function runServer(config: ServerConfig): Promise<number> {
     const log = pinoLog({ base: { node: nodeId }, level: config.logLevel })
     return await new Promise<number>((resolve, reject) => {
       const process_ = new ServerProcess(config, log, resolve)
-      process_.start(reject)
+      process_.start(network, reject)
     })
   } finally {
     rmSync(join(config.data, 'pid'), { force: true })
@@ -68,10 +72,10 @@ class ServerProcess {
     this.#exit = exit
   }
 
-  start(failed: (error: unknown) => void): void {
+  start(network: Network, failed: (error: unknown) => void): void {
     const environment: NodeEnvironment = {
       disk: createNodeDisk(),
-      network: networkOfNode(),
+      network,
       host: hostOfNode(),
       random: keyedRandom(randomBytes(16).toString('hex')),
       log: this.#log,

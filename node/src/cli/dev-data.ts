@@ -48,7 +48,15 @@ const defaultNodes = 3
 const planFile = 'plan.json'
 /** Marks data that nobody wants to keep, so that only such data are ever removed. */
 const ephemeralFile = 'ephemeral'
-const bystanders = new Set(['dev.json', 'dev.json.tmp', 'lock', 'pid', '.DS_Store', 'lost+found'])
+const bystanders = new Set([
+  'dev.json',
+  'dev.json.tmp',
+  'dev.sock',
+  'lock',
+  'pid',
+  '.DS_Store',
+  'lost+found',
+])
 
 /** Throws a QuorateError; nothing is changed then. */
 export async function openDevData(data: string, options: DevDataOptions): Promise<DevData> {

@@ -12,7 +12,7 @@ export interface DevFile {
 
 export interface DevFileNode {
   readonly id: string
-  /** At the time of writing; `<data>/<id>/pid` holds that of a node started again. */
+  /** The process that `dev` started last. `<data>/<id>/pid` also covers a node started by hand. */
   readonly pid: number
   readonly nats: string
   readonly http: string

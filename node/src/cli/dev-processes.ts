@@ -5,11 +5,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, statSync } from 'node:fs'
 import { request } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { QuorateError } from '@quorate/protocol'
-import { shellLine } from '../shell.ts'
 import { dataFolderHolder } from '../storage/folder/lock-node.ts'
-import { errorOfLine, lastWords } from './dev-text.ts'
+import { devNodeEnvironment, NodeChannel } from './dev-channel.ts'
+import { type DevHint, errorOfLine, lastWords } from './dev-text.ts'
+import { GuidedError } from './guided-error.ts'
+import { isServerProcess, processState, signalProcess } from './system-process.ts'
 
 export interface DevNode {
   readonly id: string
@@ -30,15 +33,28 @@ export interface AwayNode {
   readonly pid: number | undefined
 }
 
+/** The process that runs a node, or that appears to hold its data directory. */
+export interface NodeProcess {
+  readonly pid: number
+  /** A `stranger` is named by the pid file but is not this node. It must never be signalled. */
+  readonly kind: 'child' | 'by-hand' | 'stranger'
+  /** Only a child has a channel. */
+  readonly channel?: NodeChannel
+}
+
 interface Running {
   readonly process: ChildProcess
+  readonly channel: NodeChannel
+  /** `dev` itself is ending the process, so the exit is not reported as a failure. */
+  isExitExpected: boolean
   /** Size of the log before this process wrote to it. */
   readonly logStart: number
 }
 
 const shim = fileURLToPath(new URL('../../bin/quorate.js', import.meta.url))
 const stopTimeoutMs = 25_000
-const pollMs = 40
+export const readyTimeoutMs = 60_000
+export const pollMs = 40
 /** Of a node that may be away for hours. */
 const backPollMs = 500
 const readinessTimeoutMs = 1000
@@ -46,15 +62,17 @@ const readinessTimeoutMs = 1000
 export class DevProcesses {
   readonly nodes: readonly DevNode[]
   readonly #report: (line: string) => void
+  readonly #hint: DevHint
   readonly #running = new Map<string, Running>()
   /** Nodes of which it is known whether they started: until then `ready` tells of their end. */
   readonly #settled = new Set<string>()
   #stopping = false
   #killing = false
 
-  constructor(nodes: readonly DevNode[], report: (line: string) => void) {
+  constructor(nodes: readonly DevNode[], report: (line: string) => void, hint: DevHint) {
     this.nodes = nodes
     this.#report = report
+    this.#hint = hint
   }
 
   commandOf(node: DevNode): string[] {
@@ -74,11 +92,24 @@ export class DevProcesses {
   async start(): Promise<void> {
     for (const { data } of this.nodes) {
       const holder = await dataFolderHolder(data)
-      if (holder !== undefined) {
-        throw new QuorateError('QUORATE_DATA_IN_USE', `${data}, by process ${holder}`)
-      }
+      if (holder !== undefined) throw dataInUse(data, holder)
     }
-    for (const node of this.nodes) if (node.problem === undefined) this.#spawn(node)
+    for (const node of this.nodes) if (node.problem === undefined) this.startNode(node)
+  }
+
+  /** Returns undefined if the node is down. The pid file is read only if no child runs the node. */
+  async find(node: DevNode): Promise<NodeProcess | undefined> {
+    const running = this.#running.get(node.id)
+    if (running !== undefined && !hasEnded(running.process)) {
+      return { pid: this.pidOf(node.id), kind: 'child', channel: running.channel }
+    }
+    const pid = await dataFolderHolder(node.data)
+    if (pid === undefined) return undefined
+    return { pid, kind: isServerProcess(pid, node.data) ? 'by-hand' : 'stranger' }
+  }
+
+  assertNotStopping(): void {
+    if (this.#stopping) throw new QuorateError('QUORATE_SHUTTING_DOWN', 'quorate dev is stopping')
   }
 
   /**
@@ -100,8 +131,8 @@ export class DevProcesses {
   }
 
   async #settle(node: DevNode, late: AbortSignal, startMs: number): Promise<AwayNode | undefined> {
-    while (!this.#stopping && !(await answersReady(node.http))) {
-      const refusal = this.#refusal(node)
+    while (!this.#stopping && !(await answersOk(node.http, '/readyz'))) {
+      const refusal = node.problem ?? this.failureOf(node)
       if (refusal !== undefined) return { node, error: refusal, pid: undefined }
       if (late.aborted) {
         const seconds = Math.round((performance.now() - startMs) / 1000)
@@ -123,7 +154,7 @@ export class DevProcesses {
    */
   async whenBack(node: DevNode, back: (pid: number) => void): Promise<void> {
     while (!this.#stopping) {
-      if (await answersReady(node.http)) {
+      if (await answersOk(node.http, '/readyz')) {
         const pid = await dataFolderHolder(node.data)
         if (pid !== undefined && !this.#stopping) {
           back(pid)
@@ -134,8 +165,8 @@ export class DevProcesses {
     }
   }
 
-  #refusal(node: DevNode): QuorateError | undefined {
-    if (node.problem !== undefined) return node.problem
+  /** Why the process that `dev` started last for this node has ended; undefined while it runs. */
+  failureOf(node: DevNode): QuorateError | undefined {
     const running = this.#running.get(node.id)
     const isRunning = running !== undefined && !hasEnded(running.process)
     return isRunning ? undefined : startFailure(node, running)
@@ -143,11 +174,12 @@ export class DevProcesses {
 
   /**
    * One after the other, so that a node can hand over what it leads to one that stays. Resolves
-   * when none runs any more.
+   * when none runs any more. `prepare` runs first, when no node can be started any more.
    */
-  async stop(): Promise<void> {
+  async stop(prepare: () => Promise<void>): Promise<void> {
     this.#stopping = true
-    for (const node of this.nodes) await this.#stopNode(node)
+    await prepare()
+    for (const node of this.nodes) await this.stopNode(node, 'SIGTERM')
   }
 
   /** `stop` goes on, with SIGKILL. Loses nothing that was acknowledged. */
@@ -155,50 +187,67 @@ export class DevProcesses {
     this.#killing = true
   }
 
-  async #stopNode(node: DevNode): Promise<void> {
-    const until = Date.now() + stopTimeoutMs
+  /**
+   * Resolves when the node's process has ended and its data directory is free. SIGTERM is followed
+   * by SIGKILL if the node takes too long.
+   */
+  async stopNode(node: DevNode, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    const deadlineMs = performance.now() + stopTimeoutMs
+    const running = this.#running.get(node.id)
+    if (running !== undefined) running.isExitExpected = true
     const told = new Set<number>()
     for (;;) {
-      const pids = await this.#pidsOf(node)
-      if (pids.length === 0) return
-      const kill = this.#killing || Date.now() > until
-      for (const pid of pids) {
-        if (kill) signal(pid, 'SIGKILL')
-        else if (!told.has(pid)) signal(pid, 'SIGTERM')
-        told.add(pid)
+      const found = await this.find(node)
+      if (found === undefined) return
+      const isLate = this.#killing || performance.now() > deadlineMs
+      if (found.kind === 'stranger') {
+        // An exiting process loses its command line before it releases the lock.
+        if (!told.has(found.pid) || performance.now() > deadlineMs + stopTimeoutMs) return
+      } else {
+        if (isLate || !told.has(found.pid)) signalProcess(found.pid, isLate ? 'SIGKILL' : signal)
+        told.add(found.pid)
       }
       await sleep(pollMs)
     }
   }
 
-  /** Our own process while it lives, and whoever holds the data. */
-  async #pidsOf(node: DevNode): Promise<number[]> {
-    const running = this.#running.get(node.id)?.process
-    const own = running === undefined || hasEnded(running) ? undefined : running.pid
-    const holder = await dataFolderHolder(node.data)
-    return [...new Set([own, holder])].filter((pid) => pid !== undefined)
-  }
-
-  #spawn(node: DevNode): void {
+  /** Starts a node that is down and returns its pid, without waiting for it to be ready. */
+  startNode(node: DevNode): number {
+    this.assertNotStopping()
     const [command = '', ...args] = this.commandOf(node)
     const log = openSync(logFile(node), 'a', 0o600)
     const logStart = statSync(logFile(node)).size
-    const child = spawn(command, args, { detached: true, stdio: ['ignore', log, log, 'ipc'] })
+    const child = spawn(command, args, {
+      detached: true,
+      stdio: ['ignore', log, log, 'ipc'],
+      env: devNodeEnvironment(),
+    })
     closeSync(log)
-    this.#running.set(node.id, { process: child, logStart })
+    const channel = new NodeChannel(child)
+    const running: Running = { process: child, channel, logStart, isExitExpected: false }
+    this.#running.set(node.id, running)
     child.on('error', (error) => this.#report(`node ${node.id}: ${error.message}`))
     child.on('exit', (code, why) => {
-      if (this.#stopping || !this.#settled.has(node.id)) return
+      if (this.#stopping || running.isExitExpected || !this.#settled.has(node.id)) return
       this.#report(`node ${node.id} (pid ${child.pid}) ended: ${why ?? `exit code ${code}`}`)
       const words = lastWords(logFile(node), logStart)
       if (words !== undefined) this.#report(`  ${words}`)
-      this.#report(`  start it again: ${shellLine(this.commandOf(node))}`)
+      this.#report(`  start it again: ${this.#hint('restart', node.id)}`)
     })
+    return this.pidOf(node.id)
   }
 }
 
 export function logFile(node: Pick<DevNode, 'data'>): string {
   return `${node.data}.log`
+}
+
+/** A node stays frozen if its `dev` is killed, and then cannot notice that it should end. */
+function dataInUse(data: string, pid: number): Error {
+  const error = new QuorateError('QUORATE_DATA_IN_USE', `${data}, by process ${pid}`)
+  if (processState(pid) !== 'frozen' || !isServerProcess(pid, data)) return error
+  const reason = 'that process is a frozen node of an earlier run'
+  return new GuidedError(error, { reason, next: `kill -9 ${pid}, then run this again` })
 }
 
 /** The node's own error where it gave one. */
@@ -216,10 +265,11 @@ function hasEnded(child: ChildProcess): boolean {
   return child.pid === undefined || child.exitCode !== null || child.signalCode !== null
 }
 
-function answersReady(address: string): Promise<boolean> {
+/** Whether a health check of the node at this HTTP address succeeds. */
+export function answersOk(address: string, path: '/readyz' | '/startupz'): Promise<boolean> {
   return new Promise((resolve) => {
     const readiness = request(
-      `http://${address}/readyz`,
+      `http://${address}${path}`,
       { timeout: readinessTimeoutMs },
       (response) => {
         response.resume()
@@ -230,16 +280,4 @@ function answersReady(address: string): Promise<boolean> {
     readiness.on('timeout', () => readiness.destroy())
     readiness.end()
   })
-}
-
-function signal(pid: number, name: NodeJS.Signals): void {
-  try {
-    process.kill(pid, name)
-  } catch {
-    // It has ended meanwhile.
-  }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -1,8 +1,29 @@
 // What `quorate dev` says: the lines to paste, and the last words of a node out of its log.
 import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
 import { shellLine, shellWord } from '../shell.ts'
+import type { FaultAction, FaultOutcome } from './dev-faults.ts'
 import type { AwayNode, DevNode } from './dev-processes.ts'
+
+/** Builds a `quorate dev` subcommand for this cluster, ready to paste. */
+export type DevHint = (action: FaultAction | 'status', id?: string) => string
+
+/**
+ * `--data` is left out only where its default is right. `npx` is run in the project's directory,
+ * whereas an installed command may be pasted anywhere.
+ */
+export function devHint(command: string, folder: string): DevHint {
+  const isDefault = command.startsWith('npx ') && folder === resolve('.quorate')
+  const data = isDefault ? '' : ` --data ${shellWord(folder)}`
+  return (action, id) => `${command} dev ${action}${id === undefined ? '' : ` ${id}`}${data}`
+}
+
+/** The line that says how to undo a fault, or nothing if there is nothing to undo. */
+export function nextText({ id, next }: FaultOutcome, hint: DevHint): string {
+  if (next === undefined) return ''
+  return `  ${next === 'restart' ? 'start it again' : 'undo it'}: ${hint(next, id)}\n`
+}
 
 export interface Welcome {
   /** Those that serve. */
@@ -33,7 +54,7 @@ export function welcomeText({ nodes, count, folder, ephemeral, command }: Welcom
     ...(last === first || !isWhole
       ? []
       : [
-          `  kill -9 $(cat ${shellWord(`${last.data}/pid`)})    # ${last.id} dies, the others go on`,
+          `  ${devHint(command, folder)('kill', last.id)}    # also freeze, isolate, heal, restart`,
         ]),
     '',
     `data: ${data}   stop: Ctrl-C`,
@@ -47,8 +68,6 @@ export interface Away extends AwayNode {
   readonly command: string
   /** `host:port` of a node that serves. */
   readonly server: string
-  /** Starts the node. */
-  readonly start: readonly string[]
 }
 
 /** These say that the folder of the node is not what the node was: it can only come back empty. */
@@ -61,17 +80,17 @@ const lostData: ReadonlySet<ErrorCode> = new Set([
 ])
 
 /** How a node comes back without which the others serve, as lines to paste. */
-export function awayText({ node, error, pid, folder, command, server, start }: Away): string {
+export function awayText({ node, error, pid, folder, command, server }: Away): string {
   const { id, data } = node
   const what = pid === undefined ? 'does not start' : 'is late'
   const said = `\nnode ${id} ${what}, the others serve without it\n  ${error.code}: ${error.message}\n`
-  const startLine = shellLine(start)
+  const startLine = devHint(command, folder)('restart', id)
   if (pid !== undefined) {
     const joins = '  it joins them by itself once it is ready, which is said here\n'
-    return `${said}${joins}  if it hangs: kill -9 ${pid}, then start it again: ${startLine}\n`
+    return `${said}${joins}  if it hangs, restart it: ${startLine}\n`
   }
   if (!lostData.has(error.code)) {
-    return `${said}  when that is mended, start it again: ${startLine}\n`
+    return `${said}  when that is fixed, start it again: ${startLine}\n`
   }
   const plan = shellWord(`${folder}/plan.json`)
   const lines = [

@@ -1,12 +1,15 @@
 // `quorate dev`: a local cluster of real node processes, so that they can be killed. It formats
 // empty data, starts the nodes, says what to paste, and on a signal stops every node of its data
-// folder. It restarts nothing by itself. Processes: dev-processes.ts; data: dev-data.ts.
+// folder. It restarts nothing by itself. Processes: dev-processes.ts; data: dev-data.ts; faults by
+// command: dev-faults.ts.
 import { resolve } from 'node:path'
 import { wholeNumber } from './arguments.ts'
+import { type DevControl, openDevControl } from './dev-control.ts'
 import { closeDevData, type DevData, openDevData } from './dev-data.ts'
+import { DevFaults } from './dev-faults.ts'
 import { removeDevFile, writeDevFile } from './dev-file.ts'
-import { type AwayNode, type DevNode, DevProcesses } from './dev-processes.ts'
-import { awayText, commandName, welcomeText } from './dev-text.ts'
+import { type AwayNode, type DevNode, DevProcesses, readyTimeoutMs } from './dev-processes.ts'
+import { awayText, commandName, type DevHint, devHint, nextText, welcomeText } from './dev-text.ts'
 import { choosePorts, type PortOption } from './ports.ts'
 import { UsageError } from './usage-error.ts'
 
@@ -18,7 +21,6 @@ export interface DevOptions {
   readonly ephemeral?: boolean
 }
 
-const readyTimeoutMs = 60_000
 /** npm passes Ctrl-C on to what it runs, which has had it from the terminal already. */
 const sameSignalMs = 250
 
@@ -52,7 +54,11 @@ async function runNodes(
 ): Promise<void> {
   const { folder } = data
   const nodes = await withPorts(data, options)
-  const processes = new DevProcesses(nodes, (line) => process.stderr.write(`${line}\n`))
+  const hint = devHint(commandName(import.meta.url, process.env), folder)
+  const processes = new DevProcesses(nodes, (line) => process.stderr.write(`${line}\n`), hint)
+  const list = nodeList(data, processes)
+  const faults = reportedFaults(processes, list, hint)
+  let control: DevControl | undefined
   signals.again = () => {
     process.exitCode = 1
     processes.kill()
@@ -63,42 +69,71 @@ async function runNodes(
     const count = nodes.length === 1 ? 'one node' : `${nodes.length} nodes`
     process.stderr.write(`starting ${count} in ${folder}\n`)
     const away = (await Promise.race([processes.ready(late), signals.first])) ?? []
-    if (!signals.received) begin(data, options, processes, away)
+    // The socket opens before dev.json appears, so that a script can wait for that file.
+    if (!signals.received) control = await openControl(folder, faults)
+    if (!signals.received) begin(data, options, processes, away, list)
     await signals.first
     process.stderr.write('\nstopping the nodes; Ctrl-C again kills them\n')
   } finally {
     removeDevFile(folder)
-    await processes.stop()
+    control?.close()
+    await processes.stop(() => faults.lift())
+  }
+}
+
+function reportedFaults(processes: DevProcesses, list: NodeList, hint: DevHint): DevFaults {
+  return new DevFaults(processes, {
+    changed: (outcome) => process.stderr.write(`${outcome.message}\n${nextText(outcome, hint)}`),
+    failed: (id, action, { message }) =>
+      process.stderr.write(`could not ${action} node ${id}: ${message}\n`),
+    started: (id, pid) => list(new Map([[id, pid]])),
+  })
+}
+
+/** Some file systems cannot hold a socket. The cluster is still useful without one. */
+async function openControl(folder: string, faults: DevFaults): Promise<DevControl | undefined> {
+  try {
+    return await openDevControl(folder, faults)
+  } catch (error) {
+    const { message } = error as Error
+    process.stderr.write(`the subcommands of quorate dev will not work on this data: ${message}\n`)
+    return undefined
+  }
+}
+
+/** Adds nodes to dev.json, or updates their pids. */
+type NodeList = (pids: ReadonlyMap<string, number>) => void
+
+function nodeList({ folder, clusterId }: DevData, processes: DevProcesses): NodeList {
+  const pids = new Map<string, number>()
+  return (changed) => {
+    for (const [id, pid] of changed) pids.set(id, pid)
+    const listed = processes.nodes.filter(({ id }) => pids.has(id))
+    writeDevFile(folder, { version: 1, clusterId, nodes: fileNodes(processes, listed, pids) })
   }
 }
 
 /** Says who serves and who does not, and goes on telling when a node comes back. */
 function begin(
-  { folder, clusterId }: DevData,
+  { folder }: DevData,
   options: DevOptions,
   processes: DevProcesses,
   away: readonly AwayNode[],
+  list: NodeList,
 ): void {
   const { nodes } = processes
   const missing = new Set(away.map(({ node }) => node.id))
-  const pids = new Map(nodes.map(({ id }) => [id, processes.pidOf(id)]))
-  const present = () => nodes.filter(({ id }) => !missing.has(id))
-  const write = () =>
-    writeDevFile(folder, { version: 1, clusterId, nodes: fileNodes(processes, present(), pids) })
-  write()
+  const up = nodes.filter(({ id }) => !missing.has(id))
+  list(new Map(up.map(({ id }) => [id, processes.pidOf(id)])))
   const command = commandName(import.meta.url, process.env)
   const ephemeral = options.ephemeral === true
-  const up = present()
   process.stdout.write(welcomeText({ nodes: up, count: nodes.length, folder, ephemeral, command }))
   for (const each of away) {
     const { node } = each
-    const start = processes.commandOf(node)
-    process.stderr.write(awayText({ ...each, folder, command, server: up[0]!.address, start }))
+    process.stderr.write(awayText({ ...each, folder, command, server: up[0]!.address }))
     const back = (pid: number) => {
       process.stderr.write(`node ${node.id} is ready (pid ${pid})\n`)
-      missing.delete(node.id)
-      pids.set(node.id, pid)
-      write()
+      list(new Map([[node.id, pid]]))
     }
     // The cluster serves, whatever becomes of the file.
     processes.whenBack(node, back).catch((error: Error) => {

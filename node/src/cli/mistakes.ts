@@ -34,8 +34,12 @@ export function mistakeText(
   const text = error.message.replace(/^error: /, '').replace(/\n\((.*)\)$/, '; $1')
   const swallowed = swallowedOption(command)
   if (swallowed !== undefined) return swallowed
-  if (error.code !== 'commander.unknownCommand') return text
   const known = command.commands.map((each) => each.name())
+  // `quorate dev` also runs by itself, so the parser takes an unknown subcommand for an argument.
+  if (error.code === 'commander.excessArguments' && known.length > 0) {
+    return `unknown command '${command.args[0]}'; there are ${known.join(', ')}`
+  }
+  if (error.code !== 'commander.unknownCommand') return text
   const unknown = /'(.*)'/.exec(text)?.[1] ?? ''
   const other = otherWords[unknown]
   const isThere = other !== undefined && known.includes(other.split(' ')[0]!)

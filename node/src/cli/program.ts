@@ -10,6 +10,7 @@ import { mistakeText, valueMistake } from './mistakes.ts'
 import { addDoctor, addPark } from './program-backlog.ts'
 import { addChaos } from './program-chaos.ts'
 import { addCluster } from './program-cluster.ts'
+import { addDev } from './program-dev.ts'
 import { addDeadLetters, addGroup } from './program-group.ts'
 import { client, collect, defaultServer, example } from './program-parts.ts'
 import { addTransactions } from './program-transaction.ts'
@@ -71,19 +72,6 @@ function prepare(command: Command, starting: (starting: Starting) => void): void
       const mistake = valueMistake(action)
       if (mistake !== undefined) throw new UsageError(mistake)
     })
-}
-
-function addDev(program: Command): void {
-  const dev = program
-    .command('dev')
-    .description('start a cluster of real node processes on this machine; Ctrl-C stops it')
-    .option('--nodes <count>', '1, 3 or 5 (default: what the data folder holds, or 3)')
-    .option('--data <folder>', 'where the nodes keep their data', '.quorate')
-    .option('--port <port>', 'port of the first node, the others follow; 0: free ports', '4222')
-    .option('--http-port <port>', 'the same for health and metrics', '8222')
-    .option('--ephemeral', 'start with no data and remove them at the end')
-    .action(async (options) => (await import('./dev.ts')).runDev(options))
-  example(dev, 'quorate dev --nodes 3 --data .quorate')
 }
 
 function addServer(program: Command): void {

@@ -3,6 +3,7 @@
 // holds while it is still starting, or cannot start.
 import { parseServerConfig } from '../config.ts'
 import { runServer } from '../main.ts'
+import { networkControlledByDev } from './dev-channel.ts'
 
 /** More than an orderly stop takes. */
 const orphanMs = 20_000
@@ -14,7 +15,8 @@ export async function runStart(flags: Readonly<Record<string, unknown>>): Promis
     process.once('disconnect', () => setTimeout(() => process.exit(1), orphanMs).unref())
   }
   try {
-    const code = await runServer(parseServerConfig({ flags, environment: process.env }))
+    const config = parseServerConfig({ flags, environment: process.env })
+    const code = await runServer(config, await networkControlledByDev())
     // Sockets of clients may keep the loop alive; everything that matters is closed.
     process.exit(code)
   } catch (error) {

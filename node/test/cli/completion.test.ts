@@ -16,6 +16,8 @@ test('a shell completes commands and options', () => {
   expect(offered('quorate', 'top')).toEqual(['topic'])
   expect(offered('quorate', 'topic', '')).toEqual(expect.arrayContaining(['create', 'ls', 'rm']))
   expect(offered('quorate', 'topic', 'create', 'orders', '--rep')).toEqual(['--replicas'])
+  expect(offered('quorate', 'dev', '')).toEqual(expect.arrayContaining(['isolate', '--nodes']))
+  expect(offered('quorate', 'dev', 'kill', 'n1', '--d')).toEqual(['--data'])
   expect(offered('quorate', 'consume', 'orders', '--from', '-1h', '--fol')).toEqual(['--follow'])
 })
 

@@ -1,10 +1,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, describe, expect, test } from 'vitest'
-import { commandName, errorOfLine, lastWords, welcomeText } from '../../src/cli/dev-text.ts'
-import { shellLine } from '../../src/shell.ts'
+import {
+  commandName,
+  devHint,
+  errorOfLine,
+  lastWords,
+  welcomeText,
+} from '../../src/cli/dev-text.ts'
+import { shellLine, shellWord } from '../../src/shell.ts'
 
 const nodes = ['n1', 'n2', 'n3'].map((id, index) => ({
   id,
@@ -20,7 +26,18 @@ describe('what dev says when it is ready', () => {
     expect(text).toContain("\n  echo 'hello' | npx quorate produce orders -o json\n")
     expect(text).toContain('\n  npx quorate consume orders\n')
     expect(text).not.toContain('--server')
-    expect(text).toContain('\n  kill -9 $(cat /tmp/data/n3/pid) ')
+    expect(text).toContain('\n  npx quorate dev kill n3 --data /tmp/data ')
+  })
+
+  test('leaves --data out of a hint only where the default finds the cluster', () => {
+    const usual = resolve('.quorate')
+    expect(devHint('npx quorate', usual)('restart', 'n1')).toBe('npx quorate dev restart n1')
+    expect(devHint('quorate', usual)('status')).toBe(
+      `quorate dev status --data ${shellWord(usual)}`,
+    )
+    expect(devHint('npx quorate', '/my data')('heal')).toBe(
+      "npx quorate dev heal --data '/my data'",
+    )
   })
 
   test('says where npx finds the command', () => {

@@ -3,11 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { afterAll, describe, expect, test, vi } from 'vitest'
-import { commandPath, commandsBelow } from '../../src/cli/command-path.ts'
+import { commandPath } from '../../src/cli/command-path.ts'
 import { describeFailure } from '../../src/cli/failure.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { runFormat } from '../../src/cli/server-format.ts'
 import { accepted, beside, everywhere, oddInput } from './odd-input.ts'
+import { runnableCommands } from './runnable.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-odd-input-'))
 afterAll(() => rmSync(root, { recursive: true, force: true }))
@@ -18,7 +19,7 @@ if (process.disconnect !== undefined) vi.spyOn(process, 'disconnect').mockReturn
 runFormat({ newPlan: files.PLAN, nodes: '10.0.0.1:1,10.0.0.2:1,10.0.0.3:1' })
 writeFileSync(files.TEXT, 'no JSON, no plan\n')
 
-const runnable = commandsBelow(createProgram({})).filter(({ commands }) => commands.length === 0)
+const runnable = runnableCommands(createProgram({}))
 
 interface Place {
   readonly command: Command

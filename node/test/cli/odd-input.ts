@@ -21,12 +21,24 @@ export const everywhere: Readonly<Record<string, readonly Row[]>> = {
   ],
 }
 
+const devData: readonly Row[] = [
+  ['', '--data is empty'],
+  ['NEW', 'quorate dev is not running in'],
+  ['TEXT', 'quorate dev is not running in'],
+]
+
 /**
  * What is needed beside the value that is tried. `PLAN`: a plan file, `TEXT`: a file of text, `NEW`: a
  * folder that is not there.
  */
 export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate dev': ['--data', 'NEW'],
+  'quorate dev status': ['--data', 'NEW'],
+  'quorate dev kill': ['n1', '--data', 'NEW'],
+  'quorate dev freeze': ['n1', '--data', 'NEW'],
+  'quorate dev isolate': ['n1', '--data', 'NEW'],
+  'quorate dev heal': ['n1', '--data', 'NEW'],
+  'quorate dev restart': ['n1', '--data', 'NEW'],
   'quorate topic create': ['orders'],
   'quorate topic alter': ['orders', '--retention', '1d'],
   'quorate topic describe': ['orders'],
@@ -197,6 +209,17 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['http', 'not http'],
   ],
   'quorate dev --http-port': [['-1', 'not -1']],
+  'quorate dev status --data': devData,
+  'quorate dev kill node': [['', 'the node is empty']],
+  'quorate dev kill --data': devData,
+  'quorate dev freeze node': [['', 'the node is empty']],
+  'quorate dev freeze --data': devData,
+  'quorate dev isolate node': [['', 'the node is empty']],
+  'quorate dev isolate --data': devData,
+  'quorate dev heal node': [['', 'the node is empty']],
+  'quorate dev heal --data': devData,
+  'quorate dev restart node': [['', 'the node is empty']],
+  'quorate dev restart --data': devData,
   'quorate server format --new-plan': [['plan.json', 'give --new-plan with --nodes']],
   'quorate server format --nodes': [['n1,n2', 'give --new-plan with --nodes']],
   'quorate server format --plan': [['plan.json', 'or --plan with --node and --data']],

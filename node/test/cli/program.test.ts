@@ -77,6 +77,13 @@ describe('the command line', () => {
   test.each([
     ['quorate nonsense', 'unknown command'],
     ['quorate topic nonsense', 'unknown command'],
+    ['quorate dev kil n1', "unknown command 'kil'; there are status, kill, freeze, "],
+    ['quorate dev kill', 'missing required argument'],
+    ['quorate dev kill n1 n2', 'too many arguments'],
+    [
+      'quorate dev restart n1 --port 0',
+      '--port is an option of quorate dev, not of quorate dev restart',
+    ],
     ['quorate topic create', 'missing required argument'],
     ['quorate topic create orders more', 'too many arguments'],
     ['quorate consume orders --max', 'argument missing'],

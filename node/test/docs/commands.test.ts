@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { commandsBelow } from '../../src/cli/command-path.ts'
 import { createProgram } from '../../src/cli/program.ts'
+import { runnableCommands } from '../cli/runnable.ts'
 import { elsewhere, pageCommands, pages, rowOf } from './page-commands.ts'
 import { repository } from './reference.ts'
 
@@ -28,9 +29,7 @@ const words = (line: string) =>
 
 async function mistakeIn(line: string): Promise<unknown> {
   const program = createProgram({})
-  for (const command of commandsBelow(program)) {
-    if (command.commands.length === 0) command.action(() => {})
-  }
+  for (const command of runnableCommands(program)) command.action(() => {})
   return program.parseAsync(words(line), { from: 'user' }).then(
     () => undefined,
     (error: unknown) => error,

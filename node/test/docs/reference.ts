@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { keyedRandom } from '@quorate/actors'
 import { registerCheckMetrics } from '../../src/assembly/check-metrics.ts'
 import { registerNodeMetrics } from '../../src/assembly/node-metrics.ts'
-import { commandPath, commandsBelow } from '../../src/cli/command-path.ts'
+import { commandPath } from '../../src/cli/command-path.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { optionTable } from '../../src/config-table.ts'
 import { defaultNatsDoorLimits } from '../../src/doors/nats/limits.ts'
@@ -21,6 +21,7 @@ import { defaultMeshLimits } from '../../src/mesh/limits.ts'
 import { Metrics } from '../../src/observe/metrics.ts'
 import { messageKinds } from '../../src/simulation/message-faults.ts'
 import { storageSettings } from '../../src/storage/options.ts'
+import { runnableCommands } from '../cli/runnable.ts'
 import { testingParts } from './testing-reference.ts'
 
 export const repository: string = fileURLToPath(new URL('../../..', import.meta.url))
@@ -126,7 +127,7 @@ function optionsTable(): string {
 }
 
 function commandSections(): string {
-  const runnable = commandsBelow(createProgram({})).filter(({ commands }) => commands.length === 0)
+  const runnable = runnableCommands(createProgram({}))
   const sections = runnable.map((command) => {
     let help = ''
     command.configureOutput({

@@ -46,7 +46,8 @@ describe('a local cluster of three nodes', () => {
       expect(await isReady(http)).toBe(true)
       expect(dev.started.stdout).toContain(nats)
     }
-    const lines = dev.started.stdout.split('\n').filter((line) => line.includes('npx quorate'))
+    // The line that kills a node is run by dev-faults.test.ts.
+    const lines = dev.started.stdout.split('\n').filter((line) => /npx quorate (?!dev )/.test(line))
     expect(lines.length).toBeGreaterThanOrEqual(3)
     for (const line of lines) {
       // What follows `npx quorate`, run without npm.
@@ -107,7 +108,7 @@ describe('a local cluster of three nodes', () => {
     const [first, second] = dev.file.nodes
     process.kill(first!.pid, 'SIGKILL')
     await dev.started.printed(`node n1 (pid ${first!.pid}) ended: SIGKILL`)
-    expect(dev.started.stderr).toContain(`start it again: ${first!.command.join(' ')}`)
+    await dev.started.printed(`start it again: npx quorate dev restart n1 --data ${dev.folder}\n`)
     const { exitCode, stdout } = await bench.run(
       [...['produce', 'orders', '-o', 'json'], ...['--server', second!.nats]],
       { input: 'one\n' },
@@ -185,18 +186,22 @@ describe('a local cluster with a node that has lost its data', () => {
     expect(dev.started.stderr).toContain('QUORATE_STORAGE_DAMAGED')
     const advice = dev.started.stderr.split(/paste into another terminal.*:\n/)[1]!
     const lines = advice.trimEnd().replaceAll('npx quorate', `${process.execPath} ${script}`)
-    const pasted = bench.startCommand(['bash', '-ec', lines.replace(/\n([^\n]*)$/, '\nexec $1')])
+    const pasted = await bench.startCommand(['bash', '-ec', lines]).ended
+    expect(pasted.exitCode, pasted.stderr).toBe(0)
     const status = async () =>
       (await bench.run(['cluster', 'status', '-o', 'json', '--server', dev.server])).stdout
     await until('three nodes are ready', async () => {
-      if (pasted.process.exitCode !== null) throw new Error(pasted.stderr)
       const { nodes } = JSON.parse(await status()) as { nodes: { ready?: boolean }[] }
       return nodes.length === 3 && nodes.every(({ ready }) => ready === true)
     })
+    const { nodes } = JSON.parse(readFileSync(dev.path, 'utf8')) as DevFile
+    expect((await bench.run(['dev', 'kill', 'n2', '--data', dev.folder])).exitCode).toBe(0)
+    const byHand = bench.startCommand(nodes[1]!.command)
+    await byHand.printed('node.started')
     // As when its terminal is closed.
-    pasted.signal('SIGHUP')
-    expect((await pasted.ended).exitCode).toBe(0)
-    expect(pasted.stderr).toContain('"event":"node.stopped"')
+    byHand.signal('SIGHUP')
+    expect((await byHand.ended).exitCode).toBe(0)
+    expect(byHand.stderr).toContain('"event":"node.stopped"')
     dev.started.signal('SIGINT')
     expect((await dev.started.ended).exitCode).toBe(0)
   })
@@ -223,7 +228,7 @@ describe('a local cluster with a node that hangs when it starts', () => {
     started.signal('SIGUSR2')
     const dev = await bench.devReady(started, folder)
     expect(dev.file.nodes.map(({ id }) => id)).toEqual(['n1', 'n3'])
-    await started.printed(`if it hangs: kill -9 ${pid}, then start it again: `)
+    await started.printed(`if it hangs, restart it: npx quorate dev restart n2 --data ${folder}\n`)
     expect(started.stdout).toContain('ready: 2 of 3 nodes')
     expect(started.stderr).toMatch(/node n2 is late, .*\n {2}QUORATE_TIMEOUT: .*n2 is not ready/)
     process.kill(pid, 'SIGCONT')

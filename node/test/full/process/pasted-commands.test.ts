@@ -151,9 +151,15 @@ test('a cluster of dev is looked into, opened again and given a node as the page
     return started
   }
 
-  const first = await dev(lines.take('quorate dev'))
+  const first = await dev(lines.take('quorate dev --nodes'))
   const few = `-- --server ${terminal.server} --lines 1000 --topic orders`
   expect(await run('npm start', few)).toContain('every line once and in order')
+  expect(await run('quorate dev isolate')).toContain('is isolated')
+  expect(await run('quorate dev freeze')).toContain('is frozen')
+  expect(await run('quorate dev status')).toContain('"state": "frozen"')
+  expect(await run('quorate dev heal')).toContain('no longer frozen or isolated')
+  expect(await run('quorate dev kill')).toContain('was killed')
+  expect(await run('quorate dev restart')).toContain('is ready')
   expect(await terminal.interrupt(first)).toBe(0)
   expect(await run('quorate storage dump')).toContain('"index":1')
   expect(await run('quorate storage verify')).toContain('clean')

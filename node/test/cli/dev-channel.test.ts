@@ -1,0 +1,23 @@
+import { spawn } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { devNodeEnvironment } from '../../src/cli/dev-channel.ts'
+
+const source = new URL('../../src/cli/dev-channel.ts', import.meta.url)
+const program = `const { networkControlledByDev } = await import('${source}')
+  console.log((await networkControlledByDev()) !== undefined, process.listenerCount('message'))
+  process.disconnect?.()`
+
+const ofAnotherDev = { ...devNodeEnvironment(), QUORATE_INTERNAL_DEV_PID: String(process.ppid) }
+
+test.each([
+  ['can be isolated if dev started it', devNodeEnvironment(), 'ipc', 'true 1'],
+  ['cannot be isolated by another parent with a channel', process.env, 'ipc', 'false 0'],
+  ['cannot be isolated if it only inherited the variable', ofAnotherDev, 'ipc', 'false 0'],
+  ['cannot be isolated without a channel', devNodeEnvironment(), 'ignore', 'false 0'],
+] as const)('a node %s', async (_, env, channel, expected) => {
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
+    env: { ...env, FORCE_COLOR: '0' },
+    stdio: ['ignore', 'pipe', 'ignore', channel],
+  })
+  expect((await child.stdout!.toArray()).join('').trim()).toBe(expected)
+})
