@@ -5,8 +5,8 @@
 import type { ChildProcess } from 'node:child_process'
 import type { Network } from '../mesh/network.ts'
 
-/** An internal variable that holds the pid of the `dev` process that started this node. */
-const parentVariable = 'QUORATE_INTERNAL_DEV_PID'
+/** Holds the pid of the `dev` that started this node. It is internal, so it lacks the public prefix. */
+const parentVariable = 'DEV_CLUSTER_PARENT_PID'
 
 /** The environment in which `dev` starts a node. */
 export function devNodeEnvironment(): NodeJS.ProcessEnv {

@@ -7,7 +7,7 @@ const program = `const { networkControlledByDev } = await import('${source}')
   console.log((await networkControlledByDev()) !== undefined, process.listenerCount('message'))
   process.disconnect?.()`
 
-const ofAnotherDev = { ...devNodeEnvironment(), QUORATE_INTERNAL_DEV_PID: String(process.ppid) }
+const ofAnotherDev = { ...devNodeEnvironment(), DEV_CLUSTER_PARENT_PID: String(process.ppid) }
 
 test.each([
   ['can be isolated if dev started it', devNodeEnvironment(), 'ipc', 'true 1'],
