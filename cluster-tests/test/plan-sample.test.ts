@@ -1,12 +1,6 @@
 // Runs one random fault plan of every kind, each with a network partition. `runPlan` checks order, no
 // loss and exactly-once results, and reports what broke them. full/plans/plans.test.ts runs hundreds.
-import {
-  type FaultName,
-  type PlanKind,
-  planKinds,
-  planOfSeed,
-  runPlan,
-} from 'quorate/laboratory'
+import { type FaultName, type PlanKind, planKinds, planOfSeed, runPlan } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 
 /** The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. */
