@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
 import { dependenciesOf, manifestOf, ownPackagesOf } from '../../scripts/pack/complete.ts'
+import { stagedManifest } from '../../scripts/pack/manifest.ts'
 
 const repository = resolve(import.meta.dirname, '../..')
 const root = manifestOf(repository, '.')
@@ -22,8 +23,13 @@ test('the root manifest, which an install by address reads, asks for the librari
 
 test('the root manifest offers what the package quorate offers', () => {
   expect([root['name'], root['version']]).toEqual([node['name'], node['version']])
-  expect(Object.keys(root.exports)).toEqual(Object.keys(node.exports))
+  expect(Object.keys(root.exports)).toEqual(Object.keys(stagedManifest(node).exports))
   expect(Object.keys(root['bin'] as object)).toEqual(Object.keys(node['bin'] as object))
+})
+
+test('quorate/internal exists in the repository and is not published', () => {
+  expect(Object.keys(node.exports)).toContain('./internal')
+  expect(Object.keys(stagedManifest(node).exports)).not.toContain('./internal')
 })
 
 test('the README installs packages of this version', () => {

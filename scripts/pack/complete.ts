@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, relative, sep } from 'node:path'
-import { type SourceManifest, stagedManifest } from './manifest.ts'
+import { internalFiles, type SourceManifest, stagedManifest } from './manifest.ts'
 
 /** Folder of each of our packages by its name. */
 const folders: Readonly<Record<string, string>> = {
@@ -31,6 +31,7 @@ export function stageComplete(root: string, folder: string, target: string): voi
   const manifest = manifestOf(root, folder)
   const used = ownPackagesOf(root, manifest)
   copyCompiled(join(root, folder, 'dist'), join(target, 'dist'))
+  for (const file of internalFiles(manifest)) rmSync(join(target, file))
   for (const name of used) {
     copyCompiled(join(root, folders[name]!, 'dist'), join(target, 'dist/packages', folders[name]!))
   }

@@ -17,13 +17,22 @@ export interface StagedManifest {
   readonly [field: string]: unknown
 }
 
+/** The subpath of an entry that only this repository may import. No package publishes it. */
+const internalEntry = './internal'
+
 export function stagedManifest(manifest: SourceManifest): StagedManifest {
   const { private: _private, scripts: _scripts, devDependencies: _tools, ...published } = manifest
   const exports: Record<string, StagedExport> = {}
   for (const [subpath, file] of Object.entries(manifest.exports)) {
-    exports[subpath] = stagedExport(file)
+    if (subpath !== internalEntry) exports[subpath] = stagedExport(file)
   }
   return { ...published, exports }
+}
+
+/** Returns the compiled files of the internal entry, relative to the package, if it has one. */
+export function internalFiles(manifest: SourceManifest): string[] {
+  const source = manifest.exports[internalEntry]
+  return source === undefined ? [] : Object.values(stagedExport(source))
 }
 
 function stagedExport(file: string): StagedExport {

@@ -1,6 +1,7 @@
-// What quorate's own runs use of the laboratory: plans, simulated clusters, checkers, clusters of real
-// processes, and the simulated disk and network below them. It follows the needs of cluster-tests and
-// bench and gives no promise of stability; the door for users is testing/index.ts.
+// The entry `quorate/laboratory`: plans, simulated clusters, checkers, clusters of real processes, and
+// the simulated disk and network below them. These names were published, so the list is frozen: a test
+// fails if one is removed or added. New names go into internal.ts. Users who want to test their own
+// handlers use testing/index.ts.
 
 export { BrokerNode } from '../assembly/node.ts'
 export type { NodeEnvironment, NodeOptions } from '../assembly/node-environment.ts'

@@ -1,0 +1,5 @@
+// The entry `quorate/internal`, through which cluster-tests and bench import laboratory names that no
+// release has published. It exists only inside this repository: scripts/pack leaves it out of the
+// packages, so its names may change at any time. Add new names here, never to index.ts.
+
+export { latestLevel } from '../level.ts'
