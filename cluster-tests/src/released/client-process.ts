@@ -1,67 +1,36 @@
-// A process that is a client of the first released version. It takes what to do over its channel and
-// answers with what came out: single sends and reads, or a load that the checkers of that version
-// judge. Started by released-client.ts with the folder of that version.
-import { join } from 'node:path'
+// A process that runs the client of a release. released-client.ts starts it with the folder of that
+// release and the addresses of a cluster. It calls the methods of client-operations.ts that arrive over
+// its IPC channel, and answers with their results.
+import { inspect } from 'node:util'
+import { ClientOperations, type Laboratory } from './client-operations.ts'
+import { entriesOf } from './exported-names.ts'
+import type { ClientLibrary } from './work/work.ts'
 
-export type ClientCommand =
-  | { readonly do: 'connect'; readonly servers: readonly string[] }
-  | { readonly do: 'send'; readonly topic: string; readonly value: string }
-  /** All values there are. */
-  | { readonly do: 'read'; readonly topic: string }
-  | { readonly do: 'load'; readonly topic: string; readonly partitions: number }
-  /** Ends the load and reads it back. */
-  | { readonly do: 'judge' }
-
-export type ClientAnswer =
-  | { readonly value: unknown }
-  | { readonly error: string; readonly message: string }
-
-export interface Judgement {
-  readonly sent: number
-  readonly acked: number
-  readonly problems: readonly string[]
+export interface ClientCall {
+  readonly id: number
+  readonly method: keyof ClientOperations
+  readonly args: readonly unknown[]
 }
 
-type ClientModule = typeof import('@quorate/client')
-type Laboratory = typeof import('quorate/laboratory')
+/** The answer with id 0 says that the client is connected. */
+export type ClientAnswer =
+  | { readonly id: number; readonly value: unknown }
+  | { readonly id: number; readonly error: string }
 
-const [folder = ''] = process.argv.slice(2)
-const { connect, topic } = (await import(join(folder, 'client/src/index.ts'))) as ClientModule
-const { RecordedLoad } = (await import(join(folder, 'node/src/laboratory/index.ts'))) as Laboratory
-let client: Awaited<ReturnType<typeof connect>>
-let load: InstanceType<typeof RecordedLoad>
+const [folder = '', ...servers] = process.argv.slice(2)
+const entries = entriesOf(folder)
+const library = (await import(entries.get('@quorate/client')!)) as ClientLibrary
+const laboratory = (await import(entries.get('quorate/laboratory')!)) as Laboratory
+const operations = new ClientOperations(library, laboratory, await library.connect(servers))
 
-async function carryOut(command: ClientCommand): Promise<unknown> {
-  switch (command.do) {
-    case 'connect':
-      client = await connect(command.servers)
-      return undefined
-    case 'send': {
-      const producer = client.producer({ deliveryTimeout: '10s' })
-      return await producer.send(topic(command.topic, { codec: 'text' }), command.value)
-    }
-    case 'read': {
-      const values: string[] = []
-      const described = topic(command.topic, { codec: 'text' })
-      for await (const { value } of client.stream(described, { until: 'end' })) values.push(value)
-      return values
-    }
-    case 'load':
-      load = new RecordedLoad(client, command)
-      load.start()
-      return undefined
-    case 'judge':
-      await load.stop()
-      return { sent: load.sent, acked: load.acked, problems: await load.problems() }
+async function answerTo({ id, method, args }: ClientCall): Promise<ClientAnswer> {
+  try {
+    return { id, value: await Reflect.apply(operations[method], operations, args) }
+  } catch (error) {
+    return { id, error: inspect(error) }
   }
 }
 
-process.on('message', (command: ClientCommand) => {
-  carryOut(command).then(
-    (value) => process.send!({ value }),
-    (error: Error & { readonly code?: string }) =>
-      process.send!({ error: error.code ?? error.name, message: error.message }),
-  )
-})
+process.on('message', async (call: ClientCall) => process.send!(await answerTo(call)))
 process.on('disconnect', () => process.exit())
-process.send!({ value: 'ready' })
+process.send!({ id: 0, value: undefined } satisfies ClientAnswer)

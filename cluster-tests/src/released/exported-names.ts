@@ -1,7 +1,7 @@
 // What the packages in a folder of sources export, for comparing this checkout with a release. Values
 // are found by loading each entry. Types leave nothing to load, so they are read from the entry's list
 // of names; that the list is true is held by the compiler.
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { workspaces } from './released-program.ts'
@@ -13,25 +13,36 @@ interface Manifest {
   readonly exports: Readonly<Record<string, string>>
 }
 
-/** Source files by what a program imports, such as `quorate/testing`. */
+/** Returns the source file of each published entry by its specifier, such as `quorate/testing`. */
 export function entriesOf(folder: string): ReadonlyMap<string, string> {
   const entries = new Map<string, string>()
   for (const workspace of workspaces) {
     const { name, exports } = load(join(folder, workspace, 'package.json')) as Manifest
     for (const [path, target] of Object.entries(exports)) {
+      if (path === './internal') continue
       const file = join(folder, workspace, target)
-      // The release names a file for `quorate` itself that it does not have.
+      // Version 0.1.0 names a file for `quorate` itself that it does not have.
       if (file.endsWith('.ts') && existsSync(file)) entries.set(name + path.slice(1), file)
     }
   }
   return entries
 }
 
+/** Returns the names that an entry lists, with those of the entries that it re-exports whole. */
+export function namesListedIn(file: string): string[] {
+  const source = readFileSync(file, 'utf8')
+  const wholeEntry = /^export \* from '([^']+)'$/gm
+  const inherited = [...source.matchAll(wholeEntry)].flatMap(([, specifier = '']) =>
+    namesListedIn(createRequire(file).resolve(specifier)),
+  )
+  return [...inherited, ...listedNames(source.replace(wholeEntry, ''))]
+}
+
 /** Of values and types. Throws at an export that is no list, since names would be missed. */
 export function listedNames(source: string): string[] {
   const code = source.replace(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
   const lists = [...code.matchAll(/^export (?:type )?\{([^}]*)\}/gm)]
-  if (lists.length !== code.match(/^export\b/gm)?.length) {
+  if (lists.length !== (code.match(/^export\b/gm)?.length ?? 0)) {
     throw new Error('an entry exports something that is not in a list of names')
   }
   return lists.flatMap(([, list]) => list!.match(/[\w$]+(?=\s*(?:,|$))/g) ?? [])

@@ -1,57 +1,66 @@
-// A client of the first released version, as a test speaks to it: it lives in a process of its own
-// (client-process.ts), since one process has one version of each package.
+// Lets a test use the client of a release. That client runs in a process of its own (client-process.ts),
+// so that it shares no module with the code of this checkout.
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
-import type { ClientAnswer, ClientCommand, Judgement } from './client-process.ts'
+import type { ClientOperations } from './client-operations.ts'
+import type { ClientAnswer, ClientCall } from './client-process.ts'
+import { releasedProgram } from './released-program.ts'
+import type { Release } from './releases.ts'
 
 export class ReleasedClient {
   readonly #process: ChildProcess
+  readonly #ended: Promise<unknown>
+  /** Settles each call that has no answer yet, by the id of the call. */
+  readonly #waiting = new Map<number, (answer: ClientAnswer) => void>()
+  #lastId = 0
 
-  private constructor(process_: ChildProcess) {
-    this.#process = process_
+  private constructor(child: ChildProcess) {
+    this.#process = child
+    this.#ended = once(child, 'exit')
+    ownProcess(child.pid!)
+    child.on('message', (answer: ClientAnswer) => this.#waiting.get(answer.id)?.(answer))
+    child.on('exit', (code, signal) => {
+      disownProcess(child.pid!)
+      const error = `the process of the released client ended with ${code ?? signal}`
+      for (const [id, settle] of this.#waiting) settle({ id, error })
+    })
   }
 
-  static async connect(program: string, servers: readonly string[]): Promise<ReleasedClient> {
-    const child = fork(join(import.meta.dirname, 'client-process.ts'), [program])
-    ownProcess(child.pid!)
-    await once(child, 'message')
+  static async connect(release: Release, servers: readonly string[]): Promise<ReleasedClient> {
+    const file = join(import.meta.dirname, 'client-process.ts')
+    const child = fork(file, [releasedProgram(release), ...servers], { serialization: 'advanced' })
     const client = new ReleasedClient(child)
-    await client.#ask({ do: 'connect', servers })
+    await client.#answer(0)
     return client
   }
 
-  /** Rejects with the code of the error. */
-  async send(topic: string, value: string): Promise<void> {
-    await this.#ask({ do: 'send', topic, value })
-  }
-
-  async read(topic: string): Promise<string[]> {
-    return (await this.#ask({ do: 'read', topic })) as string[]
-  }
-
-  async load(topic: string, partitions: number): Promise<void> {
-    await this.#ask({ do: 'load', topic, partitions })
-  }
-
-  async judge(): Promise<Judgement> {
-    return (await this.#ask({ do: 'judge' })) as Judgement
+  /** Calls a method in the client's process. Calls may overlap. Rejects with the text of its error. */
+  call<Method extends keyof ClientOperations>(
+    method: Method,
+    ...args: Parameters<ClientOperations[Method]>
+  ): Promise<Awaited<ReturnType<ClientOperations[Method]>>> {
+    this.#lastId += 1
+    const id = this.#lastId
+    this.#process.send({ id, method, args } satisfies ClientCall, (error) => {
+      if (error !== null) this.#waiting.get(id)?.({ id, error: error.message })
+    })
+    return this.#answer(id)
   }
 
   async stop(): Promise<void> {
-    if (this.#process.exitCode !== null) return
-    const ended = once(this.#process, 'exit')
-    this.#process.disconnect()
-    await ended
-    disownProcess(this.#process.pid!)
+    if (this.#process.connected) this.#process.disconnect()
+    await this.#ended
   }
 
-  async #ask(command: ClientCommand): Promise<unknown> {
-    const answered = once(this.#process, 'message')
-    this.#process.send(command)
-    const [answer] = (await answered) as [ClientAnswer]
-    if ('error' in answer) throw new Error(`${answer.error}: ${answer.message}`)
-    return answer.value
+  #answer<Value>(id: number): Promise<Value> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(id, (answer) => {
+        this.#waiting.delete(id)
+        if ('error' in answer) reject(new Error(answer.error))
+        else resolve(answer.value as Value)
+      })
+    })
   }
 }

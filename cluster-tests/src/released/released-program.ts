@@ -1,6 +1,6 @@
-// The first released version of quorate as it was, for tests in which its nodes and clients meet those
-// of this checkout: its sources out of the repository's own history, put into `.cache` once. It runs
-// on the packages that are installed here if they are those it was released with, else on its own.
+// Provides the sources of a release, for tests in which its nodes and clients meet those of this
+// checkout. They are extracted once from the history of the repository into `.cache`. A release uses
+// the libraries installed here if they have the versions it was released with, and else installs its own.
 import { execFileSync } from 'node:child_process'
 import {
   existsSync,
@@ -12,41 +12,49 @@ import {
   symlinkSync,
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-
-const releasedCommit = 'bb54337'
+import { type Release, releases } from './releases.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
 export const workspaces: readonly string[] = ['protocol', 'raft', 'actors', 'client', 'node']
 
-/** Folder of its sources. Throws when they cannot be had, or its packages. */
-export function releasedProgram(): string {
-  const folder = join(repository, '.cache', 'released', releasedCommit)
+/** Returns the folder with the release's sources. Throws if they or its libraries are unavailable. */
+export function releasedProgram({ commit }: Release): string {
+  const folder = join(repository, '.cache', 'released', commit)
   if (existsSync(folder)) return folder
   const temporary = `${folder}.${process.pid}`
   mkdirSync(temporary, { recursive: true })
   try {
     const archive = `${temporary}.tar`
-    git('archive', '--output', archive, releasedCommit)
+    git('archive', '--output', archive, commit)
     execFileSync('tar', ['-x', '-f', archive, '-C', temporary])
     rmSync(archive)
     if (hasItsPackages(temporary)) linkPackages(temporary)
     else execFileSync('npm', ['ci', '--omit=dev', '--no-audit', '--no-fund'], { cwd: temporary })
     renameSync(temporary, folder)
+  } catch (error) {
+    // The rename fails if another test file has extracted the same release in the meantime.
+    if (!existsSync(folder)) throw error
   } finally {
     rmSync(temporary, { recursive: true, force: true })
   }
   return folder
 }
 
-/** Why tests with it cannot run here; undefined when they can. On CI they must. */
+/** Returns the file behind the release's `quorate` command. */
+export function releasedScript(release: Release): string {
+  return join(releasedProgram(release), 'node/bin/quorate.js')
+}
+
+/** Says why the tests against releases cannot run here, or returns undefined if they can. */
 export function releasedProblem(): string | undefined {
-  if (process.env['CI'] !== undefined) return undefined
-  try {
-    git('cat-file', '-e', `${releasedCommit}^{commit}`)
-    return undefined
-  } catch {
-    return `the history of the repository, with commit ${releasedCommit}, is not here`
+  for (const { version, commit } of releases) {
+    try {
+      git('cat-file', '-e', `${commit}^{commit}`)
+    } catch {
+      return `the git history with commit ${commit} (version ${version}) is missing`
+    }
   }
+  return undefined
 }
 
 function git(...args: readonly string[]): void {

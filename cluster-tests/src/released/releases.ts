@@ -1,0 +1,19 @@
+// The released versions of quorate that this checkout must stay compatible with. Every test against a
+// release runs once for each line of this list, so pinning another release takes one more line.
+
+export interface Release {
+  readonly version: string
+  /** The commit that was released. The tests take its sources from the history of the repository. */
+  readonly commit: string
+  /** The highest feature level that its nodes support. It decides which features the tests use. */
+  readonly level: number
+}
+
+/** The oldest release comes first. */
+export const releases: readonly Release[] = [
+  { version: '0.1.0', commit: 'bb54337', level: 1 },
+  { version: '0.2.0', commit: '22e774b', level: 5 },
+]
+
+/** The feature level that introduced each feature. Released levels never change their meaning. */
+export const levelOf = { records: 1, groups: 3, heldRecords: 4, backlogTools: 5 } as const

@@ -1,0 +1,29 @@
+// The list of all pieces of work. When a feature is added that stores something, add a piece of work with
+// its feature level here: it then runs for every release that has this level.
+import type { Release } from '../releases.ts'
+import { cursor, deadLetters, parkedRecords } from './group-work.ts'
+import { delayedRecords, halfMessages, idempotencyKeys, transactions } from './producer-work.ts'
+import { administration, alteredTopic, records } from './topic-work.ts'
+import type { Work } from './work.ts'
+
+const table = {
+  records,
+  administration,
+  'altered-topic': alteredTopic,
+  cursor,
+  'dead-letters': deadLetters,
+  'parked-records': parkedRecords,
+  'idempotency-keys': idempotencyKeys,
+  'half-messages': halfMessages,
+  transactions,
+  'delayed-records': delayedRecords,
+}
+
+export type WorkName = keyof typeof table
+
+export const allWork: Readonly<Record<WorkName, Work>> = table
+
+/** Returns the pieces of work that a release can do. */
+export function workOf(release: Release): WorkName[] {
+  return (Object.keys(allWork) as WorkName[]).filter((name) => allWork[name].level <= release.level)
+}

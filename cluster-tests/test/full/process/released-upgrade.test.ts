@@ -1,0 +1,174 @@
+// Rolling upgrades from each release to this checkout, while clients of both versions keep working.
+
+import { type Client, topic } from '@quorate/client'
+import { latestLevel } from 'quorate/internal'
+import {
+  PlannedCluster,
+  type PlannedOptions,
+  quorateScript,
+  RecordedLoad,
+  runCommand,
+} from 'quorate/laboratory'
+import { expect, test } from 'vitest'
+import { ReleasedClient } from '../../../src/released/released-client.ts'
+import { releasedProblem, releasedScript } from '../../../src/released/released-program.ts'
+import { levelOf, releases } from '../../../src/released/releases.ts'
+import { stoppedAfterwards } from '../../process/support.ts'
+
+const partitions = 3
+
+/** Reads all that is stored, through whatever happens, and holds that offsets have no gap. */
+class Follower {
+  readonly counts: number[] = Array.from({ length: partitions }, () => 0)
+  readonly #end = new AbortController()
+  readonly #done: Promise<void>
+
+  constructor(client: Client, name: string) {
+    this.#done = this.#follow(client, name)
+  }
+
+  async #follow(client: Client, name: string): Promise<void> {
+    const { signal } = this.#end
+    const described = topic(name, { codec: 'text' })
+    for await (const { partition, offset } of client.stream(described, { signal })) {
+      expect(offset).toBe(this.counts[partition])
+      this.counts[partition] = offset + 1
+    }
+  }
+
+  get records(): number {
+    return this.counts.reduce((sum, count) => sum + count, 0)
+  }
+
+  async stop(): Promise<void> {
+    this.#end.abort()
+    await this.#done.catch((error: unknown) => {
+      if ((error as Error).name !== 'AbortError') throw error
+    })
+  }
+}
+
+async function restartAll(
+  cluster: PlannedCluster,
+  client: Client,
+  optionsOf: (id: string) => Pick<PlannedOptions, 'script' | 'arguments'>,
+): Promise<void> {
+  for (const id of ['n1', 'n2', 'n3']) {
+    const canStop = async () => (await client.admin.canStop(id)).canStop
+    await cluster.waitUntil(`${id} can be stopped`, canStop)
+    await cluster.node(id).kill('SIGTERM')
+    await cluster.restartWith(id, optionsOf(id))
+  }
+}
+
+async function valuesByPartition(client: Client, name: string): Promise<string[][]> {
+  const values: string[][] = Array.from({ length: partitions }, () => [])
+  const records = client.stream(topic(name, { codec: 'text' }), { until: 'end' })
+  for await (const { partition, value } of records) values[partition]!.push(value)
+  return values
+}
+
+/** Stops the load of the released client, checks it, and returns how many records it has sent. */
+async function expectNoLoss(older: ReleasedClient, name: string): Promise<number> {
+  const { sent, acked, problems } = await older.call('judgeLoad', name)
+  expect(problems).toEqual([])
+  expect(acked).toBe(sent)
+  return sent
+}
+
+/**
+ * Starts a group of the released client that copies a topic under load to another topic. The function
+ * that is returned stops the load, and checks that the copy has every record once and in order.
+ */
+async function startRelay(
+  cluster: PlannedCluster,
+  client: Client,
+  older: ReleasedClient,
+): Promise<() => Promise<void>> {
+  for (const name of ['orders', 'copies']) await older.call('createTopic', name, { partitions })
+  await older.call('startRelay', 'orders', 'copies')
+  await older.call('startLoad', { topic: 'orders', partitions, producers: 1, everyMs: 200 })
+  const copied = async () => (await valuesByPartition(client, 'copies')).flat().length
+  await cluster.waitUntil('the group is working', async () => (await copied()) > 0)
+  return async () => {
+    const sent = await expectNoLoss(older, 'orders')
+    const isDone = async () =>
+      (await client.admin.describeGroup('orders'))[0]?.lag === 0 && (await copied()) >= sent
+    await cluster.waitUntil('the group has copied every record', isDone, { timeoutMs: 60_000 })
+    await older.call('stopRelay')
+    expect(await valuesByPartition(client, 'copies')).toEqual(
+      await valuesByPartition(client, 'orders'),
+    )
+    expect(await client.admin.listDeadLetters('orders')).toEqual([])
+  }
+}
+
+// The upgrades mostly wait for nodes to stop and start, so they run side by side.
+// Guarantee 26.
+test.skipIf(releasedProblem() !== undefined).concurrent.for(releases)(
+  'a cluster of $version is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
+  async (release, { onTestFinished }) => {
+    const released = releasedScript(release)
+    const raisesLevel = latestLevel > release.level
+    const cluster = stoppedAfterwards(
+      await PlannedCluster.start({ script: released }),
+      onTestFinished,
+    )
+    const client = await cluster.connect()
+    const level = async () => {
+      // Nodes of level 1 report no level.
+      const { level: reached = 1, levelHeldBy = [] } = await client.admin.clusterStatus()
+      return { reached, levelHeldBy }
+    }
+    const { nodes } = await client.admin.clusterStatus()
+    expect(nodes).toMatchObject(cluster.nodes.map(() => ({ version: release.version })))
+    expect(await level()).toEqual({ reached: release.level, levelHeldBy: [] })
+
+    for (const name of ['new', 'old']) {
+      await client.admin.createTopic(name, { partitions, replicas: 3 })
+    }
+    const older = stoppedAfterwards(
+      await ReleasedClient.connect(release, cluster.servers),
+      onTestFinished,
+    )
+    const checkRelay =
+      release.level >= levelOf.heldRecords ? await startRelay(cluster, client, older) : undefined
+    await older.call('startLoad', { topic: 'old', partitions })
+    const load = new RecordedLoad(client, { topic: 'new', partitions })
+    stoppedAfterwards(load, onTestFinished).start()
+    const follower = stoppedAfterwards(new Follower(client, 'new'), onTestFinished)
+
+    await restartAll(cluster, client, (id) => ({
+      script: quorateScript,
+      arguments: id === 'n1' ? ['--level-max', `${release.level}`] : [],
+    }))
+    expect(await level()).toEqual({
+      reached: release.level,
+      levelHeldBy: raisesLevel ? ['n1'] : [],
+    })
+    await restartAll(cluster, client, () => ({ script: released }))
+    expect(await level()).toEqual({ reached: release.level, levelHeldBy: [] })
+    await restartAll(cluster, client, () => ({ script: quorateScript }))
+    const isLatest = async () => (await level()).reached === latestLevel
+    await cluster.waitUntil('the cluster has the latest level', isLatest)
+    const upgradedMs = performance.now()
+    await cluster.waitUntil('records flow', () => load.ackedSince(upgradedMs) >= 50)
+
+    await load.stop()
+    expect(load.acked).toBe(load.sent)
+    expect(await load.problems()).toEqual([])
+    expect(await expectNoLoss(older, 'old')).toBeGreaterThan(load.acked / 10)
+    await checkRelay?.()
+    await cluster.waitUntil('everything was read', () => follower.records === load.acked)
+    await follower.stop()
+
+    if (raisesLevel) {
+      // The release must refuse a data directory whose level it does not know.
+      await cluster.node('n3').kill('SIGTERM')
+      const [, , ...words] = cluster.node('n3').command
+      const refused = await runCommand(process.execPath, [released, ...words])
+      expect(refused.exitCode).toBe(1)
+      expect(refused.stderr).toContain('QUORATE_FORMAT_VERSION')
+    }
+  },
+)
