@@ -3,3 +3,5 @@
 // packages, so its names may change at any time. Add new names here, never to index.ts.
 
 export { latestLevel } from '../level.ts'
+export { encodeMachine, MachineDecoder } from '../partition/machine-codec.ts'
+export { partKinds } from '../partition/parts/part-kinds.ts'

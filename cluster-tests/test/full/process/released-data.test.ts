@@ -2,7 +2,6 @@
 // Nodes and the client of this checkout then open those directories and finish the work. After a clean
 // stop the state comes from checkpoints; after a crash it comes from replaying the write-ahead log.
 
-import { dirname } from 'node:path'
 import * as library from '@quorate/client'
 import { latestLevel } from 'quorate/internal'
 import {
@@ -13,9 +12,10 @@ import {
   waitUntil,
 } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { partitionStates, rewritten } from '../../../src/released/checkpoint-states.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedProblem, releasedScript } from '../../../src/released/released-program.ts'
-import { levelOf, releases } from '../../../src/released/releases.ts'
+import { levelOf, type Release, releases } from '../../../src/released/releases.ts'
 import {
   leaveTransactions,
   transactionTopic,
@@ -32,55 +32,78 @@ const cases = releases.flatMap((release) =>
 const unreadable =
   /^(?:checkpoint\.unusable|storage\.damaged|wal\.batches-lost|replica\.(?:amnesiac|state-lost|tail-unknown)|\w+\.halted)$/
 
+interface Unfinished {
+  readonly notes: ReadonlyMap<WorkName, unknown>
+  /** Undefined for a release without transactions. */
+  readonly transactions: UnfinishedTransactions | undefined
+}
+
+/** Begins all work that the release can do, and then stops its nodes with `signal`. */
+async function leaveWork(
+  cluster: PlannedCluster,
+  released: ReleasedClient,
+  release: Release,
+  signal: 'SIGTERM' | 'SIGKILL',
+): Promise<Unfinished> {
+  const works = workOf(release)
+  const notes = new Map<WorkName, unknown>()
+  const begin = async (work: WorkName) => notes.set(work, await released.call('begin', work, work))
+  await Promise.all(
+    works.map((work) => released.call('createTopic', work, allWork[work].topicOptions)),
+  )
+  await Promise.all(works.filter((work) => !allWork[work].beginsLast).map(begin))
+  await cluster.waitUntil('every node has ended a segment', () =>
+    cluster.nodes.every(
+      ({ data }) =>
+        filesOfKind(data, 'segment').length > 1 && filesOfKind(data, 'checkpoint').length > 0,
+    ),
+  )
+  const transactions =
+    release.level >= levelOf.heldRecords
+      ? await leaveTransactions(cluster, await cluster.connect(), released, signal)
+      : undefined
+  await Promise.all(works.filter((work) => allWork[work].beginsLast).map(begin))
+  await Promise.all(cluster.nodes.filter(({ running }) => running).map((node) => node.kill(signal)))
+  return { notes, transactions }
+}
+
+/** Starts this checkout on the data directories, and returns a client once every partition has a leader. */
+async function startCurrentNodes(cluster: PlannedCluster): Promise<library.Client> {
+  await Promise.all(
+    [...cluster.nodes].map(({ id }) => cluster.restartWith(id, { script: quorateScript })),
+  )
+  const client = await cluster.connect()
+  const isLatest = async () => (await client.admin.clusterStatus()).level === latestLevel
+  await cluster.waitUntil('the cluster has the latest level', isLatest)
+  for (const { topic, partitions } of await client.admin.listTopics()) {
+    for (let at = 0; at < partitions; at += 1) await cluster.leaderOf(client, topic, at)
+  }
+  return client
+}
+
 describe.skipIf(releasedProblem() !== undefined).each(cases)(
   'data of $version after $signal',
   ({ signal, ...release }) => {
     const works = workOf(release)
-    const hasTransactions = release.level >= levelOf.heldRecords
-    const notes = new Map<WorkName, unknown>()
     let cluster: PlannedCluster
     let released: ReleasedClient
     let client: library.Client
-    let transactions: UnfinishedTransactions
-    /** For each node, the files that the release has left, as paths below its data directory. */
-    let left: { readonly segments: string[]; readonly checkpoints: string[] }[]
+    let unfinished: Unfinished
+    /** What the release has left in the data directory of each node. */
+    let left: { readonly segments: string[]; readonly states: Buffer[] }[]
 
     const contextOf = (name: string): WorkContext =>
       workContext({ library, client, waitUntil }, name)
 
-    async function leaveWork(): Promise<void> {
-      const begin = async (work: WorkName) =>
-        notes.set(work, await released.call('begin', work, work))
-      await Promise.all(
-        works.map((work) => released.call('createTopic', work, allWork[work].topicOptions)),
-      )
-      await Promise.all(works.filter((work) => !allWork[work].beginsLast).map(begin))
-      if (hasTransactions) {
-        transactions = await leaveTransactions(cluster, await cluster.connect(), released, signal)
-      }
-      await Promise.all(works.filter((work) => allWork[work].beginsLast).map(begin))
-      await Promise.all(
-        cluster.nodes.filter(({ running }) => running).map((node) => node.kill(signal)),
-      )
-    }
-
     beforeAll(async () => {
       cluster = await PlannedCluster.start({ script: releasedScript(release) })
       released = await ReleasedClient.connect(release, cluster.servers)
-      await leaveWork()
+      unfinished = await leaveWork(cluster, released, release, signal)
       left = cluster.nodes.map(({ data }) => ({
         segments: filesOfKind(data, 'segment'),
-        checkpoints: filesOfKind(data, 'checkpoint'),
+        states: partitionStates(data),
       }))
-      await Promise.all(
-        [...cluster.nodes].map(({ id }) => cluster.restartWith(id, { script: quorateScript })),
-      )
-      client = await cluster.connect()
-      const isLatest = async () => (await client.admin.clusterStatus()).level === latestLevel
-      await cluster.waitUntil('the cluster has the latest level', isLatest)
-      for (const { topic, partitions } of await client.admin.listTopics()) {
-        for (let at = 0; at < partitions; at += 1) await cluster.leaderOf(client, topic, at)
-      }
+      client = await startCurrentNodes(cluster)
     }, 180_000)
 
     afterAll(async () => {
@@ -89,22 +112,27 @@ describe.skipIf(releasedProblem() !== undefined).each(cases)(
     })
 
     test('the release has left segments, and checkpoints of the work only if it stopped cleanly', () => {
-      for (const { segments, checkpoints } of left) {
+      for (const { segments, states } of left) {
         expect(segments).not.toEqual([])
-        const replicas = new Set(checkpoints.map((path) => dirname(path))).size
-        if (signal === 'SIGTERM') expect(replicas).toBeGreaterThan(works.length)
+        if (signal === 'SIGTERM') expect(states.length).toBeGreaterThanOrEqual(works.length)
         // Only the topic with small segments has a checkpoint, from the end of a segment.
-        else expect(replicas).toBe(1)
+        else expect(states).toHaveLength(1)
+      }
+    })
+
+    test('every partition checkpoint is loaded whole', () => {
+      for (const state of left.flatMap(({ states }) => states)) {
+        expect(rewritten(state, release.level).toString('hex')).toBe(state.toString('hex'))
       }
     })
 
     test.concurrent.each(works)('is finished with the exact result: %s', async (work) => {
-      await allWork[work].finish(contextOf(work), notes.get(work))
+      await allWork[work].finish(contextOf(work), unfinished.notes.get(work))
     })
 
-    if (hasTransactions) {
+    if (release.level >= levelOf.heldRecords) {
       test.concurrent('an open and a committed transaction deliver each record once', () =>
-        transactions.finish(contextOf(transactionTopic)))
+        unfinished.transactions!.finish(contextOf(transactionTopic)))
     }
 
     test('no node has found a file that it cannot read, and all replicas agree', async () => {
