@@ -1,9 +1,10 @@
-import * as fs from 'node:fs'
+import nodeFs, * as fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { DiskError, DiskFile } from '../../src/storage/disk/disk.ts'
 import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
 import { formatNode } from '../../src/storage/folder/format.ts'
@@ -55,6 +56,19 @@ describe.each(modes)('the real disk with %s', (name, options) => {
     expect((await call<[DiskError | undefined]>((done) => file.sync(done)))[0]).toBeUndefined()
     expect(file.sizeSync()).toBe(100 + all.byteLength)
     file.close()
+  })
+
+  test('a second close does nothing, because another file may have the descriptor by then', () => {
+    const close = vi.spyOn(nodeFs, 'close')
+    syncBuiltinESMExports()
+    onTestFinished(() => {
+      close.mockRestore()
+      syncBuiltinESMExports()
+    })
+    const file = disk.openSync(`${folder}/a`, 'read')
+    file.close()
+    file.close()
+    expect(close).toHaveBeenCalledOnce()
   })
 
   test('names errors', async () => {

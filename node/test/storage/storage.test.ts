@@ -1,8 +1,9 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { ShardLogState } from '../../src/storage/log/shard-log.ts'
 import type { PersistRequest } from '../../src/storage/storage.ts'
+import { WalFiles } from '../../src/storage/wal/wal-files.ts'
 import { folder, makeMark, makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 
 const hashes = (entries: readonly { index: number; chain: { high: number; low: number } }[]) =>
@@ -26,6 +27,19 @@ describe('a node that is opened again', () => {
     node.crash('power').open()
     expect(hashes(node.readAll())).toEqual(hashes(entries))
     expect(node.storage.metrics().walBatches).toBe(0)
+  })
+
+  test('has closed its WAL files exactly once', () => {
+    const closeFiles = vi.spyOn(WalFiles.prototype, 'close')
+    onTestFinished(() => closeFiles.mockRestore())
+    // Without an append, the close arrives while the spare WAL file is still being prepared.
+    for (const sizes of [[], [10], [10, 600, 3000]]) {
+      const node = new TestNode(`close-once-${sizes.length}`).open()
+      if (sizes.length > 0) node.append(sizes, 1)
+      closeFiles.mockClear()
+      node.wait((done) => node.storage.close(done))
+      expect(closeFiles).toHaveBeenCalledOnce()
+    }
   })
 
   test('goes on where it stopped, again and again', () => {

@@ -151,6 +151,7 @@ class NodeFile implements DiskFile {
   #durable = -1
   /** Set by a failed sync or durable write. From then on every write and sync fails with it. */
   #failed: DiskError | undefined
+  #closed = false
 
   constructor(path: string, descriptor: number, synchronousWrites: boolean) {
     this.path = path
@@ -255,6 +256,9 @@ class NodeFile implements DiskFile {
   }
 
   close(): void {
+    // After the first close, the descriptor's number may belong to another file or socket.
+    if (this.#closed) return
+    this.#closed = true
     fs.close(this.#descriptor, ignore)
     if (this.#durable !== -1) fs.close(this.#durable, ignore)
   }

@@ -50,6 +50,7 @@ export interface DiskFile {
   /** Makes data and size durable, not the name: that is `syncDirectory`. */
   sync(done: Done): void
   sizeSync(): number
+  /** Closes the file. A second call does nothing. */
   close(): void
 }
 

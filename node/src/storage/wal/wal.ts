@@ -328,7 +328,8 @@ export class WalActor implements Actor<WalMessage> {
     }
     this.#dead = true
     this.#files.close()
-    for (const done of this.#closing) done()
+    // The list is emptied because handling one message can reach this function twice.
+    for (const done of this.#closing.splice(0)) done()
   }
 
   #fail(error: DiskError): void {
