@@ -45,6 +45,8 @@ function project(
 
 export default defineConfig({
   test: {
+    // Each project needs its own Vite server, because the projects load the sources differently.
+    sharedViteServer: false,
     maxWorkers: Math.max(2, availableParallelism()),
     testTimeout: 30_000,
     setupFiles: ['scripts/testing/seed-properties.ts', 'scripts/testing/restore-globals.ts'],

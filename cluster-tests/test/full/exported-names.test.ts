@@ -2,8 +2,9 @@
 import { resolve } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { entriesOf, loadedNames, namesListedIn } from '../../src/released/exported-names.ts'
-import { releasedProblem, releasedProgram } from '../../src/released/released-program.ts'
+import { releasedProgram } from '../../src/released/released-program.ts'
 import { releases } from '../../src/released/releases.ts'
+import { needs } from '../support/needs.ts'
 
 const current = entriesOf(resolve(import.meta.dirname, '../../..'))
 
@@ -20,7 +21,7 @@ const firstEntries = [
   'quorate/laboratory',
 ]
 
-describe.skipIf(releasedProblem() !== undefined)('exported names', () => {
+describe('exported names', needs('git-history'), () => {
   beforeAll(() => {
     for (const release of releases) releasedProgram(release)
   }, 120_000)

@@ -21,10 +21,15 @@ export function ballast(size: BallastSize): PartKind<Ballast> {
   return { tag: 0xffff, entryTypes: [], rowBytesMax: size.rowBytes, create }
 }
 
-/** To every partition of this process, before a node starts in it. */
-export function addBallast(size: BallastSize): void {
+/**
+ * Adds ballast to every partition of this process. Call it before a node starts. Returns a function
+ * that removes the ballast again.
+ */
+export function addBallast(size: BallastSize): () => void {
   const kinds = partKinds as PartKind[]
-  kinds.push(ballast(size))
+  const kind = ballast(size)
+  kinds.push(kind)
+  return () => void kinds.splice(kinds.indexOf(kind), 1)
 }
 
 /** Its result is the number of its rows. */

@@ -1,11 +1,11 @@
 // Whole nodes whose partition has a state of many slices, chunks and pieces. The ballast objects to the
 // next record when a row is missing, so a replica that takes part afterwards has all of them.
-import { afterEach, expect, test } from 'vitest'
+import { afterAll, afterEach, expect, test } from 'vitest'
 import { addBallast } from '../../src/simulation/ballast.ts'
 import { TestCluster } from './cluster.ts'
 
 const rowBytes = 60_000
-addBallast({ rowBytes, rowsMax: 10_000 })
+afterAll(addBallast({ rowBytes, rowsMax: 10_000 }))
 
 let cluster: TestCluster
 let sent: number

@@ -3,11 +3,11 @@
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
-import { releasedProblem } from '../../../src/released/released-program.ts'
 import { releases } from '../../../src/released/releases.ts'
 import { allWork, workOf } from '../../../src/released/work/all-work.ts'
+import { needs } from '../../support/needs.ts'
 
-describe.skipIf(releasedProblem() !== undefined)('with current nodes', () => {
+describe('with current nodes', needs('git-history'), () => {
   let cluster: PlannedCluster
 
   beforeAll(async () => {

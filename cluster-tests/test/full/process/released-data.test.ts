@@ -14,7 +14,7 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { partitionStates, rewritten } from '../../../src/released/checkpoint-states.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
-import { releasedProblem, releasedScript } from '../../../src/released/released-program.ts'
+import { releasedScript } from '../../../src/released/released-program.ts'
 import { levelOf, type Release, releases } from '../../../src/released/releases.ts'
 import {
   leaveTransactions,
@@ -23,6 +23,7 @@ import {
 } from '../../../src/released/unfinished-transactions.ts'
 import { allWork, type WorkName, workOf } from '../../../src/released/work/all-work.ts'
 import { type WorkContext, workContext } from '../../../src/released/work/work.ts'
+import { needs } from '../../support/needs.ts'
 
 const cases = releases.flatMap((release) =>
   (['SIGTERM', 'SIGKILL'] as const).map((signal) => ({ ...release, signal })),
@@ -81,8 +82,9 @@ async function startCurrentNodes(cluster: PlannedCluster): Promise<library.Clien
   return client
 }
 
-describe.skipIf(releasedProblem() !== undefined).each(cases)(
+describe.each(cases)(
   'data of $version after $signal',
+  needs('git-history'),
   ({ signal, ...release }) => {
     const works = workOf(release)
     let cluster: PlannedCluster

@@ -11,9 +11,10 @@ import {
 } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
-import { releasedProblem, releasedScript } from '../../../src/released/released-program.ts'
+import { releasedScript } from '../../../src/released/released-program.ts'
 import { levelOf, releases } from '../../../src/released/releases.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
 const partitions = 3
 
@@ -105,8 +106,9 @@ async function startRelay(
 
 // The upgrades mostly wait for nodes to stop and start, so they run side by side.
 // Guarantee 26.
-test.skipIf(releasedProblem() !== undefined).concurrent.for(releases)(
+test.concurrent.for(releases)(
   'a cluster of $version is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
+  needs('git-history'),
   async (release, { onTestFinished }) => {
     const released = releasedScript(release)
     const raisesLevel = latestLevel > release.level

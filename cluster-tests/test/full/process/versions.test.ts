@@ -5,11 +5,12 @@ import { latestLevel } from 'quorate/internal'
 import { PlannedCluster, quorate, quorateScript } from 'quorate/laboratory'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
-import { releasedProblem, releasedScript } from '../../../src/released/released-program.ts'
+import { releasedScript } from '../../../src/released/released-program.ts'
 import { releases } from '../../../src/released/releases.ts'
 import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
-describe.skipIf(releasedProblem() !== undefined)('two versions', () => {
+describe('two versions', needs('git-history'), () => {
   // Guarantee 27.
   test.each(releases)(
     'where another cluster takes an address, neither the current client nor that of $version writes or reads its topics',
