@@ -8,6 +8,8 @@ import { SkipReporter } from './scripts/testing/skip-reporter.ts'
 
 type ProjectOptions = NonNullable<TestProjectInlineConfiguration['test']>
 
+const cores = availableParallelism()
+
 const full = '*/test/full/**'
 const fullPlans = '*/test/full/plans/**'
 const fullProcess = '*/test/full/process/**'
@@ -23,6 +25,14 @@ const sharedWorkers: ProjectOptions = {
   server: {
     deps: { external: [/\/(?:protocol|raft|actors|client|node|cluster-tests|bench)\/src\//] },
   },
+}
+
+/** For files that start a process for each core themselves, as those with many fault plans do. */
+const oneFileAtATime: ProjectOptions = {
+  ...sharedWorkers,
+  maxWorkers: 1,
+  maxConcurrency: cores,
+  sequence: { groupOrder: 1 },
 }
 
 /** Tests with real processes run last, so that simulations do not starve their nodes of CPU. */
@@ -47,7 +57,7 @@ export default defineConfig({
   test: {
     // Each project needs its own Vite server, because the projects load the sources differently.
     sharedViteServer: false,
-    maxWorkers: Math.max(2, availableParallelism()),
+    maxWorkers: cores,
     testTimeout: 30_000,
     setupFiles: ['scripts/testing/seed-properties.ts', 'scripts/testing/restore-globals.ts'],
     reporters: ['default', new SkipReporter()],
@@ -63,8 +73,7 @@ export default defineConfig({
       project('quick:mocked', '*/test/**', { include: [mocked], exclude: [full, quickProcess] }),
       project('quick:process', quickProcess, realProcesses),
       project('full', full, { ...sharedWorkers, exclude: [fullPlans, fullProcess] }),
-      // Random fault plans run alone, because they start a process for each core themselves.
-      project('full:plans', fullPlans, { ...sharedWorkers, sequence: { groupOrder: 1 } }),
+      project('full:plans', fullPlans, oneFileAtATime),
       project('full:process', fullProcess, realProcesses),
     ],
   },

@@ -1,10 +1,10 @@
 // The verdicts of `admin.diagnose`, each for its fault in a simulated cluster. Slow disks and links, and the
 // commands word for word: cluster-tests/src/doctor.
 import { expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../src/limits.ts'
-import { jobs, range } from '../consuming/support/scene.ts'
-import { backlogOf } from './support/backlog.ts'
-import { clinicOf } from './support/clinic.ts'
+import { limits } from '../../../src/limits.ts'
+import { backlogOf } from '../../backlog/support/backlog.ts'
+import { clinicOf } from '../../backlog/support/clinic.ts'
+import { jobs, range } from '../../consuming/support/scene.ts'
 
 const near = (value: number) =>
   expect.toSatisfy((found: number) => Math.abs(found / value - 1) < 0.15)

@@ -1,7 +1,8 @@
 // Importance, degrading and limits of backlog, in a simulated cluster.
 import { RetryAfterError, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { NodeStrain } from '../../src/assembly/node-strain.ts'
+import { NodeStrain } from '../../../src/assembly/node-strain.ts'
+import { backlogOf, recordsOf } from '../../backlog/support/backlog.ts'
 import {
   jobs,
   numbersOf,
@@ -9,8 +10,7 @@ import {
   range,
   type Scene,
   sceneOf,
-} from '../consuming/support/scene.ts'
-import { backlogOf, recordsOf } from './support/backlog.ts'
+} from '../../consuming/support/scene.ts'
 
 const [low, normal, high] = [topic<number>('low'), topic<number>('normal'), topic<number>('high')]
 const degraded = {

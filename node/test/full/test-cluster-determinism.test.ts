@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { runCommand } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 
-const program = resolve(import.meta.dirname, 'support/scenario-hash.ts')
+const program = resolve(import.meta.dirname, '../testing/support/scenario-hash.ts')
 
 async function hashOf(
   seed: number,

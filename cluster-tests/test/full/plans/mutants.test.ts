@@ -4,9 +4,9 @@
 import { readFileSync } from 'node:fs'
 import { parsePlan, runPlan } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
-import { askMutant } from '../../src/mutants/ask.ts'
-import { keptPath } from '../../src/mutants/mutants-chaos.ts'
-import { mutants } from '../../src/mutants/table.ts'
+import { askMutant } from '../../../src/mutants/ask.ts'
+import { keptPath } from '../../../src/mutants/mutants-chaos.ts'
+import { mutants } from '../../../src/mutants/table.ts'
 
 const limitMs = 180_000
 const seedsTried = 20
@@ -20,7 +20,7 @@ const searched: readonly string[] = [
   'resend-appended-again',
 ]
 
-describe.each(mutants)('a build in which $harm', ({ name }) => {
+describe.concurrent.each(mutants)('a build in which $harm', ({ name }) => {
   // A change of timing anywhere shifts what happens under one seed, so a few are tried.
   test('is found by its small plan, which the unbroken build passes', {
     timeout: limitMs,
@@ -33,7 +33,7 @@ describe.each(mutants)('a build in which $harm', ({ name }) => {
   })
 })
 
-describe.each(searched)('drawn plans', (name) => {
+describe.concurrent.each(searched)('drawn plans', (name) => {
   test(`find ${name}, and the one that does becomes small`, { timeout: limitMs }, async () => {
     const { budget } = mutants.find((each) => each.name === name)!
     const { violations, plans, cpuSeconds, shrunk } = await askMutant(

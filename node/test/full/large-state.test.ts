@@ -2,7 +2,7 @@
 // next record when a row is missing, so a replica that takes part afterwards has all of them.
 import { afterAll, afterEach, expect, test } from 'vitest'
 import { addBallast } from '../../src/simulation/ballast.ts'
-import { TestCluster } from './cluster.ts'
+import { TestCluster } from '../node/cluster.ts'
 
 const rowBytes = 60_000
 afterAll(addBallast({ rowBytes, rowsMax: 10_000 }))
