@@ -21,6 +21,11 @@ const busy = 5
 const ioError = 10
 const full = 13
 
+const durability = 'select synchronous, journal_mode from pragma_synchronous, pragma_journal_mode'
+const synchronousFull = 2
+/** With `journal_mode = DELETE`, a commit deletes the journal, and only EXTRA syncs that deletion. */
+const synchronousExtra = 3
+
 export class Connection {
   readonly database: Database
   readonly #statements = new Map<string, Statement>()
@@ -50,17 +55,14 @@ export class Connection {
     run: () => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     await this.#leaveToOthers(caller)
-    const begun = await this.#whenFree(
-      'pragma busy_timeout = 0; begin immediate',
-      caller,
-      waitMs,
-    ).catch((error: unknown) =>
-      Promise.reject(caller.signal?.aborted ? error : aborted('SQLite', error)),
+    const begun = await this.#whenFree(() => this.#begin(), caller, waitMs).catch(
+      (error: unknown) => Promise.reject(caller.signal?.aborted ? error : aborted('SQLite', error)),
     )
     if (!begun) return undefined
     try {
       const result = await run()
-      if (await this.#whenFree('commit', caller, storeLimits.answerMs)) return result
+      if (await this.#whenFree(() => this.database.exec('commit'), caller, storeLimits.answerMs))
+        return result
       throw aborted('a reader keeps SQLite from committing; with journal_mode = WAL none does')
     } catch (error) {
       try {
@@ -75,7 +77,27 @@ export class Connection {
     }
   }
 
+  /** Makes the commit durable. The program may change these settings at any time, so each call checks. */
+  #begin(): void {
+    this.database.exec('pragma busy_timeout = 0')
+    const [synchronous, journalMode] = Object.values(
+      this.#run(durability, (statement) => statement.get()) as object,
+    )
+    const needed = journalMode === 'delete' ? synchronousExtra : synchronousFull
+    if (Number(synchronous) < needed) this.database.exec(`pragma synchronous = ${needed}`)
+    this.database.exec('begin immediate')
+  }
+
   #use<Result>(sql: string, use: (statement: Statement) => Result): Result {
+    try {
+      return this.#run(sql, use)
+    } catch (error) {
+      throw aborted('SQLite', error)
+    }
+  }
+
+  /** Throws the driver's own errors. */
+  #run<Result>(sql: string, use: (statement: Statement) => Result): Result {
     try {
       const statement = this.#statements.get(sql) ?? this.database.prepare(sql)
       this.#statements.set(sql, statement)
@@ -83,7 +105,7 @@ export class Connection {
     } catch (error) {
       // It is of no use when the database has been closed and opened again.
       this.#statements.clear()
-      throw aborted('SQLite', error)
+      throw error
     }
   }
 
@@ -97,12 +119,12 @@ export class Connection {
     this.#lockedFromMs = caller.host.monotonicMs()
   }
 
-  async #whenFree(sql: string, caller: Caller, waitMs: number): Promise<boolean> {
+  async #whenFree(execute: () => void, caller: Caller, waitMs: number): Promise<boolean> {
     const deadlineMs = caller.host.monotonicMs() + waitMs
     for (;;) {
       caller.signal?.throwIfAborted()
       try {
-        this.database.exec(sql)
+        execute()
         return true
       } catch (error) {
         if (!hasCode(error, busy, 'SQLITE_BUSY')) throw error

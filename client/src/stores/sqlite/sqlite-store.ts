@@ -14,8 +14,9 @@ export interface SqliteDatabase {
 }
 
 /**
- * A `DatabaseSync` that nobody else uses: one transaction runs at a time, and its busy time-out is set to
- * 0. BEGIN and COMMIT are not for you. Statements that `tx` has prepared end with it.
+ * Takes a `DatabaseSync` that nobody else uses, and runs one transaction at a time on it. The store sets
+ * its busy time-out to 0 and raises `synchronous`, so that a commit survives a power cut. Do not run BEGIN
+ * or COMMIT yourself. Statements that `tx` has prepared end with the transaction.
  */
 export function sqliteStore<Database extends SqliteDatabase>(
   database: Database,
