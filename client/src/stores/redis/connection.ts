@@ -5,6 +5,7 @@ import type { Caller } from '../caller.ts'
 import { storeLimits } from '../store-limits.ts'
 
 type Send = (key: string, words: string[]) => unknown
+type Evaluate = (script: string, key: string, values: string[]) => unknown
 
 const states = ['done', 'first', 'kept', 'leased', 'free', 'busy', 'lost'] as const
 export type Answer = readonly [state: (typeof states)[number], ...values: string[]]
@@ -14,12 +15,14 @@ const askedForEviction = new WeakSet<object>()
 export class Connection {
   readonly #client: object
   readonly #send: Send
+  readonly #evaluate: Evaluate
   /** Also those that nobody waits for any more: the client keeps them while Redis is away. */
   #unanswered = 0
 
   constructor(client: object) {
     this.#client = client
     this.#send = senderOf(client)
+    this.#evaluate = evaluatorOf(client, this.#send)
   }
 
   /** With its whole text: by hash, a script that Redis has forgotten would fall behind later ones. */
@@ -29,7 +32,7 @@ export class Connection {
     }
     this.#unanswered += 1
     try {
-      const answer = await this.#send(key, ['eval', script, '1', key, ...values.map(String)])
+      const answer = await this.#evaluate(script, key, values.map(String))
       const [first, ...rest] = Array.isArray(answer) ? answer.map(String) : []
       const state = states.find((each) => each === first)
       if (state !== undefined) return [state, ...rest]
@@ -54,6 +57,18 @@ export class Connection {
       // Hosted servers often forbid the question.
     }
   }
+}
+
+/**
+ * The `redis` package applies its `keyPrefix` only to keys that it knows to be keys, so its scripts go
+ * through `EVAL`. ioredis applies the prefix to raw commands too.
+ */
+function evaluatorOf(client: object, send: Send): Evaluate {
+  const { EVAL } = client as { EVAL?: (script: string, options: object) => unknown }
+  if (typeof EVAL !== 'function') {
+    return (script, key, values) => send(key, ['eval', script, '1', key, ...values])
+  }
+  return (script, key, values) => EVAL.call(client, script, { keys: [key], arguments: values })
 }
 
 function senderOf(given: unknown): Send {

@@ -1,7 +1,7 @@
 import { type Lease, redisStore, runOnce, type Store, TerminalError } from '@quorate/client'
-import { Cluster } from 'ioredis'
+import { Cluster, Redis } from 'ioredis'
 import { waitUntil } from 'quorate/laboratory'
-import { createCluster, createSentinel } from 'redis'
+import { createClient, createClientPool, createCluster, createSentinel } from 'redis'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../../src/process/postgres-server.ts'
 import { needs } from '../../support/needs.ts'
@@ -79,6 +79,30 @@ describe.each(['redis', 'ioredis'] as const)('redisStore with %s', needs('redis'
     expect(texts).toEqual(Array(warnings).fill(expect.stringContaining('allkeys-lru')))
   })
 })
+
+test(
+  'clients with different values of keyPrefix do not share results',
+  needs('redis'),
+  async () => {
+    const { server, send } = await redis('redis')
+    const { url } = server
+    const clients = [
+      await createClient({ url, keyPrefix: 'client:' }).connect(),
+      (await createClientPool({ url, keyPrefix: 'pool:' }).connect())!,
+      new Redis(url, { keyPrefix: 'ioredis:' }),
+    ] as const
+    onTestFinished(async () => {
+      await Promise.all([clients[0].destroy(), clients[1].destroy(), clients[2].disconnect()])
+    })
+    for (const [index, client] of clients.entries()) {
+      expect(await runOnce(redisStore(client), call, () => index)).toBe(index)
+    }
+    const keys = (await send('keys', '*')) as string[]
+    expect(keys.map((key) => key.split('once/')[0]).sort()).toEqual(
+      ['client', 'ioredis', 'pool'].map((prefix) => `${prefix}:quorate:`),
+    )
+  },
+)
 
 describe('a lease', needs('redis'), () => {
   test('is renewed for as long as the work runs', async () => {
