@@ -9,19 +9,22 @@ export function serverAddresses(servers: string | readonly string[]): readonly s
   const addresses = given.flatMap((each) => {
     if (typeof each !== 'string') throw refused(`server is ${shown(each)}, not a text`)
     const parts = each.split(',').map((part) => part.trim())
-    return parts.length === 1 ? parts : parts.filter((part) => part !== '')
+    const named = parts.length === 1 ? parts : parts.filter((part) => part !== '')
+    // A password may contain a comma, so any part before an @ may be a piece of one.
+    return named.map((part) => serverAddress(part, each.includes('@') ? each : part))
   })
   if (addresses.length === 0) throw refused('connect needs at least one server')
-  return [...new Set(addresses.map(serverAddress))]
+  return [...new Set(addresses)]
 }
 
 /** Two colons or more and no brackets: where would the port begin? */
 const bareIpv6 = /^[\da-f]*:[\da-f]*:[\da-f:.]*$/i
 
-/** `nats://host:port`, `host:port` or `host`; IPv6 hosts in brackets. */
-export function serverAddress(server: string): string {
-  const invalid = (why: string) => refused(`server ${shown(server)}: ${why}`)
-  if (bareIpv6.test(server)) throw invalid(`an IPv6 address needs brackets: nats://[${server}]`)
+/** Reads `nats://host:port`, `host:port` or `host`, with IPv6 hosts in brackets. Errors show `given`. */
+export function serverAddress(server: string, given: string = server): string {
+  const invalid = (why: string) => refused(`server ${shown(withoutCredentials(given))}: ${why}`)
+  if (bareIpv6.test(server) && given === server)
+    throw invalid(`an IPv6 address needs brackets: nats://[${server}]`)
   const text = server.includes('://') ? server : `nats://${server}`
   let url: URL
   try {
@@ -35,4 +38,9 @@ export function serverAddress(server: string): string {
   }
   if (url.hostname === '') throw invalid('it names no host')
   return `${url.hostname}:${url.port === '' ? defaultPort : url.port}`
+}
+
+/** Hides everything between the scheme and the last @, which may be a password or a token. */
+function withoutCredentials(server: string): string {
+  return server.replace(/^(\w+:\/\/)?.*@/s, '$1***@')
 }

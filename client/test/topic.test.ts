@@ -125,3 +125,18 @@ describe('values', () => {
     expect(text.decode(text.encode('\ufeffé'))).toBe('\ufeffé')
   })
 })
+
+test.each([
+  'nats://bob:secret@localhost',
+  'bob:secret@localhost:4222',
+  'secret@localhost',
+  'tls://bob:secret@localhost',
+  'nats://bob:secret/#?@localhost',
+  'nats://bob:secret,secret@localhost',
+  'nats://bob:a@secret@localhost:port',
+  'nats://first:4222, nats://bob:secret@second',
+])('the refusal of the server %s does not show the password', (server) => {
+  for (const given of [server, [server]]) {
+    expect(() => serverAddresses(given)).toThrow(/^(?!.*secret).*\*\*\*@/)
+  }
+})

@@ -341,12 +341,15 @@ export class NatsParser {
   }
 }
 
-/** The beginning of a line for a message to people: printable ASCII, at most 32 characters. */
+/**
+ * Returns the first word of a line for a message to people, as at most 32 printable ASCII characters.
+ * The arguments are left out, because those of a mistyped CONNECT may hold a password.
+ */
 function excerpt(bytes: Uint8Array, start: number, end: number): string {
   let text = ''
   for (let position = start; position < Math.min(end, start + 32); position++) {
     const byte = bytes[position]!
     text += byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '.'
   }
-  return text
+  return text.trimStart().replace(/[ {"].*/, '')
 }

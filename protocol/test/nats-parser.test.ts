@@ -161,6 +161,17 @@ describe('the parser of a server', () => {
     expect(event![2]).toMatch(/^[ -~]{1,32}$/)
   })
 
+  test.each([
+    'CONECT {"pass":"secret"}',
+    'CONNECT{"pass":"secret"',
+    ' CONECT\t{"pass":"secret"}',
+    'AUTH secret',
+  ])('does not repeat the arguments of %j, which may hold a password', (line) => {
+    const [event] = eventsOf('server', `${line}\r\n`)
+    expect(event![0]).toBe('protocolError')
+    expect(event![2]).not.toContain('secret')
+  })
+
   test('keeps __proto__ of a CONNECT an ordinary field', () => {
     const [event] = eventsOf('server', 'CONNECT {"__proto__":{"admin":true}}\r\n')
     expect((event![1] as { admin?: boolean }).admin).toBeUndefined()

@@ -1,6 +1,6 @@
 // What the commands of the tree have in common: an example, and the options of those that talk to a
 // cluster. Used by program.ts and program-cluster.ts.
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 
 export const defaultServer = 'nats://127.0.0.1:4222'
 
@@ -14,12 +14,14 @@ export function client(
   server: string,
   formats: readonly string[] = ['table', 'json', 'jsonl'],
 ): Command {
+  const option = new Option(
+    '--server <address>',
+    'any node of the cluster, or several by commas (QUORATE_SERVER)',
+  )
+  // QUORATE_SERVER may hold a password, which the help must not print.
+  const shown = server.includes('@') ? 'the value of QUORATE_SERVER' : undefined
   return command
-    .option(
-      '--server <address>',
-      'any node of the cluster, or several by commas (QUORATE_SERVER)',
-      server,
-    )
+    .addOption(option.default(server, shown))
     .option('-o, --output <format>', formats.join(' | '), formats[0])
 }
 

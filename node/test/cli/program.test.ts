@@ -165,3 +165,10 @@ describe('the command line', () => {
     }
   })
 })
+
+test('no help text shows a password from QUORATE_SERVER', () => {
+  const commands = commandsBelow(createProgram({ QUORATE_SERVER: 'nats://bob:hunter2@localhost' }))
+  const help = commands.map((command) => command.helpInformation()).join('')
+  expect(help).toContain('--server')
+  expect(help).not.toContain('hunter2')
+})
