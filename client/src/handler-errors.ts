@@ -34,7 +34,7 @@ RetryAfterError.prototype.name = 'RetryAfterError'
 
 /** Never throws, whatever was thrown. */
 export function verdictOf(thrown: unknown, wallMs: number): Verdict {
-  const error = keptError(errorText(thrown))
+  const error = keptErrorText(thrown)
   try {
     if (isNamed(thrown, 'TerminalError')) return { kind: 'terminal', error }
     if (!isNamed(thrown, 'RetryAfterError')) return { kind: 'fail', error }
@@ -45,31 +45,71 @@ export function verdictOf(thrown: unknown, wallMs: number): Verdict {
   }
 }
 
-/** Causes stand before the stack, since the broker keeps only the beginning. */
+/** Returns the whole text of an error for people: its message, its causes, and then its stack. */
 export function errorText(thrown: unknown): string {
+  return textOf(thrown, (links) => links)
+}
+
+/** Returns the text that the broker stores. Long messages are shortened so that every cause fits. */
+export function keptErrorText(thrown: unknown): string {
+  return keptError(textOf(thrown, shortenedToFit))
+}
+
+function textOf(thrown: unknown, shorten: (links: string[]) => string[]): string {
   try {
     const { stack } = Object(thrown) as Partial<Error>
     const frames = typeof stack === 'string' ? stack.match(/\n {4}at .*/g) : null
     // How the library came to call a handler tells its writer nothing.
     const [own = ''] = (frames?.join('') ?? '').split(/\n {4}at [\w.]*#callHandler /)
-    return describe(thrown, causesMax) + own
+    return shorten(chainOf(thrown, causesMax)).join(causedBy) + own
   } catch {
     return 'something was thrown that cannot be shown'
   }
 }
 
 const causesMax = 3
+const causedBy = '\ncaused by '
+/** The length at which `keptError` cuts a text. */
+const keptBytes = 512
+const ellipsis = ' ... '
 
-/** Not the other fields of an error: those of HTTP and database clients hold passwords. */
-function describe(thrown: unknown, causes: number): string {
-  if (typeof thrown !== 'object' || thrown === null) return String(thrown)
+/** Gives each link an equal share of the bytes. Longer links get what shorter ones leave unused. */
+function shortenedToFit(links: readonly string[]): string[] {
+  const sizes = links.map((link) => Buffer.byteLength(link)).sort((a, b) => a - b)
+  let left = keptBytes - causedBy.length * (links.length - 1)
+  for (const [index, size] of sizes.entries()) {
+    const share = Math.floor(left / (sizes.length - index))
+    if (size > share) return links.map((link) => withoutMiddle(link, share))
+    left -= size
+  }
+  return [...links]
+}
+
+/** Keeps both ends, because query builders put the SQL first and the database's reason last. */
+function withoutMiddle(text: string, bytesMax: number): string {
+  const bytes = Buffer.from(text)
+  if (bytes.length <= bytesMax) return text
+  const kept = bytesMax - ellipsis.length
+  const half = Math.floor(kept / 2)
+  // A cut inside a character leaves replacement characters at that end.
+  const head = bytes.toString('utf8', 0, half).replace(/\uFFFD+$/, '')
+  const tail = bytes.toString('utf8', bytes.length - (kept - half)).replace(/^\uFFFD+/, '')
+  return head + ellipsis + tail
+}
+
+/**
+ * Describes an error and each of its causes. Other fields are left out, because those of HTTP and
+ * database clients hold passwords.
+ */
+function chainOf(thrown: unknown, causes: number): string[] {
+  if (typeof thrown !== 'object' || thrown === null) return [String(thrown)]
   const { name, message, code, status, cause, errors } = thrown as Record<string, unknown>
   const kind = isPlain(name) ? name : `an object with { ${Object.keys(thrown).join(', ')} }`
   const marks = [code, status].filter(isPlain).map((mark) => ` [${mark}]`)
   const text = `${kind}${marks.join('')}${isPlain(message) ? `: ${message}` : ''}`
   const inner = cause ?? (Array.isArray(errors) ? errors[0] : undefined)
-  if (inner === undefined || causes === 0) return text
-  return `${text}\ncaused by ${describe(inner, causes - 1)}`
+  if (inner === undefined || causes === 0) return [text]
+  return [text, ...chainOf(inner, causes - 1)]
 }
 
 function isPlain(value: unknown): value is string | number {

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
-import { verdictOf } from '../src/handler-errors.ts'
+import { errorText, verdictOf } from '../src/handler-errors.ts'
 import {
   type Client,
   type GroupOptions,
@@ -137,6 +137,23 @@ test('the text of an error has its causes before its stack, and none of its othe
     'caused by an object with { status, headers } [401]\n',
   )
 })
+
+test.each(['x', 'ü', '😀'])(
+  'long messages of %s are shortened so that every cause is kept',
+  (letter) => {
+    const sql = `Failed query: insert ${letter.repeat(3000)} - rolled back`
+    const reason = named('error', { code: '40P01', message: 'deadlock detected' })
+    const thrown = new Error(sql, { cause: new Error(sql, { cause: reason }) })
+    const { error = '' } = verdictOf(thrown, 0)
+    expect(error.split('\n').slice(0, 3)).toEqual([
+      expect.stringMatching(/^Error: Failed query: insert .+ \.{3} .+ - rolled back$/),
+      expect.stringMatching(/^caused by Error: Failed query: insert .+ \.{3} .+ - rolled back$/),
+      'caused by error [40P01]: deadlock detected',
+    ])
+    expect(error).not.toContain('\uFFFD')
+    expect(errorText(thrown)).toContain(sql)
+  },
+)
 
 test('a pause that is none is refused where the error is made', () => {
   expect(() => new RetryAfterError('x', 'soon' as never)).toThrow(

@@ -206,3 +206,15 @@ test('the share of members is unknown until one has told a time; without any, wo
   )
   expect(shares).toEqual([0.25, undefined, 5])
 })
+
+test('errors of a member that differ only in the record they name are counted together', async () => {
+  const scene = await sceneOf()
+  await scene.member('a', { retry: { attempts: 1 } }, ({ id, offset }) => {
+    throw new Error(`${id} at offset ${offset}: status ${offset < 20 ? 404 : 500}`)
+  })
+  await scene.send(30)
+  await scene.settled()
+  await scene.cluster.advance('5s')
+  const [member] = await scene.client.admin.describeMembers('g')
+  expect(member!.errors!.map(({ count }) => count)).toEqual([10, 20])
+})

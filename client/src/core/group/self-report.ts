@@ -36,9 +36,10 @@ export class SelfReport {
   failed(lease: Lease): void {
     const errors = this.#errors
     const error = keptError(lease.error!)
-    const count = (errors.get(error)?.count ?? 0) + 1
-    errors.delete(error)
-    errors.set(error, { error, count, id: lease.id, timestampMs: this.#environment.host.wallMs() })
+    const kind = kindOf(error)
+    const count = (errors.get(kind)?.count ?? 0) + 1
+    errors.delete(kind)
+    errors.set(kind, { error, count, id: lease.id, timestampMs: this.#environment.host.wallMs() })
     if (errors.size > reportLimits.errors) errors.delete(errors.keys().next().value!)
   }
 
@@ -90,4 +91,14 @@ export function withinBudget(reports: readonly MemberReport[]): MemberReport[] {
     return leftBytes >= 0
   }
   return brief.filter(fits).map((each, at) => (fits(reports[at]!) ? reports[at]! : each))
+}
+
+/**
+ * Returns what errors of the same kind have in common. Numbers that name a record, such as an offset or
+ * the position in a message id, are left out. Error codes and other numbers still tell errors apart.
+ */
+function kindOf(error: string): string {
+  // The stack is cut at a byte limit, so its end moves with the length of those numbers.
+  const [text = ''] = error.split('\n    at ', 1)
+  return text.replace(/\/\d+\/\d+\b|\b(?:offset|partition|position)[ :=]+\d+/gi, '#')
 }
