@@ -137,3 +137,22 @@ test('an SQLite database that is closed in the work fails by name, and works whe
   database.open()
   expect(await runOnce(store, call, () => 'paid')).toBe('paid')
 })
+
+test.each([
+  ['memoryStore', 'unknown', memoryStore()],
+  ['a custom store', 'unknown', apart(memoryStore())],
+  ['sqliteStore', 'not-applied', sqliteStore(new DatabaseSync(':memory:'))],
+] as [string, string, Store<unknown>][])(
+  'a result that is refused with %s has the outcome %s',
+  async (_name, outcome, store) => {
+    const refusal = { code: 'QUORATE_INVALID_ARGUMENT', outcome }
+    for (const result of [new Date(0), 'x'.repeat(100_000)]) {
+      await expect(runOnce(store, call, () => result)).rejects.toMatchObject(refusal)
+    }
+  },
+)
+
+test('a text that memoryStore refuses to keep has the outcome unknown', async () => {
+  const done = memoryStore().once({ key: 'a', signature: '', waitMs: 0 }, async () => '\0')
+  await expect(done).rejects.toMatchObject({ outcome: 'unknown' })
+})

@@ -5,6 +5,7 @@ import { type Caller, unlessAborted } from './caller.ts'
 import { publicOnce } from './public-store.ts'
 import { keptText } from './sql-store.ts'
 import type { Lease, Store, StoreEntry, StoreResult } from './store.ts'
+import { afterWork } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
 import { keptResult, type Row, type Steps } from './table.ts'
 import { Turns } from './turns.ts'
@@ -24,7 +25,7 @@ export function memoryStore(): Store<Lease> {
     }
     token += 1
     const result = await unlessAborted(caller.signal, () => steps.work({ token }))
-    const row = { signature, result: keptText('the result', result) }
+    const row = { signature, result: afterWork(() => keptText('the result', result)) }
     rows.set(key, row)
     return keptResult(key, row, true)
   }

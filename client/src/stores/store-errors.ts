@@ -39,3 +39,17 @@ export function isConflict(error: unknown, depth = 0): boolean {
   if (error instanceof QuorateError && error.code !== 'QUORATE_TRANSACTION_ABORTED') return false
   return ['40001', '40P01'].includes(codeOf(error)) || isConflict(error.cause, depth + 1)
 }
+
+/**
+ * Runs a check of the result of work that the store cannot roll back. A refusal gets the outcome
+ * `unknown`, because `not-applied` would tell the caller that the work had no effect.
+ */
+export function afterWork<Result>(check: () => Result): Result {
+  try {
+    return check()
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    const detail = `${textOf(error)}; the work has already run, and only a database store rolls it back`
+    throw new QuorateError(error.code, detail, { cause: error.cause, outcome: 'unknown' })
+  }
+}

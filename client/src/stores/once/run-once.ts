@@ -2,10 +2,12 @@
 // processes the store decides. Previous stop: once-entry.ts; next stop: the store's `once`.
 import { QuorateError } from '@quorate/protocol'
 import { invalid, isGiven, shown } from '../../arguments.ts'
+import { refuseGenerator } from '../../callback.ts'
 import { verdictOf } from '../../handler-errors.ts'
 import { type Caller, forProcess, settlesWithin } from '../caller.ts'
 import { type CalledOnce, calledOnce } from '../public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../store.ts'
+import { afterWork } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { entryOf, keptTerminal, keptValue, type OnceOptions, replay } from './once-entry.ts'
 
@@ -24,8 +26,10 @@ export function runOnce<Tx, Result>(
     const once = calledOnce('runOnce', store)
     const entry = entryOf(options)
     if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+    refuseGenerator('work', work)
     const { operation, key } = options
-    const end = await share(runsOf(caller, store), { once, entry, work, caller })
+    const rollsBack = 'decide' in store
+    const end = await share(runsOf(caller, store), { once, entry, work, caller, rollsBack })
     const name = shown(operation) + (isGiven(key) ? ` with the key ${shown(key)}` : '')
     if (end.state === 'in-progress') {
       throw new QuorateError('QUORATE_IN_PROGRESS', `${name}, after ${entry.waitMs} ms`)
@@ -42,6 +46,8 @@ interface Call<Tx> {
   readonly entry: StoreEntry
   readonly work: (tx: Tx) => unknown
   readonly caller: Caller
+  /** Whether the store is a database, which undoes the work if its result is refused. */
+  readonly rollsBack: boolean
 }
 
 interface Run {
@@ -93,10 +99,13 @@ async function share<Tx>(
   return end
 }
 
-async function runAtStore<Tx>({ once, entry, work, caller }: Call<Tx>): Promise<StoreResult> {
+async function runAtStore<Tx>(call: Call<Tx>): Promise<StoreResult> {
+  const { once, entry, work, caller, rollsBack } = call
+  const keep = (result: unknown): string =>
+    rollsBack ? keptValue(result) : afterWork(() => keptValue(result))
   const turnMs = Math.max(entry.waitMs, storeLimits.onceTurnMs)
   try {
-    return await once(entry, { turnMs, work: async (tx) => keptValue(await work(tx)) }, caller)
+    return await once(entry, { turnMs, work: async (tx) => keep(await work(tx)) }, caller)
   } catch (error) {
     if (verdictOf(error, 0).kind !== 'terminal') throw error
     // The key was free in between: whoever has taken it decides what every caller hears.

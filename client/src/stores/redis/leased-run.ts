@@ -6,7 +6,7 @@ import { pause } from '../../abort.ts'
 import { type Caller, inTime, unlessAborted } from '../caller.ts'
 import { keptText } from '../sql-store.ts'
 import type { Lease, StoreEntry, StoreResult } from '../store.ts'
-import { aborted, textOf } from '../store-errors.ts'
+import { aborted, afterWork, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import type { Answer, Connection } from './connection.ts'
 import { type Step, scripts } from './scripts.ts'
@@ -48,7 +48,8 @@ export class LeasedRun {
     const endRenewing = this.#beginRenewing()
     const working = (async (): Promise<string> => {
       signal?.throwIfAborted()
-      return keptText('the result', await work({ token }))
+      const returned = await work({ token })
+      return afterWork(() => keptText('the result', returned))
     })()
     const result = await unlessAborted(signal, () => working)
       .finally(endRenewing)
