@@ -3,6 +3,7 @@
 // stops: consumer.ts, message-stream.ts; next stop: core/group/consumer-core.ts.
 import type { Clock } from '@quorate/actors'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { captureContext, type InContext } from './callback.ts'
 import type { Collector } from './collector.ts'
 import type { ConsumerCore } from './core/group/consumer-core.ts'
 import type { ConsumerSettings } from './core/group/consumer-settings.ts'
@@ -22,6 +23,8 @@ export class Attempts<Value> {
   readonly #topic: Topic<never, Value>
   readonly #settings: ConsumerSettings
   readonly #onError: ConsumeOptions<Value>['onError']
+  /** Runs code of the program in the asynchronous context of the call that joined the group. */
+  readonly inContext: InContext = captureContext()
 
   constructor(
     core: ConsumerCore,
@@ -112,7 +115,8 @@ export class Attempts<Value> {
   async #callOnError(lease: Lease, thrown: unknown): Promise<void> {
     try {
       const message = lease.message as GivenMessage<Value>
-      await this.#onError!.call(undefined, thrown, message, isDead(lease) ? 'dead-letter' : 'retry')
+      const next = isDead(lease) ? 'dead-letter' : 'retry'
+      await this.inContext(() => this.#onError!.call(undefined, thrown, message, next))
     } catch (error) {
       printError(`${this.#settings.group}: onError threw for ${lease.id}`, errorText(error))
     }

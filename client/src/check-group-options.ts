@@ -11,6 +11,7 @@ import {
   validGroupName,
 } from '@quorate/protocol'
 import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from './arguments.ts'
+import { refuseGenerator } from './callback.ts'
 import type { ConsumerSettings } from './core/group/consumer-settings.ts'
 import { durationMs } from './duration.ts'
 import type {
@@ -62,6 +63,8 @@ export function consumeSettings<Value>(
   if (typeof handler !== 'function') {
     throw invalid(`the handler is ${shown(handler)}, not a function; for a loop use client.stream`)
   }
+  refuseGenerator('the handler', handler)
+  refuseGenerator('onError', options.onError)
   if (isGiven(options.onError) && typeof options.onError !== 'function') {
     throw invalid(`onError is ${shown(options.onError)}, not a function`)
   }

@@ -94,16 +94,18 @@ export class HandlerRunner<Value> {
 
   #run(work: Work): void {
     try {
-      const checks = this.#decode(work)
-      const result =
-        checks === undefined
-          ? this.#callHandler(work)
-          : Promise.all(checks).then(() => this.#callHandler(work))
+      const result = this.#attempts.inContext(() => this.#begin(work))
       if (isLater(result)) void this.#await(work, result)
       else this.#returned(work)
     } catch (error) {
       this.#threw(work, error)
     }
+  }
+
+  #begin(work: Work): unknown {
+    const checks = this.#decode(work)
+    if (checks === undefined) return this.#callHandler(work)
+    return Promise.all(checks).then(() => this.#callHandler(work))
   }
 
   async #await(work: Work, result: PromiseLike<unknown>): Promise<void> {

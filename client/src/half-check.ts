@@ -2,8 +2,9 @@
 // is no decision for `unknown`, with the reason. Previous stop: core/half/half-member.ts.
 import { type Decision, decodeBatch, QuorateError } from '@quorate/protocol'
 import { invalid, shown } from './arguments.ts'
+import { captureContext, refuseGenerator } from './callback.ts'
 import type { Asked, Checker } from './core/half/half-member.ts'
-import { errorText } from './handler-errors.ts'
+import { keptErrorText } from './handler-errors.ts'
 import { checkOptions } from './options.ts'
 import { type StreamRecord, streamRecord } from './stream-record.ts'
 import { issuesText, type Topic } from './topic.ts'
@@ -43,13 +44,17 @@ export function checkerOf<Value>(
   if (typeof check !== 'function') {
     throw invalid(`check is ${shown(check)}, not a function that gives ${decisionsText}`)
   }
+  refuseGenerator('check', check)
+  const inContext = captureContext()
+  const decide = async (asked: Asked): Promise<Decision> =>
+    check.call(options, await messageOf(topic, asked))
   return async (asked, answer) => {
     try {
-      const decision = await check.call(options, await messageOf(topic, asked))
+      const decision = await inContext(() => decide(asked))
       if (decisions.includes(decision)) answer(decision)
       else answer('unknown', `check gave ${shown(decision)}, not ${decisionsText}`)
     } catch (thrown) {
-      answer('unknown', errorText(thrown))
+      answer('unknown', keptErrorText(thrown))
     }
   }
 }

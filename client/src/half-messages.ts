@@ -3,6 +3,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { abortable } from './abort.ts'
 import { checkSignal, invalid, shown } from './arguments.ts'
+import { refuseGenerator } from './callback.ts'
 import { Collector, type TransactionalSendOptions } from './collector.ts'
 import type { ClientCore } from './core/client-core.ts'
 import type { Half, HoldOptions } from './core/half/half.ts'
@@ -87,6 +88,7 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
       if (this.#closed)
         throw new QuorateError('QUORATE_CLOSED', 'halfMessages', { outcome: 'not-applied' })
       if (typeof work !== 'function') throw invalid(`send: work is ${shown(work)}, not a function`)
+      refuseGenerator('send: work', work)
       checkSignal('send', signal)
       if (signal?.aborted) throw abortReason(signal, true)
       const collector = new Collector(this.#core.environment.host)

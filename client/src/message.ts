@@ -4,6 +4,7 @@
 import type { Clock } from '@quorate/actors'
 import { messageIdOf, QuorateError, type RecordHeader, reportLimits } from '@quorate/protocol'
 import { invalid } from './arguments.ts'
+import { captureContext, type InContext } from './callback.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import type { Lease, Settled } from './core/group/lease.ts'
 import { streamRecord, type TopicRecord } from './stream-record.ts'
@@ -64,7 +65,8 @@ export class GivenMessage<Value> implements Message<Value> {
   readonly #lease: Lease
   readonly #clock: Clock
   #collector: Collector | undefined
-  #controller: AbortController | undefined
+  /** Set at the first use of `signal`. Its listeners run in the context of that use. */
+  #signalled: { readonly controller: AbortController; readonly inContext: InContext } | undefined
 
   /** Its value follows when it is decoded. */
   constructor(lease: Lease, clock: Clock) {
@@ -84,14 +86,16 @@ export class GivenMessage<Value> implements Message<Value> {
     this.#lease = lease
     this.#clock = clock
     // A handler that its store runs again has a new message, and the signal of the same attempt.
-    if (lease.message instanceof GivenMessage) this.#controller = lease.message.#controller
+    if (lease.message instanceof GivenMessage) this.#signalled = lease.message.#signalled
     lease.message = this
   }
 
   /** Listeners are code of the user, which must not run in the middle of a decision of the core. */
   static abort(lease: Lease): void {
-    const controller = (lease.message as GivenMessage<unknown>).#controller
-    if (controller !== undefined) queueMicrotask(() => controller.abort(lease.abortReason))
+    const signalled = (lease.message as GivenMessage<unknown>).#signalled
+    if (signalled === undefined) return
+    const { controller, inContext } = signalled
+    queueMicrotask(() => inContext(() => controller.abort(lease.abortReason)))
   }
 
   /** Absent unless it has sent something. */
@@ -130,9 +134,10 @@ export class GivenMessage<Value> implements Message<Value> {
 
   get signal(): AbortSignal {
     const { abortReason } = this.#lease
-    this.#controller ??= new AbortController()
-    if (abortReason !== undefined) this.#controller.abort(abortReason)
-    return this.#controller.signal
+    this.#signalled ??= { controller: new AbortController(), inContext: captureContext() }
+    const { controller } = this.#signalled
+    if (abortReason !== undefined) controller.abort(abortReason)
+    return controller.signal
   }
 }
 

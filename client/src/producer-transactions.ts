@@ -4,6 +4,7 @@
 import { heldLimits, QuorateError } from '@quorate/protocol'
 import type { CallSettings } from './admin-call.ts'
 import { checkSignal, invalid, shown } from './arguments.ts'
+import { refuseGenerator } from './callback.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import type { FlushSpan } from './core/batch.ts'
 import { FlushSpans } from './core/flush-spans.ts'
@@ -165,6 +166,7 @@ export function checkTransaction(
   if (typeof callback !== 'function') {
     throw invalid(`transaction takes a function, (send) => { … }, not ${shown(callback)}`)
   }
+  refuseGenerator('the callback of transaction', callback)
   checkOptions('transaction', options, { timeout: true, signal: true })
   checkSignal('transaction', options.signal)
   if (options.signal?.aborted) throw abortReason(options.signal, true)

@@ -1,9 +1,9 @@
 // Asks the store of one consumer until it has an answer. What is no fault of a message costs it no attempt:
 // a twin in progress, a database that is busy or away, a COMMIT without an answer. Knows nothing of marks.
 // Previous stop: marked-attempt.ts; next stop: stores/public-store.ts.
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../abort.ts'
+import { captureContext } from '../callback.ts'
 import type { Environment } from '../core/environment.ts'
 import { groupLimits } from '../core/group/group-limits.ts'
 import { type Caller, processCaller, withStoreCaller } from '../stores/caller.ts'
@@ -27,7 +27,7 @@ export class PatientStore {
   readonly #environment: Environment
   readonly #group: string
   /** That of `consume`: a message may be started from within another transaction, and is no part of it. */
-  readonly #inContext = AsyncLocalStorage.snapshot()
+  readonly #inContext = captureContext()
   readonly #process = processCaller()
   #warnedMs = Number.NEGATIVE_INFINITY
 

@@ -26,3 +26,9 @@ export function checkNodes(nodes: number): void {
 export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== 'function') throw isNot(name, value, 'a function')
 }
+
+/** Whether the client accepts this as a callback. Anything else is passed on unwrapped, for it to refuse. */
+export function isCallback(value: unknown): value is (...given: unknown[]) => unknown {
+  const tag = Object.prototype.toString.call(value)
+  return typeof value === 'function' && !tag.endsWith('GeneratorFunction]')
+}

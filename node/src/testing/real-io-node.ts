@@ -47,6 +47,11 @@ export function watchRealIo(start: () => void, used: Watched['used']): void {
   watched.run({ used }, start)
 }
 
+/** Runs `run`, and all that follows from it, without reporting its use of anything real. */
+export function unwatched<Result>(run: () => Result): Result {
+  return watched.run(undefined, run)
+}
+
 function noteResource(kind: string): void {
   const what = kinds[kind]
   if (what === undefined) return

@@ -1,9 +1,11 @@
 // Consumers, streams with a group and their messages, as a test or a process holds them: their promises
 // pass through the waits of who holds them, like those of tracked-client.ts. Handlers run in the
 // asynchronous context of their `consume`, by which real-io-node.ts knows their process.
-import { AsyncResource } from 'node:async_hooks'
+
 import type { Client, Consumer, ManualMessage, Message, MessageStream } from '@quorate/client'
+import { isCallback } from './invalid.ts'
 import type { ObservedHistory } from './observed-history.ts'
+import { unwatched } from './real-io-node.ts'
 import { observeSends } from './tracked-transactions.ts'
 
 type Track = <Result>(what: string, promise: Promise<Result>) => Promise<Result>
@@ -23,15 +25,14 @@ export function trackedConsume(
     for (const message of [given].flat()) observeSends(message as Message<unknown>, history)
     return Array.isArray(given) ? given.map((message) => trackedMessage(message, track)) : given
   }
-  // With a store the client sees to the context itself, and its transaction is part of that.
-  const hasStore = Boolean(Object(options).store)
-  let bound = handler
-  if (typeof handler === 'function') {
-    bound = hasStore
-      ? (given: unknown, tx: unknown) => handler(shown(given), tx)
-      : AsyncResource.bind((given: unknown) => handler(shown(given)))
-  }
-  const joining: Promise<Consumer> = Reflect.apply(client.consume, client, [topic, options, bound])
+  const bound = isCallback(handler)
+    ? (given: unknown, ...rest: unknown[]) => handler(shown(given), ...rest)
+    : handler
+  const joining: Promise<Consumer> = Reflect.apply(client.consume, client, [
+    topic,
+    withUnwatchedOnError(options),
+    bound,
+  ])
   return track(
     call,
     joining.then((consumer) => trackedConsumer(consumer, call, track)),
@@ -87,5 +88,17 @@ function trackedMessage<Value>(message: ManualMessage<Value>, track: Track): Man
   return Object.defineProperties(message, {
     ack: { value: () => tracked('ack', ack()) },
     fail: { value: (error: unknown) => tracked('fail', fail(error)) },
+  })
+}
+
+/** `onError` cannot change what happens to a message, so it may log with the real clock and real files. */
+function withUnwatchedOnError(options: unknown): unknown {
+  const { onError } = Object(options) as { readonly onError?: unknown }
+  if (!isCallback(onError)) return options
+  const value = (...given: unknown[]): unknown => unwatched(() => onError(...given))
+  const own = Object.getOwnPropertyDescriptors(options)
+  return Object.create(Object.getPrototypeOf(options), {
+    ...own,
+    onError: { value, enumerable: true },
   })
 }

@@ -1,7 +1,5 @@
-// Half messages as a test or a process holds them: their promises pass through the waits of who holds them,
-// `check` runs in the asynchronous context of its process, and each record counts in the history as one
-// that may be stored once. Previous stop: tracked-client.ts.
-import { AsyncResource } from 'node:async_hooks'
+// Wraps the half messages of a test or a simulated process. Their promises pass through the waits of their
+// owner, and each record counts in the history as one that may be stored once. Called by tracked-client.ts.
 import type { Client, HalfMessageOptions, HalfMessages, Topic } from '@quorate/client'
 import { nameOfTopic, withCodec } from './shown-topic.ts'
 import { contentOf } from './stored-records.ts'
@@ -17,14 +15,10 @@ export function trackedHalfMessages(
   const shown = withCodec(topic, (bytes) => {
     history.send('half message', nameOfTopic(topic)).content = contentOf(bytes)
   })
-  const bound =
-    typeof options?.check === 'function'
-      ? { ...options, check: AsyncResource.bind(options.check.bind(options)) }
-      : options
   const tracked = (halves: HalfMessages<unknown>): HalfMessages<unknown> => ({
     send: (value, work, settings) => track(`${call}.send`, halves.send(value, work, settings)),
     close: (settings) => track(`${call}.close`, halves.close(settings)),
     [Symbol.asyncDispose]: () => track(`${call}.close`, halves.close()),
   })
-  return track(call, client.halfMessages(shown, bound).then(tracked))
+  return track(call, client.halfMessages(shown, options).then(tracked))
 }

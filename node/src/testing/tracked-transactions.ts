@@ -1,7 +1,9 @@
 // What transactions send, for the history of a test cluster. They name no offsets, so each of their records
 // counts as one that may be stored once, or, when its transaction has failed for certain, never. Previous
 // stops: tracked-client.ts, tracked-consumer.ts.
+
 import type { Message, Producer, Topic, TransactionalSend } from '@quorate/client'
+import { isCallback } from './invalid.ts'
 import type { ObservedHistory } from './observed-history.ts'
 import { nameOfTopic, withCodec } from './shown-topic.ts'
 import { contentOf } from './stored-records.ts'
@@ -14,11 +16,10 @@ export function observedTransaction(
   history: ObservedHistory,
 ): Promise<unknown> {
   const sends: Noted[] = []
-  const shown =
-    typeof collect === 'function'
-      ? (send: TransactionalSend, ...more: unknown[]) =>
-          collect(noting(send, history, sends), ...more)
-      : collect
+  const shown = isCallback(collect)
+    ? (send: TransactionalSend, ...more: unknown[]) =>
+        collect(noting(send, history, sends), ...more)
+    : collect
   const result: Promise<unknown> = Reflect.apply(producer.transaction, producer, [shown, options])
   result.catch((error: unknown) => {
     for (const send of sends) history.refused(send, error)

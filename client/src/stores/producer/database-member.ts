@@ -2,6 +2,7 @@
 // after a crash somebody has to answer. Answers come from the store. Next stop: core/half/half-member.ts.
 
 import { pause } from '../../abort.ts'
+import { captureContext } from '../../callback.ts'
 import type { ClientCore } from '../../core/client-core.ts'
 import type { HalfMember } from '../../core/half/half-member.ts'
 import type { Caller } from '../caller.ts'
@@ -18,6 +19,8 @@ export class DatabaseMember {
   readonly #store: Answering
   /** Its signal ends the membership. */
   readonly #caller: Caller
+  /** A custom store is code of the program, and is asked in the context that created the producer. */
+  readonly #inContext = captureContext()
   #joining: Promise<HalfMember> | undefined
 
   constructor(core: ClientCore, store: Answering, caller: Caller) {
@@ -55,9 +58,10 @@ export class DatabaseMember {
     const producerGroup = producerGroupOf(await this.#store.databaseId(caller))
     caller.signal?.throwIfAborted()
     const member = this.#core.halfMember({ producerGroup }, ({ key }, answer) => {
-      this.#store
-        .decide(halfKeyPrefix + key, caller)
-        .then(answer, (error: unknown) => answer('unknown', textOf(error)))
+      this.#inContext(() => this.#store.decide(halfKeyPrefix + key, caller)).then(
+        answer,
+        (error: unknown) => answer('unknown', textOf(error)),
+      )
     })
     caller.signal?.addEventListener('abort', () => member.destroy(), { once: true })
     return member
