@@ -64,7 +64,6 @@ export function consumeSettings<Value>(
     throw invalid(`the handler is ${shown(handler)}, not a function; for a loop use client.stream`)
   }
   refuseGenerator('the handler', handler)
-  refuseGenerator('onError', options.onError)
   if (isGiven(options.onError) && typeof options.onError !== 'function') {
     throw invalid(`onError is ${shown(options.onError)}, not a function`)
   }

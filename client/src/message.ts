@@ -4,7 +4,7 @@
 import type { Clock } from '@quorate/actors'
 import { messageIdOf, QuorateError, type RecordHeader, reportLimits } from '@quorate/protocol'
 import { invalid } from './arguments.ts'
-import { captureContext, type InContext } from './callback.ts'
+import { captureContext } from './callback.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import type { Lease, Settled } from './core/group/lease.ts'
 import { streamRecord, type TopicRecord } from './stream-record.ts'
@@ -50,6 +50,9 @@ export interface ManualMessage<Value> extends Message<Value> {
   readonly fail: (error: unknown) => Promise<void>
 }
 
+/** Abort listeners run in this context, so that they never see the context of another message's handler. */
+const outsideHandlers = captureContext()
+
 export class GivenMessage<Value> implements Message<Value> {
   readonly id: string
   value: Value
@@ -65,8 +68,7 @@ export class GivenMessage<Value> implements Message<Value> {
   readonly #lease: Lease
   readonly #clock: Clock
   #collector: Collector | undefined
-  /** Set at the first use of `signal`. Its listeners run in the context of that use. */
-  #signalled: { readonly controller: AbortController; readonly inContext: InContext } | undefined
+  #controller: AbortController | undefined
 
   /** Its value follows when it is decoded. */
   constructor(lease: Lease, clock: Clock) {
@@ -86,16 +88,15 @@ export class GivenMessage<Value> implements Message<Value> {
     this.#lease = lease
     this.#clock = clock
     // A handler that its store runs again has a new message, and the signal of the same attempt.
-    if (lease.message instanceof GivenMessage) this.#signalled = lease.message.#signalled
+    if (lease.message instanceof GivenMessage) this.#controller = lease.message.#controller
     lease.message = this
   }
 
   /** Listeners are code of the user, which must not run in the middle of a decision of the core. */
   static abort(lease: Lease): void {
-    const signalled = (lease.message as GivenMessage<unknown>).#signalled
-    if (signalled === undefined) return
-    const { controller, inContext } = signalled
-    queueMicrotask(() => inContext(() => controller.abort(lease.abortReason)))
+    const controller = (lease.message as GivenMessage<unknown>).#controller
+    if (controller === undefined) return
+    queueMicrotask(() => outsideHandlers(() => controller.abort(lease.abortReason)))
   }
 
   /** Absent unless it has sent something. */
@@ -134,10 +135,9 @@ export class GivenMessage<Value> implements Message<Value> {
 
   get signal(): AbortSignal {
     const { abortReason } = this.#lease
-    this.#signalled ??= { controller: new AbortController(), inContext: captureContext() }
-    const { controller } = this.#signalled
-    if (abortReason !== undefined) controller.abort(abortReason)
-    return controller.signal
+    this.#controller ??= new AbortController()
+    if (abortReason !== undefined) this.#controller.abort(abortReason)
+    return this.#controller.signal
   }
 }
 

@@ -22,9 +22,9 @@ const bareIpv6 = /^[\da-f]*:[\da-f]*:[\da-f:.]*$/i
 
 /** Reads `nats://host:port`, `host:port` or `host`, with IPv6 hosts in brackets. Errors show `given`. */
 export function serverAddress(server: string, given: string = server): string {
+  if (bareIpv6.test(given))
+    throw refused(`server ${shown(server)}: an IPv6 address needs brackets: nats://[${server}]`)
   const invalid = (why: string) => refused(`server ${shown(withoutCredentials(given))}: ${why}`)
-  if (bareIpv6.test(server) && given === server)
-    throw invalid(`an IPv6 address needs brackets: nats://[${server}]`)
   const text = server.includes('://') ? server : `nats://${server}`
   let url: URL
   try {
@@ -40,7 +40,10 @@ export function serverAddress(server: string, given: string = server): string {
   return `${url.hostname}:${url.port === '' ? defaultPort : url.port}`
 }
 
-/** Hides everything between the scheme and the last @, which may be a password or a token. */
+/** Hides what may be a password or a token: all before the last @, a port that is no number, and a query. */
 function withoutCredentials(server: string): string {
-  return server.replace(/^(\w+:\/\/)?.*@/s, '$1***@')
+  return server
+    .replace(/^(\w+:\/\/)?.*@/s, '$1***@')
+    .replace(/^((?:\w+:\/\/)?[^:[\]]+:)(?!\/\/|\d*(?:$|[/?#,\s])).*/s, '$1***')
+    .replace(/[?#].*/s, '?***')
 }

@@ -135,8 +135,10 @@ test.each([
   'nats://bob:secret,secret@localhost',
   'nats://bob:a@secret@localhost:port',
   'nats://first:4222, nats://bob:secret@second',
+  'nats://bob:secret',
+  'tls://localhost:4222?token=secret',
 ])('the refusal of the server %s does not show the password', (server) => {
   for (const given of [server, [server]]) {
-    expect(() => serverAddresses(given)).toThrow(/^(?!.*secret).*\*\*\*@/)
+    expect(() => serverAddresses(given)).toThrow(/^(?!.*secret).*\*\*\*/)
   }
 })

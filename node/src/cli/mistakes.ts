@@ -31,7 +31,11 @@ export function mistakeText(
   command: Command,
   words: readonly string[],
 ): string {
-  const text = error.message.replace(/^error: /, '').replace(/\n\((.*)\)$/, '; $1')
+  // The value of an unknown option is left out, because it may be an address with a password.
+  const text = error.message
+    .replace(/^error: /, '')
+    .replace(/^(unknown option '[^=]*)=.*'/s, "$1'")
+    .replace(/\n\((.*)\)$/, '; $1')
   const swallowed = swallowedOption(command)
   if (swallowed !== undefined) return swallowed
   const known = command.commands.map((each) => each.name())

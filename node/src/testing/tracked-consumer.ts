@@ -5,8 +5,8 @@
 import type { Client, Consumer, ManualMessage, Message, MessageStream } from '@quorate/client'
 import { isCallback } from './invalid.ts'
 import type { ObservedHistory } from './observed-history.ts'
-import { unwatched } from './real-io-node.ts'
 import { observeSends } from './tracked-transactions.ts'
+import { unwatchedOptions, unwatchedTopic } from './unwatched-callbacks.ts'
 
 type Track = <Result>(what: string, promise: Promise<Result>) => Promise<Result>
 
@@ -29,8 +29,8 @@ export function trackedConsume(
     ? (given: unknown, ...rest: unknown[]) => handler(shown(given), ...rest)
     : handler
   const joining: Promise<Consumer> = Reflect.apply(client.consume, client, [
-    topic,
-    withUnwatchedOnError(options),
+    unwatchedTopic(topic),
+    unwatchedOptions(options),
     bound,
   ])
   return track(
@@ -88,17 +88,5 @@ function trackedMessage<Value>(message: ManualMessage<Value>, track: Track): Man
   return Object.defineProperties(message, {
     ack: { value: () => tracked('ack', ack()) },
     fail: { value: (error: unknown) => tracked('fail', fail(error)) },
-  })
-}
-
-/** `onError` cannot change what happens to a message, so it may log with the real clock and real files. */
-function withUnwatchedOnError(options: unknown): unknown {
-  const { onError } = Object(options) as { readonly onError?: unknown }
-  if (!isCallback(onError)) return options
-  const value = (...given: unknown[]): unknown => unwatched(() => onError(...given))
-  const own = Object.getOwnPropertyDescriptors(options)
-  return Object.create(Object.getPrototypeOf(options), {
-    ...own,
-    onError: { value, enumerable: true },
   })
 }

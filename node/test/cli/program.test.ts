@@ -172,3 +172,12 @@ test('no help text shows a password from QUORATE_SERVER', () => {
   expect(help).toContain('--server')
   expect(help).not.toContain('hunter2')
 })
+
+test.each([
+  'quorate --server=nats://bob:hunter2@a topic ls',
+  'quorate topic ls --sever=bob:hunter2@a',
+])('the refusal of %s does not show the password', async (line) => {
+  const { text, error } = await run(line)
+  expect(String(error)).toMatch(/unknown option '--ser?ver'/)
+  expect(text + String(error)).not.toContain('hunter2')
+})

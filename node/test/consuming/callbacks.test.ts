@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { memoryStore, runOnce, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
+import { z } from 'zod'
 import { jobs, range, sceneOf } from './support/scene.ts'
 
 const tenant = new AsyncLocalStorage<string>()
@@ -52,12 +53,12 @@ test('a codec decodes in the context of consume', async () => {
   expect(seen).toEqual({ decode: registered })
 })
 
-test('a listener on the signal of a message runs in the context of its handler', async () => {
+test('a listener on the signal of a message does not see the context of any handler', async () => {
   const scene = await sceneOf()
   const seen: [string, string | undefined][] = []
   await tenant.run('registered', () =>
     scene.client.consume(jobs, { group: 'h', timeout: '1s', onError: () => {} }, (message) => {
-      tenant.enterWith(message.value.key)
+      tenant.enterWith('leaked')
       message.signal.addEventListener('abort', () =>
         seen.push([message.value.key, tenant.getStore()]),
       )
@@ -66,7 +67,7 @@ test('a listener on the signal of a message runs in the context of its handler',
   )
   await scene.send(3)
   await scene.cluster.until(() => seen.length >= 3)
-  expect(seen.slice(0, 3).sort()).toEqual(range(3).map((number) => [`k${number}`, `k${number}`]))
+  expect(seen.slice(0, 3).sort()).toEqual(range(3).map((number) => [`k${number}`, undefined]))
 })
 
 test('each check of a half message starts in the context of halfMessages', async () => {
@@ -87,22 +88,36 @@ test('each check of a half message starts in the context of halfMessages', async
   expect(seen).toEqual({ check: registered })
 })
 
-test('the onError of a simulated process may read the real clock', async () => {
+test('all callbacks of a simulated process but its handler may read the real clock', async () => {
   const scene = await sceneOf()
-  const logged: number[] = []
+  const called = new Set<string>()
+  const note = (callback: string) => String(called.add(callback).size + Date.now())
+  const stamped = topic('jobs', {
+    codec: { encode: () => new Uint8Array(), decode: () => note('decode') },
+    schema: z.string().transform(() => note('schema')),
+  })
+  const options = {
+    group: 'g',
+    timeout: '1s',
+    store: memoryStore(),
+    idempotencyKey: () => note('idempotencyKey'),
+    onError: () => void note('onError'),
+  } as const
   scene.cluster.process('worker', async ({ connect }) => {
-    const onError = () => void logged.push(Date.now())
     const consumer = await (await connect()).consume(
-      jobs,
-      { group: 'g', onError },
-      ({ attempt }) => {
-        if (attempt === 1) throw new Error('once more')
+      stamped,
+      options,
+      async ({ attempt, signal }) => {
+        if (attempt > 1) return
+        await new Promise((resolve) =>
+          signal.addEventListener('abort', () => resolve(note('abort'))),
+        )
       },
     )
     await consumer.closed
   })
   await scene.send(1)
-  await scene.cluster.until(() => logged.length === 1)
+  await scene.cluster.until(() => called.size === 5)
   await scene.settled()
 })
 
@@ -118,7 +133,6 @@ test.each([
     () => client.consume(jobs, { group: 'g' }, given),
     () => client.consume(jobs, { group: 'g', batch: 5 }, given),
     () => client.consume(jobs, { group: 'g', store: memoryStore() }, given),
-    () => client.consume(jobs, { group: 'g', onError: given }, () => {}),
     () => client.producer().transaction(given),
     () => client.halfMessages(jobs, { producerGroup: 'shop', check: given }),
     () => halves.send({ key: 'k', number: 1 }, given),
