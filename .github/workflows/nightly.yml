@@ -17,7 +17,10 @@ jobs:
     env:
       PROPERTY_SEED: ${{ github.run_number }}000
     steps:
+      # Some tests compare with the released versions in the git history.
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24

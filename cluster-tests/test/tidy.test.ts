@@ -200,6 +200,8 @@ describe('rules', () => {
       { 'README.md': `# T\n${lines(30, 'text')}\n\`\`\`sh\nnpm ci\n\`\`\`\n` },
       'README.md error [first-code]',
     ],
+    ['a test beside the sources', { 'bench/a.test.ts': '' }, '[test-file]'],
+    ['a test with another suffix', { 'node/test/a.spec.ts': '' }, '[test-file]'],
     ['a document without a title', { 'docs/x.md': 'No title.\n' }, '[one-title]'],
     ['a document with two titles', { 'docs/x.md': '# A\n\n# B\n' }, '[one-title]'],
     ['a link that leads nowhere', { 'docs/x.md': '# A\n\n[b](b.md)\n' }, "'b.md' leads nowhere"],

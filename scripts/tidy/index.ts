@@ -8,6 +8,7 @@ import { checkMarkdown } from './markdown.ts'
 import { checkPromises } from './promises.ts'
 import type { Repository } from './repository.ts'
 import { checkFileSizes, checkFunctionSizes } from './sizes.ts'
+import { checkTestFiles } from './test-files.ts'
 import { checkHeaders, checkLeftovers } from './text.ts'
 
 const rules = [
@@ -15,6 +16,7 @@ const rules = [
   checkFunctionSizes,
   checkDirection,
   checkDeadFiles,
+  checkTestFiles,
   checkBans,
   checkHeaders,
   checkLeftovers,

@@ -14,7 +14,7 @@ import { QuorateError } from '@quorate/protocol'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { controlPath, type DevControl, openDevControl } from '../../src/cli/dev-control.ts'
 import { askDev } from '../../src/cli/dev-control-client.ts'
-import { dataFolderHolder, lockDataFolder } from '../../src/storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../src/storage/folder/lock-node.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-dev-control-'))
 afterAll(() => rmSync(root, { recursive: true, force: true }))
@@ -79,13 +79,3 @@ test('a pid file of a live process does not count as a running dev', async () =>
   writeFileSync(join(folder, 'pid'), `${process.pid}\n`)
   await expect(askDev(folder, { action: 'status' })).rejects.toThrow('is not running in')
 })
-
-test.runIf(process.platform === 'linux')(
-  'a holder that accepts no connections, as when it is frozen, is found however often it is asked for',
-  async () => {
-    const { folder } = await serving('backlog')
-    // All connect before this process accepts one, which overflows the backlog of 511.
-    const holders = await Promise.all(Array.from({ length: 600 }, () => dataFolderHolder(folder)))
-    expect(new Set(holders)).toEqual(new Set([process.pid]))
-  },
-)

@@ -13,7 +13,7 @@ import {
   waitUntil,
 } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
-import { has } from '../../support/needs.ts'
+import { needs } from '../../support/needs.ts'
 
 const rate = 300
 const waitOptions = { timeoutMs: 30_000 }
@@ -30,30 +30,33 @@ const steps: Plan['steps'] = [
 /** Nothing strikes while the test looks. */
 const late: Plan['steps'] = [{ atMs: 500_000, fault: 'kill', target: 'all', forMs: 0 }]
 
-test('three processes under load with damage, kill, pause, partition and a full disk violate nothing, and the check of the written history says the same', async () => {
-  const { folder, run, leftBehind } = chaosIn(15_000, steps)
-  const history = join(folder, 'history.jsonl')
-  const { exitCode, stdout, stderr } = await run(['--history', history])
-  expect({ exitCode, stderr }).toMatchObject({ exitCode: 0 })
-  const report = JSON.parse(stdout)
-  const fullDisk = has('mount') ? { 'full-disk': 1 } : {}
-  expect(report).toMatchObject({
-    faults: { flip: 1, kill: 1, pause: 1, isolate: 1, ...fullDisk },
-    skipped: { 'jump-clock': expect.stringContaining('clock') },
-    damaged: [{ file: expect.stringContaining('wal-') }],
-    anomalies: [],
-    violations: [],
-  })
-  expect(report.acked).toBeGreaterThan(10 * rate)
-  expect(report.unknown + report.failed).toBeLessThan(report.acked / 10)
-  // Two readers follow, and one reads all in the end.
-  expect(report.read).toBeGreaterThan(2 * report.acked)
-  expect(report.longestGap.ms).toBeGreaterThan(0)
-  expect(leftBehind()).toEqual([])
+test(
+  'three processes under load with damage, kill, pause, partition and a full disk violate nothing, and the check of the written history says the same',
+  needs('mount'),
+  async () => {
+    const { folder, run, leftBehind } = chaosIn(15_000, steps)
+    const history = join(folder, 'history.jsonl')
+    const { exitCode, stdout, stderr } = await run(['--history', history])
+    expect({ exitCode, stderr }).toMatchObject({ exitCode: 0 })
+    const report = JSON.parse(stdout)
+    expect(report).toMatchObject({
+      faults: { flip: 1, kill: 1, pause: 1, isolate: 1, 'full-disk': 1 },
+      skipped: { 'jump-clock': expect.stringContaining('clock') },
+      damaged: [{ file: expect.stringContaining('wal-') }],
+      anomalies: [],
+      violations: [],
+    })
+    expect(report.acked).toBeGreaterThan(10 * rate)
+    expect(report.unknown + report.failed).toBeLessThan(report.acked / 10)
+    // Two readers follow, and one reads all in the end.
+    expect(report.read).toBeGreaterThan(2 * report.acked)
+    expect(report.longestGap.ms).toBeGreaterThan(0)
+    expect(leftBehind()).toEqual([])
 
-  const checked = await quorate(['chaos', 'check', history])
-  expect(checked).toMatchObject({ exitCode: 0 })
-})
+    const checked = await quorate(['chaos', 'check', history])
+    expect(checked).toMatchObject({ exitCode: 0 })
+  },
+)
 
 test('a node that ends by itself is a violation; Ctrl-C ends the faults, what has happened is judged, and nothing is left behind', async () => {
   const { folder, scratch, run, command, leftBehind } = chaosIn(600_000, late)

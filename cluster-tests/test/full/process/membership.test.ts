@@ -3,9 +3,7 @@
 import { expect, test } from 'vitest'
 import { MembershipRun, type MembershipStep } from '../../../src/process/membership-run.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
-import { has } from '../../support/needs.ts'
-
-const isCuttable = has('power-cut')
+import { needs } from '../../support/needs.ts'
 
 /** n1 and n2 are gone in the end, and n3 has lost its folder. */
 const steps: readonly MembershipStep[] = [
@@ -16,17 +14,21 @@ const steps: readonly MembershipStep[] = [
   { change: 'kill-leader', partition: 1 },
   { change: 'remove', node: 'n2' },
   { change: 'replace', node: 'n3' },
-  ...(isCuttable ? [{ change: 'cut-power', mode: 'keep-names' } as const] : []),
+  { change: 'cut-power', mode: 'keep-names' },
 ]
 
 // Guarantee 22.
-test('while nodes are added, removed and replaced under load and kills nothing is lost or doubled and writes stand still for 500 ms in the median, then the new nodes have every record', async () => {
-  const run = stoppedAfterwards(await MembershipRun.start(isCuttable))
-  for (const step of steps) await run.carryOut(step)
-  expect(await run.finish()).toEqual([])
-  expect(await run.readWithEachStopped()).toEqual([])
-  const { medianMs, worstMs } = run.gaps()
-  expect(run.kills.length).toBe(3)
-  expect(medianMs).toBeLessThanOrEqual(500)
-  expect(worstMs).toBeLessThanOrEqual(2000)
-})
+test(
+  'while nodes are added, removed and replaced under load and kills nothing is lost or doubled and writes stand still for 500 ms in the median, then the new nodes have every record',
+  needs('power-cut'),
+  async () => {
+    const run = stoppedAfterwards(await MembershipRun.start(true))
+    for (const step of steps) await run.carryOut(step)
+    expect(await run.finish()).toEqual([])
+    expect(await run.readWithEachStopped()).toEqual([])
+    const { medianMs, worstMs } = run.gaps()
+    expect(run.kills.length).toBe(3)
+    expect(medianMs).toBeLessThanOrEqual(500)
+    expect(worstMs).toBeLessThanOrEqual(2000)
+  },
+)
