@@ -31,6 +31,15 @@ export async function runFault(
     process.stdout.write(`${message}\n`)
     process.stderr.write(nextText(outcome, hint))
   }
+  if (action !== 'heal' && action !== 'restart') await suggestOtherNode(id, options)
+}
+
+/** Commands connect to the first node by default, so a fault on it can look like a failed cluster. */
+async function suggestOtherNode(id: string | undefined, options: DataOption): Promise<void> {
+  const { nodes = [] } = await ask(options, { action: 'status' })
+  const other = nodes.find(({ state }) => state === 'running')
+  if (id !== nodes[0]?.id || other === undefined) return
+  process.stderr.write(`  until then, send commands to another node: --server ${other.nats}\n`)
 }
 
 export async function runDevStatus(

@@ -19,7 +19,8 @@ export async function askDev(folder: string, request: ControlRequest): Promise<C
     throw folderError(error, `--data ${folder}`)
   })
   if (pid === undefined) {
-    const next = 'start it with quorate dev, or name its data directory with --data'
+    const next =
+      'run this in the directory where quorate dev was started, or name its data directory with --data'
     throw unreachable(`quorate dev is not running in ${folder}`, next)
   }
   if (processState(pid) === 'frozen') {

@@ -88,12 +88,7 @@ export class DevProcesses {
     return this.#running.get(id)?.process.pid ?? 0
   }
 
-  /** Throws QUORATE_DATA_IN_USE, and has started nothing then. */
-  async start(): Promise<void> {
-    for (const { data } of this.nodes) {
-      const holder = await dataFolderHolder(data)
-      if (holder !== undefined) throw dataInUse(data, holder)
-    }
+  start(): void {
     for (const node of this.nodes) if (node.problem === undefined) this.startNode(node)
   }
 
@@ -240,6 +235,14 @@ export class DevProcesses {
 
 export function logFile(node: Pick<DevNode, 'data'>): string {
   return `${node.data}.log`
+}
+
+/** Throws QUORATE_DATA_IN_USE if a process uses one of these data directories. */
+export async function assertDataUnused(folders: readonly string[]): Promise<void> {
+  for (const folder of folders) {
+    const holder = await dataFolderHolder(folder)
+    if (holder !== undefined) throw dataInUse(folder, holder)
+  }
 }
 
 /** A node stays frozen if its `dev` is killed, and then cannot notice that it should end. */

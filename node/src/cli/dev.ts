@@ -8,7 +8,13 @@ import { type DevControl, openDevControl } from './dev-control.ts'
 import { closeDevData, type DevData, openDevData } from './dev-data.ts'
 import { DevFaults } from './dev-faults.ts'
 import { removeDevFile, writeDevFile } from './dev-file.ts'
-import { type AwayNode, type DevNode, DevProcesses, readyTimeoutMs } from './dev-processes.ts'
+import {
+  type AwayNode,
+  assertDataUnused,
+  type DevNode,
+  DevProcesses,
+  readyTimeoutMs,
+} from './dev-processes.ts'
 import { awayText, commandName, type DevHint, devHint, nextText, welcomeText } from './dev-text.ts'
 import { choosePorts, type PortOption } from './ports.ts'
 import { UsageError } from './usage-error.ts'
@@ -53,6 +59,8 @@ async function runNodes(
   late = AbortSignal.timeout(readyTimeoutMs),
 ): Promise<void> {
   const { folder } = data
+  // A node of an earlier run also holds its ports, but only this check can name that node.
+  await assertDataUnused(data.nodes.map((node) => node.folder))
   const nodes = await withPorts(data, options)
   const hint = devHint(commandName(import.meta.url, process.env), folder)
   const processes = new DevProcesses(nodes, (line) => process.stderr.write(`${line}\n`), hint)
@@ -63,7 +71,7 @@ async function runNodes(
     process.exitCode = 1
     processes.kill()
   }
-  await processes.start()
+  processes.start()
   try {
     removeDevFile(folder)
     const count = nodes.length === 1 ? 'one node' : `${nodes.length} nodes`

@@ -252,7 +252,8 @@ describe('faults in dev clusters of other sizes', () => {
 
     expect(existsSync(dev.path)).toBe(true)
     expect(await refused('kill n1', 1)).toContain(`quorate dev is not running in ${dev.folder}`)
-    const again = await refused('--port 0 --http-port 0', 1)
+    // The frozen node still holds this port.
+    const again = await refused(`--port ${new URL(dev.server).port} --http-port 0`, 1)
     expect(again).toContain(`a frozen node of an earlier run\nnext: kill -9 ${pid},`)
   })
 
@@ -260,6 +261,8 @@ describe('faults in dev clusters of other sizes', () => {
     dev = await bench.dev(['--nodes', '5'])
     await Promise.all(['kill n1', 'isolate n2', 'freeze n3', 'kill n5'].map(run))
     expect(await states()).toEqual(['down', 'isolated', 'frozen', 'running', 'down'])
+    expect(await run('kill n1')).toContain(`--server ${listed('n4').nats}\n`)
+    expect(await run('kill n5')).not.toContain('--server')
     expect(await run('restart n5')).toContain('a quorum needs 3 of the 5 nodes')
     expect(await run('restart n1')).toContain('is ready')
   })
