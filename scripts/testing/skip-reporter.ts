@@ -23,7 +23,7 @@ export class SkipReporter implements Reporter {
     const skipped = modules.flatMap((module) => [...module.children.allTests('skipped')])
     logger.log(skipReport(skipped))
     if (skipped.length > 0 && process.env['CI']) {
-      logger.error('The run fails, because CI is set and tests were skipped.')
+      logger.error('\nThe run fails, because CI is set and tests were skipped.')
       process.exitCode = 1
     }
   }
@@ -40,7 +40,10 @@ function skipReport(skipped: readonly TestCase[]): string {
     const lines = files.map(([file, { length }]) => `  ${file} (${testCount(length)})`)
     return [reason, ...lines.sort()].join('\n')
   })
-  return [`Skipped ${testCount(skipped.length)}:`, ...sections.sort()].join('\n\n')
+  return [
+    `Skipped ${testCount(skipped.length)}. A test is listed under each thing that it lacks.`,
+    ...sections.sort(),
+  ].join('\n\n')
 }
 
 function reasonsOf(test: TestCase): readonly string[] {
