@@ -12,7 +12,7 @@ import {
 } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 
-const path = resolve(import.meta.dirname, '../mutants/ack-before-sync.json')
+const path = resolve(import.meta.dirname, '../../mutants/ack-before-sync.json')
 const plan = parsePlan(JSON.parse(readFileSync(path, 'utf8')))
 const columns = /^ *(\d+\.\d{3}) (\S+) +(\S+) +(\S.*)$/
 const replay = async (options: string, environment: Readonly<Record<string, string>> = {}) => {
@@ -94,7 +94,7 @@ describe('a trace', () => {
   test('of a build with a bug ends with what was violated, whatever is left out', async () => {
     const bug = {
       CHAOS_MUTANT: 'ack-before-sync',
-      NODE_OPTIONS: `--import=${new URL('../src/mutants/break.ts', import.meta.url).href}`,
+      NODE_OPTIONS: `--import=${new URL('../../src/mutants/break.ts', import.meta.url).href}`,
     }
     const { exitCode, rows } = await replay('--trace --only phase --to 0', bug)
     expect(exitCode).toBe(1)

@@ -11,9 +11,9 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { parseYaml, type Yaml } from './support/yaml.ts'
+import { parseYaml, type Yaml } from '../support/yaml.ts'
 
-const root = resolve(import.meta.dirname, '../..')
+const root = resolve(import.meta.dirname, '../../..')
 const compose = parseYaml(readFileSync(join(root, 'docker-compose.cluster.yml'), 'utf8'))
 const dockerfile = readFileSync(join(root, 'Dockerfile'), 'utf8')
 const nodes = ['n1', 'n2', 'n3']

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { quorate, temporaryFolder, writeHistory } from 'quorate/laboratory'
 import { afterAll, expect, test } from 'vitest'
-import { Story } from './story.ts'
+import { Story } from '../history/story.ts'
 
 const folder = temporaryFolder('chaos-check')
 afterAll(() => rmSync(folder, { recursive: true, force: true }))

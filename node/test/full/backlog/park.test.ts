@@ -1,9 +1,16 @@
 // Parking, replaying and dropping records of a group, in a simulated cluster.
 import { topic } from '@quorate/client'
 import { expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../src/limits.ts'
-import { jobs, never, numbersOf, outOfOrder, range, sceneOf } from '../consuming/support/scene.ts'
-import { backlogOf } from './support/backlog.ts'
+import { limits } from '../../../src/limits.ts'
+import { backlogOf } from '../../backlog/support/backlog.ts'
+import {
+  jobs,
+  never,
+  numbersOf,
+  outOfOrder,
+  range,
+  sceneOf,
+} from '../../consuming/support/scene.ts'
 
 test('parked records leave the lag of one group, and a replay gives them as they were', async () => {
   const scene = await backlogOf(300, { partitions: 3, keys: 7 })

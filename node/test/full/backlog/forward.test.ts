@@ -2,8 +2,8 @@
 import { topic, topics } from '@quorate/client'
 import { maxBatchBytes, partitionForKey } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { type Job, jobs, outOfOrder, range } from '../consuming/support/scene.ts'
-import { backlogOf, recordsOf } from './support/backlog.ts'
+import { backlogOf, recordsOf } from '../../backlog/support/backlog.ts'
+import { type Job, jobs, outOfOrder, range } from '../../consuming/support/scene.ts'
 
 const wide = topic<Job>('wide')
 
