@@ -99,6 +99,8 @@ describe('links', () => {
     const half = new Uint8Array(4 * 1024 * 1024).map((_, index) => index % 251)
     near.link.write(chunksOf(half, half))
     far.link.write(chunksOf(half, half))
+    // A link has no half-close: `end` also discards what the other side has not sent yet.
+    await expect.poll(() => byteCount(near.chunks), { timeout: 20_000 }).toBe(2 * half.byteLength)
     near.link.end()
     await Promise.all([far.closed, near.closed])
     expect(byteCount(far.chunks)).toBe(2 * half.byteLength)
