@@ -88,8 +88,12 @@ describe('two versions', needs('git-history'), () => {
     await reaches(latestLevel)
     await admin.parkGroup('index', { ids: ['logs/0/0'] })
     await admin.alterTopic(logs, { importance: 'low' })
+    // Leadership may still move after the restarts, so every node has to know.
+    for (const node of cluster.nodes) {
+      const isDegraded = async () => (await node.metric('quorate_degraded')) === 1
+      await cluster.waitUntil(`${node.id} is degraded`, isDegraded)
+    }
     const leader = await cluster.leaderOf(client, 'logs', 0)
-    await cluster.waitUntil('it is degraded', () => leader.metric('quorate_degraded'))
     const refused = await quorate(['produce', 'logs', '--server', cluster.servers[0]!], {
       input: '3',
     })
