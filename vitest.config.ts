@@ -46,6 +46,7 @@ const realProcesses: ProjectOptions = {
   ...loadedByNode,
   // Each file gets a new worker, which ends the processes that the file started when it exits.
   isolate: true,
+  setupFiles: ['scripts/resolve-sources.ts'],
   testTimeout: 180_000,
   hookTimeout: 60_000,
   // By default, `expect.poll` gives up after a second. On a busy machine, a process may wait that long for a core.

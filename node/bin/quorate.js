@@ -18,21 +18,7 @@ module.enableCompileCache?.()
 // A clone runs unbuilt, also when a project links to it; a package brings only what was built.
 const source = new URL('../src/cli/main.ts', import.meta.url)
 const isClone = existsSync(source)
-// The sources import each other by their exact relative paths. Node.js would still look for the file,
-// its real path and its package on each import, which takes a sixth of the time that a node needs to load.
-if (isClone) {
-  const sources = new URL('../..', import.meta.url).href
-  module.registerHooks({
-    resolve: (specifier, context, nextResolve) =>
-      /^\..*\.ts$/.test(specifier) && context.parentURL?.startsWith(sources)
-        ? {
-            url: new URL(specifier, context.parentURL).href,
-            format: 'module-typescript',
-            shortCircuit: true,
-          }
-        : nextResolve(specifier, context),
-  })
-}
+if (isClone) await import('../../scripts/resolve-sources.ts')
 const { main } = await import(isClone ? source.href : '../dist/cli/main.js').catch((error) => {
   if (!isClone || !/^Cannot find package/.test(error.message)) throw error
   const clone = fileURLToPath(new URL('../..', import.meta.url))

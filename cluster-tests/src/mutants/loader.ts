@@ -35,22 +35,6 @@ export function patchSources({ name, patches }: Pick<Mutant, 'name' | 'patches'>
   }
 }
 
-/**
- * Resolves the sources' relative imports without asking the file system, as node/bin/quorate.js does. Each mutant
- * loads the whole laboratory in a new process, and this saves more than a quarter of that time.
- */
-export function resolveSourcesDirectly(): void {
-  const sources = `${pathToFileURL(repository).href}/`
-  registerHooks({
-    resolve(specifier, context, nextResolve) {
-      const isSource = /^\..*\.ts$/.test(specifier) && context.parentURL?.startsWith(sources)
-      if (!isSource) return nextResolve(specifier, context)
-      const url = new URL(specifier, context.parentURL).href
-      return { url, format: 'module-typescript', shortCircuit: true }
-    },
-  })
-}
-
 /** Throws unless the text holds exactly one place for each patch. */
 export function patchedText(name: string, patches: readonly Patch[], text: string): string {
   return patches.reduce((patched, { file, find, replace }) => {

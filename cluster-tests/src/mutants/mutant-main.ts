@@ -5,7 +5,7 @@
 //   NAME shrink FIRST-SEED PLANS [LIMIT-MS]   and the one that fails is made smaller, for so long
 import { readFileSync } from 'node:fs'
 import type { Plan } from 'quorate/laboratory'
-import { patchSources, resolveSourcesDirectly } from './loader.ts'
+import { patchSources } from './loader.ts'
 import type { Mutant } from './mutant.ts'
 import { mutants } from './table.ts'
 
@@ -45,7 +45,6 @@ function cpuSeconds(): number {
 async function main([name, mode, ...rest]: readonly string[]): Promise<Answer> {
   const mutant = [...mutants, unloaded].find((each) => each.name === name)
   if (mutant === undefined) throw new Error(`no mutant ${String(name)}`)
-  resolveSourcesDirectly()
   const patching = patchSources(mutant)
   const { parsePlan, planOfSeed, runPlan, shrinkPlan } = await import('quorate/laboratory')
   patching.assertLoaded()
