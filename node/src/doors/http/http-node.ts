@@ -2,14 +2,7 @@
 // metrics. This file limits the resources that a client can use. If the node has a certificate, the port serves both
 // HTTPS and plain HTTP, which differ in their first byte.
 
-import {
-  createServer,
-  type IncomingMessage,
-  type RequestListener,
-  type Server,
-  type ServerResponse,
-  STATUS_CODES,
-} from 'node:http'
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http'
 import { type BlockList, isIP, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type SecureContext, TLSSocket } from 'node:tls'
@@ -27,6 +20,9 @@ import { type HttpLimits, httpLimits } from './limits.ts'
 import { type HttpAccess, type HttpRequest, serveHttp } from './login.ts'
 import { PacedSocket, ReadTurns } from './paced-socket-node.ts'
 import { type HttpAnswer, type HttpSources, textAnswer } from './routes.ts'
+
+// An `import` would read every export of node:http, and its WebSocket classes load a whole HTTP client.
+const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http')
 
 export interface HttpDoor {
   /** The `host:port` that the server is actually bound to. */
