@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
+import { simulatorFlags } from '../../../scripts/testing/simulator-flags.ts'
 import type { EntropyAnswer } from '../../src/entropy/entropy-main.ts'
 import { leaks } from '../../src/entropy/leaks.ts'
 
@@ -13,7 +14,7 @@ const limitMs = 180_000
 /** In a process of its own, since clocks and timers are replaced before anything else is loaded. */
 function ask(...commandLine: readonly string[]): Promise<EntropyAnswer> {
   return new Promise((answer, fail) => {
-    execFile(process.execPath, [program, ...commandLine], (error, stdout) => {
+    execFile(process.execPath, [...simulatorFlags, program, ...commandLine], (error, stdout) => {
       if (error === null) answer(JSON.parse(stdout) as EntropyAnswer)
       else fail(error)
     })

@@ -12,7 +12,8 @@ const main = resolve(import.meta.dirname, '../mutants/mutant-main.ts')
 const factor = process.env['RAFT_MUTANTS'] === 'long' ? 10 : 1
 
 async function hunt(name: string, budget: number): Promise<Catch> {
-  const { stdout } = await run(process.execPath, [main, name, String(budget)])
+  // This process's options include the simulator's V8 flags.
+  const { stdout } = await run(process.execPath, [...process.execArgv, main, name, String(budget)])
   return JSON.parse(stdout) as Catch
 }
 
