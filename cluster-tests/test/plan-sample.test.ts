@@ -3,13 +3,17 @@
 import { type FaultName, type PlanKind, planKinds, planOfSeed, runPlan } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 
-/** The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. */
-const firstSeed = 1005
+/**
+ * The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. These seeds draw
+ * workloads of ordinary size, and partitions that take effect.
+ */
+const firstSeedOf = (kind: PlanKind): number => (kind === 'sim-combined' ? 1005 : 1009)
 const seedsTried = 200
 
 const partitions: readonly FaultName[] = ['isolate', 'isolate-peers', 'split', 'cut', 'ring']
 
 function firstSeedWithPartition(kind: PlanKind): number {
+  const firstSeed = firstSeedOf(kind)
   for (let seed = firstSeed; seed < firstSeed + seedsTried; seed += 1) {
     const { steps } = planOfSeed(seed, kind)
     if (steps.some(({ fault }) => partitions.includes(fault))) return seed
