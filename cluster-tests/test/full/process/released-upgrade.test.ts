@@ -17,6 +17,8 @@ import { stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
 
 const partitions = 3
+/** The pause between the sends of each producer to each partition. Each client sends 150 records per second. */
+const everyMs = 40
 
 /** Reads all that is stored, through whatever happens, and holds that offsets have no gap. */
 class Follower {
@@ -104,7 +106,7 @@ async function startRelay(
   }
 }
 
-// The upgrades mostly wait for nodes to stop and start, so they run side by side. They take about two minutes.
+// The upgrades mostly wait for nodes to stop and start, so they run side by side.
 // Guarantee 26.
 test.concurrent.for(releases)(
   'a cluster of $version is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
@@ -135,8 +137,8 @@ test.concurrent.for(releases)(
     )
     const checkRelay =
       release.level >= levelOf.heldRecords ? await startRelay(cluster, client, older) : undefined
-    await older.call('startLoad', { topic: 'old', partitions })
-    const load = new RecordedLoad(client, { topic: 'new', partitions, everyMs: 40 })
+    await older.call('startLoad', { topic: 'old', partitions, everyMs })
+    const load = new RecordedLoad(client, { topic: 'new', partitions, everyMs })
     stoppedAfterwards(load, onTestFinished).start()
     const follower = stoppedAfterwards(new Follower(client, 'new'), onTestFinished)
 
