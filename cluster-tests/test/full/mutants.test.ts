@@ -1,7 +1,8 @@
 // Mutants are bugs that are put into the build on purpose (src/mutants). The kept fault plan of each
 // mutant must find it, and random plans must find three of them. `npm run chaos -- mutants` searches
-// for all of them with random plans.
-import { readFileSync } from 'node:fs'
+// for all of them with random plans. With UPDATE_MUTANTS=1, each kept plan gets the seed that found its
+// mutant, so that later runs need not try the seeds before it.
+import { readFileSync, writeFileSync } from 'node:fs'
 import { parsePlan, runPlan } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 import { askMutant } from '../../src/mutants/ask.ts'
@@ -12,6 +13,11 @@ const limitMs = 180_000
 const seedsTried = 20
 
 const keptPlan = (name: string) => parsePlan(JSON.parse(readFileSync(keptPath(name), 'utf8')))
+
+function keepSeed(name: string, seed: number): void {
+  const text = readFileSync(keptPath(name), 'utf8')
+  writeFileSync(keptPath(name), text.replace(/"seed": \d+/, `"seed": ${seed}`))
+}
 
 /** Found by one of the first plans, and of different kinds: core, storage, broker. */
 const searched: readonly string[] = [
@@ -29,7 +35,9 @@ describe.concurrent.each(mutants)('a build in which $harm', ({ name }) => {
     expect(plan.steps.length).toBeLessThanOrEqual(10)
     const { violations, plans } = await askMutant(name, 'replay', keptPath(name), seedsTried)
     expect(violations).not.toEqual([])
-    expect(runPlan({ ...plan, seed: plan.seed + plans - 1 }).violations).toEqual([])
+    const seed = plan.seed + plans - 1
+    expect(runPlan({ ...plan, seed }).violations).toEqual([])
+    if (process.env['UPDATE_MUTANTS'] === '1') keepSeed(name, seed)
   })
 })
 
