@@ -44,7 +44,7 @@ const usage = `npm run bench -- WHAT [options]
   --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
   --parts A,B   peers: any of latency, load, drain and kill (default all)
-  --warm-up N   peers: seconds of warm-up for each system (default 20)
+  --warm-up N   peers: seconds of the workload that end each system's warm-up (default 10)
   --kills N     peers: in how many rounds a leader is killed (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
@@ -63,7 +63,7 @@ const flags = {
   views: { type: 'string' },
   systems: { type: 'string' },
   parts: { type: 'string' },
-  'warm-up': { type: 'string', default: '20' },
+  'warm-up': { type: 'string', default: '10' },
   kills: { type: 'string', default: '3' },
   checkout: { type: 'string', multiple: true },
   profile: { type: 'boolean', default: false },

@@ -2,7 +2,8 @@
 // view costs each node.
 import { setTimeout as pause } from 'node:timers/promises'
 import { type LocalNode, launchBrowser, PlannedCluster } from '@quorate/cluster-tests'
-import { preciseNodesSeconds, processorTime } from '../processor-time.ts'
+import { cpuSeconds, pidsOf } from '../process-usage.ts'
+import { processorTime } from '../processor-time.ts'
 import type { Outcome, Table } from '../report.ts'
 import { median, rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
@@ -158,11 +159,11 @@ async function costs(
 }
 
 async function usageOver(nodes: readonly LocalNode[], seconds: number): Promise<Usage> {
-  const before = nodes.map((node) => preciseNodesSeconds([node]))
+  const used = nodes.map((node) => cpuSeconds(pidsOf([node])))
   const startMs = performance.now()
   await pause(1000 * seconds)
   const tookMs = performance.now() - startMs
-  return nodes.map((node, at) => (100_000 * (preciseNodesSeconds([node]) - before[at]!)) / tookMs)
+  return used.map((cpu) => (100_000 * cpu()) / tookMs)
 }
 
 function listed(percents: readonly number[]): string {

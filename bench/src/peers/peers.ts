@@ -5,16 +5,17 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { chosen } from '../chosen.ts'
+import { cpuSeconds, signalAll } from '../process-usage.ts'
 import type { Outcome } from '../report.ts'
 import { type Figures, figureText, type SystemResult, summary } from './figures.ts'
-import { cpuSeconds, signalAll } from './processes.ts'
 import type { Servers, System, Topic } from './system.ts'
 import { bullMq } from './systems/bullmq.ts'
 import { jetStream } from './systems/jetstream.ts'
 import { kafka } from './systems/kafka.ts'
 import { limitProgram } from './systems/limit.ts'
 import { quorate, quorateCheckout } from './systems/quorate.ts'
-import { allParts, measure, type Part, writeGap } from './workload.ts'
+import { allParts, measure, type Part, sendUntilWarm, writeGap } from './workload.ts'
 
 export interface PeersOptions {
   readonly rounds: number
@@ -51,7 +52,7 @@ export async function peers(options: PeersOptions): Promise<Outcome> {
       system,
       result: { ...system, versions: '', rounds: [] },
       folder: join(options.dataFolder, system.name),
-      turnSecondsMax: 60 + 15 * options.seconds,
+      turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
       topics: 0,
     }),
   )
@@ -99,36 +100,26 @@ function chosenSystems({ systems, checkouts = [] }: PeersOptions): System[] {
   return all
 }
 
-function chosen<Name extends string>(
-  what: string,
-  known: readonly Name[],
-  given: readonly string[] = known,
-): Name[] {
-  const unknown = given.find((name) => !known.includes(name as Name))
-  if (unknown === undefined) return known.filter((name) => given.includes(name))
-  throw new Error(`There is no ${what} '${unknown}'. Choose from ${known.join(', ')}.`)
-}
-
 function rotated(entrants: readonly Entrant[], round: number): Entrant[] {
   const first = round % entrants.length
   return [...entrants.slice(first), ...entrants.slice(0, first)]
 }
 
-/** Starts the servers, and repeats a short form of the workload until the warm-up time has passed. */
+/** Starts the servers, warms them up with lone sends, and repeats a short form of the workload for the warm-up time. */
 async function warmUp(entrant: Entrant, parts: Part[], options: PeersOptions): Promise<void> {
   mkdirSync(entrant.folder)
   const servers = await entrant.system.start(entrant.folder)
   entrant.servers = servers
   entrant.result.versions = servers.versions
-  // The clock starts with the first topic, because some servers accept connections long before they are ready.
-  let untilMs: number | undefined
-  const work = (topic: Topic, pids: number[]): Promise<Figures> => {
-    untilMs ??= performance.now() + 1000 * options.warmUpSeconds
-    return measure(topic, pids, parts, Math.min(options.seconds, 0.75))
-  }
+  const { seconds, warmUpSeconds } = options
   await awake(entrant, async () => {
-    do await withTopic(entrant, work)
-    while (performance.now() < untilMs!)
+    await withTopic(entrant, (topic, pids) => sendUntilWarm(topic, pids, warmUpSeconds / 4))
+    const untilMs = performance.now() + 1000 * warmUpSeconds
+    do
+      await withTopic(entrant, (topic, pids) =>
+        measure(topic, pids, parts, Math.min(seconds, 0.75)),
+      )
+    while (performance.now() < untilMs)
   })
   progress(`${entrant.system.name} has warmed up`)
 }
@@ -172,21 +163,21 @@ async function awake<Result>(
   }
 }
 
-async function withTopic(
+async function withTopic<Result>(
   entrant: Entrant,
-  work: (topic: Topic, pids: number[]) => Promise<Figures>,
-): Promise<Figures> {
+  work: (topic: Topic, pids: number[]) => Promise<Result>,
+): Promise<Result> {
   const servers = entrant.servers!
   entrant.topics += 1
-  const run = async (): Promise<Figures> => {
+  const run = async (): Promise<Result> => {
     const topic = await servers.open(`bench-${entrant.topics}`)
-    const figures = await work(topic, servers.pids()).catch(async (error: unknown) => {
+    const result = await work(topic, servers.pids()).catch(async (error: unknown) => {
       // The error of the work is the one to report.
       await topic.close().catch(() => {})
       throw error
     })
     await topic.close()
-    return figures
+    return result
   }
   const late = Promise.withResolvers<never>()
   const error = new Error(`A turn took more than ${entrant.turnSecondsMax} seconds.`)

@@ -2,9 +2,9 @@
 // leader. Each step checks its counts, so that a system cannot look fast by failing or by dropping records.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { waitUntil } from '@quorate/cluster-tests'
+import { cpuSeconds, peakResidentBytes } from '../process-usage.ts'
 import { newHistogram, type Percentiles, percentiles } from '../statistics.ts'
 import type { Figures } from './figures.ts'
-import { cpuSeconds, peakResidentBytes } from './processes.ts'
 import type { Topic } from './system.ts'
 
 export const allParts = ['latency', 'load', 'drain', 'kill'] as const
@@ -61,6 +61,30 @@ export async function measure(
   if (parts.includes('drain') && topic.drain) figures.drained = await drain(topic, stored)
   if (loaded) figures.memory = peak() / 2 ** 20
   return figures
+}
+
+/**
+ * Sends one record at a time until the servers' CPU time per send has not fallen for three periods, or for at most
+ * 24 periods. A just-in-time compiler needs many calls and spare CPU time, and a heavy load gives it neither.
+ */
+export async function sendUntilWarm(
+  topic: Topic,
+  pids: readonly number[],
+  periodSeconds: number,
+): Promise<void> {
+  const send = topic.sendPromptly ?? topic.send
+  let best = { cost: Number.POSITIVE_INFINITY, period: 0 }
+  for (let period = 0; period < 24 && period <= best.period + 3; period += 1) {
+    const cpu = cpuSeconds(pids)
+    const untilMs = performance.now() + 1000 * periodSeconds
+    let sends = 0
+    do {
+      await send()
+      sends += 1
+    } while (performance.now() < untilMs)
+    const cost = cpu() / sends
+    if (cost < 0.97 * best.cost) best = { cost, period }
+  }
 }
 
 /**

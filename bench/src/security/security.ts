@@ -1,7 +1,8 @@
 // Measures what rights and TLS cost, as ratios to an open cluster without users. The speed of a shared machine drifts
 // by more than rights cost. Each comparison therefore runs many short rounds, and divides only figures of one round.
 import { type Client, topic } from '@quorate/client'
-import { preciseNodesSeconds, processorTime } from '../processor-time.ts'
+import { cpuSeconds, pidsOf } from '../process-usage.ts'
+import { processorTime } from '../processor-time.ts'
 import type { Outcome, Table } from '../report.ts'
 import { sendAsFastAsPossible } from '../send-load.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
@@ -127,9 +128,9 @@ async function runWorkloads(variant: Variant, seconds: number): Promise<Runs> {
     const runs: Record<string, Run> = {}
     let before = await nodes.connections()
     for (const [name, workload] of Object.entries(workloads)) {
-      const startSeconds = preciseNodesSeconds(nodes.cluster.nodes)
+      const cpu = cpuSeconds(pidsOf(nodes.cluster.nodes))
       const sent = await workload(client, load, seconds)
-      const nodesSeconds = preciseNodesSeconds(nodes.cluster.nodes) - startSeconds
+      const nodesSeconds = cpu()
       const after = await nodes.connections()
       let requests = 0
       for (const [id, { in_msgs }] of after) requests += in_msgs - (before.get(id)?.in_msgs ?? 0)

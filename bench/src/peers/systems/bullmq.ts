@@ -3,8 +3,10 @@
 import { spawnSync } from 'node:child_process'
 import type { EventEmitter } from 'node:events'
 import { type LocalNode, waitUntil } from '@quorate/cluster-tests'
+import { freePorts } from 'quorate/internal'
+import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
-import { freePorts, killServers, newServer, pidsOf, startServer } from '../processes.ts'
+import { killServers, newServer, startServer } from '../processes.ts'
 import { countdown, recordValue, type System, type Topic } from '../system.ts'
 
 interface Closable extends EventEmitter {

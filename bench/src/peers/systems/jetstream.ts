@@ -10,8 +10,10 @@ import {
   natsServerCommand,
   waitUntil,
 } from '@quorate/cluster-tests'
+import { freePorts } from 'quorate/internal'
+import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
-import { freePorts, killServers, newServer, pidsOf, startServer } from '../processes.ts'
+import { killServers, newServer, startServer } from '../processes.ts'
 import { countdown, partitions, recordValue, type System, type Topic } from '../system.ts'
 
 interface Replicated {

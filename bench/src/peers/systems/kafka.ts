@@ -6,6 +6,8 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type LocalNode, waitUntil } from '@quorate/cluster-tests'
+import { freePorts } from 'quorate/internal'
+import { pidsOf } from '../../process-usage.ts'
 import {
   checkInstalled,
   checkLibrary,
@@ -13,8 +15,15 @@ import {
   library,
   libraryVersion,
 } from '../installed.ts'
-import { freePorts, killServers, newServer, pidsOf, startServer } from '../processes.ts'
-import { countdown, partitions, recordValue, type System, type Topic } from '../system.ts'
+import { killServers, newServer, startServer } from '../processes.ts'
+import {
+  countdown,
+  type Leader,
+  partitions,
+  recordValue,
+  type System,
+  type Topic,
+} from '../system.ts'
 
 interface Connection {
   connect(): Promise<void>
@@ -49,12 +58,25 @@ interface Library {
 const libraryName = '@confluentinc/kafka-javascript'
 const patient = { timeoutMs: 60_000, everyMs: 100 }
 const classPath = ['-cp', join(kafkaLibraries, '*')]
-/** These are the options that Kafka's own start script gives to Java. */
+/**
+ * The heap size is that of Kafka's own start script. With the script's other options, three JVMs on two cores compile for
+ * minutes, and are many times slower meanwhile. These options compile sooner and inline less, and the parallel
+ * collector has no threads that run beside the program. Its default young generation would add to the resident size.
+ */
 const javaOptions = [
-  ...['-Xmx1G', '-Xms1G', '-server', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20'],
-  ...['-XX:InitiatingHeapOccupancyPercent=35', '-XX:+ExplicitGCInvokesConcurrent'],
-  ...['-XX:MaxInlineLevel=15', '-Djava.awt.headless=true'],
+  ...['-Xmx1G', '-Xms1G', '-Xmn160m', '-XX:+UseParallelGC', '-XX:MetaspaceSize=256m'],
+  ...['-XX:MaxInlineLevel=4', '-XX:InlineSmallCode=500', '-XX:FreqInlineSize=100'],
+  ...['-XX:Tier4InvocationThreshold=1000', '-XX:Tier4MinInvocationThreshold=200'],
+  '-XX:Tier4CompileThreshold=3000',
 ]
+/**
+ * The producer's settings at fixed rates. It sends at once, but gathers records while a request is in flight, and it
+ * stays with one partition for a second. With more requests than that, the brokers saturate two cores at 1,000/s.
+ */
+const promptSettings = { 'linger.ms': 0, 'max.in.flight': 1, 'sticky.partitioning.linger.ms': 1000 }
+
+/** Flushing is an option of the topic, so both systems use the same brokers, which then warm up only once. */
+let sharedBrokers: LocalNode[] = []
 
 export function kafka(flush: boolean): System {
   return {
@@ -76,7 +98,8 @@ export function kafka(flush: boolean): System {
       checkLibrary(libraryName)
     },
     async start(folder) {
-      const servers = await startBrokers(folder)
+      if (!sharedBrokers.some(({ running }) => running)) sharedBrokers = await startBrokers(folder)
+      const servers = sharedBrokers
       const jar = readdirSync(kafkaLibraries).find((file) => file.startsWith('kafka_'))
       return {
         versions: `Kafka ${/-(.+)\.jar$/.exec(jar ?? '')?.[1]}, ${libraryVersion(libraryName)}`,
@@ -104,6 +127,9 @@ async function startBrokers(folder: string): Promise<LocalNode[]> {
       `log.dirs=${data}`,
       'min.insync.replicas=2',
       'auto.create.topics.enable=false',
+      // The defaults of 3 and 8 are meant for a broker that has several cores to itself.
+      'num.network.threads=1',
+      'num.io.threads=4',
       // The remaining settings save time and disk space between the measurements.
       'group.initial.rebalance.delay.ms=0',
       'offsets.topic.num.partitions=3',
@@ -138,10 +164,10 @@ async function open(servers: readonly LocalNode[], topic: string, flush: boolean
   }
   const admin = await connected(client.admin())
   const leaders = await createTopic(admin, topic, flush)
-  // The load uses the default linger of 5 ms. For low latency, the client's documentation recommends 0 or 1 ms.
+  // The load uses the default linger of 5 ms.
   const settings = { acks: -1, 'enable.idempotence': true }
   const batching = await connected(client.producer(settings))
-  const prompt = await connected(client.producer({ ...settings, 'linger.ms': 1 }))
+  const prompt = await connected(client.producer({ ...settings, ...promptSettings }))
   const request = { topic, messages: [{ value: recordValue }] }
   await Promise.all([batching.send(request), prompt.send(request)])
   // The two sends above make the producers find the leaders. `stored` and `drain` leave them out.
@@ -149,6 +175,11 @@ async function open(servers: readonly LocalNode[], topic: string, flush: boolean
   const first = await ends()
   const total = (offsets: { high: string }[]) =>
     offsets.reduce((sum, { high }) => sum + Number(high), 0)
+  const leader = async (): Promise<Leader> => {
+    const server = servers[leaders[0]!]!
+    const send = () => prompt.send({ topic, messages: [{ value: recordValue, partition: 0 }] })
+    return { send, kill: () => server.kill(), restart: () => startServer(server) }
+  }
   return {
     send: () => batching.send(request),
     sendPromptly: () => prompt.send(request),
@@ -174,11 +205,8 @@ async function open(servers: readonly LocalNode[], topic: string, flush: boolean
       await done
       await consumer.commitOffsets(positions(last))
     },
-    async leader() {
-      const server = servers[leaders[0]!]!
-      const send = () => prompt.send({ topic, messages: [{ value: recordValue, partition: 0 }] })
-      return { send, kill: () => server.kill(), restart: () => startServer(server) }
-    },
+    // The write gap is the time until the broker's session expires, so one of the two systems measures it.
+    ...(!flush && { leader }),
     async close() {
       await Promise.all(connections.slice(1).map((connection) => connection.disconnect()))
       await admin

@@ -6,7 +6,8 @@ import { pathToFileURL } from 'node:url'
 import * as ownLibrary from '@quorate/client'
 import { differences, PlannedCluster, waitUntil } from '@quorate/cluster-tests'
 import { machine } from '../../machine.ts'
-import { killServers, pidsOf } from '../processes.ts'
+import { pidsOf } from '../../process-usage.ts'
+import { killServers } from '../processes.ts'
 import {
   countdown,
   partitions,
