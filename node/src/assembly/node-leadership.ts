@@ -1,6 +1,9 @@
 // Tracks the leader of each shard as far as this node knows, including the set of shards that it leads itself. It
 // learns from the local replicas and from the gossip of peers. It announces its own new leaderships to every peer,
 // and every new leader to the clients that have subscribed here.
+//
+// Gossip to every peer about every partition would grow with the number of nodes times the number of partitions. In a
+// large cluster, a node therefore batches its announcements, and its peers take turns to get the periodic reminder.
 
 import type { Clock } from '@quorate/actors'
 import { type Chunks, leaderEventSubject } from '@quorate/protocol'
@@ -22,7 +25,15 @@ type LeadershipParts = Pick<
   | 'addressOf'
   | 'access'
   | 'changes'
+  | 'later'
 >
+
+/** A node with at most this many peers never delays an announcement, and reminds all of them in every period. */
+const fewPeers = 8
+/** Each further peer adds this much to the interval between two announcements. */
+const intervalMsPerPeer = 2
+/** After a quiet time, this many announcements are sent without waiting for the interval. */
+const burstAnnouncements = 4
 
 export class NodeLeadership {
   readonly table = new LeaderTable()
@@ -37,6 +48,10 @@ export class NodeLeadership {
    * be many.
    */
   #news: LeaderHint[] = []
+  /** The monotonic time from which the latest announcement was allowed. */
+  #announceAtMs = Number.NEGATIVE_INFINITY
+  /** The position in `peersUp` of the first peer that gets the next reminder. */
+  #nextReminded = 0
   /** This node's resource pressure, which is included in every gossip message. */
   pressure: ResourcePressure | undefined
 
@@ -76,8 +91,23 @@ export class NodeLeadership {
   #tellSoon(hint: LeaderHint): void {
     this.#news.push(hint)
     if (this.#news.length > 1) return
-    const { environment, background } = this.#parts
-    environment.host.nextTurn(() => background.once('gossip', () => this.#tellNews()))
+    const { environment, background, later } = this.#parts
+    const run = (): void => background.once('gossip', () => this.#tellNews())
+    const delayMs = this.#reserveAnnouncement()
+    if (delayMs > 0) later.reply({ delayMs, run })
+    else environment.host.nextTurn(run)
+  }
+
+  /**
+   * Applies the rate limit to one announcement, and returns how long it must wait. The wait delays only peers without
+   * a replica of the shard, because the others learn the leader from Raft.
+   */
+  #reserveAnnouncement(): number {
+    const nowMs = this.#parts.environment.host.monotonicMs()
+    const intervalMs = intervalMsPerPeer * Math.max(0, this.peersUp.size - fewPeers)
+    const burstStartMs = nowMs - (burstAnnouncements - 1) * intervalMs
+    this.#announceAtMs = Math.max(this.#announceAtMs + intervalMs, burstStartMs)
+    return Math.ceil(this.#announceAtMs - nowMs)
   }
 
   #tellNews(): void {
@@ -112,16 +142,21 @@ export class NodeLeadership {
   }
 
   /**
-   * Sends each peer this node's time, and lists the shards that this node leads and that have no replica on that peer.
-   * It is called periodically, because gossip may be lost. Peers with a replica need no reminder, because they learn
-   * the leader from Raft.
+   * Sends each peer this node's time. It is called periodically, and because gossip may be lost, it also reminds the
+   * next `fewPeers` peers of the shards that this node leads and that have no replica on that peer. Peers with a
+   * replica need no reminder, because they learn the leader from Raft.
    */
   tellTime(): void {
     const machine = this.#parts.machine
-    for (const peer of this.peersUp) {
+    const peers = [...this.peersUp]
+    const first = this.#nextReminded < peers.length ? this.#nextReminded : 0
+    const reminded = new Set([...peers.slice(first), ...peers.slice(0, first)].slice(0, fewPeers))
+    this.#nextReminded = peers.length > fewPeers ? (first + fewPeers) % peers.length : 0
+    for (const peer of peers) {
       const lacksReplica = (hint: LeaderHint): boolean =>
         machine.membersOf(hint)?.every(({ nodeId }) => nodeId !== peer) ?? false
-      this.#tell([peer], [...this.#news, ...[...this.#leading.values()].filter(lacksReplica)])
+      const reminders = reminded.has(peer) ? [...this.#leading.values()].filter(lacksReplica) : []
+      this.#tell([peer], [...this.#news, ...reminders])
     }
     this.#news = []
   }
