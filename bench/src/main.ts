@@ -13,6 +13,7 @@ import { manyGroups } from './groups/many.ts'
 import { groupMembers } from './groups/members.ts'
 import { groupSpeed } from './groups/speed.ts'
 import { groupUnsettled } from './groups/unsettled.ts'
+import { type GrowthOptions, growth } from './growth/growth.ts'
 import { halfMessages } from './half-messages.ts'
 import { largeCluster } from './large-cluster/large-cluster.ts'
 import { largeState } from './large-state/large-state.ts'
@@ -31,19 +32,22 @@ import { transactions } from './transactions.ts'
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
-                overload, security, large-cluster, console, peers or all
-  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, and 16 for console)
+                overload, security, growth, large-cluster, console, peers or all
+  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1 for growth, and 16 for console)
   --rounds N    of throughput, latency, large-state, groups, overload, simulation and console (default 3),
-                of partitions (default 1), and of peers (default 5)
+                of partitions (default 1), of growth (default 2), and of peers (default 5)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of groups and delay (default 1000000), members (60000), and unsettled and console (10000000)
   --partitions N, --groups N
                 of console (default 1000 and 100)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
+  --partitions N, --connections N, --groups N, --records N
+                the larger sizes of growth (default 1000, 500, 100 and 100000)
   --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
   --parts A,B   peers: any of latency, load, drain and kill (default all)
+                growth: any of partitions, connections, groups and backlog (default all)
   --warm-up N   peers: seconds of the workload that end each system's warm-up (default 10)
   --kills N     peers: in how many rounds a leader is killed (default 3)
   --checkout NAME=DIR
@@ -59,6 +63,7 @@ const flags = {
   records: { type: 'string' },
   partitions: { type: 'string', default: '1000' },
   groups: { type: 'string', default: '100' },
+  connections: { type: 'string', default: '500' },
   nodes: { type: 'string', default: '5' },
   views: { type: 'string' },
   systems: { type: 'string' },
@@ -115,6 +120,7 @@ async function main(): Promise<number> {
         records: records(10_000_000),
         views: values.views?.split(','),
       }),
+    growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values) }),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
@@ -143,14 +149,15 @@ async function main(): Promise<number> {
 
 /** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
 function numbersOf(what: string, values: Values): number[] {
-  const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5' }[what] || '3')
+  const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '2' }[what] || '3')
   const givenSeconds =
-    values.seconds ?? ({ security: '0.2', console: '16', peers: '2' }[what] || '5')
+    values.seconds ?? ({ security: '0.2', console: '16', peers: '2', growth: '1' }[what] || '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,
     values.partitions,
     values.groups,
+    values.connections,
     values.nodes,
     values['warm-up'],
     values.kills,
@@ -166,6 +173,16 @@ function peersOptionsOf(values: Values): Omit<PeersOptions, 'seconds' | 'rounds'
     parts: values.parts?.split(','),
     checkouts: values.checkout,
   }
+}
+
+function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'> {
+  const sizes = {
+    partitions: Number(values.partitions),
+    connections: Number(values.connections),
+    groups: Number(values.groups),
+    backlog: Number(values.records ?? 100_000),
+  }
+  return { sizes, parts: values.parts?.split(',') }
 }
 
 function joined(parts: readonly (readonly [name: string, outcome: Outcome])[]): Outcome {
