@@ -552,10 +552,13 @@ class ReplicaDrops {
    * the removal of such a replica has been confirmed, or it only appeared lost because the metadata was stale.
    */
   forget(known: readonly { readonly shard: ShardId; readonly replicaId: number }[]): void {
+    const dead = [...this.#directory.all()].filter(
+      ({ state }) => state === 'gone' || state === 'amnesiac',
+    )
+    if (dead.length === 0 && this.#drops.size === 0) return
     const keys = new Set(known.map(dropKey))
-    for (const replica of [...this.#directory.all()]) {
-      const isDead = replica.state === 'gone' || replica.state === 'amnesiac'
-      if (isDead && !keys.has(dropKey(replica))) this.#directory.remove(replica.shard)
+    for (const replica of dead) {
+      if (!keys.has(dropKey(replica))) this.#directory.remove(replica.shard)
     }
     for (const [key, state] of this.#drops) {
       if (state === 'gone' && !keys.has(key)) this.#drops.delete(key)

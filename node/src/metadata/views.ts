@@ -48,40 +48,36 @@ export interface DropOrder {
 
 /**
  * Returns the replicas that the node must host, sorted by topic name and partition. Every node calls it after each
- * change of topics or placement, so it visits only the partitions that name the node.
+ * change of topics or placement, so it reads the partitions of changed topics only.
  */
 export function assignmentsOf(state: MetadataState, nodeId: string): Assignment[] {
-  const hosted = [...state.topics.values()].filter(
-    (topic) => partitionsOn(topic, nodeId).length > 0,
-  )
-  return hosted
-    .sort(byName)
-    .flatMap((topic) =>
-      partitionsOn(topic, nodeId).flatMap(
-        (places) => assignedIn(state, topic, places, nodeId) ?? [],
-      ),
-    )
+  const node = state.nodes.get(nodeId)
+  if (node === undefined) return []
+  return sortedTopics(state).flatMap((topic) => assignmentsIn(state, topic, node))
 }
 
 /**
- * Caches the last result of `partitionsOn` for each topic. An entry cannot become stale, because a command that changes
- * a topic replaces the `Topic` object. One entry is enough, because a node nearly always asks about itself.
+ * Caches the last result of `assignmentsIn` for each topic. An entry cannot become stale, because a command that
+ * changes a topic or a node replaces its object. One entry is enough, because a node nearly always asks about itself.
  */
-const lastPartitionsOn = new WeakMap<
+const lastAssignments = new WeakMap<
   Topic,
-  { readonly nodeId: string; readonly partitions: readonly TopicPartition[] }
+  { readonly node: NodeRecord; readonly assignments: readonly Assignment[] }
 >()
 
-/** Returns the topic's partitions that have a replica on the node, whether it is desired or being removed. */
-function partitionsOn(topic: Topic, nodeId: string): readonly TopicPartition[] {
-  const last = lastPartitionsOn.get(topic)
-  if (last?.nodeId === nodeId) return last.partitions
-  const isOnNode = (place: ReplicaPlace): boolean => place.nodeId === nodeId
-  const partitions = topic.partitions.filter(
-    ({ replicas, removing }) => replicas.some(isOnNode) || removing.some(isOnNode),
-  )
-  lastPartitionsOn.set(topic, { nodeId, partitions })
-  return partitions
+function assignmentsIn(
+  state: MetadataState,
+  topic: Topic,
+  node: NodeRecord,
+): readonly Assignment[] {
+  const last = lastAssignments.get(topic)
+  if (last?.node === node) return last.assignments
+  const isOnNode = (place: ReplicaPlace): boolean => place.nodeId === node.nodeId
+  const assignments = topic.partitions
+    .filter(({ replicas, removing }) => replicas.some(isOnNode) || removing.some(isOnNode))
+    .flatMap((places) => assignedIn(state, topic, places, node.nodeId) ?? [])
+  lastAssignments.set(topic, { node, assignments })
+  return assignments
 }
 
 /** Returns the replica of a partition that the node must host, or undefined if there is none. */

@@ -147,7 +147,7 @@ describe('assignments', () => {
     expect(cluster.machine.assignmentsOf('n4')).toEqual([])
   })
 
-  test("are found without reading other nodes' partitions of unchanged topics again", () => {
+  test('are found without reading the partitions of unchanged topics again', () => {
     const cluster = new MetadataBuilder()
     cluster.create('orders', 3)
     let reads = 0
@@ -159,11 +159,11 @@ describe('assignments', () => {
       }
       Object.defineProperty(partition, 'replicas', { get })
     }
-    expect(cluster.machine.assignmentsOf('n4')).toEqual([])
-    expect(reads).toBe(3)
+    expect(cluster.machine.assignmentsOf('n1')).toHaveLength(3)
+    expect(reads).toBeGreaterThan(0)
     cluster.create('bills', 3)
     reads = 0
-    expect(cluster.machine.assignmentsOf('n4')).toEqual([])
+    expect(cluster.machine.assignmentsOf('n1')).toHaveLength(6)
     expect(reads).toBe(0)
   })
 })
