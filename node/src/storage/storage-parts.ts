@@ -124,7 +124,9 @@ export function startParts(
     gate,
     wal,
     walFiles: walActor.files,
+    walBytes: () => walActor.metrics.bytes,
     manifest,
+    manifestBytes: () => manifestActor.sizeBytes,
     diskFull: (full) => owner.diskFull('segments', full),
     workFailed,
   })

@@ -489,7 +489,8 @@ export class Storage {
     // A full WAL file may be waiting for entries that have only now been committed.
     const file = log.tail.get(log.settled.index + 1)?.file
     const isOld = file !== undefined && file !== walActor.files.current
-    if (rolls || (isOld && movable > log.settled.index)) segments.reply({ type: 'work' })
+    const isDue = isOld || segmentActor.movesEarly(log)
+    if (rolls || (isDue && movable > log.settled.index)) segments.reply({ type: 'work' })
   }
 
   #truncate(log: ShardLogState, index: number): readonly TailRecord[] {

@@ -56,6 +56,11 @@ export class ManifestActor implements Actor<ManifestMessage> {
     this.#paths = manifestPaths(options.folder)
   }
 
+  /** The size of one copy of the manifest as it was last written, or 0 before the first write. */
+  get sizeBytes(): number {
+    return this.#bytes.byteLength
+  }
+
   started(context: ActorContext<ManifestMessage>): void {
     this.#context = context
   }

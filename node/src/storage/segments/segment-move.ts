@@ -11,7 +11,7 @@ import type { NodeProbe } from '../../observe/probes.ts'
 import type { Disk, DiskError, DiskFile } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
 import type { IoGate } from '../disk/io-gate.ts'
-import { backgroundPieceBytes, create } from '../disk/replace-file.ts'
+import { create } from '../disk/replace-file.ts'
 import { segmentPath } from '../folder/layout.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
@@ -26,11 +26,16 @@ import {
 import type { WalIdentity } from '../log-files/wal-file.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
 import type { MovedConfiguration, ShardLogState } from '../shard-log/shard-log.ts'
+import type { MovePacer } from './move-pacer.ts'
+
+/** The maximum size of one write. A write of the WAL may have to wait until the disk has stored this much. */
+export const movePieceBytes: number = 512 * 1024
 
 export interface MoveOptions {
   readonly disk: Disk
   readonly identity: WalIdentity
   readonly gate: IoGate
+  readonly pacer: MovePacer
   readonly indexIntervalBytes: number
   readonly probe: NodeProbe
   /** Schedules a function to run asynchronously inside the segment actor. */
@@ -175,30 +180,53 @@ export class SegmentMove {
     return this.#part
   }
 
-  /** Reads some entries and writes them, until the segment or the move ends. */
+  /**
+   * Reads entries and writes them in pieces, until the segment or the move ends. A read from the WAL may return only
+   * a few entries, so several reads can share one write.
+   */
   #fill(part: OpenPart): void {
-    const { end } = part
-    if (this.#at.index >= end) {
-      this.#close(part)
-      return
-    }
+    const { probe } = this.#options
     const from = { index: this.#at.index + 1 }
-    this.#log.read(
-      from,
-      { index: end, bytes: backgroundPieceBytes },
-      (error, _previous, entries) => {
-        this.#continue(() => {
-          mayFail(this.#options.probe, 'segments')
-          if (error !== undefined || entries.length === 0) {
-            this.#abandon(part, error ?? new Error(`no entry at index ${from.index}`))
-            return
-          }
-          this.#gatherer.reset()
-          for (const entry of entries) this.#add(part, entry)
-          this.#write(part, this.#gatherer.finish(), () => this.#fill(part))
-        })
-      },
-    )
+    const isSmall = probe.provoke('storage.move-piece-small')
+    const bytes = isSmall ? 1 : movePieceBytes - this.#gatherer.byteLength
+    this.#log.read(from, { index: part.end, bytes }, (error, _previous, entries) => {
+      this.#continue(() => {
+        mayFail(probe, 'segments')
+        if (error !== undefined || entries.length === 0) {
+          this.#abandon(part, error ?? new Error(`no entry at index ${from.index}`))
+          return
+        }
+        for (const entry of entries) this.#add(part, entry)
+        const enoughBytes = isSmall ? blockBytes : movePieceBytes / 2
+        if (this.#at.index >= part.end) this.#writeLast(part)
+        else if (this.#gatherer.byteLength >= enoughBytes) this.#writeBlocks(part)
+        else this.#fill(part)
+      })
+    })
+  }
+
+  /**
+   * Writes the whole blocks that have been gathered, and keeps the rest for the next write. That write then touches
+   * no block that is already durable.
+   */
+  #writeBlocks(part: OpenPart): void {
+    const gatherer = this.#gatherer
+    const wholeBytes = gatherer.byteLength - ((part.position + gatherer.byteLength) % blockBytes)
+    const { head, rest } = cut(gatherer.finish(), wholeBytes)
+    // The rest is copied, because `reset` lets the gatherer reuse its memory.
+    const kept = rest.map((piece) => new Uint8Array(piece))
+    this.#write(part, head, false, () => {
+      gatherer.reset()
+      for (const piece of kept) gatherer.add(piece)
+      this.#fill(part)
+    })
+  }
+
+  #writeLast(part: OpenPart): void {
+    this.#write(part, this.#gatherer.finish(), true, () => {
+      this.#gatherer.reset()
+      this.#close(part)
+    })
   }
 
   /**
@@ -236,20 +264,28 @@ export class SegmentMove {
     if (configuration !== undefined) this.#configuration = { index, term, configuration }
   }
 
-  /** Writes the pieces, in several writes if they exceed the size of one background write. */
-  #write(part: OpenPart, pieces: readonly Uint8Array[], then: () => void): void {
-    const { head, rest } = cut(pieces, backgroundPieceBytes)
-    if (head.length === 0) {
-      then()
-      return
-    }
-    const { position } = part
+  /**
+   * Writes the pieces, in several writes if they exceed `movePieceBytes`. `isLast` says that no more entries follow
+   * in this file. Every write but the last is durable and paced, unless the move is urgent. Otherwise the final fsync
+   * would send many megabytes to the disk at once, and the WAL's writes would wait for all of them.
+   */
+  #write(part: OpenPart, pieces: readonly Uint8Array[], isLast: boolean, then: () => void): void {
+    const { pacer } = this.#options
+    const { head, rest } = cut(pieces, movePieceBytes)
+    const { file, position } = part
     for (const piece of head) part.position += piece.byteLength
+    const isPaced = (!isLast || rest.length > 0) && !pacer.isUrgent
+    const afterPause = pacer.beginWrite(part.position - position)
+    const next = rest.length === 0 ? then : () => this.#write(part, rest, isLast, then)
     this.#gated(
-      (settle) => part.file.write(head, position, settle),
+      (settle) => {
+        if (isPaced) file.writeDurable(head, position, settle)
+        else file.write(head, position, settle)
+      },
       (error) => {
         if (error !== undefined) this.#abandon(part, error)
-        else this.#write(part, rest, then)
+        else if (isPaced) afterPause(() => this.#attempt(next))
+        else next()
       },
     )
   }
@@ -259,7 +295,7 @@ export class SegmentMove {
     const indexPosition = part.position
     const previousPosition = segment.indexPosition
     const block = encodeIndexBlock(indexPosition, this.#at, { previousPosition, rows })
-    this.#write(part, [block], () => {
+    this.#write(part, [block], true, () => {
       this.#gated(
         (settle) => file.sync(settle),
         (error) => {

@@ -1,9 +1,9 @@
-// The actor that moves committed entries from the WAL to segments, when their WAL file is full or a
-// segment ends. It runs one job at a time: the job moves the entries of some shards
-// (segment-move.ts), both manifests record the result, and then the WAL no longer needs to keep the
-// entries. A failed job is retried, because the entries are still in the WAL. The actor also
-// repairs segments, deletes those below a log start, and arranges for entries that cannot move yet
-// to be copied to the newest WAL file.
+// The actor that moves committed entries from the WAL to segments, when their WAL file is full, a
+// segment ends or a log has collected enough for a large write. It runs one job at a time: the job
+// moves the entries of some shards (segment-move.ts), both manifests record the result, and then
+// the WAL no longer needs to keep the entries. A failed job is retried, because the entries are
+// still in the WAL. The actor also repairs segments, deletes those below a log start, and arranges
+// for entries that cannot move yet to be copied to the newest WAL file.
 
 import type { Actor, ActorContext, ActorRef } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
@@ -19,6 +19,7 @@ import type { MovedConfiguration, ShardLogState } from '../shard-log/shard-log.t
 import type { WalMessage } from '../wal/wal.ts'
 import type { WalPool } from '../wal/wal-pool.ts'
 import { isStale, withMoved, withRewritten, withStart } from './manifest-changes.ts'
+import { MovePacer } from './move-pacer.ts'
 import { type MoveOptions, type MoveOutcome, SegmentMove } from './segment-move.ts'
 import {
   type RepairTask,
@@ -49,7 +50,10 @@ export interface SegmentWriterOptions {
   readonly openFiles: OpenFiles
   readonly wal: ActorRef<WalMessage>
   readonly walFiles: WalPool
+  /** Returns the number of bytes that the WAL has written so far. */
+  readonly walBytes: () => number
   readonly manifest: ActorRef<ManifestMessage>
+  readonly manifestBytes: () => number
   readonly remover: Remover
   readonly logs: () => readonly ShardLogState[]
   /** Stores a configuration in the hard state, and calls `done` once it is durable. */
@@ -75,6 +79,12 @@ const gatherMs = 20
 const damagedCode = 'QUORATE_STORAGE_DAMAGED'
 /** The maximum number of shards whose entries are moved concurrently. The moves share the limit on background IO. */
 const movesMax = 2
+/** The size from which a log's entries move although their WAL file is not full. */
+const earlyMoveBytes = 2 * 1024 * 1024
+/** Every job rewrites the whole manifest, so an early move must also be this many times as large as the manifest. */
+const earlyMovePerManifest = 64
+/** The highest number of WAL files in use at which moves are paced. With more files, the moves have fallen behind. */
+const pacedWalFilesMax = 2
 
 export class SegmentActor implements Actor<SegmentMessage> {
   readonly metrics = { segmentBytes: 0, segmentEntries: 0, copiedForwardEntries: 0 }
@@ -82,7 +92,8 @@ export class SegmentActor implements Actor<SegmentMessage> {
   #busy = false
   #tickScheduled = false
   readonly #repairs: RepairTask[] = []
-  #retries = 0
+  #timers = 0
+  readonly #pacer: MovePacer
   readonly #copies: CopyForward
   readonly #pause = new FailurePause()
   /**
@@ -96,11 +107,28 @@ export class SegmentActor implements Actor<SegmentMessage> {
   constructor(options: SegmentWriterOptions) {
     this.#options = options
     this.#copies = new CopyForward(options)
+    this.#pacer = new MovePacer({
+      walBytes: options.walBytes,
+      isUrgent: () =>
+        options.walFiles.count > pacedWalFilesMax ||
+        this.#repairs.length > 0 ||
+        this.#closing !== undefined,
+      runAfter: (delayMs, run) => this.#runAfter(delayMs, run),
+    })
   }
 
   /** True while a tick is scheduled, so that a `work` message would change nothing. */
   get tickScheduled(): boolean {
     return this.#tickScheduled
+  }
+
+  /**
+   * Returns true if the log has enough entries to move before their WAL file is full. They are then usually still
+   * cached, so they need not be read from the WAL, and little work is left when a burst of records ends.
+   */
+  movesEarly({ tailBytes }: ShardLogState): boolean {
+    if (tailBytes < earlyMoveBytes) return false
+    return tailBytes >= earlyMovePerManifest * this.#options.manifestBytes()
   }
 
   started(context: ActorContext<SegmentMessage>): void {
@@ -146,17 +174,18 @@ export class SegmentActor implements Actor<SegmentMessage> {
         this.#tick()
         return
       case 'retry-later':
-        this.#retries += 1
-        this.#context.setTimer(`retry-${this.#retries}`, this.#options.settings.diskRetryMs, {
-          type: 'continue',
-          run: message.run,
-        })
+        this.#runAfter(this.#options.settings.diskRetryMs, message.run)
         return
       case 'close':
         this.#closing = message.done
         if (!this.#busy) message.done()
         return
     }
+  }
+
+  #runAfter(delayMs: number, run: () => void): void {
+    this.#timers += 1
+    this.#context.setTimer(`run-${this.#timers}`, delayMs, { type: 'continue', run })
   }
 
   #tickLater(delayMs: number): void {
@@ -200,8 +229,9 @@ export class SegmentActor implements Actor<SegmentMessage> {
       if (log.dropped || this.#stuck.has(log) || movable <= log.settled.index) continue
       const old = log.findRecord(log.settled.index + 1, movable, ({ file }) => file !== current)
       const roll = log.rolls.findLast((index) => index <= movable)
-      const through =
-        old === undefined && !settings.probe.provoke('storage.move-early') ? roll : movable
+      const isDue =
+        old !== undefined || this.movesEarly(log) || settings.probe.provoke('storage.move-early')
+      const through = isDue ? movable : roll
       if (through !== undefined && through > log.settled.index) tasks.push({ log, through })
     }
     return tasks
@@ -211,7 +241,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     const { disk, identity, gate, settings } = this.#options
     const { indexIntervalBytes, probe } = settings
     const continueWith = (run: () => void): void => this.#continue(run)
-    return { disk, identity, gate, indexIntervalBytes, probe, continueWith }
+    return { disk, identity, gate, pacer: this.#pacer, indexIntervalBytes, probe, continueWith }
   }
 
   #run(tasks: readonly Task[]): void {

@@ -157,6 +157,10 @@ export class ShardLogState implements ShardLog {
     for (const segment of this.segmentList) bytes += segment.sizeBytes
     return bytes
   }
+  /** The size of the entries that are not yet in a segment. */
+  get tailBytes(): number {
+    return this.#tailBytes
+  }
 
   pointAt(index: number): LogPoint | undefined {
     if (index === this.tail.before.index) return this.tail.before

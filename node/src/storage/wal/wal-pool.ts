@@ -38,6 +38,11 @@ export interface WalPoolOptions {
 }
 
 const zeros = new Uint8Array(fillPieceBytes)
+/**
+ * The number of bytes after which a file that is being filled is synced. One fsync of the whole file would delay the
+ * WAL's writes until the disk had stored all of it.
+ */
+const fillSyncBytes = 8 * fillPieceBytes
 /** The maximum number of unneeded WAL files that are kept for reuse. Any others are deleted. */
 const recycledMax = 2
 
@@ -188,9 +193,17 @@ export class WalPool {
       return
     }
     const piece = zeros.subarray(0, Math.min(left, fillPieceBytes))
-    file.write([piece], position, (error) => {
-      if (error === undefined) this.#fill(number, path, file, position + piece.byteLength)
+    const end = position + piece.byteLength
+    const next = (error: DiskError | undefined): void => {
+      if (error === undefined) this.#fill(number, path, file, end)
       else this.#preparationFailed(error, path, file)
+    }
+    file.write([piece], position, (error) => {
+      // Once the current file is half full, the spare is needed soon, and waiting for more fsyncs could stall the WAL.
+      const hasTime = this.current.remainingBytes * 2 > this.current.sizeBytes
+      const endsStep = (end - blockBytes) % fillSyncBytes === 0
+      if (error === undefined && hasTime && endsStep) file.sync(next)
+      else next(error)
     })
   }
 

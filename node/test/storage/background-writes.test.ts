@@ -1,0 +1,142 @@
+// Background writes must not delay the WAL: they reach the disk in small steps, and pause while few records arrive.
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { SimulatedContent } from '../../src/simulation/simulated-content.ts'
+import { ManifestActor } from '../../src/storage/folder/manifest-store.ts'
+import { chainText } from '../../src/storage/log/entry-format.ts'
+import type { LogEntry } from '../../src/storage/log/log-entry.ts'
+import { movePieceBytes } from '../../src/storage/segments/segment-move.ts'
+import { smallOptions, TestNode } from './harness.ts'
+
+const kib = 1024
+const mib = 1024 * kib
+const roomy = { walFileBytes: 6 * mib, cacheBytesMax: 8 * mib }
+
+const hashes = (entries: readonly LogEntry[]) => entries.map(({ chain }) => chainText(chain))
+const moved = (node: TestNode) => node.storage.metrics().segmentEntries
+
+function commit(node: TestNode, count: number, sizeBytes = 120 * kib): LogEntry[] {
+  const entries = node.append(new Array<number>(count).fill(sizeBytes), 1)
+  node.log().commit(entries.at(-1)!.index)
+  return entries
+}
+
+/** Returns a list that gets, for each fsync from now on, the number of bytes that it sends to the disk. */
+function watchSyncs(): number[] {
+  const { prototype } = SimulatedContent
+  const { write, sync } = prototype
+  const unsynced = new Map<SimulatedContent, number>()
+  const sizes: number[] = []
+  vi.spyOn(prototype, 'write').mockImplementation(function (this: SimulatedContent, ...given) {
+    unsynced.set(this, (unsynced.get(this) ?? 0) + given[0].byteLength)
+    write.apply(this, given)
+  })
+  vi.spyOn(prototype, 'sync').mockImplementation(function (this: SimulatedContent, sequence) {
+    sizes.push(unsynced.get(this) ?? 0)
+    unsynced.delete(this)
+    sync.call(this, sequence)
+  })
+  onTestFinished(() => void vi.restoreAllMocks())
+  return sizes
+}
+
+test('a spare WAL file is synced in steps while it is filled', () => {
+  const node = new TestNode('fill', roomy).open()
+  const syncs = watchSyncs()
+  node.run(100)
+  expect(Math.max(...syncs)).toBe(2 * mib)
+})
+
+describe('entries move before their WAL file is full', () => {
+  test('once a log has 2 MiB of them, without a read from the WAL', () => {
+    const node = new TestNode('early', roomy).open()
+    node.disk.fail({ operation: 'read', path: /wal-/, code: 'EIO' })
+    commit(node, 17)
+    expect(moved(node.run(1000))).toBe(0)
+    commit(node, 1)
+    expect(moved(node.run(1000))).toBe(18)
+    expect(node.storage.metrics().walFiles).toBe(1)
+  })
+
+  test('only if they are much larger than the manifest, which each move rewrites', () => {
+    const size = vi.spyOn(ManifestActor.prototype, 'sizeBytes', 'get').mockReturnValue(40 * kib)
+    onTestFinished(() => size.mockRestore())
+    const node = new TestNode('large-manifest', roomy).open()
+    commit(node, 21)
+    expect(moved(node.run(1000))).toBe(0)
+    commit(node, 1)
+    expect(moved(node.run(1000))).toBe(22)
+  })
+})
+
+describe('a large move', () => {
+  test.each([
+    ['many entries', 20, 120 * kib],
+    ['entries larger than a piece', 3, 900 * kib],
+  ])('of %s pauses on an idle node, and leaves one piece to its fsync', (name, count, size) => {
+    const node = new TestNode(name, roomy).open().run(100)
+    const syncs = watchSyncs()
+    const entries = commit(node, count, size)
+    expect(moved(node.run(200))).toBe(0)
+    expect(moved(node.run(100))).toBe(count)
+    expect(Math.max(...syncs)).toBeLessThanOrEqual(movePieceBytes)
+    expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
+  })
+
+  // Invariant 7.
+  test('ends each durable write on a block boundary', () => {
+    const node = new TestNode('blocks', roomy).open()
+    const ends: number[] = []
+    node.disk.onSynced((path, position, { byteLength }) => {
+      if (path.includes('/seg-')) ends.push((position + byteLength) % 4096)
+    })
+    commit(node, 20)
+    node.run(1000)
+    expect(ends).toEqual([0, 0, 0, 0])
+  })
+
+  test('keeps up with a busy WAL', () => {
+    const node = new TestNode('busy', roomy).open()
+    commit(node, 20)
+    for (let round = 0; round < 10; round += 1) node.run(10).append([260 * kib], 1)
+    expect(moved(node)).toBe(20)
+  })
+
+  test('does not pause while several full WAL files wait for it', () => {
+    const node = new TestNode('behind', { walFileBytes: mib }).open()
+    commit(node, 20)
+    expect(node.storage.metrics().walFiles).toBe(3)
+    expect(moved(node.run(50))).toBe(20)
+  })
+
+  test('does not delay a shutdown', () => {
+    const node = new TestNode('close', roomy).open()
+    commit(node, 20)
+    const { nowMs } = node.run(30).simulation
+    node.wait((done) => node.storage.close(done))
+    expect(node.simulation.nowMs - nowMs).toBeLessThan(30)
+    expect(moved(node)).toBe(20)
+  })
+})
+
+test('a power cut at any step of a move in several pieces loses nothing', () => {
+  const probe = { reached() {}, provoke: (site: string) => site === 'storage.move-piece-small' }
+  let operation = 0
+  for (let crashed = true; crashed; ) {
+    operation += 1
+    const node = new TestNode(`cut-${operation}`, { ...smallOptions, probe }).open().run(100)
+    const entries = node.append([3000, 1200, 9000, 100], 1)
+    node.run(100).disk.crashPoints.set({ operation, when: 'before' }, () => node.crash('power'))
+    const move = (): void => {
+      node.log().roll(4)
+      node.log().commit(4)
+      node.run(1000)
+    }
+    move()
+    crashed = node.disk.crashPoints.clear()
+    if (crashed) node.open()
+    move()
+    expect(node.log().segments()).toMatchObject([{ lastIndex: 4 }])
+    expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
+  }
+  expect(operation).toBeGreaterThan(14)
+})
