@@ -10,9 +10,11 @@
 //                  member:uint32 token:uint64 attempt:uint32 [key-hash:uint32] [resets:uint32]
 //   batch        = partition:uint32 term:uint32 base-offset:uint64 base-timestamp:int64
 //                                                                      ; applies until the next one
+import { ChunkCursor } from './chunk-cursor.ts'
 import { type Chunks, chunksOf, joinChunks } from './chunks.ts'
 import { FieldReader, FieldWriter } from './fields.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
+import { RecordPieces } from './record-pieces.ts'
 import type { WalkedBatch } from './record-walk.ts'
 import {
   invalid,
@@ -22,7 +24,6 @@ import {
   writeHead,
   writeVersion,
 } from './session-head.ts'
-import { VarintReader } from './varint.ts'
 
 export interface TakeRequest extends SessionHead {
   /** The client has received every reply to `take` up to this reply number. */
@@ -86,6 +87,8 @@ export interface TakeReply {
 const [flagBatch, flagOrdered, flagLast, flagIsolated, flagDedicated] = [1, 2, 4, 8, 16]
 const flagResets = 32
 const deliveryBytesMax = 45
+/** The sizes of a reply's fields before `ended`, and of one item of `ended`. */
+const [replyHeadBytes, runNameBytes] = [13, 20]
 
 export function encodeTakeRequest(request: TakeRequest): Uint8Array {
   const fields = new FieldWriter(64 + 16 * request.credits.length)
@@ -153,7 +156,7 @@ export class TakeReplyWriter {
   finish(answer: number, ended: readonly RunName[]): Chunks {
     this.#endPiece()
     const deliveries = this.#deliveries.finish()
-    const head = new FieldWriter(17 + 20 * ended.length)
+    const head = new FieldWriter(replyHeadBytes + runNameBytes * ended.length + 4)
     writeVersion(head)
     head.uint64(answer)
     head.uint32(ended.length)
@@ -177,24 +180,35 @@ export function writeRunName(fields: FieldWriter, run: RunName): void {
   fields.uint64(run.token)
 }
 
-/** Decodes the reply to `take`, or throws a QuorateError. The records' values are views of `bytes`, not copies. */
-export function decodeTakeReply(bytes: Uint8Array): TakeReply {
-  const fields = new FieldReader(bytes)
-  readVersion(fields)
-  const answer = fields.uint64()
+/**
+ * Decodes the reply to `take`, or throws a QuorateError. A record's value is a view of `bytes`, unless the record
+ * spans several pieces.
+ */
+export function decodeTakeReply(bytes: Chunks | Uint8Array): TakeReply {
+  const cursor = new ChunkCursor(bytes)
+  const head = nextFields(cursor, replyHeadBytes)
+  readVersion(head)
+  const answer = head.uint64()
+  const count = head.uint32()
+  const fields = nextFields(cursor, count * runNameBytes + 4)
   const ended: RunName[] = []
-  for (let left = fields.uint32(); left > 0; left -= 1) {
+  for (let left = count; left > 0; left -= 1) {
     const [member, partition] = [fields.uint32(), fields.uint32()]
     ended.push({ member, partition, term: fields.uint32(), token: fields.uint64() })
   }
   const length = fields.uint32()
-  if (length > fields.remaining) throw invalid('message is cut off')
-  const from = bytes.byteLength - fields.remaining
-  const deliveries = new FieldReader(bytes.subarray(from, from + length))
-  return { answer, ended, records: readRecords(deliveries, new VarintReader(bytes, from + length)) }
+  if (length > cursor.remaining) throw invalid('message is cut off')
+  const deliveries = nextFields(cursor, length)
+  const records = readRecords(deliveries, new RecordPieces(cursor.take(cursor.remaining)))
+  return { answer, ended, records }
 }
 
-function readRecords(fields: FieldReader, stored: VarintReader): TakenRecord[] {
+/** Returns a reader of the next `byteLength` bytes. If fewer remain, the reader throws at their end. */
+function nextFields(cursor: ChunkCursor, byteLength: number): FieldReader {
+  return FieldReader.of(cursor.take(Math.min(byteLength, cursor.remaining)))
+}
+
+function readRecords(fields: FieldReader, pieces: RecordPieces): TakenRecord[] {
   const records: TakenRecord[] = []
   let [partition, term, baseOffset, baseTimestampMs] = [0, 0, 0, 0]
   while (fields.remaining > 0) {
@@ -206,6 +220,7 @@ function readRecords(fields: FieldReader, stored: VarintReader): TakenRecord[] {
       baseOffset = fields.uint64()
       baseTimestampMs = fields.int64()
     } else if (records.length === 0) throw invalid('a record without its batch')
+    const stored = pieces.next()
     const from = stored.position
     records.push({
       partition,
@@ -222,6 +237,6 @@ function readRecords(fields: FieldReader, stored: VarintReader): TakenRecord[] {
       byteLength: stored.position - from,
     })
   }
-  if (stored.remaining !== 0) throw invalid('bytes after the last record')
+  if (!pieces.isAtEnd) throw invalid('bytes after the last record')
   return records
 }

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   batchHeaderBytes,
+  type Chunks,
   chunksOf,
   decodeBatch,
   decodeSettleReply,
@@ -15,8 +16,10 @@ import {
   keptError,
   murmur2,
   QuorateError,
+  type RecordInput,
   rateStepMs,
   SettleRequestReader,
+  sliceChunks,
   stampBatch,
   TakeReplyWriter,
   WalkedBatch,
@@ -78,6 +81,45 @@ test('any records of a batch, in any order, arrive as a reader of the batch sees
       },
     ),
   )
+})
+
+function takeReplyOf(given: readonly RecordInput[]): Uint8Array {
+  const walked = new WalkedBatch(chunksOf(encodeBatch(given, noProducer)))
+  const writer = new TakeReplyWriter()
+  const fields = { ...run, attempt: 1, keyHash: 5, last: false, isolated: false }
+  for (const offset of given.keys()) writer.add(fields, walked, offset)
+  return joinChunks(writer.finish(4, [run]))
+}
+
+function cutAt(bytes: Uint8Array, positions: readonly number[]): Chunks {
+  const ends = [...positions.toSorted((one, other) => one - other), bytes.length]
+  return chunksOf(...ends.map((end, index) => bytes.slice(ends[index - 1] ?? 0, end)))
+}
+
+test('a reply to take reads the same wherever it is split, also if it is damaged or cut off', () => {
+  const outcomeOf = (reply: Chunks | Uint8Array) =>
+    isRefused(() => decodeTakeReply(reply)) ? 'refused' : decodeTakeReply(reply)
+  fc.assert(
+    fc.property(records, fc.array(fc.nat()), fc.nat(), fc.nat(255), (given, cuts, at, byte) => {
+      const reply = takeReplyOf(given)
+      const positions = cuts.map((cut) => cut % (reply.length + 1))
+      const whole = decodeTakeReply(reply)
+      expect(decodeTakeReply(cutAt(reply, positions))).toEqual(whole)
+      expect(decodeTakeReply(cutAt(reply, [...reply.keys()]))).toEqual(whole)
+      expect(outcomeOf(sliceChunks(cutAt(reply, positions), 0, at % reply.length))).toBe('refused')
+      expect(outcomeOf(chunksOf(reply, Uint8Array.of(byte)))).toBe('refused')
+      const damaged = reply.with(at % reply.length, byte)
+      expect(outcomeOf(cutAt(damaged, positions))).toEqual(outcomeOf(damaged))
+    }),
+  )
+})
+
+test('only the record that spans two pieces of a reply to take is copied', () => {
+  const record = { key: null, value: new Uint8Array(1000), timestampMs: 0 }
+  const reply = cutAt(takeReplyOf([record, record, record]), [1500])
+  const buffers = reply.pieces.map(({ buffer }) => buffer)
+  const { records } = decodeTakeReply(reply)
+  expect(records.map(({ record }) => buffers.indexOf(record.value!.buffer))).toEqual([0, -1, 1])
 })
 
 test('a leader lets through exactly the batches that a member can read', () => {

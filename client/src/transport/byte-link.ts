@@ -7,7 +7,6 @@ import {
   chunksOf,
   decodeHeaders,
   encodeHeaders,
-  joinChunks,
   maxControlLineBytes,
   maxPayloadBytes,
   type NatsDelivery,
@@ -25,7 +24,13 @@ import {
   type TlsSettings,
   UndecidedLogin,
 } from './handshake.ts'
-import type { ChunkLink, LinkMessage, LinkOpener, RequestFailure } from './link.ts'
+import {
+  type ChunkLink,
+  type LinkMessage,
+  type LinkOpener,
+  linkMessage,
+  type RequestFailure,
+} from './link.ts'
 
 export interface ByteLink {
   /** True if the other end is on this machine's loopback interface. */
@@ -400,7 +405,7 @@ class BytesLink implements ChunkLink {
   #delivered({ sid, subject, headers, payload }: NatsDelivery): void {
     const receive = this.#subscriptions.get(sid)
     if (receive === undefined) return
-    receive({ subject, headers: headerRecord(headers), payload: joinChunks(payload) })
+    receive(linkMessage(subject, headerRecord(headers), payload))
   }
 
   #replied(message: LinkMessage): void {

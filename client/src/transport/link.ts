@@ -1,12 +1,56 @@
 // The interface between the client's core and a NATS connection (byte-link.ts). A link is one
 // connection to one node. The core does the reconnecting and routing.
-import type { Chunks } from '@quorate/protocol'
+import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 
 export interface LinkMessage {
   readonly subject: string
   /** The first value of each header, under its lower-case name. */
   readonly headers: Readonly<Record<string, string>>
   readonly payload: Uint8Array
+}
+
+/** A message whose payload arrived in several pieces. */
+class SplitMessage implements LinkMessage {
+  readonly subject: string
+  readonly headers: LinkMessage['headers']
+  declare readonly payload: Uint8Array
+  readonly #chunks: Chunks
+  #joined: Uint8Array | undefined
+
+  /** `payload` is an own property, so that a wrapper of a link can copy a message with `{ ...message }`. */
+  static readonly #payload: PropertyDescriptor = {
+    enumerable: true,
+    get(this: SplitMessage): Uint8Array {
+      this.#joined ??= joinChunks(this.#chunks)
+      return this.#joined
+    },
+  }
+
+  constructor(subject: string, headers: LinkMessage['headers'], chunks: Chunks) {
+    this.subject = subject
+    this.headers = headers
+    this.#chunks = chunks
+    Object.defineProperty(this, 'payload', SplitMessage.#payload)
+  }
+
+  get chunks(): Chunks {
+    return this.#chunks
+  }
+}
+
+/** Creates a message. If its payload has several pieces, they are joined only when `payload` is read. */
+export function linkMessage(
+  subject: string,
+  headers: LinkMessage['headers'],
+  chunks: Chunks,
+): LinkMessage {
+  if (chunks.pieces.length <= 1) return { subject, headers, payload: joinChunks(chunks) }
+  return new SplitMessage(subject, headers, chunks)
+}
+
+/** Returns a message's payload without copying it. */
+export function payloadChunks(message: LinkMessage): Chunks {
+  return message instanceof SplitMessage ? message.chunks : chunksOf(message.payload)
 }
 
 export type RequestFailure = 'no-responders' | 'timeout' | 'closed'

@@ -4,11 +4,13 @@
 // under another id.
 import {
   apiSubject,
+  type Chunks,
   decodeSettleReply,
   decodeTakeReply,
   encodeSettleRequest,
   encodeTakeRequest,
   isErrorCode,
+  joinChunks,
   QuorateError,
   type SessionHead,
   type SessionReply,
@@ -16,6 +18,7 @@ import {
   type SettleReply,
   type TakeReply,
 } from '@quorate/protocol'
+import { payloadChunks } from '../../transport/link.ts'
 import { Alarm } from '../alarm.ts'
 import { Backoff } from '../backoff.ts'
 import type { Connections } from '../connections.ts'
@@ -279,7 +282,7 @@ export class Session {
 
   #sendTake(): void {
     const request = { ...this.#head(), received: this.#received, waitMs: groupLimits.takeWaitMs }
-    const read = (bytes: Uint8Array): TakeReply => {
+    const read = (bytes: Chunks): TakeReply => {
       const reply = decodeTakeReply(bytes)
       if (reply.answer === this.#received + 1) return reply
       throw new Error(`answer ${reply.answer} follows ${this.#received}`)
@@ -324,8 +327,8 @@ export class Session {
     const leases = this.#settlements.take(nowMs)
     const credited = [...this.#credits]
     for (const member of credited) member.unansweredCredits += 1
-    const read = (bytes: Uint8Array): SettleReply => {
-      const reply = decodeSettleReply(bytes)
+    const read = (bytes: Chunks): SettleReply => {
+      const reply = decodeSettleReply(joinChunks(bytes))
       if (reply.results.length === leases.length) return reply
       throw new Error(`${reply.results.length} results for ${leases.length} settlements`)
     }
@@ -431,7 +434,7 @@ class SessionLine {
   request<Reply>(
     verb: SessionVerb,
     payload: Uint8Array,
-    read: (bytes: Uint8Array) => Reply,
+    read: (bytes: Chunks) => Reply,
     done: (reply: Reply | QuorateError) => void,
   ): void {
     const request = { verb, beats: 0 }
@@ -446,7 +449,7 @@ class SessionLine {
         let reply: Reply | QuorateError
         try {
           if (message === undefined) throw new QuorateError('QUORATE_TIMEOUT', failure)
-          reply = errorOfReply(message) ?? read(message.payload)
+          reply = errorOfReply(message) ?? read(payloadChunks(message))
         } catch (error) {
           this.#close(`no readable answer to ${verb}: ${(error as Error).message}`)
           return
@@ -473,8 +476,8 @@ class SessionLine {
   }
 }
 
-function readSessionReply(bytes: Uint8Array): SessionReply {
-  const reply = parseJson(bytes) as SessionReply | undefined
+function readSessionReply(bytes: Chunks): SessionReply {
+  const reply = parseJson(joinChunks(bytes)) as SessionReply | undefined
   const isWhole = Number.isSafeInteger(reply?.answers) && Array.isArray(reply?.refused)
   if (isWhole && reply!.refused.every((each) => Number.isSafeInteger(each?.member))) return reply!
   throw new Error('it is not a session reply')
