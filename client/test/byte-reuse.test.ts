@@ -1,5 +1,6 @@
 // The client copies small values into shared buffers, and reuses a buffer once all its copies are released.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Outbox } from '../src/core/producer/outbox.ts'
 import { ProducerCore } from '../src/core/producer/producer-core.ts'
 import type { ProducerOptions } from '../src/producer/producer.ts'
 import { releaseBytes, takeBytes } from '../src/records/bytes.ts'
@@ -91,6 +92,15 @@ describe('a producer', () => {
     // Without reuse, these 600 records would fill more than 50 buffers.
     const buffers = new Set(spy.mock.calls.map(([record]) => record.value!.buffer))
     expect(buffers.size).toBeLessThan(12)
+  })
+
+  test('leaves no records or bytes in a batch that was acknowledged', async () => {
+    const { world, send } = await setUp()
+    const spy = vi.spyOn(Outbox.prototype, 'add')
+    onTestFinished(() => spy.mockRestore())
+    expect(await world.settle(send('only'))).toBe('stored')
+    const batches = spy.mock.calls.flatMap(([, added]) => added)
+    expect(batches.map(({ entries, bytes }) => [entries.length, bytes.length])).toEqual([[0, 0]])
   })
 
   test.each(['none', 'gzip'] as const)(

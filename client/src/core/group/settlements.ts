@@ -56,7 +56,7 @@ export class Settlements {
   }
 
   /** Removes and returns the settlements for the next request. */
-  take(nowMs: number): readonly Lease[] {
+  take(nowMs: number): Lease[] {
     const unsent = this.#unsent
     if (this.#isRepeating) unsent.sort((one, other) => one.serial - other.serial)
     this.#isRepeating = false
@@ -71,7 +71,8 @@ export class Settlements {
     return request
   }
 
-  answered(request: readonly Lease[], { answers, results }: SettleReply): void {
+  /** Applies the node's results, and empties `request`. */
+  answered(request: Lease[], { answers, results }: SettleReply): void {
     this.#out.delete(request)
     for (let position = 0; position < request.length; position += 1) {
       const lease = request[position]!
@@ -84,6 +85,9 @@ export class Settlements {
       if (result === 'lost') lease.run.member.loseRun(lease)
       finish(lease, result === 'done')
     }
+    // The discarded tables of a Set or Map keep their contents alive until a full garbage collection. That would
+    // include these leases, and through them the buffers in which their records arrived.
+    request.length = 0
   }
 
   repeat(request: readonly Lease[]): void {

@@ -85,9 +85,10 @@ export interface Attempt extends Watched {
 export interface Batch {
   readonly topicId: number
   readonly partition: number
-  readonly entries: readonly Entry[]
+  /** The records of the batch. `emptyBatch` removes them and the `bytes` once the batch is acknowledged. */
+  readonly entries: Entry[]
   /** The encoded batch. Every attempt sends exactly these bytes. */
-  readonly bytes: Uint8Array
+  bytes: Uint8Array
   /**
    * The cluster time at which this batch was encoded, if it is a bundle (see bundle.ts).
    * Otherwise it is undefined.
@@ -107,4 +108,15 @@ export interface Batch {
   uncertain: boolean
   needsSend: boolean
   settled: boolean
+}
+
+const noBytes = new Uint8Array(0)
+
+/**
+ * Drops the records and bytes of a settled batch, so that a minor garbage collection can free them. V8 replaces the
+ * table of a busy Map again and again, and each discarded table keeps its contents alive until a full collection.
+ */
+export function emptyBatch(batch: Batch): void {
+  batch.entries.length = 0
+  batch.bytes = noBytes
 }

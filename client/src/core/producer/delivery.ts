@@ -20,7 +20,7 @@ import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import type { CoreParts } from '../client-core.ts'
 import type { ClockGate } from '../cluster-clock.ts'
 import { errorOfReply, withNeededRight } from '../reply.ts'
-import type { Attempt, Batch, Entry } from './batch.ts'
+import { type Attempt, type Batch, type Entry, emptyBatch } from './batch.ts'
 import { type FormerParts, formNext } from './batch-former.ts'
 import type { BundleAnswer } from './bundle.ts'
 import type { Identity } from './identity.ts'
@@ -298,6 +298,7 @@ export class Delivery {
       const { entries, partition, bundledMs: madeMs } = batch
       if (madeMs === undefined) this.#listener.settled(entries, undefined, partition, result.offset)
       else this.#listener.answered(entries, { lane, result: result.bundle, madeMs })
+      emptyBatch(batch)
       return
     }
     if (errorByCode(result.error).outcome !== 'not-applied') batch.uncertain = true
