@@ -46,7 +46,7 @@ export function quorateCheckout(given: string): System {
   }
   const start = async (folder: string): Promise<Servers> => {
     const library: Library = await import(pathToFileURL(join(root, 'client/src/index.ts')).href)
-    const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
     return serversOf(await PlannedCluster.start({ folder, script }), library, version)
   }
   return { ...quorate, name, label: name, charted: false, start }
