@@ -35,7 +35,7 @@ const usage = `npm run bench -- WHAT [options]
                 overload, security, growth, large-cluster, console, peers or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1 for growth, and 16 for console)
   --rounds N    of throughput, latency, large-state, groups, overload, simulation and console (default 3),
-                of partitions (default 1), of growth (default 2), and of peers (default 5)
+                of partitions and growth (default 1), and of peers (default 5)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of groups and delay (default 1000000), members (60000), and unsettled and console (10000000)
   --partitions N, --groups N
@@ -149,7 +149,7 @@ async function main(): Promise<number> {
 
 /** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
 function numbersOf(what: string, values: Values): number[] {
-  const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '2' }[what] || '3')
+  const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '1' }[what] || '3')
   const givenSeconds =
     values.seconds ?? ({ security: '0.2', console: '16', peers: '2', growth: '1' }[what] || '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')

@@ -91,7 +91,7 @@ function tableOf(part: Part, sizes: readonly number[], all: readonly Sample[]): 
     title: `Growth of ${part}`,
     columns: ['cost of all three nodes', ...sizes.map((size) => `at ${thousands(size)}`), 'ratio'],
     rows,
-    note: 'A ratio above 1 means that the cost grows faster than the work. Fixed costs, as of an idle or starting process, lower it.',
+    note: 'A ratio above 1 means that the cost grows faster than the work. Fixed costs, such as starting a process, lower it. Confirm a high ratio with more --rounds.',
   }
 }
 
