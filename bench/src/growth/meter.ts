@@ -53,11 +53,18 @@ export class Meter {
     this.costs[`Time per ${unit}, in µs`] = (1000 * (performance.now() - startMs)) / count
   }
 
-  /** Records the CPU time of the idle nodes, and how much their memory has grown since `start`. */
+  /** Records the CPU time of the idle nodes. */
   async idle(unit: string, count: number): Promise<void> {
     await sleep(this.#idleMs / 2)
     const unitSeconds = (count * this.#idleMs) / 1000
     await this.cpu(`${unit} and idle second`, unitSeconds, () => sleep(this.#idleMs))
+  }
+
+  /**
+   * Records how much the live memory has grown since `start`. With many partitions, call it last, because the
+   * garbage collection may pause a node for long enough to cause elections.
+   */
+  async memory(unit: string, count: number): Promise<void> {
     const addedBytes = (await this.#liveBytes()) - this.#startBytes
     this.costs[`Memory per ${unit}, in bytes`] = addedBytes / count
   }

@@ -55,6 +55,7 @@ async function partitions({ client, meter, size, name }: Run): Promise<Use> {
   return async () => {
     await meter.idle('partition', size)
     await meter.cpu('record sent', 2 * size, () => sendToEach().then(sendToEach))
+    await meter.memory('partition', size)
     await producer.close()
   }
 }
@@ -73,6 +74,7 @@ async function connections({ cluster, client, meter, size, name }: Run): Promise
   return async () => {
     await meter.idle('client', size)
     await meter.cpu('record sent', size, () => concurrently(size, send))
+    await meter.memory('client', size)
     await Promise.all(clients.map((each) => each.close()))
   }
 }
@@ -97,6 +99,7 @@ async function groups({ cluster, client, meter, size, name }: Run): Promise<Use>
     await meter.idle('group', size)
     await meter.cpu('group listed', size, () => client.admin.listGroups())
     await meter.cpu('group diagnosed', size, () => client.admin.diagnose())
+    await meter.memory('group', size)
     await members.close()
   }
 }
@@ -106,6 +109,7 @@ async function backlog({ client, meter, size, name }: Run): Promise<Use> {
   await meter.cpu('record sent', size, () => sendKeyed(client, name, keyed(size)))
   return async () => {
     await meter.idle('stored record', size)
+    await meter.memory('stored record', size)
     await meter.cpu('record consumed', size, () => drain(client, name, name, size, 6))
   }
 }
