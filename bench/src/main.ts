@@ -196,6 +196,7 @@ try {
   process.exitCode = await main()
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
-  // Exit explicitly, because loads that wait for a dead node would keep the process alive.
-  process.exit(1)
+  process.exitCode = 1
 }
+// Exit explicitly, because a load or another system's client that waits for a dead server would keep the process alive.
+process.stdout.write('', () => process.exit())
