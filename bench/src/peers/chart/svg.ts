@@ -71,7 +71,7 @@ function panel(figure: Figure, systems: readonly SystemResult[]): string[] {
     if (spread === undefined) return [label, text(labelWidth + 6, y + 12, 'note', 'not measured')]
     const kind = system.name === 'quorate' ? 'own' : 'bar'
     const [low, high] = [labelWidth + length(spread.low), labelWidth + length(spread.high)]
-    const remark = figure === 'gap' && system.single ? ' (restart; no failover)' : ''
+    const remark = figure === 'gap' && system.single ? ' (restart)' : ''
     return [
       label,
       `<rect class="${kind}" x="${labelWidth}" y="${y}" width="${length(spread.median)}" height="15"/>`,
