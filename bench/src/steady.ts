@@ -29,6 +29,7 @@ interface Slice {
 
 const sliceSeconds = 30
 const measureSeconds = 10
+const measureRuns = 3
 const windowBatches = 16
 const part = 0.8
 const topicName = 'bench'
@@ -50,8 +51,12 @@ async function measured(cluster: LocalCluster, options: SteadyOptions): Promise<
   const client = await cluster.connect()
   await client.admin.createTopic(topicName, { partitions: 6, replicas: 3, ...smallRetention })
   const load = await WriteLoad.open(cluster, client, topicName)
-  await load.run(batch, windowBatches, 2)
-  const highest = await load.run(batch, windowBatches, measureSeconds)
+  // Take the best of several runs, so that neither cold code nor a slow moment of the machine lowers the target.
+  let highest = await load.run(batch, windowBatches, measureSeconds)
+  for (let run = 1; run < measureRuns; run += 1) {
+    const next = await load.run(batch, windowBatches, measureSeconds)
+    if (megabytes(next) > megabytes(highest)) highest = next
+  }
   const perSecond = (part * highest.frames) / highest.seconds
   const target = (perSecond * batch.byteLength) / 1e6
   process.stderr.write(
