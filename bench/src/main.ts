@@ -49,7 +49,7 @@ const usage = `npm run bench -- WHAT [options]
   --parts A,B   peers: any of latency, load, drain and kill (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
   --warm-up N   peers: seconds of the workload that end each system's warm-up (default 10)
-  --kills N     peers: in how many rounds a leader is killed (default 3)
+  --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
   --profile     throughput and groups: print where the time of a leader goes
@@ -83,7 +83,8 @@ async function main(): Promise<number> {
   const [what = 'all', ...more] = positionals
   const numbers = numbersOf(what, values)
   if (values.help || more.length > 0 || numbers.some((number) => !(number > 0))) {
-    process.stderr.write(usage)
+    const hint = values.help ? '' : 'Name one benchmark, and give only numbers above 0.\n'
+    process.stderr.write(hint + usage)
     return values.help ? 0 : 2
   }
   const [seconds = 5, rounds = 3, minutes = 10] = numbers
@@ -133,7 +134,7 @@ async function main(): Promise<number> {
   }
   const run = Object.hasOwn(benchmarks, what) ? benchmarks[what] : undefined
   if (run === undefined) {
-    process.stderr.write(usage)
+    process.stderr.write(`There is no benchmark '${what}'.\n${usage}`)
     return 2
   }
   try {

@@ -4,7 +4,7 @@ import { median, rounded, thousands } from '../statistics.ts'
 import type { Description } from './system.ts'
 
 export const figureTitles = {
-  sends: ['Single sends, 2,000 in flight', 'records/s'],
+  sends: ['Throughput with 2,000 sends in flight', 'records/s'],
   drained: ['A group drains a backlog', 'records/s'],
   p50At200: ['p50 of a send at 200/s', 'ms'],
   p99At200: ['p99 of a send at 200/s', 'ms'],
