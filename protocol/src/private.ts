@@ -42,6 +42,20 @@ export {
   timestampText,
   unitsMs,
 } from './duration.ts'
+export { FabricAcceptor } from './fabric/acceptor.ts'
+export {
+  type Bus,
+  type BusListener,
+  type BusMessage,
+  deniedError,
+  FabricError,
+} from './fabric/bus.ts'
+export { FabricEndpoint } from './fabric/endpoint.ts'
+export { type FabricLimits, fabricLimits } from './fabric/limits.ts'
+export type { FabricStream, StreamHandlers } from './fabric/stream.ts'
+export type { StreamRole } from './fabric/stream-message.ts'
+export { FabricSubjects, fabricNamePattern, fabricNameRule } from './fabric/subjects.ts'
+export { decodeWho, encodeWho, type WhoAnswer } from './fabric/who.ts'
 export {
   accessLevel,
   backlogLevel,

@@ -1,0 +1,4 @@
+// `@quorate/client/private` holds what quorate's own node and command line take from the client. It is not a public
+// API, and any release may change it.
+
+export { type FabricConnection, NatsBus } from './transport/nats-bus-node.ts'
