@@ -4,6 +4,7 @@
 import type { Clock, Host, Probe, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import type { WireHandler } from '../doors/nats/wire.ts'
+import type { FabricOptions } from '../fabric/fabric-options.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
 import type { MeshLimits } from '../mesh/limits.ts'
 import type { Certificate, Network } from '../mesh/network.ts'
@@ -18,6 +19,8 @@ import type { DegradeLimits } from './node-pressure.ts'
 export interface NodeEnvironment {
   readonly disk: Disk
   readonly network: Network
+  /** The external NATS system that carries the node's connections, if it uses one. */
+  readonly fabric?: FabricOptions
   readonly host: Host
   /**
    * The clock that nodes use to compare their wall-clock times. Simulations set it when their wall clocks run faster
