@@ -14,6 +14,7 @@ import {
   natsWriter,
   QuorateError,
 } from '@quorate/protocol'
+import { FabricError } from '@quorate/protocol/private'
 import { clusterIdIn } from '../core/reply.ts'
 import {
   handshakeError,
@@ -203,6 +204,7 @@ class BytesLink implements ChunkLink {
   /** Returns the error for a connection that ended during its login, or undefined if `reason` says more. */
   interruption(reason: Error | undefined): Error | undefined {
     if (!this.#isLoggingIn || reason instanceof TlsFailure) return undefined
+    if (reason instanceof FabricError && reason.code === 'EACCES') return undefined
     return new UndecidedLogin('the node closed the connection during the login', { cause: reason })
   }
 
