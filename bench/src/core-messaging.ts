@@ -10,7 +10,7 @@ import {
   PlannedCluster,
   replacements,
   type Servers,
-  StockCluster,
+  startNats,
   shares,
 } from '@quorate/cluster-tests'
 import type { Outcome } from './report.ts'
@@ -30,7 +30,7 @@ const scenarios: Readonly<Record<string, (servers: Servers) => Promise<Played>>>
 
 export async function coreMessaging(): Promise<Outcome> {
   const ours = await PlannedCluster.start()
-  const stock = await StockCluster.start()
+  const stock = await startNats()
   try {
     const sides = {
       stock: stock.addresses as unknown as Servers,

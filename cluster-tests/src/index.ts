@@ -28,11 +28,6 @@ export type { Acknowledged, Refused } from './process/steady-producer.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'
 export type { WorkerNote } from './process/workers.ts'
 export { disorders, jobsOf, sendJobs, untilSettled, Workers } from './process/workers.ts'
-export {
-  isNatsServerInstalled,
-  NatsServer,
-  natsServerCommand,
-} from './stock-clients/nats-server.ts'
+export { isNatsServerInstalled, natsServerCommand, startNats } from './stock-clients/nats-server.ts'
 export type { Burst, Counted, Servers } from './stock-clients/scenarios.ts'
 export { burst, drains, fives, fresh, replacements, shares } from './stock-clients/scenarios.ts'
-export { StockCluster } from './stock-clients/stock-cluster.ts'

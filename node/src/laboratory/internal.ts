@@ -10,5 +10,7 @@ export { encodeMachine, MachineDecoder } from '../partition/machine/machine-code
 export { partKinds } from '../partition/parts/part-kinds.ts'
 export { SimulatedClient } from './cluster/simulated-client.ts'
 export { tameFeatures, tameMembers, tameVersion } from './plan/plan-features.ts'
+export { NatsCluster, type NatsClusterOptions } from './processes/nats-cluster.ts'
+export { NatsServer } from './processes/nats-server.ts'
 export { runSeedsOn } from './runs/run-seeds.ts'
 export { WorkerProcess } from './runs/worker-process.ts'

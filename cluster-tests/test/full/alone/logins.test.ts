@@ -1,13 +1,14 @@
 // Logins at a secure cluster of real processes. Stock NATS clients log in over TLS and are refused as by a
 // stock server, and strangers can neither exhaust a node nor keep its users out.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { nkeys } from '@nats-io/transport-node'
 import { connect } from '@quorate/client'
+import { NatsServer } from 'quorate/internal'
 import { type LocalNode, PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { exchange } from '../../../src/stock-clients/exchange.ts'
-import { NatsServer } from '../../../src/stock-clients/nats-server.ts'
+import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { languages, StockClient } from '../../../src/stock-clients/stock-client.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { has, natsCommand, needs } from '../../support/needs.ts'
@@ -64,8 +65,7 @@ function startStock(publicKey: string): Promise<NatsServer> {
       { user: ada, password: "${chosen}", ${permissions} }
       { nkey: ${publicKey}, ${permissions} }
     ] }`
-  mkdirSync(fileOf('stock'))
-  return NatsServer.start(fileOf('stock'), { jetStream: false, configuration })
+  return NatsServer.start(fileOf('stock'), { program: natsServerCommand, configuration })
 }
 
 beforeAll(async () => {

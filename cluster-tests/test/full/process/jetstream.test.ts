@@ -4,6 +4,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { NatsServer } from 'quorate/internal'
 import {
   checkHistory,
   type HistoryEvent,
@@ -15,7 +16,7 @@ import {
 } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { StreamRun } from '../../../src/jetstream/stream-run.ts'
-import { NatsServer } from '../../../src/stock-clients/nats-server.ts'
+import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { needs } from '../../support/needs.ts'
 
 const folder = temporaryFolder('jetstream')
@@ -28,7 +29,7 @@ const sentBetween = 150
 const awayMs = 700
 
 async function recordHistory(): Promise<void> {
-  const server = await NatsServer.start(folder)
+  const server = await NatsServer.start(folder, { program: natsServerCommand, jetStream: true })
   try {
     const run = await StreamRun.start(server.address)
     const gone = run.go()

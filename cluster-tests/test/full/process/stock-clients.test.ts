@@ -2,17 +2,18 @@
 // and the clients of JavaScript, Go and Python do the same with both, and see the same.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import type { NatsCluster } from 'quorate/internal'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { exchange } from '../../../src/stock-clients/exchange.ts'
+import { startNats } from '../../../src/stock-clients/nats-server.ts'
 import { languages, StockClient } from '../../../src/stock-clients/stock-client.ts'
-import { StockCluster } from '../../../src/stock-clients/stock-cluster.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { type Exchange, exchanges } from '../../support/nats-exchanges.ts'
 import { has, needs } from '../../support/needs.ts'
 
 let ours: PlannedCluster
-let stock: StockCluster
+let stock: NatsCluster
 
 interface Broker {
   readonly addresses: readonly string[]
@@ -23,7 +24,7 @@ interface Broker {
 beforeAll(async () => {
   if (!has('nats-server')) return
   ours = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
-  stock = await StockCluster.start()
+  stock = await startNats()
 })
 afterAll(() => Promise.all([ours?.stop(), stock?.stop()]))
 

@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Client, connect, type TopicDescription } from '@quorate/client'
+import { type Client, type ConnectOptions, connect, type TopicDescription } from '@quorate/client'
 import type { LocalNode } from './local-node.ts'
 import { type WaitOptions, waitUntil } from './wait-until.ts'
 
@@ -48,7 +48,7 @@ export abstract class LocalCluster implements AsyncDisposable {
 
   /** Connects a client, which is closed when the cluster stops. */
   async connect(servers: readonly string[] = this.servers): Promise<Client> {
-    const client = await connect(servers)
+    const client = await this.open(servers, {})
     this.#clients.add(client)
     return client
   }
@@ -126,12 +126,16 @@ export abstract class LocalCluster implements AsyncDisposable {
   }
 
   async #status(): Promise<string> {
-    const client = await connect(this.servers, { signal: AbortSignal.timeout(2000) })
+    const client = await this.open(this.servers, { signal: AbortSignal.timeout(2000) })
     try {
       return JSON.stringify(await client.admin.clusterStatus({ timeout: 3000 }), null, 2)
     } finally {
       await client.close({ signal: AbortSignal.abort() })
     }
+  }
+
+  protected open(servers: readonly string[], options: ConnectOptions): Promise<Client> {
+    return connect(servers, options)
   }
 
   protected abstract endProcesses(): Promise<void>

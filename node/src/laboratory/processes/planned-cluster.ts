@@ -5,11 +5,13 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import type { Client, ConnectOptions } from '@quorate/client'
 import { freePorts } from '../../mesh/free-ports-node.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { newPlan } from '../../storage/folder/plan.ts'
 import { formatNode } from '../../storage/offline/format.ts'
 import { type CommandResult, quorate, quorateScript, runCommand } from './command.ts'
+import { FabricClients } from './fabric-clients.ts'
 import { LocalCluster, readyTimeoutMs, temporaryFolder } from './local-cluster.ts'
 import { LocalNode } from './local-node.ts'
 import { type ProxyMode, TcpProxy } from './tcp-proxy.ts'
@@ -31,6 +33,15 @@ export interface PlannedOptions {
   readonly environment?: (data: string) => Readonly<Record<string, string>>
   /** The `quorate` script to run, which may be of another version. Defaults to this checkout's. */
   readonly script?: string
+  /**
+   * The NATS servers over which nodes, clients and commands reach each other. The nodes then open no NATS port, and
+   * `proxies` must not be set. The caller starts and stops the servers.
+   */
+  readonly fabric?: {
+    readonly urls: readonly string[]
+    /** Returns the servers of one node. The default is `urls`, beginning with a different server for each node. */
+    readonly urlsOf?: (id: string) => readonly string[]
+  }
 }
 
 /** The timeout of cluster commands is long, because removing a node can take minutes. */
@@ -47,6 +58,7 @@ export class PlannedCluster extends LocalCluster {
   readonly planFile: string
   readonly #proxies: Proxies
   readonly #options: PlannedOptions
+  readonly #fabricClients = new FabricClients()
   /** The number of data directories created for added and replaced nodes. */
   #laterFolders = 0
 
@@ -96,6 +108,11 @@ export class PlannedCluster extends LocalCluster {
     return new PlannedCluster(folder, nodes, proxies, options)
   }
 
+  /** The addresses to pass to `connect`. On a fabric, they are those of the NATS servers. */
+  override get servers(): string[] {
+    return this.#options.fabric?.urls.slice() ?? super.servers
+  }
+
   /** Adds a node without proxies, and resolves when it is ready. It has no replicas yet. */
   async addNode(id: string): Promise<void> {
     const [listen, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [
@@ -125,10 +142,10 @@ export class PlannedCluster extends LocalCluster {
     rmSync(node.data, { recursive: true })
   }
 
-  /** Restarts a stopped node with another script or other options. */
+  /** Restarts a stopped node with another script or other options. Clients connect as they did before. */
   async restartWith(
     id: string,
-    options: Pick<PlannedOptions, 'script' | 'arguments'>,
+    options: Pick<PlannedOptions, 'script' | 'arguments' | 'fabric'>,
   ): Promise<void> {
     const before = this.node(id)
     const { address: listen, http, data, logFile } = before
@@ -154,7 +171,9 @@ export class PlannedCluster extends LocalCluster {
   #ask(...words: readonly string[]): Promise<CommandResult> {
     const running = this.nodes.filter((node) => node.running)
     const server = running.map(({ address }) => `nats://${address}`).join(',')
-    return quorate(['cluster', ...words, '--server', server], { timeoutMs: changeTimeoutMs })
+    const { fabric } = this.#options
+    const way = fabric === undefined ? ['--server', server] : ['--fabric', fabric.urls.join(',')]
+    return quorate(['cluster', ...words, ...way], { timeoutMs: changeTimeoutMs })
   }
 
   #newFolder(id: string): string {
@@ -198,6 +217,11 @@ export class PlannedCluster extends LocalCluster {
     await this.doorOf(id).set(mode)
   }
 
+  protected override open(servers: readonly string[], options: ConnectOptions): Promise<Client> {
+    if (this.#options.fabric === undefined) return super.open(servers, options)
+    return this.#fabricClients.connect(servers, options)
+  }
+
   protected async endProcesses(): Promise<void> {
     // The links are restored first, because stopping nodes need them to hand over their leaderships.
     const all = [...this.#proxies.links.values(), ...this.#proxies.doors.values()]
@@ -205,6 +229,7 @@ export class PlannedCluster extends LocalCluster {
     await Promise.all(all.map((proxy) => proxy.set('pass')))
     await Promise.all(this.nodes.map((node) => node.stop()))
     await Promise.all(all.map((proxy) => proxy.close()))
+    await this.#fabricClients.close()
   }
 }
 
@@ -274,10 +299,25 @@ function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: 
       return ['--peer', `${peer.id}=${near}`]
     })
   const { runtimeArguments = [], arguments: own = [], script = quorateScript } = options
-  const start = ['server', 'start', '--data', data, '--listen', listen, '--http', http]
+  const start = ['server', 'start', '--data', data]
+  const ports = ['--listen', listen, '--http', http]
   const advertise = address === listen ? [] : ['--advertise', address]
-  const server = [...start, ...advertise, ...peers, ...own]
+  const urls = fabricUrlsOf(id, options)?.join(',')
+  const way =
+    urls === undefined ? [...ports, ...advertise, ...peers] : ['--fabric', urls, '--http', http]
+  const server = [...start, ...way, ...own]
   const command = [process.execPath, ...runtimeArguments, script, ...server]
   const environment = options.environment?.(data) ?? {}
   return { id, address, http, data, command, environment }
+}
+
+function fabricUrlsOf(id: string, { fabric }: PlannedOptions): readonly string[] | undefined {
+  if (fabric === undefined) return undefined
+  return fabric.urlsOf?.(id) ?? inOrderOf(id, fabric.urls)
+}
+
+/** Returns the servers in the order in which a node tries them: `n1` begins with the first, `n2` with the second. */
+export function inOrderOf<Server>(id: string, servers: readonly Server[]): Server[] {
+  const first = (Number(/[1-9]\d*$/.exec(id)?.[0] ?? 1) - 1) % servers.length
+  return [...servers.slice(first), ...servers.slice(0, first)]
 }
