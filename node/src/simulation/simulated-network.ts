@@ -50,6 +50,18 @@ interface Attempt {
   readonly deadlineMs: number
 }
 
+/** Traffic other than TCP links that uses the network's paths. It is told when a fault begins or ends. */
+export interface SharedTraffic {
+  /** Called when some paths may be free again. */
+  unblock(): void
+  /** Called when a path is no longer slow. Nothing in flight on it may be due later than `latestMs`. */
+  hasten(path: NetworkPath, latestMs: number): void
+  /** Breaks the connections between two hosts, and returns their number. */
+  reset(a: string, b: string): number
+  crashed(incarnation: HostIncarnation): void
+  healAll(): void
+}
+
 export class SimulatedNetwork {
   /** The faults of single messages between nodes. `healAll` ends these too. */
   readonly messages: MessageFaults
@@ -63,6 +75,7 @@ export class SimulatedNetwork {
   /** Both ends of each live connection, in order of creation. */
   readonly #ends = new Set<SimulatedLink>()
   #nextPort = firstFreePort
+  #shared: SharedTraffic | undefined
 
   constructor(
     scheduler: NetworkScheduler,
@@ -121,6 +134,20 @@ export class SimulatedNetwork {
     }
   }
 
+  /** Returns the process that runs on a host. */
+  process(name: string): HostIncarnation {
+    const incarnation = this.#incarnations.get(name)
+    if (incarnation?.alive !== true) throw new Error(`${name} is not running on the network`)
+    return incarnation
+  }
+
+  /** Lets the simulated NATS use the paths, and returns their state. It may be called only once. */
+  share(traffic: SharedTraffic): LinkWorld {
+    if (this.#shared !== undefined) throw new Error('the paths of the network are already shared')
+    this.#shared = traffic
+    return this.#world
+  }
+
   /** Blocks bytes and connections from a to b, and by default also from b to a. */
   cut(
     a: string,
@@ -147,6 +174,7 @@ export class SimulatedNetwork {
     this.#faults.clear()
     for (const path of slow) this.#hasten(path)
     this.messages.healAll()
+    this.#shared?.healAll()
     this.#planArrivals()
   }
 
@@ -207,7 +235,8 @@ export class SimulatedNetwork {
 
   /** Breaks all links between two hosts and returns their number. Bytes in flight arrive only in part. */
   reset(a: string, b: string): number {
-    let broken = 0
+    let broken = this.#shared?.reset(a, b) ?? 0
+    if (broken > 0) this.#faults.count('reset')
     for (const end of [...this.#ends]) {
       if (end.incarnation.host !== a || end.other.incarnation.host !== b) continue
       this.#faults.count('reset')
@@ -233,6 +262,7 @@ export class SimulatedNetwork {
     const own = [...this.#ends].filter((end) => end.incarnation === incarnation)
     if (own.length > 0) this.#faults.count('crash')
     for (const end of own) end.die()
+    this.#shared?.crashed(incarnation)
   }
 
   #arrivalMs(path: NetworkPath, sizeBytes: number): number {
@@ -258,6 +288,7 @@ export class SimulatedNetwork {
 
   #planArrivals(): void {
     for (const end of this.#ends) end.planArrival()
+    this.#shared?.unblock()
   }
 
   /** Lets the bytes queued on a slow path arrive as if the path had never been slow. */
@@ -268,6 +299,7 @@ export class SimulatedNetwork {
       const { from, to } = path
       if (end.incarnation.host === from && end.other.incarnation.host === to) end.hasten(latestMs)
     }
+    this.#shared?.hasten(path, latestMs)
   }
 
   #listen(

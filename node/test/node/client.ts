@@ -68,7 +68,7 @@ export class TestClient {
   constructor(
     cluster: TestCluster,
     name: string,
-    network: Network,
+    network: Pick<Network, 'connect'>,
     address: string,
     login?: TestLogin,
   ) {

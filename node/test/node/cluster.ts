@@ -4,6 +4,11 @@
 
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
+import {
+  FabricEndpoint,
+  FabricSubjects,
+  fabricLimits,
+} from '@quorate/protocol/private'
 import type { NodeOptions } from '../../src/assembly/node-environment.ts'
 import { withMembers } from '../../src/cli/common/plan-file.ts'
 import {
@@ -12,9 +17,16 @@ import {
   SimulatedNode,
 } from '../../src/laboratory/cluster/simulated-node.ts'
 import { latestLevel } from '../../src/limits/level.ts'
-import type { Certificate } from '../../src/mesh/network.ts'
+import type { Certificate, Network } from '../../src/mesh/network.ts'
 import type { LogRecord } from '../../src/observe/log.ts'
 import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
+import {
+  type NodeFabricSettings,
+  SimulatedStreamLink,
+  simulatedFabric,
+} from '../../src/simulation/simulated-fabric.ts'
+import { SimulatedNats, type SimulatedNatsOptions } from '../../src/simulation/simulated-nats.ts'
+import type { SimulatedBus, SimulatedBusOptions } from '../../src/simulation/simulated-nats-bus.ts'
 import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
 import { type ClusterPlan, newPlan, planNode } from '../../src/storage/folder/plan.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'
@@ -32,12 +44,17 @@ export interface TestClusterOptions {
   readonly levelMax?: number
   /** Of one node's name. */
   readonly probe?: (name: string) => Probe
+  /** Puts the nodes, and the clients that `client` returns, on the simulated NATS. `{}` gives the defaults. */
+  readonly fabric?: NodeFabricSettings
+  readonly nats?: Partial<SimulatedNatsOptions>
 }
 
 /** With what tests look at of its present process. */
 class TestNode extends SimulatedNode {
   host: SimulatedHost | undefined
   options: Partial<NodeOptions> = {}
+  /** How the node uses the fabric from its next start on. Undefined means that it uses none. */
+  fabric: NodeFabricSettings | undefined
   readonly records: LogRecord[] = []
 }
 
@@ -54,6 +71,7 @@ export class TestCluster {
   certificate: Certificate | undefined
   readonly #options: TestClusterOptions
   #clients = 0
+  #nats: SimulatedNats | undefined
 
   constructor(seed: string, count: number, options: TestClusterOptions = {}) {
     this.#options = options
@@ -69,6 +87,11 @@ export class TestCluster {
     for (const { id, address } of listed) this.#format(id, address)
   }
 
+  get nats(): SimulatedNats {
+    this.#nats ??= new SimulatedNats(this.network, this.#options.nats)
+    return this.#nats
+  }
+
   #format(id: string, address: string): void {
     const { simulation } = this
     const disk = new SimulatedDisk({
@@ -78,6 +101,7 @@ export class TestCluster {
     })
     formatNode(disk.process(), this.plan, id, dataFolder)
     this.nodes.set(id, new TestNode(id, address, disk, this.#dependencies(id)))
+    this.node(id).fabric = this.#options.fabric
   }
 
   /** As `cluster add-node` or `replace-node`, then `server format` and a start. */
@@ -145,9 +169,11 @@ export class TestCluster {
       }),
       environment: (_name, environment) => {
         this.node(name).host = environment.host as SimulatedHost
+        const { fabric } = this.node(name)
         // The process goes on, so that tests see what a failed node still answers.
         return {
           ...environment,
+          ...(fabric && { fabric: simulatedFabric(this.nats, name, fabric) }),
           certificate: () => this.certificate,
           failed: (why) => this.defects.push(`${name} failed: ${why}`),
         }
@@ -216,10 +242,39 @@ export class TestCluster {
     return this.node(name).records.filter((record) => record.event === event)
   }
 
+  /** Connects a client to a node. It uses the fabric if the node does. */
   client(name: string, login?: TestLogin): TestClient {
+    const { address, fabric } = this.node(name)
+    const { host, network } = this.#clientProcess()
+    const way = fabric === undefined ? network : this.#fabricNetwork(host, fabric.name)
+    return new TestClient(this, host.name, way, address, login)
+  }
+
+  /** Starts a process on a new host, and connects it to the simulated NATS. */
+  natsClient(options?: SimulatedBusOptions): { host: SimulatedHost; bus: SimulatedBus } {
+    const { host } = this.#clientProcess()
+    return { host, bus: this.nats.connect(host.name, options) }
+  }
+
+  #clientProcess(): { host: SimulatedHost; network: Network } {
     this.#clients += 1
-    const id = `c${this.#clients}`
-    const host = this.simulation.host(id)
-    return new TestClient(this, id, this.network.host(id, host), this.node(name).address, login)
+    const host = this.simulation.host(`c${this.#clients}`)
+    return { host, network: this.network.host(host.name, host) }
+  }
+
+  #fabricNetwork(host: SimulatedHost, fabricName: string | undefined): Pick<Network, 'connect'> {
+    const subjects = new FabricSubjects(fabricName)
+    const bus = this.nats.connect(host.name)
+    const ends = `_INBOX.${host.name}`
+    const endpoint = new FabricEndpoint({ bus, host, subjects, limits: fabricLimits, ends })
+    return {
+      connect: (address, handlers, open) => {
+        endpoint.dial(subjects.open(this.plan.clusterId, address), 'client', handlers, (stream) => {
+          const link = new SimulatedStreamLink(this.nats, stream, address)
+          stream.handlers = link.attach(handlers)
+          open(link)
+        })
+      },
+    }
   }
 }
