@@ -49,9 +49,12 @@ export class Client implements AsyncDisposable {
   /** Aborted when the signal of any `close` call is aborted. */
   readonly #hurry = new AbortController()
   #closing: Promise<void> | undefined
+  /** Frees what the connections have used, after they were closed. */
+  readonly #release: (() => Promise<void>) | undefined
 
-  constructor(core: ClientCore) {
+  constructor(core: ClientCore, release?: () => Promise<void>) {
     this.#core = core
+    this.#release = release
     this.admin = new Admin(core)
   }
 
@@ -200,7 +203,8 @@ export class Client implements AsyncDisposable {
   /**
    * Closes the client gracefully. It closes the consumers and group streams, waits until the producers
    * have finished their sends, and then closes the connections. Streams without a group throw
-   * QUORATE_CLOSED. It is safe to call `close` more than once.
+   * QUORATE_CLOSED. A NATS connection that you passed to `connect` stays open. It is safe to call
+   * `close` more than once.
    *
    * Aborting `signal` closes the client immediately: unsettled messages go to other members of their group,
    * and unfinished sends reject with QUORATE_CLOSED.
@@ -240,6 +244,7 @@ export class Client implements AsyncDisposable {
       stream.fail(new QuorateError('QUORATE_CLOSED', 'client'))
     }
     this.#core.close()
+    if (this.#release !== undefined) await this.#release()
   }
 
   #checkOpen(joinsGroup = false): void {

@@ -55,13 +55,18 @@ export function clientCore(parts: ClientParts): ClientCore {
 }
 
 export async function connectWith(parts: ClientParts): Promise<Client> {
+  return new Client(await startedCore(parts))
+}
+
+/** Resolves with a core that has a link to a node. If it rejects, it has closed the core. */
+export async function startedCore(parts: ClientParts): Promise<ClientCore> {
   const core = clientCore(parts)
   try {
     await abortable<void>(parts.signal, (resolve, reject) => {
       core.start((error) => (error === undefined ? resolve() : reject(error)))
       return () => {}
     })
-    return new Client(core)
+    return core
   } catch (error) {
     core.close()
     throw error

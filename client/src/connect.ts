@@ -1,15 +1,18 @@
-// The entry point of the library: builds a client on real TCP connections and the real clock.
+// The entry point of the library: builds a client on the real clock, and on TCP connections or a fabric.
 
-import type { Client } from './client.ts'
+import { Client } from './client.ts'
 import { checkSignal } from './common/arguments.ts'
 import { checkOptions, type KnownOptions } from './common/options.ts'
 import { parseServers } from './common/servers.ts'
-import { connectWith } from './connect-with.ts'
+import { type ClientParts, connectWith, startedCore } from './connect-with.ts'
+import { Fabric, isFabricConnection, viaNetwork } from './fabric-node.ts'
 import { nodeHost, nodeInboxToken, nodeProcessName, nodeRandom } from './host/host-node.ts'
 import { nodeInsight } from './host/insight-node.ts'
 import { warn } from './host/warning-node.ts'
 import { securityOf } from './security-node.ts'
-import { byteLinkOpener } from './transport/byte-link.ts'
+import { type ByteNetwork, byteLinkOpener } from './transport/byte-link.ts'
+import type { LinkSecurity } from './transport/handshake.ts'
+import type { FabricConnection } from './transport/nats-bus-node.ts'
 import { nodeNetwork } from './transport/network-node.ts'
 
 /** Options of `connect`. */
@@ -60,6 +63,30 @@ const known: KnownOptions<ConnectOptions> = {
 const pingIntervalMs = 10_000
 
 /**
+ * Connects to a cluster whose nodes run with `--fabric`, through your connection to that NATS system. The
+ * client finds the nodes by itself, and needs no network route to them. It never closes the NATS connection,
+ * so close the client first and the connection afterwards. Open the connection with
+ * `maxReconnectAttempts: -1`, because the client cannot work once NATS has given up reconnecting.
+ *
+ * The options for logins and TLS concern the quorate cluster, not the NATS server. TLS runs from this client
+ * to each node, inside the NATS messages, and needs the cluster's authority in `credentials` or `tls.ca`.
+ *
+ * Rejects with QUORATE_CONNECTION_FAILED if no node answers or a NATS permission is missing, with
+ * QUORATE_WRONG_CLUSTER if several clusters answer, and with QUORATE_AUTHENTICATION if the login is refused.
+ *
+ * @example
+ * import { connect as connectNats } from '@nats-io/transport-node'
+ * const nats = await connectNats({ servers: 'tls://nats.example:4222', maxReconnectAttempts: -1 })
+ * const client = await connect(nats, { credentials: 'shop.json' })
+ */
+export function connect(
+  natsConnection: FabricConnection,
+  options?: ConnectOptions & {
+    /** The `--fabric-name` with which the nodes were started, if they have one. */
+    readonly fabricName?: string | undefined
+  },
+): Promise<Client>
+/**
  * Connects to a cluster, and resolves with a client as soon as one node answers. The client discovers
  * the other nodes, and reconnects by itself. It keeps the process alive until you call `close()`.
  *
@@ -76,28 +103,58 @@ const pingIntervalMs = 10_000
  * @example
  * const client = await connect('tls://10.0.0.1:4222', { credentials: 'shop.json' })
  */
-export async function connect(
+export function connect(
   servers: string | readonly string[],
+  options?: ConnectOptions,
+): Promise<Client>
+export async function connect(
+  servers: string | readonly string[] | FabricConnection,
   options: ConnectOptions = {},
 ): Promise<Client> {
+  if (isFabricConnection(servers)) return connectOverFabric(servers, options)
   checkOptions('connect', options, known)
   checkSignal('connect', options.signal)
-  const signal = options.signal ?? undefined
+  const parsed = parseServers(servers)
+  const security = securityOf(parsed, options)
+  const network = (Reflect.get(options, viaNetwork) as ByteNetwork | undefined) ?? nodeNetwork()
+  return connectWith(realParts(network, parsed.addresses, security, options))
+}
+
+async function connectOverFabric(
+  connection: FabricConnection,
+  options: ConnectOptions & { readonly fabricName?: string | undefined },
+): Promise<Client> {
+  checkOptions('connect', options, { ...known, fabricName: true })
+  checkSignal('connect', options.signal)
+  const security = securityOf({ isTls: false, login: undefined }, options)
+  const fabric = new Fabric(connection, options.fabricName)
+  try {
+    const { addresses } = await fabric.discover(options.signal ?? undefined)
+    const core = await startedCore(realParts(fabric.network, addresses, security, options))
+    return new Client(core, () => fabric.close())
+  } catch (error) {
+    await fabric.close()
+    throw error
+  }
+}
+
+function realParts(
+  network: ByteNetwork,
+  servers: readonly string[],
+  security: () => LinkSecurity,
+  { signal }: ConnectOptions,
+): ClientParts {
   const host = nodeHost()
   const random = nodeRandom()
-  const parsed = parseServers(servers)
-  const linkOpener = byteLinkOpener(nodeNetwork(), host, random, {
-    pingIntervalMs,
-    inboxToken: nodeInboxToken,
-    security: securityOf(parsed, options),
-  })
-  const parts = {
-    servers: parsed.addresses,
+  const settings = { pingIntervalMs, inboxToken: nodeInboxToken, security }
+  return {
+    servers,
     host,
     random,
-    linkOpener,
+    linkOpener: byteLinkOpener(network, host, random, settings),
     warn,
     processName: nodeProcessName(),
+    insight: nodeInsight,
+    ...(signal ? { signal } : {}),
   }
-  return connectWith({ ...parts, insight: nodeInsight, ...(signal ? { signal } : {}) })
 }

@@ -1,5 +1,6 @@
 // `@quorate/client/private` holds what quorate's own node and command line take from the client. It is not a public
 // API, and any release may change it.
 
+export { Fabric, viaNetwork } from './fabric-node.ts'
 export { FabricNetwork, type FabricNetworkOptions } from './transport/fabric-network.ts'
 export { type FabricConnection, NatsBus } from './transport/nats-bus-node.ts'

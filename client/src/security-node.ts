@@ -21,7 +21,10 @@ import type { LinkSecurity, TlsSettings } from './transport/handshake.ts'
 type SecurityOptions = { readonly [Name in keyof Login | 'credentials' | 'tls']?: unknown }
 
 /** Throws QUORATE_INVALID_ARGUMENT if the options contradict each other, or the credentials file cannot be used. */
-export function securityOf(servers: Servers, options: SecurityOptions): () => LinkSecurity {
+export function securityOf(
+  servers: Pick<Servers, 'isTls' | 'login'>,
+  options: SecurityOptions,
+): () => LinkSecurity {
   const { credentials, tls } = options
   const settings = tlsSettings(tls)
   if (tls === false && servers.isTls)

@@ -1,30 +1,42 @@
 // The client's TCP and TLS connections. Writes are collected until the next `process.nextTick` callback, and then sent
 // together without copying. A connection attempt can be cancelled at any time, and a closing socket is
 // destroyed within a second even if the peer hangs, so no socket keeps a finished process alive.
-import { connect, type Socket } from 'node:net'
+import { connect } from 'node:net'
 import { nextTick } from 'node:process'
+import type { Duplex } from 'node:stream'
 import { setTimeout } from 'node:timers'
 import type { Chunks } from '@quorate/protocol'
+import { FabricError } from '@quorate/protocol/private'
 import type { ByteLink, ByteLinkHandlers, ByteNetwork } from './byte-link.ts'
 import { TlsFailure, type TlsSettings } from './handshake.ts'
 
 /** How long a closing socket may take to flush its last bytes to a peer that does not read. */
 const lastWriteMs = 1_000
 
+/** The part of a TCP socket that a link uses. */
+interface Socket extends Duplex {
+  readonly remoteAddress?: string | undefined
+  destroySoon(): void
+  unref(): unknown
+}
+
 export function nodeNetwork(): ByteNetwork {
   return {
     connect(address, handlers, open) {
-      const colon = address.lastIndexOf(':')
-      const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1')
-      const socket = connect({ host, port: Number(address.slice(colon + 1)), noDelay: true })
-      const link = new SocketLink(socket, host, handlers)
+      const port = Number(address.slice(address.lastIndexOf(':') + 1))
+      const socket = connect({ host: hostOf(address), port, noDelay: true })
+      const link = new SocketLink(socket, address, handlers)
       socket.on('connect', () => open(link))
       handlers.dialing?.(() => link.destroy())
     },
   }
 }
 
-class SocketLink implements ByteLink {
+function hostOf(address: string): string {
+  return address.slice(0, address.lastIndexOf(':')).replace(/^\[(.*)\]$/, '$1')
+}
+
+export class SocketLink implements ByteLink {
   /** The TCP socket, or after `secure` the TLS socket on top of it. */
   #socket: Socket
   readonly #host: string
@@ -34,9 +46,9 @@ class SocketLink implements ByteLink {
   #failure: Error | undefined
   #isCorked = false
 
-  constructor(socket: Socket, host: string, handlers: ByteLinkHandlers) {
+  constructor(socket: Socket, address: string, handlers: ByteLinkHandlers) {
     this.#socket = socket
-    this.#host = host
+    this.#host = hostOf(address)
     this.#handlers = handlers
     socket.on('error', (error) => this.#failed(error))
     socket.on('data', this.#data).on('close', this.#closed)
@@ -102,6 +114,7 @@ class SocketLink implements ByteLink {
   }
 
   #failed(error: NodeJS.ErrnoException): void {
+    if (error instanceof FabricError) this.#failure ??= error
     // If a host name resolves to several addresses, Node's error has no message, so use its code instead.
     const text = error.code === 'ECONNREFUSED' ? 'connection refused' : error.message
     this.#failure ??= new Error(text || error.code, { cause: error })

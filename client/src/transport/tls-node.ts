@@ -1,12 +1,13 @@
-// Upgrades a TCP socket to TLS, and explains why a handshake failed. network-node.ts loads this file only
+// Upgrades a connection to TLS, and explains why a handshake failed. network-node.ts loads this file only
 // when a link needs TLS, so that other clients start without node:tls.
-import { isIP, type Socket } from 'node:net'
+import { isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { connect, type TLSSocket } from 'node:tls'
-import { tlsExporter } from '@quorate/protocol/private'
+import { FabricError, tlsExporter } from '@quorate/protocol/private'
 import { TlsFailure, type TlsSettings } from './handshake.ts'
 
 export function startTls(
-  socket: Socket,
+  socket: Duplex,
   host: string,
   settings: TlsSettings | 'unverified',
 ): TLSSocket {
@@ -42,7 +43,7 @@ export function tlsFailure(cause: NodeJS.ErrnoException, name: string, hasCa: bo
   const { code = '', message } = cause
   const failed = (text: string) => new TlsFailure(`the node's certificate ${text}`, { cause })
   // The node has closed the connection, as it does when it is too busy.
-  if (code === 'ECONNRESET' || code === 'EPIPE') return cause
+  if (code === 'ECONNRESET' || code === 'EPIPE' || cause instanceof FabricError) return cause
   if (unknownAuthority.test(code)) {
     const places = hasCa ? 'in tls.ca' : 'in tls.ca or NODE_EXTRA_CA_CERTS'
     return failed(
