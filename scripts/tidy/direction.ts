@@ -23,6 +23,10 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
     packages: everything,
   },
   { files: /^console\//, packages: ['@quorate/protocol'] },
+  {
+    files: /^node\/src\/fabric\/[\w-]+-node\.ts$/,
+    packages: ['@quorate/protocol', '@quorate/client/private'],
+  },
   { files: /^node\//, packages: ['@quorate/protocol', '@quorate/raft', '@quorate/actors'] },
   { files: /^cluster-tests\//, packages: everything },
   { files: /^bench\//, packages: [...everything, '@quorate/cluster-tests'] },
@@ -34,7 +38,7 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
  */
 const layers = [
   ...['index.ts', 'cli', 'testing', 'laboratory', 'simulation', 'main.ts'],
-  ...['assembly', 'handlers', 'doors', 'partition', 'metadata', 'replication'],
+  ...['assembly', 'handlers', 'fabric', 'doors', 'partition', 'metadata', 'replication'],
   ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
 ]
 /** This benchmark may import broker internals, which would be permanent API if exported. */
