@@ -69,7 +69,7 @@ export interface Witness {
 }
 
 export interface NodeOptions {
-  /** True if the node listens beyond loopback without `--insecure`. It then requires TLS, and acts as locked. */
+  /** True if other machines can reach the node, and it lacks `--insecure`. It then requires TLS, and acts as locked. */
   readonly isStrict?: boolean
   /** The path of the data directory, which must already be formatted. */
   readonly folder: string

@@ -21,6 +21,7 @@ type HealthSources = Pick<
   | 'members'
   | 'machine'
   | 'guard'
+  | 'fabric'
 >
 
 export class NodeHealth {
@@ -69,7 +70,7 @@ export class NodeHealth {
   }
 
   ready(): readonly HealthCheck[] {
-    const { directory, leadership, members, open, guard } = this.#sources
+    const { directory, leadership, members, open, guard, fabric } = this.#sources
     const nodes = members.ids().length
     const peers = leadership.peersUp.size
     return [
@@ -82,6 +83,7 @@ export class NodeHealth {
       },
       { name: 'metadata-leader-known', ok: this.metadataLeader.node !== undefined },
       { name: 'access-table-known', ok: guard.current.table !== undefined },
+      ...(fabric?.ready() ?? []),
     ]
   }
 

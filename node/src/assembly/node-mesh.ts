@@ -15,6 +15,7 @@ type MeshParts = Pick<
   NodeParts,
   | 'open'
   | 'environment'
+  | 'network'
   | 'options'
   | 'system'
   | 'opened'
@@ -28,10 +29,10 @@ type Receivers = Pick<NodeParts, 'router' | 'directory' | 'leadership' | 'backgr
 type ServingPeers = Peers & { serve(request: PeerRequest): void }
 
 export function createNodeMesh(parts: MeshParts & Receivers, rpc: ServingPeers): Mesh {
-  const { environment, system, opened, members, level } = parts
+  const { environment, network, system, opened, members, level } = parts
   const { peers: pinned, version, mesh: limits } = parts.options
   const { identity } = opened
-  const { network, host, session: bootId } = environment
+  const { host, session: bootId } = environment
   const { nodeId, incarnation, clusterId } = identity
   const others = members
     .all()

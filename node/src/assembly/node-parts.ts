@@ -16,6 +16,7 @@ import { otherPartitions } from '../handlers/transactions/transact.ts'
 import { firstLevel } from '../limits/level.ts'
 import { defaultMeshLimits } from '../mesh/limits.ts'
 import type { Mesh } from '../mesh/mesh.ts'
+import type { Network } from '../mesh/network.ts'
 import { initialMetadata } from '../metadata/initial.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
@@ -36,6 +37,7 @@ import { NodeAccess } from './node-access.ts'
 import { NodeAge } from './node-age.ts'
 import { NodeChanges } from './node-changes.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
+import { NodeFabric } from './node-fabric.ts'
 import { GivenUpNodes } from './node-given-up.ts'
 import { NodeHealth } from './node-health.ts'
 import { NodeJournal } from './node-journal.ts'
@@ -93,6 +95,10 @@ export class NodeParts {
   readonly pressure: NodePressure
   readonly router: CoreRouter
   readonly pacer: SnapshotPacer
+  /** The node's place on a fabric, if it uses one. */
+  readonly fabric: NodeFabric | undefined
+  /** The network of the door and the mesh. */
+  readonly network: Network
   /** This node's copy of the cluster metadata, with the entries that it has applied so far. */
   machine: MetadataMachine
 
@@ -146,6 +152,8 @@ export class NodeParts {
     this.router = this.#createRouter()
     this.shared = this.#createShared()
     this.pressure = this.#createPressure()
+    this.fabric = given.fabric && new NodeFabric(this, given.fabric)
+    this.network = this.fabric ?? given.network
   }
 
   #createLogins(): Logins {

@@ -46,7 +46,8 @@ export class NodeSecrets implements ClusterSecrets, SecretRotation {
     const exposed = this.#parts.open
       .mesh()
       .connections()
-      .filter(({ isEncrypted, address }) => !isEncrypted && !isLoopback(parseAddress(address).host))
+      .filter(({ isEncrypted }) => !isEncrypted)
+      .filter(({ isOverFabric, address }) => isOverFabric || !isLoopback(parseAddress(address).host))
     return { stage: this.#stage(id), plainTo: [...new Set(exposed.map(({ node }) => node))] }
   }
 

@@ -156,6 +156,7 @@ export class BrokerNode {
     const { host, log } = parts.environment
     log.info('node.stopping', { leading: parts.leadership.leading })
     this.#door.leave()
+    parts.fabric?.leave()
     parts.shared.groups.leave()
     parts.shared.checks.close()
     stopNode({
@@ -181,6 +182,7 @@ export class BrokerNode {
         if (error !== undefined) log.error('storage.close-failed', { error })
         parts.shared.groups.close()
         this.#door.close()
+        parts.fabric?.close()
         parts.guard.audit.flush()
         parts.system.stop()
         done()
@@ -209,8 +211,8 @@ export class BrokerNode {
 
   #open(done: (error: QuorateError | undefined, node: BrokerNode | undefined) => void): void {
     const parts = this.#parts
-    const { nodeId, environment, options } = parts
-    const { network, host, log, session: bootId } = environment
+    const { nodeId, environment, options, network } = parts
+    const { host, log, session: bootId } = environment
     const { plan } = parts.opened.identity
     const planned = planNode(plan, nodeId)
     if (planned === undefined)
@@ -240,6 +242,7 @@ export class BrokerNode {
       },
       (error, door) => {
         if (door === undefined) {
+          parts.fabric?.close()
           parts.storage.close(() => host.nextTurn(() => parts.system.stop()))
           done(error, undefined)
           return
@@ -248,6 +251,7 @@ export class BrokerNode {
         this.#address = advertise ?? door.address
         door.advertise(this.#address)
         handler = this.#join()
+        parts.fabric?.serve(this.#address, door.accept)
         done(undefined, this)
       },
     )

@@ -10,7 +10,7 @@ import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type MeshMessageKind, prepareMessage } from './call-codec.ts'
 import type { MeshEvents } from './events.ts'
-import { type LinkSecurity, type MeshChannel, type MeshSelf, meshChannels } from './handshake.ts'
+import { type MeshChannel, type MeshSelf, meshChannels } from './handshake.ts'
 import { type AcceptedPeer, Inbox } from './inbox.ts'
 import { defaultMeshLimits, type MeshLimits } from './limits.ts'
 import {
@@ -26,6 +26,7 @@ import {
 import type { MeshMetrics } from './metrics.ts'
 import type { Network } from './network.ts'
 import { type MeshPeer, PeerState } from './peer-book.ts'
+import type { LinkConnection } from './peer-link.ts'
 import {
   type RequestCounters,
   type RequestDone,
@@ -49,11 +50,9 @@ export interface MeshOptions {
   readonly tap?: MeshTap | undefined
 }
 
-export interface OutgoingConnection extends LinkSecurity {
+export interface OutgoingConnection extends LinkConnection {
   readonly node: string
   readonly channel: MeshChannel
-  /** The `host:port` that was dialled. */
-  readonly address: string
 }
 
 export class Mesh {

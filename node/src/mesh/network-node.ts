@@ -102,7 +102,7 @@ function peerOf(socket: net.Socket): string {
 
 export class TcpLink implements ByteLink {
   readonly peer: string
-  /** The TCP or TLS socket, or after `silence` a stream that discards what is written. */
+  /** The TCP or TLS socket, a stream over a fabric, or after `silence` a stream that discards what is written. */
   #socket: Duplex
   /** Makes `next` the link's socket, and moves the listeners that `attach` registered to it. */
   #moveListeners: ((next: Duplex) => void) | undefined
@@ -120,7 +120,7 @@ export class TcpLink implements ByteLink {
   #waitingBytes = 0
   #drained: (() => void) | undefined
 
-  constructor(socket: net.Socket, peer: string) {
+  constructor(socket: Duplex, peer: string) {
     this.#socket = socket
     this.peer = peer
   }

@@ -50,6 +50,11 @@ export interface ByteLink {
   startTls?(side: TlsSide, secured: (session: TlsSession) => void): void
   /** The address of the other end, for logs and error messages. */
   readonly peer: string
+  /**
+   * Present if the link runs over a fabric, and therefore never stays on this machine. The accepting side must call
+   * `proven` once the other end has proved that it is a node, which may then send more bytes ahead.
+   */
+  overFabric?: { proven(): void }
   /** Queues bytes for sending. Everything written during one event-loop callback is sent together. */
   write(bytes: Chunks | Uint8Array): void
   /** The number of written bytes that the operating system has not accepted yet. */
@@ -69,6 +74,12 @@ export interface Listener {
   close(): void
 }
 
+export interface DialOptions {
+  readonly timeoutMs?: number
+  /** True for the mesh's control channel, which has a NATS connection of its own on a fabric. */
+  readonly isControl?: boolean
+}
+
 export interface Network {
   /** Starts listening. `accept` is called for each incoming link, and returns its handlers. */
   listen(
@@ -85,7 +96,7 @@ export interface Network {
     address: string,
     handlers: LinkHandlers,
     open: (link: ByteLink) => void,
-    options?: { readonly timeoutMs?: number },
+    options?: DialOptions,
   ): void
 }
 

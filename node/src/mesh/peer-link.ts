@@ -85,6 +85,12 @@ interface Renewal {
   oldEnd?: readonly [DialEnd, Error | undefined]
 }
 
+export interface LinkConnection extends LinkSecurity {
+  /** The `host:port` that was dialled. On a fabric, it is only a name. */
+  readonly address: string
+  readonly isOverFabric: boolean
+}
+
 export interface PeerLinkEvents {
   up(answer: MeshAnswer, takesCore: boolean): void
   down(): void
@@ -159,9 +165,10 @@ export class PeerLink implements Actor<PeerLinkMessage> {
   }
 
   /** The address and the security of the link's connection, or undefined unless the link is up. */
-  get connection(): (LinkSecurity & { readonly address: string }) | undefined {
-    const attempt = this.#attempt
-    return attempt?.security && { ...attempt.security, address: attempt.address }
+  get connection(): LinkConnection | undefined {
+    if (this.#attempt?.security === undefined) return undefined
+    const { security, address, link } = this.#attempt
+    return { ...security, address, isOverFabric: link?.overFabric !== undefined }
   }
 
   started(context: ActorContext<PeerLinkMessage>): void {
@@ -251,7 +258,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
   }
 
   #connect(): Attempt {
-    const { network, limits, target } = this.#options
+    const { network, limits, target, channel } = this.#options
     const { self } = this.#context
     const attempt: Attempt = { address: target().address }
     // `reply` bypasses the mailbox's capacity, so that no connection event can be lost.
@@ -263,7 +270,8 @@ export class PeerLink implements Actor<PeerLinkMessage> {
       // If the actor has stopped, close the link here, because nothing else refers to it.
       if (!self.reply({ type: 'opened', attempt, link })) link.destroy()
     }
-    network.connect(attempt.address, handlers, opened, { timeoutMs: limits.handshakeMs })
+    const options = { timeoutMs: limits.handshakeMs, isControl: channel === 'control' }
+    network.connect(attempt.address, handlers, opened, options)
     return attempt
   }
 
@@ -312,7 +320,9 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     this.#outbox.open(link, door.payloadBytesMax)
     this.#outbox.release()
     this.#armKeepAlive()
-    this.#log('mesh.link-up', attempt.security?.isEncrypted ? { detail: 'over TLS' } : {})
+    const ways = [attempt.security?.isEncrypted && 'TLS', link.overFabric && 'the fabric']
+    const over = ways.filter(Boolean).join(' and ')
+    this.#log('mesh.link-up', over === '' ? {} : { detail: `over ${over}` })
     events.up(answer, door.takesCore)
   }
 

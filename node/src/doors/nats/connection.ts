@@ -320,6 +320,7 @@ export class NatsConnection implements LinkHandlers {
       return
     }
     log.info('door.peer-accepted', { from: this.#link.peer, peer: verdict.peerLabel })
+    this.#link.overFabric?.proven()
     this.#context.peers += 1
     this.#entrance.release()
     this.#leave({ kind: 'peer', peer: verdict })

@@ -1,0 +1,97 @@
+// Gives a node links over a fabric. It accepts the streams that clients and peers open to the node, and dials streams
+// to peers. The door and the mesh use them like TCP connections, so TLS, logins and the handshake between nodes run
+// inside them. Addresses are only names here, and are never resolved.
+import {
+  type Bus,
+  FabricAcceptor,
+  FabricEndpoint,
+  type FabricHost,
+  type FabricLimits,
+  type FabricStream,
+  type FabricSubjects,
+  type StreamHandlers,
+} from '@quorate/protocol/private'
+import type { ByteLink, DialOptions, LinkHandlers } from '../mesh/network.ts'
+import type { FabricOptions, StreamLink } from './fabric-options.ts'
+
+export interface FabricLinksOptions {
+  readonly fabric: FabricOptions
+  readonly subjects: FabricSubjects
+  readonly limits: FabricLimits
+  readonly host: FabricHost
+  readonly clusterId: string
+  /** Returns random hexadecimal digits. */
+  readonly nonce: () => string
+}
+
+/** NATS does not say where a message comes from, so all callers have this host, and share the limits of one address. */
+const callerHost = 'fabric'
+const portMax = 65_535
+
+export class FabricLinks {
+  /** The ends of the control channels, and of the node's own requests. */
+  readonly control: FabricEndpoint
+  /** The ends of all other streams. */
+  readonly bulk: FabricEndpoint
+  readonly #options: FabricLinksOptions
+  /** The number that stands in for a port, so that log lines about one stream can be told from those about another. */
+  #lastPort = 0
+
+  constructor(options: FabricLinksOptions) {
+    const { fabric, host, subjects, limits, nonce } = options
+    const endpointOn = (bus: Bus): FabricEndpoint =>
+      new FabricEndpoint({ bus, host, subjects, limits, ends: subjects.ends(nonce().slice(0, 16)) })
+    this.#options = options
+    this.control = endpointOn(fabric.buses.control)
+    this.bulk = endpointOn(fabric.buses.bulk)
+  }
+
+  /** Accepts the streams that are opened to `address`, until the returned function is called. */
+  accept(address: string, accept: (link: ByteLink) => LinkHandlers): () => void {
+    const { fabric, subjects, limits, clusterId } = this.#options
+    const { close } = new FabricAcceptor({
+      bus: fabric.buses.control,
+      subjects,
+      limits,
+      subject: subjects.open(clusterId, address),
+      endpoints: { control: this.control, bulk: this.bulk },
+      accept: (stream, proven) => {
+        const { link, attach } = this.#linkOf(stream, proven)
+        return attach(accept(link))
+      },
+    })
+    return close
+  }
+
+  /** Opens a link to the node that advertises `address`, like `Network.connect`. */
+  connect(
+    address: string,
+    handlers: LinkHandlers,
+    open: (link: ByteLink) => void,
+    { timeoutMs, isControl = false }: DialOptions = {},
+  ): void {
+    const { subjects, clusterId } = this.#options
+    const endpoint = isControl ? this.control : this.bulk
+    const whileDialling: StreamHandlers = { data: () => {}, closed: (error) => handlers.closed(error) }
+    const opened = (stream: FabricStream): void => {
+      const { link, attach } = this.#linkOf(stream, () => {})
+      stream.handlers = attach(handlers)
+      open(link)
+    }
+    const target = subjects.open(clusterId, address)
+    endpoint.dial(target, isControl ? 'control' : 'peer', whileDialling, opened, timeoutMs)
+  }
+
+  /** Resets the streams that are still open. The buses stay connected. */
+  close(): void {
+    this.control.close()
+    this.bulk.close()
+  }
+
+  #linkOf(stream: FabricStream, proven: () => void): StreamLink {
+    this.#lastPort = (this.#lastPort % portMax) + 1
+    const made = this.#options.fabric.linkOf(stream, `${callerHost}:${this.#lastPort}`)
+    made.link.overFabric = { proven }
+    return { link: made.link, attach: (handlers) => made.attach(handlers) }
+  }
+}
