@@ -16,6 +16,8 @@ import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.t
 import { version } from './assembly/version.ts'
 import { type HttpDoor, openHttpDoor } from './doors/http/http-node.ts'
 import type { NatsPages } from './doors/http/routes.ts'
+import type { FabricConnections } from './fabric/fabric-connections-node.ts'
+import type { FabricOptions } from './fabric/fabric-options.ts'
 import type { Certificate, Network } from './mesh/network.ts'
 import { networkOfNode } from './mesh/network-node.ts'
 import type { EventLog } from './observe/log.ts'
@@ -59,20 +61,40 @@ export async function runServer(
 ): Promise<number> {
   tuneGarbageCollection()
   const lock = await lockDataFolder(config.data)
+  let connections: FabricConnections | undefined
   try {
     const identity = readIdentitySync(createNodeDisk(), config.data)
     const base = { node: identity.nodeId }
     const log = pinoLog({ base, level: config.logLevel })
     const auditLog = ['info', 'silent'].includes(config.logLevel) ? log : pinoLog({ base })
     const tls = await openTls(config, identity, log)
+    connections = await connectToFabric(config, identity, log)
+    const fabric = connections && fabricOptions(config, connections)
     return await new Promise<number>((resolve, reject) => {
       const process_ = new ServerProcess(config, { log, auditLog }, tls, resolve)
-      process_.start(network, reject)
+      process_.start({ network, ...(fabric && { fabric }) }, reject)
     })
   } finally {
+    await connections?.close()
     rmSync(join(config.data, 'pid'), { force: true })
     lock.release()
   }
+}
+
+/** Opens the connections to NATS if the node uses a fabric. A node that does not loads none of their code. */
+async function connectToFabric(
+  { fabric: urls, fabricCreds: credsFile, fabricCa: caFile }: ServerConfig,
+  { nodeId }: Identity,
+  log: EventLog,
+): Promise<FabricConnections | undefined> {
+  if (urls === undefined) return undefined
+  const { openFabricConnections } = await import('./fabric/fabric-connections-node.ts')
+  return openFabricConnections({ urls, credsFile, caFile, name: `quorate ${nodeId}` }, log)
+}
+
+function fabricOptions(config: ServerConfig, { buses, linkOf }: FabricConnections): FabricOptions {
+  const { fabricName: name, fabricUser: user, listen } = config
+  return { buses, linkOf, name, user, isDirectToo: listen !== undefined }
 }
 
 /** What both doors need to know about TLS. It is settled before either of them opens. */
@@ -124,10 +146,13 @@ class ServerProcess {
     this.#exit = exit
   }
 
-  start(network: Network, failed: (error: unknown) => void): void {
+  start(
+    networks: Pick<NodeEnvironment, 'network' | 'fabric'>,
+    failed: (error: unknown) => void,
+  ): void {
     const environment: NodeEnvironment = {
       disk: createNodeDisk(),
-      network,
+      ...networks,
       host: hostOfNode(),
       random: randomOfNode(),
       log: this.#log,

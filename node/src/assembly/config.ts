@@ -2,7 +2,9 @@
 // variable, which overrides the default. An invalid value throws QUORATE_INVALID_ARGUMENT, which
 // names both the flag and the variable. config-table.ts has the names and descriptions.
 import { QuorateError } from '@quorate/protocol'
+import { fabricNamePattern, userNamePattern } from '@quorate/protocol/private'
 import { z } from 'zod'
+import { parseFabricUrls } from '../fabric/fabric-urls.ts'
 import { firstLevel, latestLevel } from '../limits/level.ts'
 import {
   formatAddress,
@@ -66,7 +68,7 @@ const filePath = z
 
 const schema = z.strictObject({
   data: z.string({ error: 'must be given' }).min(1),
-  /** The address to listen on. The default is this node's address in its cluster plan. */
+  /** The address to listen on. Without a fabric, the default is this node's address in its cluster plan. */
   listen: address.optional(),
   /** The address that clients and peers should connect to. The default is the address that the node listens on. */
   advertise: address
@@ -87,6 +89,12 @@ const schema = z.strictObject({
   httpProxy: repeated.transform(rangesOf).default([]),
   /** The URLs under which browsers reach the HTTP door by a name other than the advertised host. */
   httpUrl: repeated.transform(urlsOf).default([]),
+  /** The URLs of the NATS servers, which may contain a password. It is absent unless the node uses a fabric. */
+  fabric: repeated.superRefine(checkFabricUrls).optional(),
+  fabricCreds: filePath.optional(),
+  fabricCa: filePath.optional(),
+  fabricName: z.string().regex(fabricNamePattern, refusal('is not a valid name')).optional(),
+  fabricUser: z.string().regex(userNamePattern, refusal('is not a user name')).optional(),
   logLevel: z.enum(logLevels).default('info'),
   levelMax: wholeNumber(firstLevel, latestLevel).default(latestLevel),
   heartbeatMs: wholeNumber(10, 10_000).default(100),
@@ -113,6 +121,12 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
   const given: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(input.flags)) {
     if (value !== undefined) given[name] = value
+  }
+  if (String(given['fabric']).includes('@')) {
+    throw new QuorateError(
+      'QUORATE_INVALID_ARGUMENT',
+      '--fabric must not contain credentials, because other users of this machine can see the command line; use --fabric-creds FILE, or put the URL into QUORATE_FABRIC',
+    )
   }
   for (const { name, variable } of optionTable) {
     const value = input.environment[variable]
@@ -162,8 +176,8 @@ export function addressesOf(config: ServerConfig, planAddress: string): BoundAdd
 }
 
 /**
- * Returns true if the node is strict, which it is if a port listens beyond loopback without `--insecure`. Throws
- * QUORATE_INSECURE_BIND if the node is strict and has no certificate.
+ * Returns true if the node is strict. Without `--insecure`, it is strict if it uses a fabric or a port listens beyond
+ * loopback. Throws QUORATE_INSECURE_BIND if the node is strict and has no certificate.
  */
 export function checkStrict(
   config: ServerConfig,
@@ -171,6 +185,13 @@ export function checkStrict(
   hasCertificate: boolean,
 ): boolean {
   if (config.insecure) return false
+  if (config.fabric !== undefined) {
+    if (hasCertificate) return true
+    throw new QuorateError(
+      'QUORATE_INSECURE_BIND',
+      `--fabric lets other machines reach the node, and there is no tls.pem in ${config.data}`,
+    )
+  }
   const ports = [
     ['--listen', config.listen ?? parseAddress(planAddress)],
     ['--http', config.http],
@@ -202,6 +223,19 @@ function checkRelations(config: ServerConfig): void {
   }
   if (config.tlsKey !== undefined && config.tlsCert === undefined)
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', '--tls-key needs --tls-cert')
+  for (const name of ['fabricCreds', 'fabricCa', 'fabricName', 'fabricUser'] as const) {
+    if (config[name] === undefined || config.fabric !== undefined) continue
+    const { flag, variable } = optionTable.find((option) => option.name === name)!
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} (${variable}) needs --fabric`)
+  }
+}
+
+function checkFabricUrls(urls: readonly string[], context: z.RefinementCtx): void {
+  try {
+    parseFabricUrls(urls)
+  } catch (error) {
+    context.addIssue({ code: 'custom', message: (error as QuorateError).message })
+  }
 }
 
 function isWildcard(host: string): boolean {

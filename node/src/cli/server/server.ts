@@ -73,7 +73,7 @@ export function define(server: CliCommand): void {
     const [flag = '', value] = row.flag.split(' ')
     const text = `${row.about} (default: ${row.default}; ${row.variable})`
     if (value === undefined) start.option(flag, text)
-    else if (['peer', 'httpProxy', 'httpUrl'].includes(row.name))
+    else if (['peer', 'httpProxy', 'httpUrl', 'fabric'].includes(row.name))
       start.option(`${flag} <${value}>`, text, collect)
     else start.option(`${flag} <${value}>`, text)
   }
