@@ -34,8 +34,8 @@ export interface PlannedOptions {
   /** The `quorate` script to run, which may be of another version. Defaults to this checkout's. */
   readonly script?: string
   /**
-   * The NATS servers over which nodes, clients and commands reach each other. The nodes then open no NATS port, and
-   * `proxies` must not be set. The caller starts and stops the servers.
+   * The NATS servers over which nodes, clients and commands reach each other. The nodes then run with `--insecure`
+   * and open no NATS port, and `proxies` must not be set. The caller starts and stops the servers.
    */
   readonly fabric?: {
     readonly urls: readonly string[]
@@ -304,7 +304,7 @@ function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: 
   const advertise = address === listen ? [] : ['--advertise', address]
   const urls = fabricUrlsOf(id, options)?.join(',')
   const way =
-    urls === undefined ? [...ports, ...advertise, ...peers] : ['--fabric', urls, '--http', http]
+    urls === undefined ? [...ports, ...advertise, ...peers] : ['--fabric', urls, '--insecure', '--http', http]
   const server = [...start, ...way, ...own]
   const command = [process.execPath, ...runtimeArguments, script, ...server]
   const environment = options.environment?.(data) ?? {}
