@@ -79,8 +79,8 @@ const pingIntervalMs = 10_000
  * const nats = await connectNats({ servers: 'tls://nats.example:4222', maxReconnectAttempts: -1 })
  * const client = await connect(nats, { credentials: 'shop.json' })
  */
-export function connect(
-  natsConnection: FabricConnection,
+export function connect<Connection extends FabricConnection>(
+  natsConnection: Connection,
   options?: ConnectOptions & {
     /** The `--fabric-name` with which the nodes were started, if they have one. */
     readonly fabricName?: string | undefined
@@ -103,7 +103,14 @@ export function connect(
  * @example
  * const client = await connect('tls://10.0.0.1:4222', { credentials: 'shop.json' })
  */
-export function connect(
+export function connect<Connection extends FabricConnection>(
+  servers: string | readonly string[] | Connection,
+  options?: ConnectOptions,
+): Promise<Client>
+// TypeScript picks the last overload for `Parameters`. All three declare the same type parameter, so that the
+// argument types of a mock of `connect` can be inferred, and a mock that takes only addresses still compiles.
+/** Connects to a cluster at these addresses, and resolves with a client as soon as one node answers. */
+export function connect<_Connection extends FabricConnection>(
   servers: string | readonly string[],
   options?: ConnectOptions,
 ): Promise<Client>

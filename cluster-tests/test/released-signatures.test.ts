@@ -1,6 +1,6 @@
 // Calls and implementations that were written against the first release still compile. The compiler
 // judges these, in `npm run check`.
-import type { DelayedSendResult, Producer, SendOptions, SendResult, Topic } from '@quorate/client'
+import type { Client, ConnectOptions, connect, DelayedSendResult, Producer, SendOptions, SendResult, Topic } from '@quorate/client'
 import type { Link } from '@quorate/client/testing'
 import type { NodeEnvironment, SimulatedDisk } from 'quorate/laboratory'
 import { expectTypeOf, test } from 'vitest'
@@ -15,6 +15,15 @@ test('a node can be failed with a reason alone', () => {
 
 test('a simulated disk is asked for room with content and size', () => {
   expectTypeOf<SimulatedDisk['hasRoomFor']>().toExtend<(content: never, size: number) => boolean>()
+})
+
+test('`connect` is what it was to types, stand-ins and wrappers', () => {
+  expectTypeOf<Parameters<typeof connect>>().toEqualTypeOf<
+    [servers: string | readonly string[], options?: ConnectOptions | undefined]
+  >()
+  const standIn: typeof connect = async (_servers: string | readonly string[]) => ({}) as Client
+  const wrapper: typeof connect = (servers, options) => standIn(servers, options)
+  expectTypeOf(wrapper(['a', 'b'], { token: 't' })).resolves.toEqualTypeOf<Client>()
 })
 
 test('`send` is what it was to types and stand-ins, and gives an id only with a delay', () => {
