@@ -129,6 +129,35 @@ describe('the target of a command', () => {
     expect(targetFlags(await optionsOf('--plan p --server h:1'))).toBe(' --server h:1 --plan p')
   })
 
+  const fabric = { QUORATE_FABRIC: 'nats://v:1', QUORATE_FABRIC_NAME: 'eu' }
+
+  test.each<[string, Environment, ClientOptions['overFabric']]>([
+    ['', { QUORATE_FABRIC: '', QUORATE_FABRIC_NAME: 'eu' }, undefined],
+    ['', fabric, { fabric: 'nats://v:1', fabricName: 'eu' }],
+    ['--fabric-name us', fabric, { fabric: 'nats://v:1', fabricName: 'us' }],
+    ['--fabric f:1', { ...fabric, ...url }, { fabric: 'f:1', fabricName: 'eu' }],
+    ['--server h:1', fabric, undefined],
+  ])('is on a fabric or not, by "%s" and the environment (%#)', async (line, environment, flags) => {
+    const options = await optionsOf(line, environment)
+    expect(options.overFabric).toEqual(flags)
+    expect((await targetOf(options)).kind).toBe('anonymous')
+  })
+
+  test.each<[string, Environment, string]>([
+    ['--server h:1 --fabric f:1', {}, '--server and --fabric are two ways'],
+    ['', { ...fabric, QUORATE_SERVER: 'h:1' }, 'QUORATE_SERVER and QUORATE_FABRIC are two ways'],
+    ['--fabric-name eu', {}, '--fabric-name needs --fabric'],
+  ])('is refused if "%s" and the environment leave it open (%#)', async (line, environment, text) => {
+    await expect(optionsOf(line, environment)).rejects.toThrow(text)
+  })
+
+  test('on a fabric is repeated in suggested commands, as far as it came from flags', async () => {
+    expect(targetFlags(await optionsOf('', fabric))).toBe('')
+    expect(targetFlags(await optionsOf('--fabric f:1 --fabric-creds c --plan p', fabric))).toBe(
+      ' --fabric f:1 --fabric-creds c --plan p',
+    )
+  })
+
   async function ownerOf(line: string): Promise<SecretLogin> {
     return Reflect.get((await targetOf(await optionsOf(line))).login, secretLogin)
   }

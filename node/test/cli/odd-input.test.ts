@@ -42,7 +42,10 @@ async function answer({ command, name }: Place, value: string): Promise<string> 
   if (position === -1) words.push(name, value)
   else words[position] = value
   const takesServer = command.options.some(({ long }) => long === '--server')
-  if (takesServer && name !== '--server') words.push('--server', 'http://nowhere')
+  const isClient = takesServer || path === 'quorate dev'
+  if (isClient && name.startsWith('--fabric-')) words.push('--fabric', 'nats://127.0.0.1:1')
+  else if (takesServer && !['--server', '--fabric'].includes(name))
+    words.push('--server', 'http://nowhere')
   const line = [...path.split(' ').slice(1), ...words].map((word) =>
     Object.hasOwn(files, word) ? files[word as keyof typeof files] : word,
   )
@@ -61,11 +64,11 @@ test('every option and argument has odd values with their right result', () => {
 })
 
 const rowsOf = ({ id, name }: Place) => oddInput[id] ?? everywhere[name] ?? []
-/** All commands share the code that logs in, so a few of them stand for the rest. */
+/** All commands share the code that logs in and that reaches a fabric, so a few of them stand for the rest. */
 const repeatsLogin = ({ id, name }: Place) =>
-  ['--credentials', '--plan', '--data'].includes(name) &&
+  (['--credentials', '--plan', '--data'].includes(name) || name.startsWith('--fabric')) &&
   !(id in oddInput) &&
-  !/^quorate (produce|consume|topic ls|user add|cluster lock) /.test(id)
+  !/^quorate (produce|consume|topic ls|user add|cluster lock|dev(?= --fabric)) /.test(id)
 const covered = places.filter((place) => rowsOf(place).length > 0 && !repeatsLogin(place))
 
 describe.each(covered.map((place) => [place.id, place] as const))('%s', (_id, place) => {

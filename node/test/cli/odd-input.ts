@@ -14,6 +14,24 @@ export const everywhere: Readonly<Record<string, readonly Row[]>> = {
     ['http://localhost:8222', 'only nats:// and tls:// are supported'],
     ['nats://user:word@localhost', '--server must not contain credentials'],
   ],
+  '--fabric': [
+    ['', '--fabric is empty'],
+    ['http://localhost:8222', '--fabric'],
+    ['nats://user:word@localhost', '--fabric must not contain credentials'],
+  ],
+  '--fabric-creds': [
+    ['', '--fabric-creds is empty'],
+    ['no/such/file', 'cannot read --fabric-creds no/such/file'],
+    ['TEXT', 'is neither a NATS credentials file nor the NKey seed of a user'],
+  ],
+  '--fabric-ca': [
+    ['', '--fabric-ca is empty'],
+    ['TEXT', 'holds no certificate in PEM format'],
+  ],
+  '--fabric-name': [
+    ['', '--fabric-name is empty'],
+    ['eu.west', '--fabric-name "eu.west" must have 1 to 64 letters'],
+  ],
   '--credentials': [
     ['', '--credentials is empty'],
     ['no/such/file', 'no/such/file'],

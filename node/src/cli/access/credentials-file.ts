@@ -85,11 +85,12 @@ export async function withCredentialsFile<Result>(
 export async function certificateWarning(
   file: string,
   { servers = [] }: CredentialsFile,
+  { via }: Target,
 ): Promise<string> {
   const { connect } = await import('@quorate/client')
   try {
     const signal = AbortSignal.timeout(trialLoginMs)
-    await (await connect(servers.join(','), { credentials: file, signal })).close()
+    await (await connect(servers.join(','), { ...via, credentials: file, signal })).close()
     return ''
   } catch (error) {
     const { message } = error as Error

@@ -183,7 +183,7 @@ async function issue(
   warnOfUnconfirmed(change)
   // A node that lacks the change would audit a failed login, which delays a lock.
   if (out !== undefined && verifier.kind !== 'nkey' && change.unconfirmed.length === 0) {
-    process.stderr.write(await certificateWarning(out, content))
+    process.stderr.write(await certificateWarning(out, content, target))
   }
 }
 

@@ -11,12 +11,12 @@ import { isLoopback, parseAddress } from '../../text/address.ts'
 import { shellWord } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
-import type { ClientOptions } from '../common/connection.ts'
+import { type ClientOptions, withTarget } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
 import { readPlanFile, writePlanFile } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
-import { type Target, targetOf, withLoginAdvice } from '../common/target.ts'
+import { type Target, withLoginAdvice } from '../common/target.ts'
 
 export function addRotateSecret(cluster: CliCommand): void {
   cluster
@@ -43,13 +43,14 @@ async function runRotateSecret(options: ClientOptions): Promise<void> {
   const format = rowFormat(options)
   const { plan: file } = options
   if (file === undefined) throw new UsageError('give the cluster plan file with --plan FILE')
-  const target = await targetOf(options)
-  if (target.source !== file) {
-    throw new UsageError(
-      'rotate-secret logs in with the cluster plan; leave out --credentials and --data',
-    )
-  }
-  const nodes = await withPlanLock(file, () => rotate(file, target))
+  const nodes = await withTarget(options, (target) => {
+    if (target.source !== file) {
+      throw new UsageError(
+        'rotate-secret logs in with the cluster plan; leave out --credentials and --data',
+      )
+    }
+    return withPlanLock(file, () => rotate(file, target))
+  })
   const text = `rotated the cluster secret on ${counted(nodes, 'node')}, and saved it in ${file}`
   printResult(format, { nodes }, text)
   process.stderr.write(
@@ -92,7 +93,7 @@ async function runRound(
   connected?: () => void,
 ): Promise<number> {
   const { connect } = await import('@quorate/client')
-  const settings = { ...target.login, [secretLogin]: login }
+  const settings = { ...target.login, ...target.via, [secretLogin]: login }
   const client = await connect(target.servers, settings).catch((error: unknown) => {
     // The client reports the login's refusal as a failed connection, and the advice for that would mislead.
     if (!String(error).includes(unencrypted)) throw withLoginAdvice(error, target)
@@ -120,19 +121,21 @@ function withRepeatAdvice(error: unknown, { source = '' }: Target): GuidedError 
 /**
  * Returns a login that sends the new secret only to a node that has proven the cluster secret, and only over TLS unless
  * the whole cluster is on loopback. The plan's addresses count too, because the client may move to another node.
+ * A fabric is never loopback, whatever its nodes are called.
  */
 function encryptedLogin(
   secrets: readonly string[],
   plan: ClusterPlan,
-  { servers }: Target,
+  { servers, via }: Target,
 ): SecretLogin {
   const login = ownerLogin(secrets, () => randomBytes(16).toString('hex'), false)
   const hosts = [
     ...membersOfPlan(plan).nodes.map(({ address }) => parseAddress(address).host),
     ...servers.split(',').map((each) => each.trim().replace(/^\w+:\/\/|:\d+\/?$|[[\]]/g, '')),
   ]
+  const isLocal = via === undefined && hosts.every(isLoopback)
   return (info, exporter) => {
-    if (exporter !== '' || hosts.every(isLoopback)) return login(info, exporter)
+    if (exporter !== '' || isLocal) return login(info, exporter)
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', unencrypted)
   }
 }

@@ -2,6 +2,7 @@
 // Every run of the command line loads this file, so it must not import anything heavy.
 import { Command, Option } from 'commander'
 import { UsageError } from './errors.ts'
+import { fabricFlagsOf, fabricOptions } from './fabric-flags.ts'
 import { rowFormats } from './output.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -20,7 +21,7 @@ export class CliCommand extends Command {
   readonly #environment: Environment
   #needsPlan = false
 
-  /** `environment` gives the defaults of `--server` and `--credentials`, here and in all subcommands. */
+  /** `environment` gives the defaults of `--server`, `--fabric` and `--credentials`, here and in all subcommands. */
   constructor(name: string | undefined, environment: Environment) {
     super(name)
     this.#environment = environment
@@ -39,7 +40,7 @@ export class CliCommand extends Command {
     return this.option('-o, --output <format>', `output format: ${formats.join(', ')}`, formats[0])
   }
 
-  /** Adds `--server`, the options that log in, and `-o`, which every command that talks to a cluster has. */
+  /** Adds `--server`, `--fabric`, the options that log in, and `-o`, which every command that talks to a cluster has. */
   clientOptions(formats?: readonly string[]): this {
     const text = 'address of any node, or several addresses separated by commas (QUORATE_SERVER)'
     const server = defaultServer(this.#environment)
@@ -50,8 +51,10 @@ export class CliCommand extends Command {
     // The help of `--credentials` mentions these two, so they need no lines of their own.
     const plan = new Option('--plan <file>', 'log in with the secret in this cluster plan')
     const data = new Option('--data <dir>', "log in with the secret in a node's data directory")
-    return this.addOption(new Option('--server <address>', text).default(server, shown))
-      .option('--credentials <file>', login)
+    this.addOption(new Option('--server <address>', text).default(server, shown))
+    const fabric = 'reach the nodes through these NATS servers instead (QUORATE_FABRIC)'
+    for (const option of fabricOptions(fabric)) this.addOption(option)
+    return this.option('--credentials <file>', login)
       .addOption(plan.hideHelp())
       .addOption(data.hideHelp())
       .outputOption(formats)
@@ -94,6 +97,24 @@ export class CliCommand extends Command {
     const { QUORATE_SERVER: server, QUORATE_CREDENTIALS: file } = this.#environment
     this.setOptionValue('isServerDefault', !isFlag && !server)
     if (file) this.setOptionValue('defaultCredentials', file)
+    this.#settleFabric(isFlag)
+  }
+
+  /** Decides between `--server` and `--fabric`. A flag beats the other's variable. */
+  #settleFabric(isServerFlag: boolean): void {
+    const isFabricFlag = this.getOptionValue('fabric') !== undefined
+    const ways = 'are two ways to reach the cluster'
+    if (isServerFlag && isFabricFlag) {
+      throw new UsageError(`--server and --fabric ${ways}; give only one`)
+    }
+    const flags = fabricFlagsOf(this.opts(), isServerFlag ? {} : this.#environment)
+    if (flags === undefined) return
+    if (!isFabricFlag && this.#environment['QUORATE_SERVER']) {
+      throw new UsageError(
+        `QUORATE_SERVER and QUORATE_FABRIC ${ways}; unset one, or choose with --server or --fabric`,
+      )
+    }
+    this.setOptionValue('overFabric', flags)
   }
 }
 

@@ -7,6 +7,7 @@ import type { CallSettings, Client, Duration } from '@quorate/client'
 import { needsProgress } from '@quorate/protocol/private'
 import { shellWord } from '../../text/shell.ts'
 import { defaultServer } from './command.ts'
+import { fabricWords } from './fabric-flags.ts'
 import { explained, missingQuorum, sayWhenStuck, statusSource } from './quorum.ts'
 import { type Target, type TargetOptions, targetOf, withLoginAdvice } from './target.ts'
 
@@ -19,16 +20,38 @@ export interface CheckOptions extends ClientOptions {
   readonly check?: boolean
 }
 
-export async function withClient<Result>(
+/** Calls `use` with the command's target. On a fabric, the connection to NATS stays open until `use` has ended. */
+export async function withTarget<Result>(
+  options: TargetOptions,
+  use: (target: Target) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
+  const target = await targetOf(options)
+  if (options.overFabric === undefined) return use(target)
+  const { withFabric, targetOn } = await import('./fabric.ts')
+  return withFabric(options.overFabric, async (fabric) =>
+    use(await targetOn(fabric, target, options.addresses, signal)),
+  )
+}
+
+export function withClient<Result>(
   options: TargetOptions,
   use: (client: Client, target: Target) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
+  return withTarget(options, (target) => withClientOf(target, use, signal), signal)
+}
+
+async function withClientOf<Result>(
+  target: Target,
+  use: (client: Client, target: Target) => Promise<Result>,
+  signal: AbortSignal | undefined,
+): Promise<Result> {
   const { connect } = await import('@quorate/client')
-  const target = await targetOf(options)
   // A command that passes a signal runs until it is interrupted, so keep every address for later failovers.
   const servers = signal === undefined ? await chooseServers(target) : target.servers
-  const client = await connect(servers, { ...target.login, ...(signal && { signal }) }).catch(
+  const settings = { ...target.login, ...target.via, ...(signal && { signal }) }
+  const client = await connect(servers, settings).catch(
     (error: unknown) =>
       Promise.reject(target.wrongCluster?.(error) ?? withLoginAdvice(error, target)),
   )
@@ -56,9 +79,11 @@ export function targetFlags(options: TargetOptions): string {
   const login = Object.entries({ credentials, plan, data }).filter(([, path]) => path !== undefined)
   // A login may bring addresses of its own, which even the default address overrides if it is given.
   const hasLogin = login.length > 0 || options.defaultCredentials !== undefined
-  const overrides = hasLogin && isServerDefault === false && !process.env['QUORATE_SERVER']
+  const isFlag = isServerDefault === false && !process.env['QUORATE_SERVER']
+  const overrides = isFlag && (hasLogin || Boolean(process.env['QUORATE_FABRIC']))
   const flags = server !== defaultServer() || overrides ? [['server', server], ...login] : login
-  return flags.map(([name, value]) => ` --${name} ${shellWord(value!)}`).join('')
+  const words = [...fabricWords(options), ...flags.flatMap(([name, value]) => [`--${name}`, value!])]
+  return words.map((word) => ` ${shellWord(word)}`).join('')
 }
 
 /**
@@ -119,7 +144,7 @@ async function probe(
   const { connect } = await import('@quorate/client')
   let client: Client | undefined
   try {
-    client = await connect(address, { ...target.login, signal })
+    client = await connect(address, { ...target.login, ...target.via, signal })
     const status = await statusSource(client, target)({ signal })
     if (status === undefined) return 'forbidden'
     return missingQuorum(status) ? 'unconfirmed' : 'quorum'

@@ -11,9 +11,13 @@ import type { Network } from '../../mesh/network.ts'
  */
 const parentVariable = 'DEV_CLUSTER_PARENT_PID'
 
-/** The environment in which `dev` starts a node. */
+/**
+ * The environment in which `dev` starts a node. It lacks the variables of a fabric, because a shell that has them for
+ * its commands must not put a local cluster on that fabric.
+ */
 export function devNodeEnvironment(): NodeJS.ProcessEnv {
-  return { ...process.env, [parentVariable]: String(process.pid) }
+  const kept = Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_FABRIC'))
+  return { ...Object.fromEntries(kept), [parentVariable]: String(process.pid) }
 }
 
 /**

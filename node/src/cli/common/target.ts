@@ -1,5 +1,6 @@
 // Decides which nodes a command connects to, and how it logs in. A flag beats a variable. A credentials file, a
 // cluster plan and a data directory each name servers too, which are used unless `--server` or QUORATE_SERVER is given.
+// On a fabric the cluster names its nodes itself, and fabric.ts puts those names into the target.
 
 import { readFileSync, statSync } from 'node:fs'
 import type { ConnectOptions } from '@quorate/client'
@@ -7,9 +8,12 @@ import { QuorateError } from '@quorate/protocol'
 import { readCredentials } from '@quorate/protocol/private'
 import { shellWord } from '../../text/shell.ts'
 import { GuidedError } from './errors.ts'
+import type { FabricFlags } from './fabric-flags.ts'
 
-export interface TargetOptions {
+export interface TargetOptions extends Partial<FabricFlags> {
   readonly server: string
+  /** The fabric's flags merged with their variables, if the command connects over a fabric. */
+  readonly overFabric?: FabricFlags | undefined
   /** True if neither `--server` nor QUORATE_SERVER was given. */
   readonly isServerDefault?: boolean
   /** Addresses that the command has learned from the cluster. They replace all others, but not the login. */
@@ -31,6 +35,8 @@ export interface Target {
   readonly kind: 'anonymous' | 'url' | 'file' | 'owner'
   /** The options with which `connect` logs in. */
   readonly login: ConnectOptions
+  /** The options with which `connect` reaches `servers` over a fabric. Without them it uses TCP. */
+  readonly via?: ConnectOptions
   /** The file or directory that holds the secret. */
   readonly source?: string
   /** The user that a credentials file names. */
@@ -55,7 +61,8 @@ export async function targetOf(options: TargetOptions): Promise<Target> {
   // Learned addresses get the scheme and the credentials of the first given one.
   const [prefix] = urlPrefix.exec(urlsIn(given)[0]!)!
   const servers = addresses?.map((address) => `${prefix}${address}`).join(',') ?? given
-  return { kind: server.includes('@') ? 'url' : 'anonymous', login: {}, ...login, servers }
+  const hasUrlLogin = server.includes('@') && options.overFabric === undefined
+  return { kind: hasUrlLogin ? 'url' : 'anonymous', login: {}, ...login, servers }
 }
 
 async function loginOf(options: TargetOptions): Promise<Login | undefined> {
@@ -86,6 +93,8 @@ function urlsIn(servers: string): string[] {
 
 const logIn =
   'log in with --credentials FILE or QUORATE_CREDENTIALS, or use the cluster secret with --plan FILE or --data DIR'
+
+export const fabricAdvice = 'see the troubleshooting section of docs/operating/fabric.md'
 
 /** Adds advice to an error about the login or about TLS, which depends on how the command logs in. */
 export function withLoginAdvice(thrown: unknown, target: Target): unknown {
@@ -126,7 +135,7 @@ function grantAdvice({ message }: QuorateError): string | undefined {
 
 function adviceFor(
   error: QuorateError,
-  { kind, source, user, servers }: Target,
+  { kind, source, user, servers, via }: Target,
 ): string | undefined {
   if (error.code === 'QUORATE_PERMISSION') return kind === 'anonymous' ? logIn : grantAdvice(error)
   if (kind === 'owner' && error.message.includes('the node has no logins')) {
@@ -135,16 +144,20 @@ function adviceFor(
   if (error.code === 'QUORATE_AUTHENTICATION') {
     if (kind === 'anonymous') return logIn
     if (kind === 'owner') {
-      return `check that ${source} belongs to the cluster at ${servers}, or pass --server HOST:PORT; also check that the cluster secret has not been rotated since it was written`
+      const place = via ? 'on this fabric' : `at ${servers}, or pass --server HOST:PORT`
+      return `check that ${source} belongs to the cluster ${place}; also check that the cluster secret has not been rotated since it was written`
     }
     return `check that ${source ?? 'QUORATE_SERVER'} has current credentials; an admin can issue new ones with quorate user rotate ${user ?? 'USER'} --out FILE, and --plan FILE or --data DIR does that without a password`
   }
   if (isTlsFailure(error) && kind !== 'owner') {
     if (source !== undefined && unknownAuthority.test(error.message)) return trustAdvice(source)
+    if (via && kind !== 'file') return logIn
     return kind === 'file'
       ? 'check that each node has a valid certificate for its address; quorate cert issue writes one'
       : `${logIn}; to trust the cluster's authority without these, set NODE_EXTRA_CA_CERTS=ca.pem`
   }
-  if (error.code !== 'QUORATE_CONNECTION_FAILED' || source === undefined) return undefined
+  if (error.code !== 'QUORATE_CONNECTION_FAILED') return undefined
+  if (via) return fabricAdvice
+  if (source === undefined) return undefined
   return 'check that the nodes are running, or name another node with --server HOST:PORT'
 }

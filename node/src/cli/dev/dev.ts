@@ -6,6 +6,7 @@ import type { Command } from 'commander'
 import { wholeNumber } from '../common/arguments.ts'
 import { type CliCommand, commandPath } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
+import { type FabricFlags, fabricFlagsOf, fabricOptions } from '../common/fabric-flags.ts'
 import { type DevControl, openDevControl } from './control.ts'
 import { closeDevData, type DevData, openDevData, removeDevFile, writeDevFile } from './data.ts'
 import { DevFaults } from './faults.ts'
@@ -16,12 +17,13 @@ import {
   assertDataUnused,
   type DevNode,
   DevProcesses,
+  natsUrlOf,
   readyTimeoutMs,
 } from './processes.ts'
 import { addSubcommands, defaultData } from './subcommands.ts'
 import { awayText, commandName, type DevHint, devHint, nextText, welcomeText } from './text.ts'
 
-interface DevOptions {
+interface DevOptions extends Partial<FabricFlags> {
   readonly nodes?: string
   readonly data: string
   readonly port: string
@@ -34,6 +36,7 @@ interface DevOptions {
 /** Signals within this interval count as one. Under npm, a Ctrl-C arrives twice: from the terminal and from npm. */
 const sameSignalMs = 250
 const usualConsolePort = 8220
+const usualPort = 4222
 
 export function define(dev: CliCommand): void {
   dev
@@ -45,7 +48,7 @@ export function define(dev: CliCommand): void {
     .option(
       '--port <port>',
       'client port of the first node; the other nodes use the next ports, and 0 picks free ones',
-      '4222',
+      String(usualPort),
     )
     .option(
       '--http-port <port>',
@@ -64,6 +67,8 @@ export function define(dev: CliCommand): void {
     .hook('preSubcommand', passOptionsOn)
     .example('quorate dev --nodes 3 --data .quorate')
     .action((options) => runDev(options))
+  const fabric = 'run the nodes over these NATS servers, without client ports of their own'
+  for (const option of fabricOptions(fabric)) dev.addOption(option)
   addSubcommands(dev)
 }
 
@@ -96,6 +101,8 @@ export async function runDev(options: DevOptions, late?: AbortSignal): Promise<v
   // Validate the first ports before any data is created. The full ranges are checked once the node count is known.
   for (const { flag, text } of portOptions(options)) wholeNumber(flag, text, 0, 65_535)
   consolePort(options)
+  const fabric = fabricOf(options)
+  if (fabric !== undefined) await (await import('./fabric.ts')).checkFabric(fabric)
   const data = await openDevData(resolve(options.data), { nodes, ephemeral, secure })
   if (data.isSecure && !secure) {
     process.stderr.write(
@@ -115,6 +122,14 @@ function nodeCount(text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   if (['1', '3', '5'].includes(text)) return Number(text)
   throw new UsageError(`--nodes must be 1, 3 or 5, not ${text}`)
+}
+
+/** The paths become absolute, because the command that restarts a node must work in any directory. */
+function fabricOf(options: DevOptions): FabricFlags | undefined {
+  const flags = fabricFlagsOf(options)
+  if (flags === undefined) return undefined
+  const { fabricCreds: creds, fabricCa: ca } = flags
+  return { ...flags, fabricCreds: creds && resolve(creds), fabricCa: ca && resolve(ca) }
 }
 
 function consolePort({ consolePort: text, httpPort }: DevOptions): number {
@@ -289,10 +304,16 @@ function portOptions({ port, httpPort }: DevOptions): PortOption[] {
   ]
 }
 
-async function withPorts({ nodes }: DevData, options: DevOptions): Promise<DevNode[]> {
-  const [ports, httpPorts] = await choosePorts(portOptions(options), nodes.length)
+async function withPorts({ nodes, isSecure }: DevData, options: DevOptions): Promise<DevNode[]> {
+  const fabric = fabricOf(options)
+  // On a fabric an address is only a name, so its port need not be free.
+  const wanted = portOptions(options).filter(({ flag }) => !fabric || flag !== '--port')
+  const chosen = await choosePorts(wanted, nodes.length)
+  const ports = fabric ? nodes.map((_node, index) => usualPort + index) : chosen[0]
+  const httpPorts = chosen.at(-1)
   return nodes.map(({ id, folder, problem }, index) => ({
     ...(problem === undefined ? {} : { problem }),
+    ...(fabric && { fabric, isInsecure: !isSecure }),
     id,
     data: folder,
     address: `127.0.0.1:${ports![index]}`,
@@ -308,7 +329,7 @@ function fileNodes(
   return nodes.map((node) => ({
     id: node.id,
     pid: pids.get(node.id)!,
-    nats: `nats://${node.address}`,
+    nats: natsUrlOf(node),
     http: `http://${node.http}`,
     data: node.data,
     command: processes.commandOf(node),

@@ -11,6 +11,7 @@ import {
   type DevNode,
   type DevProcesses,
   logFile,
+  natsUrlOf,
   type NodeProcess,
   pollMs,
   readyTimeoutMs,
@@ -152,6 +153,10 @@ export class DevFaults {
   async #isolate(node: DevNode, found: NodeProcess): Promise<Outcome> {
     const { channel } = found
     const name = named(node, found)
+    if (node.fabric !== undefined) {
+      const message = `${name} runs on a fabric, where quorate dev cannot cut it off from its peers`
+      return { result: 'refused', message, next: 'freeze' }
+    }
     if (channel === undefined) {
       const message = `${name} was started by hand, and only nodes that quorate dev started can be isolated`
       return { result: 'refused', message, next: 'restart' }
@@ -228,7 +233,7 @@ export class DevFaults {
 
   async #statusOf(node: DevNode): Promise<DevNodeStatus> {
     const { id } = node
-    const addresses = { nats: `nats://${node.address}`, http: `http://${node.http}` }
+    const addresses = { nats: natsUrlOf(node), http: `http://${node.http}` }
     const found = await this.#processes.find(node)
     if (found === undefined || found.kind === 'stranger') {
       return { id, state: 'down', pid: null, ...addresses }

@@ -7,7 +7,8 @@ import type { DevNode } from './processes.ts'
 /** Returns the options with which to connect to `nodes`, of which at least one must have usable data. */
 export function ownerTarget(folder: string, nodes: readonly DevNode[]): TargetOptions {
   const server = nodes.map(({ address }) => address).join(',')
+  const overFabric = nodes[0]!.fabric
   const plan = join(folder, 'plan.json')
-  if (existsSync(plan)) return { server, plan }
-  return { server, data: nodes.find(({ problem }) => problem === undefined)!.data }
+  if (existsSync(plan)) return { server, overFabric, plan }
+  return { server, overFabric, data: nodes.find(({ problem }) => problem === undefined)!.data }
 }

@@ -11,14 +11,19 @@ import { QuorateError } from '@quorate/protocol'
 import { dataFolderHolder } from '../../storage/folder/lock-node.ts'
 import { devNodeEnvironment, NodeChannel } from '../common/dev-channel.ts'
 import { GuidedError } from '../common/errors.ts'
+import { type FabricFlags, fabricWords } from '../common/fabric-flags.ts'
 import { isServerProcess, processState, signalProcess } from './system-process.ts'
 import { type DevHint, errorOfLine, lastWords } from './text.ts'
 
 export interface DevNode {
   readonly id: string
   readonly data: string
-  /** The node's client address, as `host:port`. */
+  /** The node's client address, as `host:port`. On a fabric it is only a name. */
   readonly address: string
+  /** The fabric on which all nodes of the cluster run, if any. They then open no client port. */
+  readonly fabric?: FabricFlags | undefined
+  /** True if the node runs on a fabric without TLS, which it does only with `--insecure`. */
+  readonly isInsecure?: boolean
   /** The address of the node's HTTP listener, as `host:port`. */
   readonly http: string
   /** The problem with the node's data directory, if it has one. Such a node is not started. */
@@ -88,8 +93,11 @@ export class DevProcesses {
     const peers = this.nodes
       .filter(({ id }) => id !== node.id)
       .flatMap(({ id, address }) => ['--peer', `${id}=${address}`])
-    const server = ['server', 'start', '--data', node.data, '--listen', node.address]
-    const rest = ['--http', node.http, ...peers, '--auto-create-topics']
+    const { fabric, address } = node
+    const way = fabric ? [...fabricWords(fabric), '--advertise', address] : ['--listen', address]
+    const server = ['server', 'start', '--data', node.data, ...way]
+    const insecure = node.isInsecure ? ['--insecure'] : []
+    const rest = ['--http', node.http, ...peers, '--auto-create-topics', ...insecure]
     return [process.execPath, shim, ...server, ...rest]
   }
 
@@ -244,6 +252,11 @@ export class DevProcesses {
     })
     return this.pidOf(node.id)
   }
+}
+
+/** Returns the URL that clients connect to in order to reach a node, which on a fabric is that of NATS. */
+export function natsUrlOf({ address, fabric }: DevNode): string {
+  return fabric?.fabric ?? `nats://${address}`
 }
 
 export function logFile(node: Pick<DevNode, 'data'>): string {

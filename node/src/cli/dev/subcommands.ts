@@ -65,12 +65,12 @@ async function runFault(
 
 /**
  * After a fault on the first node, prints the address of a running node. Commands connect to the first node
- * by default, so the whole cluster would otherwise seem to be down.
+ * by default, so the whole cluster would otherwise seem to be down. On a fabric, all nodes have the same URL.
  */
 async function suggestOtherNode(id: string | undefined, options: DataOption): Promise<void> {
   const { nodes = [] } = await ask(options, { action: 'status' })
   const other = nodes.find(({ state }) => state === 'running')
-  if (id !== nodes[0]?.id || other === undefined) return
+  if (id !== nodes[0]?.id || other === undefined || other.nats === nodes[0]?.nats) return
   process.stderr.write(`  until then, send commands to another node: --server ${other.nats}\n`)
 }
 

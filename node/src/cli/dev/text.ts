@@ -4,6 +4,7 @@ import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
 import { shellLine, shellWord } from '../../text/shell.ts'
+import { type FabricFlags, fabricWords } from '../common/fabric-flags.ts'
 import type { FaultAction, FaultOutcome } from './faults.ts'
 import type { AwayNode, DevNode } from './processes.ts'
 
@@ -48,15 +49,19 @@ export function welcomeText(welcome: Welcome): string {
   const few = nodes.length === 1 ? 'one node' : `${nodes.length} nodes`
   const first = nodes[0]!
   const last = nodes.at(-1)!
+  const { fabric } = first
   // A credentials file names the servers itself.
-  const isFound = isSecure || first.address === '127.0.0.1:4222'
-  const server = isFound ? '' : ` --server nats://${first.address}`
+  const isFound = !fabric && (isSecure || first.address === '127.0.0.1:4222')
+  const server = isFound ? '' : ` ${wayTo(first.address, fabric)}`
+  const place = (address: string): string =>
+    fabric ? `over ${fabric.fabric}` : `${isSecure ? 'tls' : 'nats'}://${address}`
+  const faults = fabric ? 'freeze, heal, restart' : 'freeze, isolate, heal, restart'
   const data = ephemeral ? `${folder} (removed at the end)` : `${folder} (kept)`
   return [
     `quorate is ready: ${isWhole ? few : `${nodes.length} of ${count} nodes`}${isSecure ? ', locked, with TLS' : ''}`,
     ...nodes.map(
       ({ id, address, http }) =>
-        `  ${id}  ${isSecure ? 'tls' : 'nats'}://${address}  ${isSecure ? 'https' : 'http'}://${http}`,
+        `  ${id}  ${place(address)}  ${isSecure ? 'https' : 'http'}://${http}`,
     ),
     '',
     ...consoleLines(welcome),
@@ -65,14 +70,15 @@ export function welcomeText(welcome: Welcome): string {
     `  echo 'hello' | ${command} produce orders${server} -o json`,
     `  ${command} consume orders${server}`,
     `  ${command} topic describe orders${server}`,
-    ...(isSecure ? [`  ${command} user add shop --produce orders --out shop.json`] : []),
+    ...(isSecure ? [`  ${command} user add shop --produce orders --out shop.json${server}`] : []),
     ...(last === first || !isWhole
       ? []
       : [
-          `  ${devHint(command, folder)('kill', last.id)}    # also freeze, isolate, heal, restart`,
+          `  ${devHint(command, folder)('kill', last.id)}    # also ${faults}`,
         ]),
     '',
-    ...(isSecure
+    ...(fabric ? fabricLines(fabric, credentials) : []),
+    ...(isSecure && !fabric
       ? [
           `in a program: await connect('tls://${first.address}', { credentials: ${JSON.stringify(credentials)} })`,
           `other NATS clients and HTTPS also need the authority's certificate: ${folder}/ca.pem`,
@@ -81,6 +87,23 @@ export function welcomeText(welcome: Welcome): string {
     `data: ${data}   stop: Ctrl-C`,
     '',
   ].join('\n')
+}
+
+/** Returns the flags with which a command reaches the node at `address`. */
+function wayTo(address: string, fabric: FabricFlags | undefined): string {
+  return fabric ? shellLine(fabricWords(fabric)) : `--server nats://${address}`
+}
+
+function fabricLines({ fabricName }: FabricFlags, credentials: string | undefined): string[] {
+  const options = Object.entries({ fabricName, credentials }).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}: ${JSON.stringify(value)}`,
+  )
+  const rest = options.length === 0 ? '' : `, { ${options.join(', ')} }`
+  const open = 'the cluster is open: every user of that NATS account can read and change everything'
+  return [
+    `in a program: await connect(natsConnection${rest})`,
+    ...(credentials === undefined ? [open] : []),
+  ]
 }
 
 function consoleLines({ consoleUrl, credentials }: Welcome): string[] {
@@ -125,7 +148,7 @@ export function awayText({ node, error, pid, folder, command, server }: Away): s
   const plan = shellWord(`${folder}/plan.json`)
   const lines = [
     ...(existsSync(data) ? [`mv ${shellLine([data, freeName(`${data}.damaged`)])}`] : []),
-    `${command} cluster replace-node ${id} --plan ${plan} --server nats://${server}`,
+    `${command} cluster replace-node ${id} --plan ${plan} ${wayTo(server, node.fabric)}`,
     `${command} server format --plan ${plan} --node ${id} --data ${shellWord(data)}`,
     startLine,
   ]

@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Message, QuorateError, topic } from '@quorate/client'
 import type { DemoLoadState } from '@quorate/protocol/private'
 import type { ReadRecord } from '../../../laboratory/history/event.ts'
-import { type TargetOptions, targetOf } from '../../common/target.ts'
+import { withTarget } from '../../common/connection.ts'
+import type { Target, TargetOptions } from '../../common/target.ts'
 import { LogCheck, type LogRead } from './log-check.ts'
 import { demoGroup, demoTopic, unusedLoad } from './names.ts'
 import { Billing, newOrder } from './orders.ts'
@@ -89,7 +90,7 @@ export class DemoLoad {
     let isRefused = false
     while (this.#isOn) {
       try {
-        await this.#connectAndRun()
+        await withTarget(this.#target, (target) => this.#connectAndRun(target), this.#closed.signal)
       } catch (error) {
         isRefused = error instanceof LoadError
         const what = isRefused ? 'has stopped' : 'is waiting for the cluster'
@@ -102,9 +103,8 @@ export class DemoLoad {
     this.#running = undefined
   }
 
-  async #connectAndRun(): Promise<void> {
-    const { servers, login } = await targetOf(this.#target)
-    const client = await connect(servers, { ...login, signal: this.#callSignal() })
+  async #connectAndRun({ servers, login, via }: Target): Promise<void> {
+    const client = await connect(servers, { ...login, ...via, signal: this.#callSignal() })
     try {
       const topicId = await createTopic(client, this.#callSignal())
       const ends = await offsetsOf(client, 'latest', this.#callSignal())
