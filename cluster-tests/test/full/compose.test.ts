@@ -115,6 +115,36 @@ describe('compose file', () => {
   })
 })
 
+describe('compose file of the fabric', () => {
+  const text = readFileSync(join(root, 'docker-compose.fabric.yml'), 'utf8')
+  type Service = Record<'command' | 'ports' | 'volumes', string[]> & { image: string }
+  const { services } = parseYaml(text) as unknown as { services: Record<string, Service> }
+
+  test('each node has its own volume, no client port, and another NATS server first', () => {
+    for (const [index, node] of nodes.entries()) {
+      const { command, volumes } = services[node]!
+      expect(volumes).toEqual([`${node}:/data/${node}`])
+      expect(command).not.toContain('--listen')
+      const urls = command[command.indexOf('--fabric') + 1]!.split(',')
+      expect(new Set(urls).size).toBe(3)
+      expect(urls[0]).toBe(`nats://nats${index + 1}:${4222 + index}`)
+    }
+  })
+
+  test('ports are published on loopback only, and only the NATS image is pulled', () => {
+    for (const [name, service] of Object.entries(services)) {
+      for (const port of service.ports ?? []) expect(port).toMatch(/^127\.0\.0\.1:(\d+):\1$/)
+      if (name.startsWith('nats')) expect(service.image).toMatch(/^nats:.*-alpine$/)
+      else expect(service).toMatchObject({ image: 'quorate', pull_policy: 'never' })
+    }
+  })
+
+  test('the manual shows the commands of its header', () => {
+    const shown = block('docs/operating/fabric.md', 'docker compose').trim().split('\n')
+    expect(text.match(/(?<=^# {3})docker compose .*/gm)).toEqual(shown)
+  })
+})
+
 describe('format service', () => {
   const folders: string[] = []
   afterEach(() => {

@@ -1,6 +1,6 @@
-// Runs the services of the compose file without Docker, with their own entry points, commands and variables. They
+// Runs the services of a compose file without Docker, with their own entry points, commands and variables. They
 // share a network namespace that has only a loopback interface, so a node that listens on 0.0.0.0 is not exposed.
-// In that namespace, the names of the nodes lead to 127.0.0.1. The volumes are folders in a temporary one.
+// In that namespace, the names of the services lead to 127.0.0.1. The volumes are folders in a temporary one.
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -20,18 +20,20 @@ interface Service {
 }
 
 const programs = resolve(import.meta.dirname, '../../../node_modules/.bin')
-const path = `${programs}:${process.env['PATH']}`
+const natsPrograms = resolve(import.meta.dirname, '../../../.cache/bin')
+const path = `${programs}:${natsPrograms}:${process.env['PATH']}`
 
 export class ComposeReplay {
   readonly folder: string
   readonly #services: Readonly<Record<string, Service>>
-  /** The first process keeps the namespace alive, and the others are nodes. */
-  readonly #processes: ChildProcess[]
+  /** The process that keeps the namespace alive. */
+  readonly #holder: ChildProcess
+  readonly #started = new Map<string, ChildProcess>()
 
   private constructor(compose: Yaml, folder: string, holder: ChildProcess) {
     this.#services = (compose as unknown as { services: Record<string, Service> }).services
     this.folder = folder
-    this.#processes = [holder]
+    this.#holder = holder
   }
 
   static async open(compose: Yaml, nodes: readonly string[]): Promise<ComposeReplay> {
@@ -39,7 +41,8 @@ export class ComposeReplay {
     for (const name of ['plan', 'tmp', ...nodes.map((node) => `data/${node}`)]) {
       mkdirSync(join(folder, name), { recursive: true })
     }
-    writeFileSync(join(folder, 'hosts'), `127.0.0.1 localhost ${nodes.join(' ')}\n`)
+    const names = Object.keys((compose as { services: object }).services)
+    writeFileSync(join(folder, 'hosts'), `127.0.0.1 localhost ${names.join(' ')}\n`)
     const script = 'ip link set lo up; mount --bind "$0/hosts" /etc/hosts; echo ready; exec cat'
     const holder = spawn('unshare', ['--net', '--mount', 'sh', '-ec', script, folder])
     await once(holder.stdout, 'data')
@@ -63,24 +66,28 @@ export class ComposeReplay {
     for (const service of services) {
       const { command, environment } = this.#container(service, [], {})
       const env = { PATH: path, ...environment }
-      this.#processes.push(spawn('nsenter', this.#entering(command), { env, stdio: 'ignore' }))
+      this.#started.set(service, spawn('nsenter', this.#entering(command), { env, stdio: 'ignore' }))
     }
     for (const service of services) {
       const check = this.#services[service]!.healthcheck!.test.slice(1)
+      // The wget of the NATS image need not be installed here.
+      if (check[0] === 'wget') check.splice(0, 4, 'curl', '-fso', '/dev/null')
       await expect.poll(() => this.runOnHost(check), { timeout: 25_000, interval: 500 }).toBe('')
     }
   }
 
+  /** Does what `docker compose kill` does. */
+  kill(service: string): Promise<void> {
+    return killed(this.#started.get(service)!)
+  }
+
   async close(): Promise<void> {
-    const running = this.#processes.filter(
-      ({ exitCode, signalCode }) => (exitCode ?? signalCode) === null,
-    )
-    await Promise.all(running.map((child) => child.kill('SIGKILL') && once(child, 'exit')))
+    await Promise.all([this.#holder, ...this.#started.values()].map(killed))
     rmSync(this.folder, { recursive: true })
   }
 
   #entering(command: readonly string[]): string[] {
-    return ['--target', String(this.#processes[0]!.pid), '--net', '--mount', ...command]
+    return ['--target', String(this.#holder.pid), '--net', '--mount', ...command]
   }
 
   #container(service: string, args: readonly string[], variables: Variables) {
@@ -94,6 +101,11 @@ export class ComposeReplay {
       ),
     }
   }
+}
+
+async function killed(child: ChildProcess): Promise<void> {
+  const isRunning = (child.exitCode ?? child.signalCode) === null
+  if (isRunning && child.kill('SIGKILL')) await once(child, 'exit')
 }
 
 /** Replaces `$$` and variables with a default as compose does, and refuses any other use of `$`. */

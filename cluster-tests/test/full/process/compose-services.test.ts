@@ -1,4 +1,4 @@
-// Runs the commands and health checks of the compose file as real processes.
+// Runs the commands and health checks of the compose files as real processes.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -6,8 +6,9 @@ import { ComposeReplay } from '../../support/compose-replay.ts'
 import { needs } from '../../support/needs.ts'
 import { parseYaml } from '../../support/yaml.ts'
 
-const file = resolve(import.meta.dirname, '../../../../docker-compose.cluster.yml')
-const compose = parseYaml(readFileSync(file, 'utf8'))
+const composeOf = (name: string) =>
+  parseYaml(readFileSync(resolve(import.meta.dirname, '../../../..', name), 'utf8'))
+const compose = composeOf('docker-compose.cluster.yml')
 const nodes = ['n1', 'n2', 'n3']
 
 describe('the services of the compose file', needs('network', 'mount'), () => {
@@ -36,3 +37,20 @@ describe('the services of the compose file', needs('network', 'mount'), () => {
     expect(await replay.run('cli', status)).toContain('1 topic')
   })
 })
+
+test(
+  'the services of the fabric compose file form a cluster that outlives a NATS server',
+  needs('network', 'mount', 'nats-server', 'curl'),
+  async () => {
+    const replay = await ComposeReplay.open(composeOf('docker-compose.fabric.yml'), nodes)
+    onTestFinished(() => replay.close())
+    await Promise.all([
+      replay.startUntilHealthy(['nats1', 'nats2', 'nats3']),
+      replay.run('format', []),
+    ])
+    await replay.startUntilHealthy(nodes)
+    expect(await replay.run('cli', ['cluster', 'status'])).toContain('n3')
+    await replay.kill('nats1')
+    expect(await replay.run('cli', ['topic', 'create', 'orders'])).toContain('orders')
+  },
+)
