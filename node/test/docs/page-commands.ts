@@ -20,6 +20,11 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 
 export const elsewhere: readonly Row[] = [
   {
+    lines: /quorate /,
+    pages: ['docs/operating/fabric.md'],
+    runBy: 'cluster-tests/test/full/process/fabric-page.test.ts',
+  },
+  {
     lines: /-w examples\/(?!chaos-handlers|log-processing)|recipes\/(?:payment|charge-once)/,
     runBy: 'cluster-tests/test/full/process/examples.test.ts',
   },

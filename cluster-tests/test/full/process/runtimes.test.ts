@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { PlannedCluster, quorate, runCommand, temporaryFolder } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { stageComplete } from '../../../../scripts/pack/complete.ts'
+import { startNats } from '../../../src/stock-clients/nats-server.ts'
 import { mainCalls } from '../../support/main-calls.ts'
 import { needs, runtimeCommands } from '../../support/needs.ts'
 
@@ -53,9 +54,10 @@ test('the main calls work under fake timers that nobody advances', async () => {
   expect(await mainCalls(cluster.servers[0]!, 'fake')).toEqual(expected)
 })
 
-describe('the published package', needs('runtimes'), () => {
+describe('the published package', needs('runtimes', 'nats-server'), () => {
   let project: string
   let locked: PlannedCluster
+  let nats: Awaited<ReturnType<typeof startNats>>
 
   beforeAll(async () => {
     project = temporaryFolder('runtimes')
@@ -67,9 +69,11 @@ describe('the published package', needs('runtimes'), () => {
     expect(built.exitCode, built.stdout).toBe(0)
     mkdirSync(join(project, 'node_modules'))
     stageComplete(repository, 'client', join(project, 'node_modules/@quorate/client'))
-    symlinkSync(join(repository, 'node_modules/@node-rs'), join(project, 'node_modules/@node-rs'))
+    for (const scope of ['node_modules/@node-rs', 'node_modules/@nats-io']) {
+      symlinkSync(join(repository, scope), join(project, scope))
+    }
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }\n')
-    for (const name of ['main', 'secure']) {
+    for (const name of ['main', 'secure', 'fabric']) {
       const source = readFileSync(
         join(import.meta.dirname, `../../support/${name}-calls.ts`),
         'utf8',
@@ -77,11 +81,13 @@ describe('the published package', needs('runtimes'), () => {
       const call = `console.log(JSON.stringify(await ${name}Calls(...process.argv.slice(2))))`
       writeFileSync(join(project, `${name}.js`), `${stripTypeScriptTypes(source)}\n${call}\n`)
     }
-    locked = await PlannedCluster.format({ nodes: 1 })
+    nats = await startNats({ servers: 1 })
+    locked = await PlannedCluster.format({ nodes: 1, arguments: ['--fabric', nats.urls[0]!] })
     await secure(locked, join(project, 'shop.json'))
   }, 150_000)
   afterAll(async () => {
     await locked?.stop()
+    await nats?.stop()
     rmSync(project, { recursive: true, force: true })
   })
 
@@ -124,6 +130,13 @@ describe('the published package', needs('runtimes'), () => {
         wrongName: 'not valid for',
         wrongAddress: 'not valid for',
         noAuthority: 'unknown authority',
+      })
+    })
+
+    test('does so over a fabric too', async () => {
+      expect(await run('fabric.js', nats.urls[0]!, 'shop.json')).toEqual({
+        file: 'sent',
+        wrongName: 'not valid for',
       })
     })
   })
