@@ -49,6 +49,7 @@ export {
   type BusMessage,
   deniedError,
   FabricError,
+  type FabricHost,
 } from './fabric/bus.ts'
 export { FabricEndpoint } from './fabric/endpoint.ts'
 export { type FabricLimits, fabricLimits } from './fabric/limits.ts'
