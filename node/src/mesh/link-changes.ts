@@ -4,6 +4,7 @@
 // (peer-link.ts), its queue and its counters. inbox.ts reports the incoming links.
 
 import type { ActorRef } from '@quorate/actors'
+import { QuorateError } from '@quorate/protocol'
 import type { RaftMessage } from '@quorate/raft'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
@@ -119,7 +120,9 @@ export class LinkChanges {
       },
       down: () => this.linkDown(node, `out/${channel}`),
       lost: () => {
-        if (channel === 'control') this.peerLost(node)
+        if (channel !== 'control') return
+        this.#dropFabricLinks(node)
+        this.peerLost(node)
       },
       silent: () => {
         events.log({ event: 'mesh.peer-silent', node })
@@ -136,6 +139,19 @@ export class LinkChanges {
     events.log({ event: 'mesh.connection-lost', node })
     this.#options.requests.reply({ type: 'lost', node })
     events.connectionLost(node)
+  }
+
+  /**
+   * Closes the other links to a lost peer that run over a fabric. They learn of the loss only with their next message,
+   * and a request that is sent as that message would wait for its timeout.
+   */
+  #dropFabricLinks(node: string): void {
+    const links = Object.values(this.#options.peers.get(node)?.links ?? {})
+    for (const { ref, actor } of links) {
+      if (actor?.connection?.isOverFabric !== true) continue
+      const error = new QuorateError('QUORATE_CONNECTION_FAILED', `node ${node} cannot be reached`)
+      ref.reply({ type: 'drop', error })
+    }
   }
 
   #takesCore(node: string, takesCore: boolean): void {
