@@ -140,6 +140,15 @@ describe('a bind beyond this machine', () => {
     })
   })
 
+  test('through a fabric needs a certificate or --insecure, whatever the addresses are', () => {
+    const flags = { fabric: ['nats://127.0.0.1:4333'] }
+    const error = errorOf(() => checkStrict(parse(flags), local, false))
+    expect(error.code).toBe('QUORATE_INSECURE_BIND')
+    expect(error.message).toContain('--fabric')
+    expect(checkStrict(parse(flags), local, true)).toBe(true)
+    expect(checkStrict(parse({ ...flags, insecure: true }), local, true)).toBe(false)
+  })
+
   test('on all interfaces needs an address that others can connect to', () => {
     const everywhere = { listen: '0.0.0.0:4222', insecure: true }
     expect(errorOf(() => addressesOf(parse(everywhere), 'n1:4222')).message).toContain(
