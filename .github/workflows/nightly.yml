@@ -46,6 +46,7 @@ jobs:
           - sim-groups
           - sim-held
           - sim-combined
+          - sim-fabric
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

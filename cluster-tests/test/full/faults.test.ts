@@ -1,4 +1,4 @@
-import { tameFeatures, tameMembers, tameVersion } from 'quorate/internal'
+import { tameFabric, tameFeatures, tameMembers, tameVersion } from 'quorate/internal'
 import {
   faultTable,
   type Plan,
@@ -32,6 +32,11 @@ const combined: Partial<Plan> = {
   },
 }
 
+const onFabric: Partial<Plan> = {
+  workload: { ...smallPlan([]).workload, everyMs: 200 },
+  fabric: tameFabric,
+}
+
 const lasting = (durationMs: number): Partial<Plan> => ({
   workload: { ...smallPlan([]).workload, durationMs, everyMs: 1_000 },
 })
@@ -61,6 +66,13 @@ const steps: Readonly<
   'replay-old-messages': { step: { forMs: 100, detail: 'any' }, plan: lasting(45_000) },
   reset: {},
   delay: {},
+  'kill-nats': { step: { target: 'leader:0' }, plan: onFabric },
+  'pause-nats': { plan: onFabric },
+  'lose-in-nats': { step: { target: 'leader:0', detail: '100' }, plan: onFabric },
+  'repeat-in-nats': { step: { target: 'client:0', detail: '1000' }, plan: onFabric },
+  'reorder-in-nats': { step: { target: 'leader:0/follower:0:0', detail: '500' }, plan: onFabric },
+  'mask-no-responders': { plan: onFabric },
+  'delay-interest': { plan: onFabric },
   power: { step: { target: 'leader:0' } },
   kill: {},
   stop: { step: { target: 'leader:0' } },

@@ -31,17 +31,28 @@ export function simulatedFabric(
   }
 }
 
+/** Is told what happens at one end of a stream, including the bytes of the TLS handshake. */
+export interface StreamObserver {
+  wrote(piece: Uint8Array): void
+  /** Called when the stream has sent everything that was written. */
+  drained(): void
+  delivered(chunk: Uint8Array): void
+  closed(): void
+}
+
 /** A stream as the link of a node or of a client. Nodes begin TLS with `startTls`, and clients with `secure`. */
 export class SimulatedStreamLink implements StreamLink, ByteLink {
   readonly peer: string
   readonly #nats: SimulatedNats
   readonly #stream: FabricStream
+  readonly #observer: StreamObserver | undefined
   #handlers: LinkHandlers | undefined
   /** The TLS handshake that is in progress. It receives all incoming bytes until it is complete. */
   #handshake: { readonly tls: SimulatedTls; secured(session: TlsSession): void } | undefined
   #isDestroyed = false
 
-  constructor(nats: SimulatedNats, stream: FabricStream, peer: string) {
+  constructor(nats: SimulatedNats, stream: FabricStream, peer: string, observer?: StreamObserver) {
+    this.#observer = observer
     this.#nats = nats
     this.#stream = stream
     this.peer = peer
@@ -54,9 +65,18 @@ export class SimulatedStreamLink implements StreamLink, ByteLink {
   attach(handlers: LinkHandlers): StreamHandlers {
     this.#handlers = handlers
     return {
-      data: (chunk) => this.#receive(chunk),
-      closed: (error) => handlers.closed(error),
-      drained: () => handlers.drained?.(),
+      data: (chunk) => {
+        this.#observer?.delivered(chunk)
+        this.#receive(chunk)
+      },
+      closed: (error) => {
+        this.#observer?.closed()
+        handlers.closed(error)
+      },
+      drained: () => {
+        this.#observer?.drained()
+        handlers.drained?.()
+      },
     }
   }
 
@@ -65,6 +85,7 @@ export class SimulatedStreamLink implements StreamLink, ByteLink {
   }
 
   write(bytes: Chunks | Uint8Array): void {
+    for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes.pieces) this.#observer?.wrote(piece)
     this.#stream.write(bytes)
   }
 

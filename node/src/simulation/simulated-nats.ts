@@ -1,8 +1,8 @@
 // A simulated NATS cluster, which gives each process any number of connections of type `Bus`. It has wildcards, queue
-// groups and "no responders" answers. Its servers can stop and disconnect slow consumers, and its faults lose, repeat
-// and reorder messages. The servers are not hosts: a message takes the simulated network's path from the host of its
-// publisher to the host of its subscriber, so every fault of that network applies to it. All random choices come from
-// the simulation's seed.
+// groups and "no responders" answers. Its servers can stop, freeze and disconnect slow consumers, and its faults lose,
+// repeat and reorder messages. The servers are not hosts: a message takes the simulated network's path from the host of
+// its publisher to the host of its subscriber, so every fault of that network applies to it. All random choices come
+// from the simulation's seed.
 import { eventClass } from '@quorate/actors/testing'
 import { crc32c } from '@quorate/protocol'
 import { SubjectTrie } from '../core-messaging/subject-trie.ts'
@@ -61,6 +61,8 @@ const defaultOptions: SimulatedNatsOptions = {
 /** A reordered message is held back, and a repeated message follows its original, by at most this time. */
 const holdBackMaxMs = 40
 const lateInterestMaxMs = 500
+/** A client gives up a server that has not answered its pings for this long. */
+const pingTimeoutMs = 2_500
 const noBytes = new Uint8Array(0)
 
 export class SimulatedNats {
@@ -73,7 +75,10 @@ export class SimulatedNats {
   readonly #network: SimulatedNetwork
   readonly #world: LinkWorld
   readonly #servers: NatsServers
+  /** The servers that accept no connections, because they are killed or frozen. */
   readonly #stopped = new Set<number>()
+  /** The frozen servers, each with the messages that wait for it. */
+  readonly #paused = new Map<number, (() => void)[]>()
   readonly #sessions = new Set<NatsSession>()
   readonly #subscriptions = new SubjectTrie<NatsSubscription>()
   readonly #routes = new Map<NetworkPath, NatsRoute>()
@@ -104,7 +109,9 @@ export class SimulatedNats {
       },
       subscribe: (subscription) => this.#subscribe(subscription),
       unsubscribe: (each) => void this.#subscriptions.remove(each.pattern, each),
-      publish: (from, publication) => this.#publish(from, publication),
+      publish: (from, publication) => {
+        if (!this.#waits(from, () => this.#publish(from, publication))) this.#publish(from, publication)
+      },
     }
   }
 
@@ -130,16 +137,33 @@ export class SimulatedNats {
     return [...new Set(own.map(({ server }) => server))]
   }
 
-  /** Kills a server, and returns the number of connections that it had. */
-  stopServer(server: number): number {
+  /** Kills a server, which closes its connections. */
+  stopServer(server: number): void {
     this.#stopped.add(server)
-    const sessions = [...this.#sessions].filter((session) => session.server === server)
-    for (const session of sessions) this.#disconnect(session)
-    return sessions.length
+    this.#paused.delete(server)
+    for (const session of [...this.#sessions]) {
+      if (session.server === server) this.#disconnect(session)
+    }
   }
 
+  /** Freezes a server. Its messages wait, and its clients move to other servers when their pings time out. */
+  pauseServer(server: number): void {
+    if (this.#stopped.has(server)) return
+    const { scheduler } = this.#world
+    const waiting: (() => void)[] = []
+    this.#stopped.add(server)
+    this.#paused.set(server, waiting)
+    scheduler.at(scheduler.nowMs + pingTimeoutMs, eventClass.network, () => {
+      if (this.#paused.get(server) === waiting) this.stopServer(server)
+    })
+  }
+
+  /** Restarts a server that was killed, or resumes one that was frozen. */
   startServer(server: number): void {
+    const waiting = this.#paused.get(server) ?? []
     this.#stopped.delete(server)
+    this.#paused.delete(server)
+    for (const run of waiting) run()
   }
 
   /** Applies the fault until it is ended, or `healAll` is called. */
@@ -151,8 +175,8 @@ export class SimulatedNats {
 
   /** Starts all servers and ends all faults. The network's `healAll` calls this too. */
   healAll(): void {
-    this.#stopped.clear()
     this.#faults.clear()
+    for (const server of [...this.#stopped]) this.startServer(server)
   }
 
   /** Returns a number for one end of a simulated TLS session, which no other end in the network has. */
@@ -166,6 +190,11 @@ export class SimulatedNats {
     const session = { bus, server, isLost: false }
     this.#sessions.add(session)
     return session
+  }
+
+  /** If the session's server is frozen, this postpones `run` until it resumes, and returns true. */
+  #waits({ server }: NatsSession, run: () => void): boolean {
+    return this.#paused.get(server)?.push(run) !== undefined
   }
 
   #disconnect(session: NatsSession): void {
@@ -251,7 +280,7 @@ export class SimulatedNats {
     const deliver = (): void => {
       // What a crashed process had published has reached its server, and is still delivered.
       const isLost = to.isLost || (from.isLost && from.bus.incarnation.alive)
-      if (!isLost) to.bus.arrived(to, receiver, message)
+      if (!isLost && !this.#waits(to, deliver)) to.bus.arrived(to, receiver, message)
     }
     const send = (): void => {
       if (!route.isBroken) route.send(payload.byteLength, deliver)

@@ -81,6 +81,10 @@ export class FabricStream {
     this.#timer = options.host.setTimer(this.#probe, options.probeMs)
   }
 
+  get subject(): string {
+    return this.#options.subject
+  }
+
   get peerSubject(): string {
     return this.#options.peerSubject
   }

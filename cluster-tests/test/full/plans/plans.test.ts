@@ -5,7 +5,7 @@ import { backgroundWorkers } from '../../support/background-workers.ts'
 import { runPlans } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
-/** Without lives, groups, held records and combined features. Plans without damage are the many; every other kind has the same share. */
+/** Without lives, groups, held records, combined features and the fabric. Plans without damage are the many; every other kind has the same share. */
 const plansInAll = 450
 const plansOfOtherKind = 36
 const countedMin = 500
@@ -19,13 +19,16 @@ const withGroups = 36
 /** Each scene, and a few plans of other kinds. */
 const withHeld = 20
 const withCombined = 80
+/** One plan of each kind but `sim-life`. */
+const overFabric = 9
 
 const plansOf = (kind: PlanKind) => {
   if (kind === 'sim-life') return lives
   if (kind === 'sim-groups') return withGroups
   if (kind === 'sim-held') return withHeld
   if (kind === 'sim-combined') return withCombined
-  const others = planKinds.length - 5
+  if (kind === 'sim-fabric') return overFabric
+  const others = planKinds.length - 6
   return kind === 'sim' ? plansInAll - others * plansOfOtherKind : plansOfOtherKind
 }
 
@@ -76,6 +79,9 @@ const met: Readonly<Partial<Record<PlanKind, (totals: Totals) => void>>> = {
     expect(reached.filter((name) => totals.of(`combined ${name}`) === 0)).toEqual([])
     for (const fault of ['deploy', 'add-member', 'add-topic', 'remove-group'])
       expect(totals.of(`fault ${fault}`), fault).toBeGreaterThan(0)
+  },
+  'sim-fabric': (totals) => {
+    expect(totals.of('fabric bytes')).toBeGreaterThan(100 * totals.of('acked'))
   },
   'sim-mixed': (totals) => {
     expect(totals.of('users changes with unconfirmed nodes')).toBeGreaterThan(0)

@@ -2,7 +2,8 @@
 // names of the clients that will join. The files beside this one are its parts and the witnesses
 // that observe its nodes. The subfolders build on it: workloads/ sends and consumes, faults/ breaks
 // things, and harness/ runs a fault plan from start to end.
-import { Simulation } from '@quorate/actors/testing'
+import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
+import type { ByteNetwork } from '@quorate/client/testing'
 import { type ClusterMember, QuorateError } from '@quorate/protocol'
 import type { SecretLogin } from '@quorate/protocol/private'
 import { ownerLogin } from '../../access/owner.ts'
@@ -24,6 +25,7 @@ import { limitsOf, type PlanLimitName, type PlanLimits } from '../plan/plan-limi
 import type { ShardName } from '../plan/target-grammar.ts'
 import { tracedEnvironment } from '../trace/traced-environment.ts'
 import { CombinedWitness } from './combined-witness.ts'
+import { ClusterFabric } from './fabric.ts'
 import { GroupWitness } from './group-witness.ts'
 import { HeldWitness } from './held-witness.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
@@ -85,6 +87,8 @@ export class SimulatedCluster implements Aim {
   readonly plan: Plan
   readonly simulation: Simulation
   readonly network: SimulatedNetwork
+  /** Undefined unless the fault plan runs over a fabric. */
+  readonly fabric: ClusterFabric | undefined
   readonly probes: SimulatedProbes
   readonly nodes: SimulatedNode[]
   readonly clientNames: readonly string[]
@@ -158,6 +162,8 @@ export class SimulatedCluster implements Aim {
     this.addresses = this.nodes.map(({ address }) => address)
     const places = this.nodes.map(({ name, address }) => ({ id: name, address }))
     this.#clusterPlan = newPlan(places, (digits) => this.drawHex(digits), settings.formedAtLevel)
+    const { clusterId } = this.#clusterPlan
+    this.fabric = plan.fabric && new ClusterFabric(this.network, plan.fabric, clusterId)
     for (const { name, disk } of this.nodes) {
       formatNode(disk.process(), this.#clusterPlan, name, dataFolder)
     }
@@ -182,9 +188,23 @@ export class SimulatedCluster implements Aim {
     formatNode(disk.process(), { ...this.#clusterPlan, joined }, name, dataFolder)
   }
 
-  /** The login of clients. In a fault plan with users it proves the cluster secret, which no lock shuts out. */
+  /** Whether the nodes require TLS and a login, as they do on a fabric without `--insecure`. */
+  get isStrict(): boolean {
+    return this.plan.fabric?.tls === 1
+  }
+
+  /** Joins a client's new process to the network, and returns its way to the nodes. */
+  clientNetwork(host: SimulatedHost): ByteNetwork {
+    const direct = this.network.host(host.name, host)
+    return this.fabric?.client(host) ?? direct
+  }
+
+  /**
+   * The login of clients. In a fault plan with users or TLS it proves the cluster secret, which no lock shuts out, and
+   * which needs no verified certificate.
+   */
   get login(): SecretLogin | undefined {
-    if (this.plan.users === undefined) return undefined
+    if (this.plan.users === undefined && !this.isStrict) return undefined
     return ownerLogin([this.#clusterPlan.secret], () => 'simulated', false)
   }
 
@@ -228,7 +248,8 @@ export class SimulatedCluster implements Aim {
   get violations(): readonly string[] {
     const ledgers = [this.groups, this.held, this.combined].map(({ ledger }) => ledger)
     const judges = [this.copies, this.ledger, this.roles, ...ledgers]
-    return [...judges.flatMap(({ violations }) => violations), ...this.alarms]
+    const ofStreams = this.fabric?.ledger.violations ?? []
+    return [...ofStreams, ...judges.flatMap(({ violations }) => violations), ...this.alarms]
   }
 
   get violated(): boolean {
@@ -236,7 +257,8 @@ export class SimulatedCluster implements Aim {
     // This runs after every event, so it avoids building the list of violations.
     const seen = roles.violations.length + copies.violations.length + ledger.violations.length
     const judged = this.groups.ledger.violations.length + this.held.ledger.violations.length
-    return seen + judged + this.combined.ledger.violations.length + alarms.length > 0
+    const ofStreams = this.fabric?.ledger.violations.length ?? 0
+    return seen + judged + ofStreams + this.combined.ledger.violations.length + alarms.length > 0
   }
 
   /** Whether the run is being traced. */
@@ -282,13 +304,13 @@ export class SimulatedCluster implements Aim {
   }
 
   /**
-   * Adds to a node's environment the observer that reports to the checkers of this fault plan, and adds
+   * Adds to a node's environment the fault plan's fabric and the observer that reports to its checkers, and adds
    * tracing if that is on.
    */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
     const { held, groups, combined } = this.plan
     const witness = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
-    const environment = witness ? { ...given, witness } : given
+    const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
     return tracedEnvironment(node, environment, tell, () => this.simulation.nowMs)
@@ -300,7 +322,7 @@ export class SimulatedCluster implements Aim {
       simulation: this.simulation,
       network: this.network,
       probe: (node) => this.probes.of(node),
-      options: () => ({ ...nodeOptions(settings), ...this.combined.levelOptions }),
+      options: () => ({ ...nodeOptions(settings), ...this.combined.levelOptions, isStrict: this.isStrict }),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)
         this.ledger.opened(disk)

@@ -96,11 +96,11 @@ export class SimulatedClient {
   }
 
   #begin(): { readonly host: SimulatedHost; readonly core: ClientCore } {
-    const { simulation, network, plan, probes } = this.#cluster
+    const { simulation, plan, probes } = this.#cluster
     const { calendarSpeed = 1 } = plan.settings
     const clocks = { wallOffsetMs: this.#wallOffsetMs, calendarSpeed }
     const host = simulation.host(this.name, clocks)
-    const opener = byteLinkOpener(network.host(this.name, host), host, this.#random, {
+    const opener = byteLinkOpener(this.#cluster.clientNetwork(host), host, this.#random, {
       security: () => ({ secretLogin: this.#cluster.login }),
     })
     const core = clientCore({

@@ -1,7 +1,7 @@
 // Logs in at one node with a token, as a standard NATS client would, and asks the node who it takes the client for.
+import type { ByteLink, ByteNetwork } from '@quorate/client/testing'
 import { emptyChunks, joinChunks, NatsParser, natsWriter } from '@quorate/protocol'
 import { userInfoSubject } from '../../doors/nats/user-info.ts'
-import type { ByteLink, Network } from '../../mesh/network.ts'
 
 const parserLimits = { maxPayloadBytes: 64 * 1024, maxControlLineBytes: 64 * 1024 }
 
@@ -9,22 +9,34 @@ const parserLimits = { maxPayloadBytes: 64 * 1024, maxControlLineBytes: 64 * 102
  * Calls `done` when the connection has closed. It receives the name of the admitted user, '' if the node has admitted
  * the client without a login, or undefined if the node has admitted nobody or was not reached.
  *
- * No other connection may use `inbox`, because a node that is not locked sends its reply to every subscriber.
+ * No other connection may use `inbox`, because a node that is not locked sends its reply to every subscriber. With
+ * `isTls`, the client waits for the node's INFO and starts TLS before it logs in.
  */
 export function tryToken(
-  network: Network,
+  network: ByteNetwork,
   address: string,
   token: string,
   inbox: string,
   done: (user: string | undefined) => void,
+  isTls = false,
 ): void {
   let link: ByteLink | undefined
   let user: string | undefined
+  let isGreeted = false
   const ignore = (): void => {}
+  const logIn = (): void => {
+    link?.write(natsWriter.connect({ verbose: false, auth_token: token }))
+    link?.write(natsWriter.sub(inbox, undefined, '1'))
+    link?.write(natsWriter.pub(userInfoSubject, inbox, undefined, emptyChunks))
+  }
   const parser = new NatsParser(
     'client',
     {
-      ...{ info: ignore, ok: ignore, error: ignore, ping: ignore, pong: ignore },
+      ...{ ok: ignore, error: ignore, ping: ignore, pong: ignore },
+      info: () => {
+        if (isTls && !isGreeted) link?.secure?.('unverified', logIn)
+        isGreeted = true
+      },
       msg: ({ payload }) => {
         user = JSON.parse(new TextDecoder().decode(joinChunks(payload))).data.user
         link?.destroy()
@@ -38,8 +50,6 @@ export function tryToken(
   const handlers = { data: (bytes: Uint8Array) => parser.push(bytes), closed: () => done(user) }
   network.connect(address, handlers, (opened) => {
     link = opened
-    link.write(natsWriter.connect({ verbose: false, auth_token: token }))
-    link.write(natsWriter.sub(inbox, undefined, '1'))
-    link.write(natsWriter.pub(userInfoSubject, inbox, undefined, emptyChunks))
+    if (!isTls) logIn()
   })
 }

@@ -128,6 +128,44 @@ export const faultTable = {
     targets: ['one', 'pair', 'all'],
     meaning: 'Messages take 30 to 180 ms longer.',
   },
+  'kill-nats': {
+    targets: ['one', 'all'],
+    meaning:
+      'The NATS server that the target uses is killed, and restarts afterwards. Like the next ' +
+      'six faults, this one needs a fabric.',
+  },
+  'pause-nats': {
+    targets: ['one', 'all'],
+    meaning: 'The NATS server that the target uses is frozen, as with SIGSTOP.',
+  },
+  'lose-in-nats': {
+    targets: ['one', 'pair', 'client', 'all'],
+    detail: 'number',
+    meaning:
+      'NATS loses n of every 1,000 messages from and to the target. For a pair, it loses ' +
+      'messages from the first machine to the second.',
+  },
+  'repeat-in-nats': {
+    targets: ['one', 'pair', 'client', 'all'],
+    detail: 'number',
+    meaning: 'Like `lose-in-nats`, but the messages arrive twice within 40 ms.',
+  },
+  'reorder-in-nats': {
+    targets: ['one', 'pair', 'client', 'all'],
+    detail: 'number',
+    meaning:
+      'Like `lose-in-nats`, but the messages are delayed by up to 40 ms, so others overtake them.',
+  },
+  'mask-no-responders': {
+    targets: ['all'],
+    meaning: 'NATS does not report that a subject has no subscriber, as if somebody subscribed to `>`.',
+  },
+  'delay-interest': {
+    targets: ['all'],
+    meaning:
+      'The other NATS servers learn of each new subscription up to 500 ms late, and drop its ' +
+      'messages until then.',
+  },
   power: {
     targets: ['one', 'minority', 'all'],
     meaning:

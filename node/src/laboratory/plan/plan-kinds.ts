@@ -15,6 +15,7 @@ export const planKindTable = {
   'sim-held': 'transactions, half messages, delays and idempotency keys under all faults',
   'sim-combined':
     'rates, filters, patterns, ttl, parking and deploys together, with every record accounted for',
+  'sim-fabric': 'plans of all other kinds over a simulated NATS cluster, which has faults too',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

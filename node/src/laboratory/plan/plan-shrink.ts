@@ -9,6 +9,7 @@ import { type FaultRow, faultTable } from './fault-table.ts'
 import { fewer, type Piece } from './fewer.ts'
 import type { Plan, PlanSettings, Step, WorkloadSettings } from './plan.ts'
 import { tameGroup } from './plan-consumers.ts'
+import { tameFabric } from './plan-fabric.ts'
 import {
   type CombinedGroup,
   type PlanCombined,
@@ -190,6 +191,11 @@ const inUsers =
   (plan: Plan): Plan =>
     plan.users === undefined ? plan : { ...plan, users: { ...plan.users, [name]: value } }
 
+const inFabric =
+  ([name, value]: readonly [string, number]) =>
+  (plan: Plan): Plan =>
+    plan.fabric === undefined ? plan : { ...plan, fabric: { ...plan.fabric, [name]: value } }
+
 const inCombined =
   (change: (combined: PlanCombined) => Partial<PlanCombined>) =>
   (plan: Plan): Plan =>
@@ -244,6 +250,8 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ({ unsettled: _, ...plan }) => plan,
   ({ users: _, ...plan }) => plan,
   ...Object.entries(tameUsers).map(inUsers),
+  ({ fabric: _, ...plan }) => plan,
+  ...Object.entries(tameFabric).map(inFabric),
 ]
 
 /** The durations to which shrinking tries to shorten a run. Steps after the new end are dropped. */

@@ -13,6 +13,7 @@ import {
   orders,
   type PlanGroup,
 } from './plan-consumers.ts'
+import { fabricRanges, type PlanFabric } from './plan-fabric.ts'
 import {
   type CombinedGroup,
   type FeatureNumbers,
@@ -58,6 +59,8 @@ export interface Plan {
   readonly combined?: PlanCombined
   /** Changes of users and of the lock. With them, the other clients log in with the cluster secret. Defaults to none. */
   readonly users?: PlanUsers
+  /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
+  readonly fabric?: PlanFabric
   /** The value of the topic's `unsettled` option. */
   readonly unsettled?: 'keep' | 'expire'
 }
@@ -249,6 +252,7 @@ export function parsePlan(value: unknown): Plan {
     ...heldOf(plan),
     ...combinedOf(plan),
     ...usersOf(plan['users']),
+    ...fabricOf(plan['fabric']),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
   }
 }
@@ -268,6 +272,10 @@ function groupsOf(value: unknown): Pick<Plan, 'groups'> {
 
 function usersOf(value: unknown): Pick<Plan, 'users'> {
   return value === undefined ? {} : { users: numbersOf<PlanUsers>(value, 'users', userRanges) }
+}
+
+function fabricOf(value: unknown): Pick<Plan, 'fabric'> {
+  return value === undefined ? {} : { fabric: numbersOf<PlanFabric>(value, 'fabric', fabricRanges) }
 }
 
 function heldOf({ held, groups }: Record<string, unknown>): Pick<Plan, 'held'> {

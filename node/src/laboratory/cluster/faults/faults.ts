@@ -16,6 +16,7 @@ import type { SideTopic } from '../workloads/side-topic.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { ClientStrikes, isClientStrike } from './client-strikes.ts'
 import type { Damages } from './damage.ts'
+import { isFabricStrike, strikeFabric } from './fabric-strikes.ts'
 import type { Bridge } from './healing.ts'
 import { isMachineStrike, MachineStrikes } from './machine-strikes.ts'
 import { isChange, type Membership } from './membership.ts'
@@ -180,7 +181,10 @@ export class Faults {
   }
 
   /** Injects the step's fault. Returns undefined if nothing changed. */
-  #strike(step: Step, { nodes, client, ...hit }: Hit): Struck | undefined {
+  #strike(step: Step, hit: Hit): Struck | undefined {
+    const { nodes, client } = hit
+    const { fabric } = this.#cluster
+    if (isFabricStrike(step)) return fabric && strikeFabric(fabric.nats, step, hit)
     if (isClientStrike(step)) return this.#clients.strike(step, client)
     if (combinedStrikes.has(step.fault) || (this.#combined && isGroupStrike(step)))
       return this.#combined?.strike(step, client)
@@ -192,6 +196,6 @@ export class Faults {
     if (isChange(step.fault)) {
       return this.#membership.change(step.fault, targets[0]!, Number(step.detail ?? 0))
     }
-    return this.#network.strike(step as Step & { fault: NetworkStrike }, { nodes, ...hit })
+    return this.#network.strike(step as Step & { fault: NetworkStrike }, hit)
   }
 }

@@ -28,6 +28,12 @@ import type { RunResult } from './run-result.ts'
 /** The time limits of the phases without faults. A cluster that exceeds one has a liveness bug. */
 const formMs = 60_000
 const coreMs = 30_000
+/**
+ * The time within which probes must close a stream whose other end has gone. NATS needs 5 s to give up a machine that
+ * is silent or cut off, and a probe may be 1 s away both before and after that.
+ */
+const orphanMs = 8_000
+const orphanPollMs = 100
 
 /** A result lists at most this many violations, because further ones rarely add anything. */
 const violationsMax = 10
@@ -260,6 +266,7 @@ class Run {
     // Enforce the time limits for held records now, unless a damaged or absent node could still delay the
     // cluster. In that case they apply only once the cluster is healthy.
     if (away.size + this.#damages.done.length === 0) this.#held?.beginBounds()
+    this.#closeOrphans()
     const { deliveryTimeoutMs } = this.#plan.settings
     const settled = () =>
       this.#workload.unsettled === 0 &&
@@ -269,6 +276,21 @@ class Run {
     const withinMs = deliveryTimeoutMs + settleMs
     if (this.#cluster.waitUntil(settled, withinMs)) return true
     return this.#waiting().has(metadataKey) && this.#callBack(settled, withinMs)
+  }
+
+  /** Waits until every stream that has lost its other end has closed, and reports those that stay open. */
+  #closeOrphans(): void {
+    const { fabric } = this.#cluster
+    if (fabric === undefined) return
+    let orphans = fabric.ledger.orphans
+    for (let waitedMs = 0; waitedMs < orphanMs && orphans.length > 0; waitedMs += orphanPollMs) {
+      this.#cluster.waitUntil(() => false, orphanPollMs)
+      if (this.#cluster.violated) return
+      orphans = fabric.ledger.orphans.filter((end) => orphans.includes(end))
+    }
+    for (const { host } of orphans) {
+      this.#violations.push(`a stream at ${host} stays open after its other end has gone`)
+    }
   }
 
   /** Returns the shards that report waiting for a node that is away but could come back. */
@@ -372,6 +394,7 @@ class Run {
       ...(this.#held === undefined ? {} : { held: this.#cluster.held.ledger.counts }),
       ...(this.#combined && { combined: this.#cluster.combined.ledger.tally }),
       ...(this.#users && { users: this.#users.ledger.tally }),
+      ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }
   }

@@ -3,9 +3,9 @@
 // messages, but no subscriber may receive one twice or out of its publisher's order, and the queue
 // group may deliver it to only one member. Without faults, every message must arrive.
 import type { SimulatedHost } from '@quorate/actors/testing'
+import type { ByteLink, ByteNetwork } from '@quorate/client/testing'
 import { chunksOf, joinChunks, NatsParser, natsWriter } from '@quorate/protocol'
 import type { SecretLogin } from '@quorate/protocol/private'
-import type { ByteLink, Network } from '../../../mesh/network.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 
 const publishEveryMs = 250
@@ -31,7 +31,7 @@ interface Note {
 class ChatClient {
   readonly node: string
   readonly #host: SimulatedHost
-  readonly #network: Network
+  readonly #network: ByteNetwork
   readonly #address: string
   readonly #login: SecretLogin | undefined
   readonly #heard: (client: ChatClient, id: string, note: Note) => void
@@ -49,7 +49,7 @@ class ChatClient {
     const name = `chat-${node.name}`
     this.node = node.name
     this.#host = cluster.simulation.host(name)
-    this.#network = cluster.network.host(name, this.#host)
+    this.#network = cluster.clientNetwork(this.#host)
     this.#address = node.address
     this.#login = cluster.login
     this.#heard = heard
@@ -66,8 +66,12 @@ class ChatClient {
       'client',
       {
         info: (info) => {
-          if (opened !== undefined) this.#greet(opened, this.#login?.(info, '')?.fields)
+          const link = opened
           opened = undefined
+          if (link === undefined) return
+          const greet = (exporter: string) => this.#greet(link, this.#login?.(info, exporter)?.fields)
+          if (info['tls_required'] === true) link.secure?.('unverified', (exporter) => greet(exporter()))
+          else greet('')
         },
         msg: ({ sid, payload }) => {
           const [from = '', number] = decoder.decode(joinChunks(payload)).split(' ')

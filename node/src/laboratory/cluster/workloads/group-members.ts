@@ -246,12 +246,12 @@ export class PlainMember {
 
   constructor(cluster: SimulatedCluster, work: GroupWork, number: number) {
     const name = `nats-${work.name}-${number + 1}`
-    const { simulation, network } = cluster
+    const { simulation } = cluster
     this.#cluster = cluster
     this.#work = work
     this.#connections = number
     this.#host = simulation.host(name)
-    this.#opener = byteLinkOpener(network.host(name, this.#host), this.#host, simulation.random, {
+    this.#opener = byteLinkOpener(cluster.clientNetwork(this.#host), this.#host, simulation.random, {
       security: () => ({ secretLogin: cluster.login }),
     })
   }

@@ -1,9 +1,9 @@
 // Adds, rotates and removes users, and locks and unlocks the cluster, while the faults of a plan run. Meanwhile it keeps
 // trying removed tokens at the NATS door of every node, and access-ledger.ts judges the results. A confirmation is most at
 // risk right after it was given, so that is when this workload cuts a node's power and damages its access table.
+import type { ByteNetwork } from '@quorate/client/testing'
 import type { AccessChange } from '@quorate/protocol/private'
 import { tokenVerifier } from '../../../access/verifiers.ts'
-import type { Network } from '../../../mesh/network.ts'
 import { accessPath } from '../../../storage/folder/access-file.ts'
 import { AccessLedger } from '../../checkers/access-ledger.ts'
 import type { PlanUsers } from '../../plan/plan-users.ts'
@@ -41,7 +41,7 @@ export class UserTraffic {
   readonly #settings: PlanUsers
   readonly #fates: NodeFates
   readonly #admin: SimulatedClient
-  readonly #network: Network
+  readonly #network: ByteNetwork
   /** The known users that have no change in flight. */
   readonly #users: KnownUser[] = []
   #names = 0
@@ -55,7 +55,7 @@ export class UserTraffic {
     this.#settings = settings
     this.#fates = fates
     this.#admin = new SimulatedClient('admin', cluster)
-    this.#network = cluster.network.host('intruder', cluster.simulation.host('intruder'))
+    this.#network = cluster.clientNetwork(cluster.simulation.host('intruder'))
   }
 
   start(): void {
@@ -216,12 +216,14 @@ export class UserTraffic {
     if (this.#fates.isLost(name)) return
     const judge = this.ledger.attempt(name, token)
     this.#logins += 1
-    tryToken(this.#network, address, token, `_INBOX.login.${this.#logins}`, (user) => {
+    const judged = (user: string | undefined): void => {
       if (!this.#fates.isLost(name)) judge(user)
       if (user) this.ledger.count('logins admitted')
       this.#cluster.alarms.push(...this.ledger.violations.splice(0))
       done(user)
-    })
+    }
+    const inbox = `_INBOX.login.${this.#logins}`
+    tryToken(this.#network, address, token, inbox, judged, this.#cluster.isStrict)
   }
 
   #draw(purpose: string, bound: number): number {

@@ -5,11 +5,12 @@
 import fc from 'fast-check'
 import { firstLevel } from '../../../limits/level.ts'
 import type { Plan } from '../plan.ts'
-import type { PlanKind } from '../plan-kinds.ts'
+import { type PlanKind, planKinds } from '../plan-kinds.ts'
 import type { PlanUsers } from '../plan-users.ts'
 import { planArbitrary } from './basic-plans.ts'
 import { combinedPlans } from './combined-plans.ts'
 import { damagePlans } from './damage-plans.ts'
+import { overFabric } from './fabric-plans.ts'
 import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
 import { longPlans } from './long-plans.ts'
@@ -24,7 +25,7 @@ import { soakPlans } from './soak-plans.ts'
  */
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
-const drawings: Readonly<Record<PlanKind, Drawing>> = {
+const drawings: Readonly<Record<Exclude<PlanKind, 'sim-fabric'>, Drawing>> = {
   sim: planArbitrary,
   'sim-storage': damagePlans.within,
   'sim-beyond': damagePlans.beyond,
@@ -52,7 +53,24 @@ const users: fc.Arbitrary<PlanUsers> = fc.noBias(
   }),
 )
 
+/** The seeds of `sim-fabric` take these kinds in turn. A soak test costs far more, so only one seed in `soakEvery` is one. */
+const kindsOverFabric = planKinds.filter((kind) => kind !== 'sim-fabric' && kind !== 'sim-life')
+const soakEvery = 100
+/** Each kind counts its seeds from a different number, because the same seed gives similar plans in several kinds. */
+const seedsApart = 1_000_003
+
+function fabricPlanOfSeed(seed: number): Plan {
+  const { length } = kindsOverFabric
+  const turn = seed % length
+  const direct =
+    seed % soakEvery === 0
+      ? planOfSeed(seed / soakEvery, 'sim-life')
+      : planOfSeed(Math.floor(seed / length) + turn * seedsApart, kindsOverFabric[turn])
+  return draw(overFabric(direct), seed)
+}
+
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
+  if (kind === 'sim-fabric') return fabricPlanOfSeed(seed)
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0
