@@ -121,7 +121,7 @@ export class LinkChanges {
       down: () => this.linkDown(node, `out/${channel}`),
       lost: () => {
         if (channel !== 'control') return
-        this.#dropFabricLinks(node)
+        this.#dropFabricLinks(node, 'out/control')
         this.peerLost(node)
       },
       silent: () => {
@@ -142,15 +142,15 @@ export class LinkChanges {
   }
 
   /**
-   * Closes the other links to a lost peer that run over a fabric. They learn of the loss only with their next message,
-   * and a request that is sent as that message would wait for its timeout.
+   * Closes the outgoing links over a fabric to a process that has ended, except the link `kept`. They learn of the end
+   * only with their next message, which is lost, and never if NATS still sees a subscriber.
    */
-  #dropFabricLinks(node: string): void {
-    const links = Object.values(this.#options.peers.get(node)?.links ?? {})
-    for (const { ref, actor } of links) {
-      if (actor?.connection?.isOverFabric !== true) continue
-      const error = new QuorateError('QUORATE_CONNECTION_FAILED', `node ${node} cannot be reached`)
-      ref.reply({ type: 'drop', error })
+  #dropFabricLinks(node: string, kept: LinkPlace): void {
+    for (const channel of meshChannels) {
+      const link = this.#options.peers.get(node)?.links[channel]
+      if (kept === `out/${channel}` || link?.actor?.connection?.isOverFabric !== true) continue
+      const error = new QuorateError('QUORATE_CONNECTION_FAILED', `the process of ${node} has ended`)
+      link.ref.reply({ type: 'drop', error })
     }
   }
 
@@ -173,7 +173,10 @@ export class LinkChanges {
     this.#mark(entry, place, true)
     const { restarted } = entry.state.linkUp(place, bootId)
     entry.state.level = level
-    if (restarted) this.#options.requests.reply({ type: 'lost', node })
+    if (restarted) {
+      this.#dropFabricLinks(node, place)
+      this.#options.requests.reply({ type: 'lost', node })
+    }
     if (address !== undefined) {
       this.#learnAddress(node, entry, address)
       // The peer is alive, so dial it now instead of waiting for the next attempt.
