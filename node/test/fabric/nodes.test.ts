@@ -80,8 +80,17 @@ describe('three nodes on a fabric', () => {
     expect(valuesIn(topicId)).toEqual([large, 'after'])
   })
 
-  test('give a peer that has proved the secret its full window', () => {
-    cluster = TestCluster.ready('window', 3, { fabric: {} })
+  test('say which channel they open, and give a peer that has proved the secret its full window', () => {
+    cluster = new TestCluster('window', 3, { fabric: {} })
+    const roles = new Set<string>()
+    cluster.natsClient().bus.subscribe('$Q.open.>', ({ reply, payload }) => {
+      roles.add(`${reply?.split('.')[2]} ${payload.at(-1)}`)
+    })
+    for (const name of cluster.names) cluster.start(name)
+    cluster.untilReady()
+    // Each node has one NATS connection for the role 2, which is `control`, and another for the role 1.
+    expect([...roles].map((each) => each.at(-1)).sort().join('')).toBe('111222')
+    expect(new Set([...roles].map((each) => each.slice(0, -2))).size).toBe(6)
     cluster.client('n1').create('orders')
     const leader = leaderOf(cluster.client('n1'))
     const client = cluster.client(leader)
@@ -136,7 +145,9 @@ describe('three nodes on a fabric', () => {
     const from = Math.ceil(bytes.indexOf(values[2]!) / 4096) * 4096
     disk.damage.apply({ kind: 'zero', path, from })
     cluster.start('n2')
-    cluster.until('the log is repaired', () => fieldsOf('n2', 'storage.repaired').length > 0)
+    // NATS has not noticed the power failure, so only the new process tells the others that their links are dead.
+    const isRepaired = () => fieldsOf('n2', 'storage.repaired').length > 0
+    cluster.until('the log is repaired', isRepaired, 2_000)
 
     cluster.join('node-add', 'n4', client)
     cluster.untilReady()

@@ -1,5 +1,5 @@
-// Limits the warnings that connections without a login can cause, so that a stranger cannot fill the disk
-// with log lines. The door's metrics still count every case.
+// Limits the events that connections without a login, or a faulty fabric, can cause, so that they cannot fill the disk
+// with log lines. The door's metrics still count every case of its own.
 
 import type { EventLog } from '../../observe/log.ts'
 
