@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { freePorts } from '../../mesh/free-ports-node.ts'
 import { LocalNode } from './local-node.ts'
+import { signalProcess } from './own-processes.ts'
 import { waitUntil } from './wait-until.ts'
 
 export interface NatsServerOptions {
@@ -16,6 +17,11 @@ export interface NatsServerOptions {
 }
 
 const logCharactersMax = 2_000
+/**
+ * Ends the server when this process ends, even by SIGKILL. A background shell waits until descriptor 3, which
+ * `LocalNode` connects to this process, is closed. It then kills its process group, which only the server shares.
+ */
+const endWithParent = '(read -r line <&3; kill -s KILL 0) & exec "$@"'
 
 export class NatsServer extends LocalNode {
   /** Starts a single server with its files in `folder`, and resolves when it accepts connections. */
@@ -39,6 +45,7 @@ export class NatsServer extends LocalNode {
     mkdirSync(data, { recursive: true })
     writeFileSync(file, `server_name: ${id}\n${configuration}\n`)
     const command = [
+      ...['/bin/sh', '-c', endWithParent, 'sh'],
       basename(program) === program ? program : resolve(program),
       ...['-c', file, '-a', '127.0.0.1', '-p', String(port), '-m', String(httpPort)],
       ...['--ports_file_dir', data],
@@ -66,12 +73,19 @@ export class NatsServer extends LocalNode {
     const explain = (): string => this.lastWords().slice(-logCharactersMax)
     const isSettled = async (): Promise<boolean> => !this.running || (await this.ready())
     await waitUntil(`NATS server ${this.id} is ready`, isSettled, { explain })
-    if (!this.running) throw new Error(`${this.command[0]} did not start\n${explain()}`.trimEnd())
+    if (!this.running) throw new Error(`the NATS server did not start: ${explain()}`)
   }
 
   /** The server writes a file with its ports when it listens on all of them. */
   override async ready(): Promise<boolean> {
     return readdirSync(this.data).some((name) => name.endsWith(`_${this.pid}.ports`))
+  }
+
+  override async ended(timeoutMs?: number): Promise<void> {
+    const { pid } = this
+    await super.ended(timeoutMs)
+    // The background shell of `endWithParent` is all that is left of the process group.
+    if (pid !== undefined) signalProcess(-pid, 'SIGKILL')
   }
 
   override async stop(): Promise<void> {
