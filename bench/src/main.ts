@@ -21,6 +21,7 @@ import { latency } from './latency.ts'
 import { limit } from './limit.ts'
 import { overload } from './overload/overload.ts'
 import { manyPartitions } from './partitions.ts'
+import { fabric } from './peers/fabric.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { defaultFile, newReport, type Outcome, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
@@ -32,9 +33,10 @@ import { transactions } from './transactions.ts'
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
-                overload, security, growth, large-cluster, console, peers or all
-  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1 for growth, and 16 for console)
-  --rounds N    of throughput, latency, large-state, groups, overload, simulation and console (default 3),
+                overload, security, growth, large-cluster, console, peers, fabric or all
+  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and fabric, 1 for growth, and 16 for
+                console)
+  --rounds N    of throughput, latency, large-state, groups, overload, simulation, console and fabric (default 3),
                 of partitions and growth (default 1), and of peers (default 5)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of groups and delay (default 1000000), members (60000), and unsettled and console (10000000)
@@ -46,10 +48,11 @@ const usage = `npm run bench -- WHAT [options]
                 the larger sizes of growth (default 1000, 500, 100 and 100000)
   --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
-  --parts A,B   peers: any of latency, load, drain and kill (default all)
+                fabric: any of fabric, direct and jetstream (default all)
+  --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
-  --warm-up N   peers: seconds of the workload that end each system's warm-up (default 10)
-  --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
+  --warm-up N   peers and fabric: seconds of the workload that end each system's warm-up (default 10 and 4)
+  --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
   --profile     throughput and groups: print where the time of a leader goes
@@ -68,7 +71,7 @@ const flags = {
   views: { type: 'string' },
   systems: { type: 'string' },
   parts: { type: 'string' },
-  'warm-up': { type: 'string', default: '10' },
+  'warm-up': { type: 'string' },
   kills: { type: 'string', default: '3' },
   checkout: { type: 'string', multiple: true },
   profile: { type: 'boolean', default: false },
@@ -122,7 +125,8 @@ async function main(): Promise<number> {
         views: values.views?.split(','),
       }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
-    peers: () => peers({ ...options, ...peersOptionsOf(values) }),
+    peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
+    fabric: () => fabric({ ...options, ...peersOptionsOf(values, 4) }),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
     all: async () =>
@@ -152,7 +156,8 @@ async function main(): Promise<number> {
 function numbersOf(what: string, values: Values): number[] {
   const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '1' }[what] || '3')
   const givenSeconds =
-    values.seconds ?? ({ security: '0.2', console: '16', peers: '2', growth: '1' }[what] || '5')
+    values.seconds ??
+    ({ security: '0.2', console: '16', peers: '2', fabric: '2', growth: '1' }[what] || '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,
@@ -160,15 +165,18 @@ function numbersOf(what: string, values: Values): number[] {
     values.groups,
     values.connections,
     values.nodes,
-    values['warm-up'],
+    values['warm-up'] ?? 1,
     values.kills,
   ]
   return [givenSeconds, givenRounds, givenMinutes, ...sizes].map(Number)
 }
 
-function peersOptionsOf(values: Values): Omit<PeersOptions, 'seconds' | 'rounds' | 'dataFolder'> {
+function peersOptionsOf(
+  values: Values,
+  warmUpSeconds: number,
+): Omit<PeersOptions, 'seconds' | 'rounds' | 'dataFolder'> {
   return {
-    warmUpSeconds: Number(values['warm-up']),
+    warmUpSeconds: Number(values['warm-up'] ?? warmUpSeconds),
     kills: Number(values.kills),
     systems: values.systems?.split(','),
     parts: values.parts?.split(','),

@@ -46,8 +46,16 @@ interface Entrant {
 const knownSystems = [quorate, jetStream, kafka(false), kafka(true), bullMq, limitProgram]
 
 export async function peers(options: PeersOptions): Promise<Outcome> {
+  return compare(chosenSystems(options), options)
+}
+
+/** Runs the workload against the given systems. It ignores `options.systems` and `options.checkouts`. */
+export async function compare(
+  compared: readonly System[],
+  options: PeersOptions,
+): Promise<Outcome> {
   const parts = chosen('part', allParts, options.parts)
-  const entrants = chosenSystems(options).map(
+  const entrants = compared.map(
     (system): Entrant => ({
       system,
       result: { ...system, versions: '', rounds: [] },

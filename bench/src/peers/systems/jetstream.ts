@@ -59,19 +59,27 @@ export const jetStream: System = {
   consumerAck: 'Each record is acknowledged, and that is replicated to 2 of 3 replicas.',
   charted: true,
   checkInstalled() {
-    checkInstalled('nats-server', isNatsServerInstalled(), '.ci/install nats')
+    checkNatsServer()
     checkLibrary(libraryName)
   },
   async start(folder) {
     const servers = await startJetStreamServers(folder, true)
-    const version = execFileSync(natsServerCommand, ['--version'], { encoding: 'utf8' }).trim()
     return {
-      versions: `${version.replace(': v', ' ')}, ${libraryVersion(libraryName)}`,
+      versions: jetStreamVersions(),
       pids: () => pidsOf(servers),
-      open: (name) => open(servers, name),
+      open: (name) => openStream(servers, name),
       stop: () => killServers(servers),
     }
   },
+}
+
+export function checkNatsServer(): void {
+  checkInstalled('nats-server', isNatsServerInstalled(), '.ci/install nats')
+}
+
+export function jetStreamVersions(): string {
+  const version = execFileSync(natsServerCommand, ['--version'], { encoding: 'utf8' }).trim()
+  return `${version.replace(': v', ' ')}, ${libraryVersion(libraryName)}`
 }
 
 /** Starts a cluster of the servers `s0`, `s1` and `s2`. Without `syncAlways`, no write waits for an fsync. */
@@ -96,7 +104,7 @@ export async function startJetStreamServers(
   return servers
 }
 
-async function open(servers: readonly LocalNode[], name: string): Promise<Topic> {
+export async function openStream(servers: readonly LocalNode[], name: string): Promise<Topic> {
   const { jetstream, jetstreamManager } = library<Library>(libraryName)
   const connections: NatsConnection[] = []
   const connectTo = async (id: string | undefined): Promise<NatsConnection> => {
@@ -106,7 +114,7 @@ async function open(servers: readonly LocalNode[], name: string): Promise<Topic>
     connections.push(connection)
     return connection
   }
-  const admin = await connectTo('s0')
+  const admin = await connectTo(servers[0]!.id)
   // The servers drop requests while they elect a leader, so these time out soon and are repeated.
   const { streams } = await jetstreamManager(admin, { checkAPI: false, timeout: 1000 })
   const manager = await jetstreamManager(admin, { checkAPI: false, timeout: patient.timeoutMs })

@@ -28,9 +28,13 @@ export const quorate: System = {
   consumerAck: 'Each record is acknowledged, and that is stored with fsync on 2 of 3 replicas.',
   charted: true,
   async start(folder) {
-    const { quorate: version, commit } = machine()
-    return serversOf(await PlannedCluster.start({ folder }), ownLibrary, `${version} (${commit})`)
+    return serversOf(await PlannedCluster.start({ folder }), ownLibrary, ownVersion())
   },
+}
+
+export function ownVersion(): string {
+  const { quorate: version, commit } = machine()
+  return `${version} (${commit})`
 }
 
 /** Takes the value of `--checkout`, which is `NAME=DIR`. */
@@ -56,13 +60,18 @@ function serversOf(cluster: PlannedCluster, library: Library, versions: string):
   return {
     versions,
     pids: () => pidsOf(cluster.nodes),
-    open: (name) => open(cluster, library, name),
+    open: async (name) => openTopic(cluster, await library.connect(cluster.servers), name, library),
     stop: () => killServers(cluster.nodes),
   }
 }
 
-async function open(cluster: PlannedCluster, library: Library, name: string): Promise<Topic> {
-  const client = await library.connect(cluster.servers)
+/** Creates the topic with a client of `library`. Closing the topic closes the client. */
+export async function openTopic(
+  cluster: PlannedCluster,
+  client: ownLibrary.Client,
+  name: string,
+  library: Library = ownLibrary,
+): Promise<Topic> {
   const describe = () => client.admin.describeTopic(name)
   await client.admin.createTopic(name, { partitions, replicas: 3 })
   const isReady = async () => differences(await describe(), 3).length === 0
