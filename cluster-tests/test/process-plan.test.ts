@@ -43,6 +43,20 @@ describe('a plan for real processes', () => {
     expect(drawProcessPlan({ ...options, faults: [] }).steps).toEqual([])
   })
 
+  test('kills, freezes and cuts off both nodes and NATS servers on a fabric', () => {
+    const plan = drawProcessPlan({
+      ...options,
+      faults: ['kill', 'pause', 'partition'],
+      fabric: true,
+    })
+    expect(parsePlan(JSON.parse(JSON.stringify(plan)))).toEqual(plan)
+    const ofNodes = ['kill', 'stop', 'pause', 'isolate']
+    const ofServers = ['kill-nats', 'pause-nats', 'isolate-peers', 'cut']
+    expect(new Set(plan.steps.map(({ fault }) => fault))).toEqual(
+      new Set([...ofNodes, ...ofServers]),
+    )
+  })
+
   test('leaves out faults of simulated worlds, each with a reason', () => {
     expect(inapplicableFaults).toContain('power')
     expect(whyNot('power')).toContain('power of this machine')

@@ -567,6 +567,10 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate chaos run --minutes': count,
   'quorate chaos run --rate': [['-5', '-5']],
   'quorate chaos run --faults': [['fire', 'not fire']],
+  'quorate chaos run --nats-server': [
+    ['/nowhere/nats-server', 'not /nowhere/nats-server'],
+    ['', '--nats-server is empty'],
+  ],
   'quorate chaos run --seed': [['x', 'not x']],
   'quorate chaos run --plan': [missingFile],
   'quorate chaos run --report': [

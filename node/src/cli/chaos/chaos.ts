@@ -23,6 +23,10 @@ export function define(chaos: CliCommand): void {
       'the faults to choose from, separated by commas: kill, pause, partition, link, disk-full, damage',
       'kill,pause,partition,link,disk-full,damage',
     )
+    .option(
+      '--nats-server <program>',
+      'run the cluster over three NATS servers, which are started from this program and get faults too',
+    )
     .option('--seed <seed>', 'seed for the random choice of faults', '1')
     .option(
       '--plan <file>',

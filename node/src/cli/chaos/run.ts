@@ -2,7 +2,7 @@
 // the options, shows the progress, prints the report and writes the history; the run itself is in
 // laboratory/processes/chaos-run.ts. A full-disk fault needs to mount a small disk. If that is
 // allowed only in a user namespace, the command restarts itself in one.
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { basename } from 'node:path'
 import { writeHistory } from '../../laboratory/history/file-node.ts'
@@ -13,8 +13,9 @@ import {
   isProcessFault,
   whyNot,
 } from '../../laboratory/processes/applicable-faults.ts'
+import { ChaosFabric } from '../../laboratory/processes/chaos-fabric.ts'
 import type { ChaosRunProgress, ChaosRunReport } from '../../laboratory/processes/chaos-report.ts'
-import { ChaosRun } from '../../laboratory/processes/chaos-run.ts'
+import { ChaosRun, type ChaosRunOptions } from '../../laboratory/processes/chaos-run.ts'
 import { mountingPrefix, smallDiskProblem } from '../../laboratory/processes/disk-faults.ts'
 import { drawProcessPlan } from '../../laboratory/processes/draw-process-plan.ts'
 import type { RunReport } from '../../laboratory/report/model.ts'
@@ -35,6 +36,7 @@ export interface RunOptions {
   readonly rate: string
   readonly faults: string
   readonly seed: string
+  readonly natsServer?: string
   readonly plan?: string
   readonly history?: string
   readonly report?: string
@@ -45,11 +47,13 @@ export interface RunOptions {
 const partitions = 6
 const minutesMax = 60
 const rateMax = 20_000
+const versionTimeoutMs = 30_000
 
 export async function runChaos(options: RunOptions): Promise<void> {
   const format = outputFormat(options.output, ['table', 'json'])
   const plan = options.plan === undefined ? drawnPlan(options) : processPlanOfFile(options.plan)
   const rate = wholeNumber('--rate', options.rate, 1, rateMax)
+  const fabric = options.natsServer === undefined ? undefined : fabricOf(options.natsServer)
   if (options.report !== undefined) preparePage(options.report)
   const wantsDisks = plan.steps.some(({ fault }) => fault === 'full-disk')
   const diskProblem = wantsDisks ? smallDiskProblem() : undefined
@@ -59,6 +63,7 @@ export async function runChaos(options: RunOptions): Promise<void> {
     plan,
     rate,
     disks: wantsDisks && diskProblem === undefined,
+    fabric,
     keep: options.keep === true,
     page: options.report !== undefined,
     signal,
@@ -79,16 +84,26 @@ export async function runChaos(options: RunOptions): Promise<void> {
   writePage(options.report, {
     ...page,
     title: `Chaos run of ${options.plan === undefined ? `seed ${plan.seed}` : basename(options.plan)}`,
-    introduction: `This page shows ${plan.nodes} real node processes under load and faults. Times count from the start of the load.`,
+    introduction: `This page shows ${plan.nodes} real node processes${options.natsServer === undefined ? '' : ' and three NATS servers'} under load and faults. Times count from the start of the load.`,
     replay: replayOf(options),
   })
 }
 
-function replayOf({ plan, nodes, minutes, faults, seed, rate }: RunOptions): RunReport['replay'] {
+/** Checks the value of `--nats-server`, and returns a function that starts the servers. */
+function fabricOf(program: string): ChaosRunOptions['fabric'] {
+  if (program === '') throw new UsageError('--nats-server is empty')
+  if (spawnSync(program, ['--version'], { timeout: versionTimeoutMs }).status !== 0)
+    throw new UsageError(`--nats-server must be a program that can be run, not ${program}`)
+  return (folder, nodes) => ChaosFabric.start(program, folder, nodes)
+}
+
+function replayOf(options: RunOptions): RunReport['replay'] {
+  const { plan, nodes, minutes, faults, seed, rate, natsServer } = options
+  const fabric = natsServer === undefined ? [] : ['--nats-server', natsServer]
   const drawn = ['--seed', seed, '--nodes', nodes, '--minutes', minutes, '--faults', faults]
   const chosen = plan === undefined ? drawn : ['--plan', plan]
   return {
-    command: shellLine(['npx', 'quorate', 'chaos', 'run', ...chosen, '--rate', rate]),
+    command: shellLine(['npx', 'quorate', 'chaos', 'run', ...chosen, ...fabric, '--rate', rate]),
     explanation:
       'This injects the same faults again. Real processes do not repeat a run event by event, ' +
       'so the result may differ.',
@@ -104,6 +119,7 @@ function drawnPlan(options: RunOptions): Plan {
     durationMs: 60_000 * wholeNumber('--minutes', options.minutes, 1, minutesMax),
     partitions,
     faults: faultsOf(options.faults),
+    fabric: options.natsServer !== undefined,
   })
 }
 

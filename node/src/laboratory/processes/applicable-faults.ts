@@ -4,7 +4,17 @@ import { type FaultName, faultNames } from '../plan/fault-table.ts'
 import { type FileFault, fileFaultNames } from './file-faults.ts'
 import { type LinkFault, linkFaultNames } from './link-faults.ts'
 
-export type ProcessFault = LinkFault | FileFault | 'kill' | 'stop' | 'pause' | 'full-disk'
+export type ProcessFault =
+  | LinkFault
+  | FileFault
+  | ServerFault
+  | 'kill'
+  | 'stop'
+  | 'pause'
+  | 'full-disk'
+
+/** A fault of the NATS server that the target uses. */
+export type ServerFault = 'kill-nats' | 'pause-nats'
 
 /** Maps each kind of fault that a user can select to the faults that are generated for it. */
 export const faultWords = {
@@ -18,6 +28,14 @@ export const faultWords = {
 
 export type FaultWord = keyof typeof faultWords
 
+/** Replaces `faultWords` on a fabric, where half of the kills, pauses and partitions apply to NATS servers. */
+export const fabricFaultWords: Readonly<Record<FaultWord, readonly ProcessFault[]>> = {
+  ...faultWords,
+  kill: ['kill', 'stop', 'kill-nats', 'kill-nats'],
+  pause: ['pause', 'pause-nats'],
+  partition: ['isolate', 'isolate', 'isolate-peers', 'cut'],
+}
+
 const applicable: ReadonlySet<FaultName> = new Set<FaultName>([
   ...linkFaultNames,
   ...fileFaultNames,
@@ -25,10 +43,16 @@ const applicable: ReadonlySet<FaultName> = new Set<FaultName>([
   'stop',
   'pause',
   'full-disk',
+  'kill-nats',
+  'pause-nats',
 ])
 
 export function isProcessFault(fault: FaultName): fault is ProcessFault {
   return applicable.has(fault)
+}
+
+export function isServerFault(fault: FaultName): fault is ServerFault {
+  return fault === 'kill-nats' || fault === 'pause-nats'
 }
 
 const reasons: readonly (readonly [RegExp, string])[] = [

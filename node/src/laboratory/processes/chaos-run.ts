@@ -9,6 +9,7 @@ import type { Client } from '@quorate/client'
 import { checkHistory } from '../checkers/check-history.ts'
 import type { HistoryRecorder } from '../history/recorder.ts'
 import type { Plan } from '../plan/plan.ts'
+import type { ChaosFabric } from './chaos-fabric.ts'
 import { ChaosLoad } from './chaos-load.ts'
 import { type ChaosRunProgress, type ChaosRunReport, chaosReport } from './chaos-report.ts'
 import { complete, differences, mustBeComplete, stillDamaged } from './cluster-checks.ts'
@@ -16,7 +17,8 @@ import { ClusterView } from './cluster-view.ts'
 import { DiskFaults, SmallDisk } from './disk-faults.ts'
 import { type DamageableCluster, FileFaults } from './file-faults.ts'
 import { LinkFaults } from './link-faults.ts'
-import { temporaryFolder } from './local-cluster.ts'
+import { readyTimeoutMs, temporaryFolder } from './local-cluster.ts'
+import type { LocalNode } from './local-node.ts'
 import { NodeKeeper } from './node-keeper.ts'
 import { PlannedCluster } from './planned-cluster.ts'
 import { type AppliedFault, ProcessFaults } from './process-faults.ts'
@@ -28,6 +30,8 @@ export interface ChaosRunOptions {
   readonly rate: number
   /** Whether each node gets its own small disk, which a fault can fill. */
   readonly disks: boolean
+  /** Starts the fabric over which the nodes run, with its files in `folder`. By default they have direct links. */
+  readonly fabric?: ((folder: string, nodes: readonly string[]) => Promise<ChaosFabric>) | undefined
   /** Whether to keep the directory with the data and logs after the run. */
   readonly keep: boolean
   /** Whether to describe the run for an HTML report. */
@@ -64,6 +68,7 @@ export class ChaosRun {
   readonly #disks = new Map<string, SmallDisk>()
   readonly #problems: string[] = []
   #cluster: PlannedCluster | undefined
+  #fabric: ChaosFabric | undefined
   #load: ChaosLoad | undefined
   #faults: ProcessFaults | undefined
   #keeper: NodeKeeper | undefined
@@ -102,7 +107,7 @@ export class ChaosRun {
       const run = {
         summary,
         history,
-        nodes: cluster.nodes,
+        nodes: this.#processesOf(cluster),
         changes: parts.keeper.changes,
         ...times,
       }
@@ -129,7 +134,7 @@ export class ChaosRun {
   }
 
   async #start(): Promise<PlannedCluster> {
-    const { plan, rate, disks } = this.#options
+    const { plan, rate, disks, fabric } = this.#options
     const records = (rate * plan.workload.durationMs) / 1000
     const recordsBytes = records * (plan.workload.valueBytes + recordOverheadBytes)
     const sizeBytes = Math.ceil(diskBaseBytes + recordsBytes)
@@ -137,17 +142,30 @@ export class ChaosRun {
       const disk = new SmallDisk(join(this.#folder, 'disks', `n${number}`), sizeBytes)
       this.#disks.set(`n${number}`, disk)
     }
+    const ids = Array.from({ length: plan.nodes }, (_unused, index) => `n${index + 1}`)
+    this.#fabric = await fabric?.(this.#folder, ids)
     const cluster = await PlannedCluster.format({
       nodes: plan.nodes,
-      proxies: true,
+      ...(this.#fabric === undefined ? { proxies: true } : { fabric: this.#fabric }),
       folder: this.#folder,
       dataOf: (id) => join(this.#disks.get(id)?.folder ?? this.#folder, id),
       arguments: [...checkedSoon, '--disk-reserve-bytes', String(diskReserveBytes)],
     })
     this.#cluster = cluster
     for (const node of cluster.nodes) node.start()
-    for (const node of cluster.nodes) await cluster.ready(node)
+    if (this.#fabric?.enter === undefined) {
+      for (const node of cluster.nodes) await cluster.ready(node)
+    } else {
+      // These nodes have no HTTP port, so only a client can tell when they are ready.
+      const patient = { timeoutMs: readyTimeoutMs, everyMs: 200 }
+      const client = await cluster.waitUntil('a node answers', () => cluster.connect(), patient)
+      await complete(cluster, client, [])
+    }
     return cluster
+  }
+
+  #processesOf(cluster: PlannedCluster): LocalNode[] {
+    return [...cluster.nodes, ...(this.#fabric?.servers ?? [])]
   }
 
   /** Runs the load and the faults until the time is up, and then undoes all faults. */
@@ -159,7 +177,7 @@ export class ChaosRun {
     const load = await ChaosLoad.create(cluster, shape)
     this.#load = load
     const disks = new DiskFaults(this.#disks, random)
-    const keeper = new NodeKeeper(cluster, disks)
+    const keeper = new NodeKeeper(this.#processesOf(cluster), disks)
     this.#keeper = keeper
     const view = new ClusterView(cluster, client, topic)
     const damageable: DamageableCluster = {
@@ -172,8 +190,9 @@ export class ChaosRun {
       },
     }
     const files = new FileFaults(damageable, keeper, random)
-    const links = new LinkFaults(cluster, random)
-    const faults = new ProcessFaults({ view, keeper, links, files, disks, told })
+    const fabric = this.#fabric
+    const links = new LinkFaults(cluster, random, fabric)
+    const faults = new ProcessFaults({ view, keeper, links, files, disks, fabric, told })
     this.#faults = faults
     await view.start()
     keeper.start()
@@ -241,6 +260,7 @@ export class ChaosRun {
   async #clean(): Promise<void> {
     this.#keeper?.stop()
     await this.#cluster?.stopNodes()
+    await this.#fabric?.stop()
     for (const [id, disk] of this.#disks) {
       if (this.#options.keep)
         cpSync(disk.folder, join(this.#folder, `data-${id}`), { recursive: true })

@@ -7,7 +7,12 @@ import { faultTable } from '../plan/fault-table.ts'
 import type { Plan, Step } from '../plan/plan.ts'
 import { appends, deliveries, disks, latencies, sizes, usualTiming } from '../plan/plan-menu.ts'
 import type { TargetKind } from '../plan/target-grammar.ts'
-import { type FaultWord, faultWords, type ProcessFault } from './applicable-faults.ts'
+import {
+  type FaultWord,
+  fabricFaultWords,
+  faultWords,
+  type ProcessFault,
+} from './applicable-faults.ts'
 
 export interface DrawOptions {
   readonly seed: number
@@ -15,6 +20,8 @@ export interface DrawOptions {
   readonly durationMs: number
   readonly partitions: number
   readonly faults: readonly FaultWord[]
+  /** Whether the cluster runs over a fabric, whose servers then get faults too. Defaults to false. */
+  readonly fabric?: boolean
 }
 
 const firstMs = 2_000
@@ -48,7 +55,8 @@ export function drawProcessPlan(options: DrawOptions): Plan {
   return { version: 1, seed, nodes, settings, workload, steps: drawSteps(options) }
 }
 
-function drawSteps({ seed, durationMs, partitions, faults }: DrawOptions): Step[] {
+function drawSteps({ seed, durationMs, partitions, faults, fabric }: DrawOptions): Step[] {
+  const menus = fabric === true ? fabricFaultWords : faultWords
   const random = keyedRandom(`processes/${seed}`)
   const steps: Step[] = []
   let turn: FaultWord[] = []
@@ -57,7 +65,7 @@ function drawSteps({ seed, durationMs, partitions, faults }: DrawOptions): Step[
     const word = turn.pop()!
     const forMs = pick(random, 'for', lastingMs[word])
     if (atMs + forMs >= durationMs) break
-    const fault: ProcessFault = pick(random, 'fault', faultWords[word])
+    const fault: ProcessFault = pick(random, 'fault', menus[word])
     const target = drawTarget(random, fault, partitions)
     const detail = word === 'damage' ? { detail: 'any' } : {}
     steps.push({ atMs, fault, target, forMs, ...detail })

@@ -19,7 +19,11 @@ export class FabricClients {
     const { connect: connectNats } = await import('@nats-io/transport-node')
     const connection = await connectNats({ servers: [...urls], ...reconnecting })
     this.#connections.add(connection)
-    return connect(connection, options)
+    return connect(connection, options).catch(async (error: unknown) => {
+      this.#connections.delete(connection)
+      await connection.close()
+      throw error
+    })
   }
 
   async close(): Promise<void> {

@@ -27,6 +27,11 @@ export interface Links extends Pick<PlannedCluster, 'linkOf' | 'doorOf'> {
   readonly nodes: readonly { readonly id: string }[]
 }
 
+/** Chooses the proxies of a fault in a cluster whose nodes have no direct links. */
+export interface FabricLinks {
+  proxiesOf(fault: LinkFault, hit: Hit): TcpProxy[]
+}
+
 interface Spoiled {
   readonly proxy: TcpProxy
   readonly how: 'drop' | 'delay'
@@ -35,16 +40,18 @@ interface Spoiled {
 export class LinkFaults {
   readonly #cluster: Links
   readonly #random: Random
+  readonly #fabric: FabricLinks | undefined
   #spoiled: Spoiled[] = []
 
-  constructor(cluster: Links, random: Random) {
+  constructor(cluster: Links, random: Random, fabric?: FabricLinks) {
+    this.#fabric = fabric
     this.#cluster = cluster
     this.#random = random
   }
 
   /** Starts the fault. Returns a function that ends it, or undefined if the fault covers no link. */
   strike(fault: LinkFault, hit: Hit): (() => void) | undefined {
-    const proxies = this.#proxiesOf(fault, hit)
+    const proxies = this.#fabric?.proxiesOf(fault, hit) ?? this.#proxiesOf(fault, hit)
     if (proxies.length === 0) return undefined
     if (fault === 'reset') return resetting(proxies)
     return this.#spoil(proxies, fault === 'delay' ? 'delay' : 'drop')

@@ -1,9 +1,9 @@
 // Keeps each node of a cluster down, paused or running, as the faults require. Like a supervisor,
 // it restarts any node that no fault keeps down, and it records unexpected exits. Faults on one
-// node may overlap, and the node returns when the last of them ends.
+// node may overlap, and the node returns when the last of them ends. The NATS servers of a fabric
+// are kept like nodes.
 import type { DiskFaults } from './disk-faults.ts'
 import type { LocalNode } from './local-node.ts'
-import type { PlannedCluster } from './planned-cluster.ts'
 
 /** An exit of a node that nobody had stopped or killed. */
 export interface OwnEnd {
@@ -32,7 +32,7 @@ const wordsMax = 500
 export class NodeKeeper {
   readonly ownEnds: OwnEnd[] = []
   readonly changes: NodeChange[] = []
-  readonly #cluster: PlannedCluster
+  readonly #nodes: readonly LocalNode[]
   readonly #disks: DiskFaults
   /** For each node, the length of its `lastWords()` when it was last started. */
   readonly #said = new Map<string, number>()
@@ -45,14 +45,14 @@ export class NodeKeeper {
   readonly #starting = new Set<string>()
   #stopped = false
 
-  constructor(cluster: PlannedCluster, disks: DiskFaults) {
-    this.#cluster = cluster
+  constructor(nodes: readonly LocalNode[], disks: DiskFaults) {
+    this.#nodes = nodes
     this.#disks = disks
   }
 
   start(): void {
     this.#timer = setInterval(() => {
-      for (const node of this.#cluster.nodes) void this.#tick(node)
+      for (const node of this.#nodes) void this.#tick(node)
     }, tickEveryMs)
   }
 
@@ -114,7 +114,7 @@ export class NodeKeeper {
   }
 
   #running(ids: readonly string[]): LocalNode[] {
-    return ids.map((id) => this.#cluster.node(id)).filter((node) => node.running)
+    return this.#nodes.filter((node) => ids.includes(node.id) && node.running)
   }
 
   async #tick(node: LocalNode): Promise<void> {

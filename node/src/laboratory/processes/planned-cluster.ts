@@ -41,6 +41,8 @@ export interface PlannedOptions {
     readonly urls: readonly string[]
     /** Returns the servers of one node. The default is `urls`, beginning with a different server for each node. */
     readonly urlsOf?: (id: string) => readonly string[]
+    /** Returns a command that runs a node in a network of its own. Such a node has no HTTP port either. */
+    readonly enter?: ((id: string) => readonly string[]) | undefined
   }
 }
 
@@ -290,7 +292,9 @@ async function startProxies(wanted: boolean, homes: readonly Home[]): Promise<Pr
 }
 
 function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: PlannedOptions) {
-  const { id, listen, http, data } = home
+  const { id, listen, data } = home
+  const enter = options.fabric?.enter?.(id)
+  const http = enter === undefined ? home.http : 'off'
   const address = proxies.doors.get(id)?.address ?? listen
   const peers = homes
     .filter((peer) => peer !== home)
@@ -304,9 +308,11 @@ function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: 
   const advertise = address === listen ? [] : ['--advertise', address]
   const urls = fabricUrlsOf(id, options)?.join(',')
   const way =
-    urls === undefined ? [...ports, ...advertise, ...peers] : ['--fabric', urls, '--insecure', '--http', http]
+    urls === undefined
+      ? [...ports, ...advertise, ...peers]
+      : ['--fabric', urls, '--insecure', '--http', http]
   const server = [...start, ...way, ...own]
-  const command = [process.execPath, ...runtimeArguments, script, ...server]
+  const command = [...(enter ?? []), process.execPath, ...runtimeArguments, script, ...server]
   const environment = options.environment?.(data) ?? {}
   return { id, address, http, data, command, environment }
 }

@@ -7,7 +7,8 @@ import { aim, type Hit } from '../cluster/targets.ts'
 import type { FaultName } from '../plan/fault-table.ts'
 import type { Step } from '../plan/plan.ts'
 import { awaited, parseTarget } from '../plan/target-grammar.ts'
-import { isProcessFault, type ProcessFault, whyNot } from './applicable-faults.ts'
+import { isProcessFault, isServerFault, type ProcessFault, whyNot } from './applicable-faults.ts'
+import type { ChaosFabric } from './chaos-fabric.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { DiskFaults } from './disk-faults.ts'
 import { type FileFault, type FileFaults, fileFaultNames } from './file-faults.ts'
@@ -20,12 +21,14 @@ export interface FaultParts {
   readonly links: LinkFaults
   readonly files: FileFaults
   readonly disks: DiskFaults
+  readonly fabric: ChaosFabric | undefined
   readonly told: (struck: AppliedFault) => void
 }
 
 /** A step that took effect. */
 export interface AppliedFault {
   readonly fault: ProcessFault
+  /** The nodes that the fault applied to, or the NATS servers if it is a fault of those. */
   readonly nodes: readonly string[]
   /** The time at which the fault began, counted from when the steps were scheduled. */
   readonly atMs: number
@@ -66,6 +69,8 @@ export class ProcessFaults {
       if (!isProcessFault(fault)) this.skipped.set(fault, whyNot(fault))
       else if (fault === 'full-disk' && !this.#parts.disks.any) {
         this.skipped.set(fault, 'no small disks could be mounted')
+      } else if (isServerFault(fault) && this.#parts.fabric === undefined) {
+        this.skipped.set(fault, 'this fault needs --nats-server')
       } else {
         this.#after(step.atMs, () => {
           const striking = this.#due(fault, step).finally(() => this.#striking.delete(striking))
@@ -122,7 +127,9 @@ export class ProcessFaults {
   }
 
   async #strike(fault: ProcessFault, step: Step): Promise<void> {
-    const hit = aim(parseTarget(step.target)!, this.#parts.view)
+    const { view, fabric } = this.#parts
+    const aimed = aim(parseTarget(step.target)!, view)
+    const hit = isServerFault(fault) ? { nodes: fabric?.serversOf(aimed.nodes) ?? [] } : aimed
     if (this.#healed || hit.nodes.length === 0) return
     const undo = await this.#begin(fault, step, hit)
     if (undo === undefined) return
@@ -141,9 +148,9 @@ export class ProcessFaults {
     const { keeper, files, links, disks } = this.#parts
     if (isFileFault(fault)) return files.strike(fault, step.detail, hit.nodes[0]!)
     if (isLinkFault(fault)) return links.strike(fault, hit)
-    if (fault === 'kill') return keeper.end(hit.nodes, 'SIGKILL')
+    if (fault === 'kill' || fault === 'kill-nats') return keeper.end(hit.nodes, 'SIGKILL')
     if (fault === 'stop') return keeper.end(hit.nodes, 'SIGTERM')
-    if (fault === 'pause') return keeper.pause(hit.nodes)
+    if (fault === 'pause' || fault === 'pause-nats') return keeper.pause(hit.nodes)
     return disks.strike(hit.nodes)
   }
 }

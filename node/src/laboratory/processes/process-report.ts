@@ -38,7 +38,7 @@ export function processReport(run: ProcessRun): ProcessReport {
   }
   // A kill is not drawn as a fault, because the crash that it causes shows the same period.
   for (const { fault, nodes, atMs, forMs } of summary.struck.filter(
-    (each) => each.fault !== 'kill',
+    (each) => each.fault !== 'kill' && each.fault !== 'kill-nats',
   )) {
     const until = forMs === 0 ? {} : { untilMs: Math.max(atMs, Math.min(atMs + forMs, healedMs)) }
     const detail = faultTable[fault].meaning.replaceAll('`', '')

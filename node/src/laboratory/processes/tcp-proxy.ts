@@ -20,34 +20,41 @@ export class TcpProxy {
   readonly #target: { readonly host: string; readonly port: number }
   readonly #relays = new Set<Relay>()
   #server: net.Server
+  readonly #host: string
   readonly #port: number
   #mode: ProxyMode = 'pass'
   #delayMs: (() => number) | undefined
 
-  private constructor(target: string, port: number) {
+  private constructor(target: string, host: string, port: number) {
     const { hostname, port: targetPort } = new URL(`tcp://${target}`)
     this.#target = { host: hostname, port: Number(targetPort) }
+    this.#host = host
     this.#port = port
     this.#server = this.#createServer()
   }
 
-  /** Starts a proxy for `target`, a `host:port` on which nothing needs to listen yet. */
-  static async start(target: string): Promise<TcpProxy> {
+  /** Starts a proxy for `target`, a `host:port` on which nothing needs to listen yet. It listens on `host`. */
+  static async start(target: string, host = '127.0.0.1'): Promise<TcpProxy> {
     // Do not listen on port 0: the system could give an ephemeral port to another socket while the proxy is
     // in mode `refuse`.
     const [port] = (await freePorts(1)) as [number]
-    const proxy = new TcpProxy(target, port)
+    const proxy = new TcpProxy(target, host, port)
     await proxy.#listen()
     return proxy
   }
 
   /** The `host:port` on which the proxy listens. */
   get address(): string {
-    return `127.0.0.1:${this.#port}`
+    return `${this.#host}:${this.#port}`
   }
 
   get mode(): ProxyMode {
     return this.#mode
+  }
+
+  /** The number of open connections. */
+  get connections(): number {
+    return this.#relays.size
   }
 
   async set(mode: ProxyMode): Promise<void> {
@@ -131,7 +138,7 @@ export class TcpProxy {
   #listen(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen(this.#port, '127.0.0.1', () => resolve())
+      this.#server.listen(this.#port, this.#host, () => resolve())
     })
   }
 
