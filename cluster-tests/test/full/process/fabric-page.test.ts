@@ -14,6 +14,7 @@ import { testFolder } from '../../support/small-servers.ts'
 
 const path = 'docs/operating/fabric.md'
 const page = (words: string): string => block(path, words)
+const startMs = 60_000
 const modules = resolve(import.meta.dirname, '../../../../node_modules')
 
 /** The words by which the tests find the blocks that have `quorate` commands. */
@@ -80,6 +81,7 @@ describe('the page on the fabric', needs('nats-server'), () => {
     const data = join(reader.folder, 'dev')
     const dev = reader.start('dev', `${page(pasted.dev)} --data ${data} --http-port 0`)
     await waitUntil('dev is ready', () => /is ready[\s\S]*Ctrl-C/.test(dev.lastWords()), {
+      timeoutMs: startMs,
       explain: () => dev.lastWords(),
     })
     expect(dev.lastWords()).toContain(`topic describe orders --fabric ${url}\n`)
@@ -108,8 +110,11 @@ describe('the page on the fabric', needs('nats-server'), () => {
       send(left, 'after')
       send(right, 'after')
     })
-    const valuesOf = async (each: typeof left) =>
-      (await Array.fromAsync(client.stream(each, { until: 'end' }))).map(({ value }) => value)
+    const valuesOf = async (each: typeof left): Promise<string[]> => {
+      const values: string[] = []
+      for await (const { value } of client.stream(each, { until: 'end' })) values.push(value)
+      return values
+    }
     expect(await valuesOf(left)).toEqual([large, 'during', 'after'])
     expect(await valuesOf(right)).toEqual(['after'])
     await waitUntil('the group has handled all three', () => handled.size === 3)
@@ -146,6 +151,7 @@ describe('the page on the fabric', needs('nats-server'), () => {
     }
     for (const each of nodes) {
       await waitUntil(`${each.id} is ready`, () => each.ready().catch(() => false), {
+        timeoutMs: startMs,
         explain: () => each.lastWords(),
       })
     }
