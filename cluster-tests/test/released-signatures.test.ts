@@ -1,6 +1,15 @@
 // Calls and implementations that were written against the first release still compile. The compiler
 // judges these, in `npm run check`.
-import type { Client, ConnectOptions, connect, DelayedSendResult, Producer, SendOptions, SendResult, Topic } from '@quorate/client'
+import type {
+  Client,
+  ConnectOptions,
+  connect,
+  DelayedSendResult,
+  Producer,
+  SendOptions,
+  SendResult,
+  Topic,
+} from '@quorate/client'
 import type { Link } from '@quorate/client/testing'
 import type { NodeEnvironment, SimulatedDisk } from 'quorate/laboratory'
 import { expectTypeOf, test } from 'vitest'

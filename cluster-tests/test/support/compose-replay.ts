@@ -66,7 +66,10 @@ export class ComposeReplay {
     for (const service of services) {
       const { command, environment } = this.#container(service, [], {})
       const env = { PATH: path, ...environment }
-      this.#started.set(service, spawn('nsenter', this.#entering(command), { env, stdio: 'ignore' }))
+      this.#started.set(
+        service,
+        spawn('nsenter', this.#entering(command), { env, stdio: 'ignore' }),
+      )
     }
     for (const service of services) {
       const check = this.#services[service]!.healthcheck!.test.slice(1)

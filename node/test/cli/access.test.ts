@@ -137,19 +137,25 @@ describe('the target of a command', () => {
     ['--fabric-name us', fabric, { fabric: 'nats://v:1', fabricName: 'us' }],
     ['--fabric f:1', { ...fabric, ...url }, { fabric: 'f:1', fabricName: 'eu' }],
     ['--server h:1', fabric, undefined],
-  ])('is on a fabric or not, by "%s" and the environment (%#)', async (line, environment, flags) => {
-    const options = await optionsOf(line, environment)
-    expect(options.overFabric).toEqual(flags)
-    expect((await targetOf(options)).kind).toBe('anonymous')
-  })
+  ])(
+    'is on a fabric or not, by "%s" and the environment (%#)',
+    async (line, environment, flags) => {
+      const options = await optionsOf(line, environment)
+      expect(options.overFabric).toEqual(flags)
+      expect((await targetOf(options)).kind).toBe('anonymous')
+    },
+  )
 
   test.each<[string, Environment, string]>([
     ['--server h:1 --fabric f:1', {}, '--server and --fabric are two ways'],
     ['', { ...fabric, QUORATE_SERVER: 'h:1' }, 'QUORATE_SERVER and QUORATE_FABRIC are two ways'],
     ['--fabric-name eu', {}, '--fabric-name needs --fabric'],
-  ])('is refused if "%s" and the environment leave it open (%#)', async (line, environment, text) => {
-    await expect(optionsOf(line, environment)).rejects.toThrow(text)
-  })
+  ])(
+    'is refused if "%s" and the environment leave it open (%#)',
+    async (line, environment, text) => {
+      await expect(optionsOf(line, environment)).rejects.toThrow(text)
+    },
+  )
 
   test('on a fabric is repeated in suggested commands, as far as it came from flags', async () => {
     expect(targetFlags(await optionsOf('', fabric))).toBe('')

@@ -99,7 +99,10 @@ test.each([false, true])(
     const seen = node(nats, { name: 'eu', hasTls })
     connection.options.inboxPrefix = 'shop.inbox'
     const client = await connect(connection, { fabricName: 'eu', tls: hasTls && { ca } })
-    expect(connection.inUse).toEqual([expect.stringMatching(/^shop\.inbox\.[\w-]{22}\.\*$/), 'status'])
+    expect(connection.inUse).toEqual([
+      expect.stringMatching(/^shop\.inbox\.[\w-]{22}\.\*$/),
+      'status',
+    ])
     await client.close()
     expect(connection.inUse).toEqual([])
     await expect.poll(() => seen.endings, { interval: 1 }).toEqual(['end'])
@@ -117,7 +120,12 @@ test('a login travels inside TLS, so that NATS cannot read it', async () => {
 })
 
 test.each([
-  ['has a certificate for another name', { hasTls: true, addresses: ['n2:1'] }, { ca }, 'not valid for n2'],
+  [
+    'has a certificate for another name',
+    { hasTls: true, addresses: ['n2:1'] },
+    { ca },
+    'not valid for n2',
+  ],
   ['would be verified by public authorities', { hasTls: true }, true, 'over a fabric, give'],
   ['has no TLS and calls itself loopback', { addresses: ['127.0.0.1:1'] }, undefined, 'has no TLS'],
 ] as const)('a node that %s gets no password', async (_title, options, tls, text) => {
@@ -164,7 +172,12 @@ test.each([
 
 test('a closed connection and a wrong fabricName are refused', async () => {
   const [, connection] = fabric()
-  await expectRefusal(connection, { fabricName: 'a.b' }, 'INVALID_ARGUMENT', 'fabricName "a.b" must')
+  await expectRefusal(
+    connection,
+    { fabricName: 'a.b' },
+    'INVALID_ARGUMENT',
+    'fabricName "a.b" must',
+  )
   connection.closed = true
   await expectRefusal(connection, {}, 'CONNECTION_FAILED', 'no connection to a NATS server')
 })

@@ -70,7 +70,9 @@ export class FakeConnection implements FabricConnection {
 
   #isRefused(operation: string, subject: string): boolean {
     if (this.denied?.test(subject) !== true) return false
-    setImmediate(() => this.#events.emit('status', { type: 'error', error: { operation, subject } }))
+    setImmediate(() =>
+      this.#events.emit('status', { type: 'error', error: { operation, subject } }),
+    )
     return true
   }
 }

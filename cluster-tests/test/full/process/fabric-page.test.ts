@@ -92,7 +92,11 @@ describe('the page on the fabric', needs('nats-server'), () => {
     expect(second).toMatch(/already uses this fabric\nnext: .* --fabric-name/)
     expect(existsSync(join(reader.folder, 'second'))).toBe(false)
 
-    const connection = await connectNats({ servers: url, reconnectTimeWait: 200, maxReconnectAttempts: -1 })
+    const connection = await connectNats({
+      servers: url,
+      reconnectTimeWait: 200,
+      maxReconnectAttempts: -1,
+    })
     onTestFinished(() => connection.close())
     const client = await connect(connection)
     const [left, right] = [topic<string>('left'), topic<string>('right')]

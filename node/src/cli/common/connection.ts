@@ -51,9 +51,8 @@ async function withClientOf<Result>(
   // A command that passes a signal runs until it is interrupted, so keep every address for later failovers.
   const servers = signal === undefined ? await chooseServers(target) : target.servers
   const settings = { ...target.login, ...target.via, ...(signal && { signal }) }
-  const client = await connect(servers, settings).catch(
-    (error: unknown) =>
-      Promise.reject(target.wrongCluster?.(error) ?? withLoginAdvice(error, target)),
+  const client = await connect(servers, settings).catch((error: unknown) =>
+    Promise.reject(target.wrongCluster?.(error) ?? withLoginAdvice(error, target)),
   )
   const status = statusSource(client, target)
   const speakNoMore = sayWhenStuck(status)
@@ -82,7 +81,10 @@ export function targetFlags(options: TargetOptions): string {
   const isFlag = isServerDefault === false && !process.env['QUORATE_SERVER']
   const overrides = isFlag && (hasLogin || Boolean(process.env['QUORATE_FABRIC']))
   const flags = server !== defaultServer() || overrides ? [['server', server], ...login] : login
-  const words = [...fabricWords(options), ...flags.flatMap(([name, value]) => [`--${name}`, value!])]
+  const words = [
+    ...fabricWords(options),
+    ...flags.flatMap(([name, value]) => [`--${name}`, value!]),
+  ]
   return words.map((word) => ` ${shellWord(word)}`).join('')
 }
 

@@ -11,8 +11,8 @@ import {
   type DevNode,
   type DevProcesses,
   logFile,
-  natsUrlOf,
   type NodeProcess,
+  natsUrlOf,
   pollMs,
   readyTimeoutMs,
 } from './processes.ts'

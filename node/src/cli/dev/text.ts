@@ -73,9 +73,7 @@ export function welcomeText(welcome: Welcome): string {
     ...(isSecure ? [`  ${command} user add shop --produce orders --out shop.json${server}`] : []),
     ...(last === first || !isWhole
       ? []
-      : [
-          `  ${devHint(command, folder)('kill', last.id)}    # also ${faults}`,
-        ]),
+      : [`  ${devHint(command, folder)('kill', last.id)}    # also ${faults}`]),
     '',
     ...(fabric ? fabricLines(fabric, credentials) : []),
     ...(isSecure && !fabric
