@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { devNodeEnvironment } from '../../src/cli/common/dev-channel.ts'
 
 const source = new URL('../../src/cli/common/dev-channel.ts', import.meta.url)
@@ -8,6 +8,13 @@ const program = `const { networkControlledByDev } = await import('${source}')
   process.disconnect?.()`
 
 const ofAnotherDev = { ...devNodeEnvironment(), DEV_CLUSTER_PARENT_PID: String(process.ppid) }
+
+test("a node of dev inherits the shell's options, but no fabric and no client port", () => {
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const names = ['QUORATE_FABRIC', 'QUORATE_FABRIC_NAME', 'QUORATE_LISTEN', 'QUORATE_LOG_LEVEL']
+  for (const name of names) vi.stubEnv(name, 'set')
+  expect(names.filter((name) => name in devNodeEnvironment())).toEqual(['QUORATE_LOG_LEVEL'])
+})
 
 test.each([
   ['can be isolated if dev started it', devNodeEnvironment(), 'ipc', 'true 1'],

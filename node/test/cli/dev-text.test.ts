@@ -37,6 +37,16 @@ describe('what dev says when it is ready', () => {
     )
   })
 
+  test('names the fabric in every line to paste, and no address of a node', () => {
+    const fabric = { fabric: 'nats://hub:1', fabricName: 'me' }
+    const onFabric = { ...welcome, nodes: nodes.map((node) => ({ ...node, fabric })) }
+    expect(welcomeText(onFabric)).toContain('the cluster is open')
+    const text = welcomeText({ ...onFabric, credentials: 'admin.json' })
+    expect(text.match(/ --fabric nats:\/\/hub:1 --fabric-name me\b/g)).toHaveLength(4)
+    expect(text).toContain('connect(natsConnection, { fabricName: "me", credentials: "admin.json" })')
+    expect(text).not.toMatch(/:4222|isolate|is open/)
+  })
+
   test('leaves --data out of a hint only where the default finds the cluster', () => {
     const usual = resolve('.quorate')
     expect(devHint('npx quorate', usual)('restart', 'n1')).toBe('npx quorate dev restart n1')

@@ -16,12 +16,12 @@ export const everywhere: Readonly<Record<string, readonly Row[]>> = {
   ],
   '--fabric': [
     ['', '--fabric is empty'],
-    ['http://localhost:8222', '--fabric'],
+    ['http://localhost:8222', 'is not the URL of a NATS server'],
     ['nats://user:word@localhost', '--fabric must not contain credentials'],
   ],
   '--fabric-creds': [
     ['', '--fabric-creds is empty'],
-    ['no/such/file', 'cannot read --fabric-creds no/such/file'],
+    ['no/such/file', 'no/such/file (ENOENT)'],
     ['TEXT', 'is neither a NATS credentials file nor the NKey seed of a user'],
   ],
   '--fabric-ca': [

@@ -9,7 +9,7 @@ import { shellWord } from '../../text/shell.ts'
 import { defaultServer } from './command.ts'
 import { fabricWords } from './fabric-flags.ts'
 import { explained, missingQuorum, sayWhenStuck, statusSource } from './quorum.ts'
-import { type Target, type TargetOptions, targetOf, withLoginAdvice } from './target.ts'
+import { fabricAdvice, type Target, type TargetOptions, targetOf, withLoginAdvice } from './target.ts'
 
 export interface ClientOptions extends TargetOptions {
   readonly output: string
@@ -61,7 +61,7 @@ async function withClientOf<Result>(
   } catch (error) {
     speakNoMore()
     if (signal?.aborted === true) throw error
-    throw await explained(status, withLoginAdvice(error, target))
+    throw await explained(status, withLoginAdvice(error, target), target.via && fabricAdvice)
   } finally {
     speakNoMore()
     // `close` waits for unfinished sends. It needs no timeout here, because a second Ctrl-C ends the process.

@@ -12,11 +12,11 @@ import type { Network } from '../../mesh/network.ts'
 const parentVariable = 'DEV_CLUSTER_PARENT_PID'
 
 /**
- * The environment in which `dev` starts a node. It lacks the variables of a fabric, because a shell that has them for
- * its commands must not put a local cluster on that fabric.
+ * The environment in which `dev` starts a node. It lacks the variables of a fabric and of the client port, because a
+ * shell that has them for other purposes must not expose a local cluster there.
  */
 export function devNodeEnvironment(): NodeJS.ProcessEnv {
-  const kept = Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_FABRIC'))
+  const kept = Object.entries(process.env).filter(([name]) => !/^QUORATE_(?:FABRIC|LISTEN)/.test(name))
   return { ...Object.fromEntries(kept), [parentVariable]: String(process.pid) }
 }
 

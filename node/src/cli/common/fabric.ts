@@ -52,5 +52,6 @@ export async function targetOn(
 }
 
 function guided(error: unknown, next: string): never {
-  throw error instanceof QuorateError ? new GuidedError(error, { next }) : error
+  const needsAdvice = error instanceof QuorateError && error.code !== 'QUORATE_INVALID_ARGUMENT'
+  throw needsAdvice ? new GuidedError(error, { next }) : error
 }

@@ -43,7 +43,11 @@ export function statusSource(
 }
 
 /** Returns the error to print. If unreachable nodes may be the cause, it adds their names and suitable advice. */
-export async function explained(status: StatusSource, thrown: unknown): Promise<unknown> {
+export async function explained(
+  status: StatusSource,
+  thrown: unknown,
+  howToReach: string = reachable,
+): Promise<unknown> {
   const guide = thrown instanceof GuidedError ? thrown : undefined
   const error = guide === undefined ? thrown : guide.cause
   if (!(error instanceof QuorateError) || !maybeAway.has(error.code)) return thrown
@@ -52,7 +56,7 @@ export async function explained(status: StatusSource, thrown: unknown): Promise<
   if (view === undefined || reason === undefined) {
     // No node is known to be down, so a failed connection points to a wrong advertised address.
     if (error.code !== 'QUORATE_CONNECTION_FAILED' || isTlsFailure(error)) return thrown
-    return new GuidedError(error, { next: reachable, later: guide?.later ?? [] })
+    return new GuidedError(error, { next: howToReach, later: guide?.later ?? [] })
   }
   const next =
     missingQuorum(view)?.advice ?? 'start these nodes again, and see quorate cluster status'
