@@ -50,6 +50,7 @@ export {
   deniedError,
   FabricError,
   type FabricHost,
+  type Unsubscribe,
 } from './fabric/bus.ts'
 export { FabricEndpoint } from './fabric/endpoint.ts'
 export { type FabricLimits, fabricLimits } from './fabric/limits.ts'

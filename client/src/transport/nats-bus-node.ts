@@ -1,12 +1,17 @@
 // Implements `Bus` over a connection of the official NATS client for JavaScript. The connection is taken by its shape,
 // so this package does not depend on that client. The bus never closes the connection.
-import type { Bus, BusListener, BusMessage } from '@quorate/protocol/private'
+import type { Bus, BusListener, BusMessage, Unsubscribe } from '@quorate/protocol/private'
 
 interface NatsMessage {
   readonly subject: string
   readonly reply?: string | undefined
   readonly data: Uint8Array
   readonly headers?: { readonly code: number } | undefined
+}
+
+interface NatsSubscription {
+  unsubscribe(): void
+  drain?(): Promise<unknown>
 }
 
 interface NatsStatus {
@@ -21,7 +26,7 @@ export interface FabricConnection {
   subscribe(
     subject: string,
     options: { queue?: string; callback: (error: Error | null, message: NatsMessage) => void },
-  ): { unsubscribe(): void }
+  ): NatsSubscription
   status(): AsyncIterable<NatsStatus>
   isClosed(): boolean
 }
@@ -29,7 +34,7 @@ export interface FabricConnection {
 interface Subscription {
   readonly start: () => void
   /** Undefined while the connection has no such subscription, for example because the server has denied it. */
-  active: { unsubscribe(): void } | undefined
+  active: NatsSubscription | undefined
 }
 
 const noRespondersCode = 503
@@ -89,7 +94,7 @@ export class NatsBus implements Bus {
     }
   }
 
-  subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): () => void {
+  subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe {
     const callback = (error: Error | null, message: NatsMessage): void => {
       if (error === null) receive(busMessage(message))
       else subscription.active = undefined
@@ -107,9 +112,12 @@ export class NatsBus implements Bus {
     }
     this.#subscriptions.add(subscription)
     subscription.start()
-    return () => {
+    return (drained) => {
       this.#subscriptions.delete(subscription)
-      stop(subscription)
+      if (drained === undefined || !this.isUp) stop(subscription)
+      if (drained === undefined) return
+      // Draining fails only if the connection or the subscription is closed, and then nothing more arrives.
+      void Promise.resolve(subscription.active?.drain?.()).then(drained, drained)
     }
   }
 
@@ -161,8 +169,19 @@ function busMessage(message: NatsMessage): BusMessage {
     reply: reply || undefined,
     payload: data,
     isNoResponders: data.byteLength === 0 && statusOf(message) === noRespondersCode,
-    headers: () => (message.headers as { encode(): Uint8Array } | undefined)?.encode(),
+    headers: () => headerBlockOf(message),
   }
+}
+
+/**
+ * Returns the bytes before the payload, which the client has only in a private field. Its public `headers` would change
+ * a record: they replace invalid UTF-8, trim Unicode white space, reorder lines and skip malformed ones. Only nodes call
+ * this, and they use a pinned version of the client.
+ */
+function headerBlockOf(message: NatsMessage): Uint8Array | undefined {
+  const { _rdata: whole } = message as NatsMessage & { readonly _rdata: Uint8Array }
+  const sizeBytes = whole.byteLength - message.data.byteLength
+  return sizeBytes === 0 ? undefined : whole.subarray(0, sizeBytes)
 }
 
 /** Returns the status code of a message. The client decodes headers on first use, and throws if they are malformed. */

@@ -3,7 +3,7 @@
 // simulated-nats.ts creates the connections and routes the messages between them.
 import { eventClass } from '@quorate/actors/testing'
 import { validPattern, validSubject } from '@quorate/protocol'
-import type { Bus, BusListener, BusMessage } from '@quorate/protocol/private'
+import type { Bus, BusListener, BusMessage, Unsubscribe } from '@quorate/protocol/private'
 import type { HostIncarnation, NetworkScheduler } from './simulated-link.ts'
 
 export interface SimulatedBusOptions {
@@ -53,6 +53,8 @@ export interface NatsServers {
 }
 
 const reconnectMs = 50
+/** The time for which a draining subscription still delivers. It stands for one round trip to the server. */
+const drainMs = 20
 
 export class SimulatedBus implements Bus {
   readonly incarnation: HostIncarnation
@@ -60,6 +62,7 @@ export class SimulatedBus implements Bus {
   readonly #options: SimulatedBusOptions & { readonly servers: readonly number[] }
   readonly #listeners = new Set<BusListener>()
   readonly #subscriptions = new Set<NatsSubscription>()
+  readonly #draining = new Set<NatsSubscription>()
   /** The current session. It may be lost already, without the process having noticed. */
   #session: NatsSession | undefined
   #attempts = 0
@@ -112,14 +115,20 @@ export class SimulatedBus implements Bus {
     })
   }
 
-  subscribe(pattern: string, receive: (message: BusMessage) => void, queue?: string): () => void {
+  subscribe(pattern: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe {
     if (!validPattern(pattern)) throw new Error(`cannot subscribe to the invalid subject ${pattern}`)
     const subscription: NatsSubscription = { bus: this, pattern, queue, receive, knownFromMs: 0 }
     this.#subscriptions.add(subscription)
     this.#register(subscription)
-    return () => {
+    return (drained) => {
       this.#subscriptions.delete(subscription)
       this.#servers.unsubscribe(subscription)
+      if (drained === undefined) return
+      this.#draining.add(subscription)
+      this.#later(drainMs, () => {
+        this.#draining.delete(subscription)
+        drained()
+      })
     }
   }
 
@@ -168,7 +177,7 @@ export class SimulatedBus implements Bus {
   }
 
   #deliver(subscription: NatsSubscription, message: NatsPublication): void {
-    if (!this.#subscriptions.has(subscription)) return
+    if (!this.#subscriptions.has(subscription) && !this.#draining.has(subscription)) return
     const { subject, reply, payload, headers, isNoResponders } = message
     subscription.receive({ subject, reply, payload, isNoResponders, headers: () => headers })
   }

@@ -8,7 +8,7 @@ export interface BusMessage {
   readonly payload: Uint8Array
   /** True for the status message by which a server reports that nobody subscribes to a request's subject. */
   readonly isNoResponders: boolean
-  /** Returns the encoded NATS header block, if there is one. It throws if the block is malformed. */
+  /** Returns the NATS header block as it was sent, if there is one. It may be malformed. */
   headers(): Uint8Array | undefined
 }
 
@@ -20,6 +20,12 @@ export interface BusListener {
   /** Called when the server has refused a publication or a subscription, because a permission is missing. */
   denied?(action: 'publish' | 'subscribe', subject: string): void
 }
+
+/**
+ * Ends a subscription. Without `drained`, no further message is delivered. With it, the messages that the server has
+ * already sent are still delivered, and then `drained` is called.
+ */
+export type Unsubscribe = (drained?: () => void) => void
 
 /** Callbacks are never called from within a method of the bus. */
 export interface Bus {
@@ -34,7 +40,7 @@ export interface Bus {
     headers?: Uint8Array,
   ): void
   /** Subscribes, also across reconnections, until the returned function is called. */
-  subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): () => void
+  subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe
   /** Reports changes of the connection until the returned function is called. */
   watch(listener: BusListener): () => void
 }
