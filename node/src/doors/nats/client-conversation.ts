@@ -23,7 +23,7 @@ import { type ConnectOptions, defaultConnectOptions } from './connect-options.ts
 import type { DoorContext } from './door-context.ts'
 import { inboxPrefix, SubjectRights } from './subject-rights.ts'
 import { userInfo, userInfoSubject } from './user-info.ts'
-import { jsonReply } from './wire.ts'
+import { jsonReply, replyMessage } from './wire.ts'
 import { WriteDeadline } from './write-deadline.ts'
 
 export interface ClientSubscription extends Subscription {
@@ -51,6 +51,11 @@ export interface ConversationEvents {
   tryAgain(): void
 }
 
+/**
+ * The name that quorate's own client sends in CONNECT. Unlike standard NATS clients, that client retries until its own
+ * timeout, so its requests are not marked `impatient`.
+ */
+const patientClient = 'quorate-client'
 const meshPrefix = '$Q.mesh.'
 const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
@@ -92,10 +97,7 @@ export class ClientConversation {
     this.#events = events
     this.#caller = new ConnectedCaller('nats', clientId, link.peer)
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
-    this.#requests = new ClientRequests(context, this.#caller, {
-      changed: () => this.checkFlow(),
-      reply: (message) => this.#reply(message),
-    })
+    this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
     this.#publisher = this.#asPublisher()
   }
@@ -300,7 +302,10 @@ export class ClientConversation {
   #ask(message: NatsMessage): void {
     const { subject, reply, headers, payload } = message
     if (reply !== undefined && unheard.test(reply)) return
-    this.#requests.take({ subject, reply, headers, payload }, this.#options.name)
+    const impatient = this.#options.name !== patientClient
+    this.#requests.take({ subject, reply, headers, payload }, { impatient }, (answer) => {
+      if (reply !== undefined) this.#reply(replyMessage(reply, answer))
+    })
   }
 
   #publishCore({ subject, reply, headers, payload }: NatsMessage): void {

@@ -1,14 +1,8 @@
 // Serves one client's requests on `$Q.` subjects. It enforces the limits on requests in flight, passes each request
-// to the handlers through wire.ts, and publishes the reply. In the write path, it comes between
+// to the handlers through wire.ts, and returns the reply. In the write path, it comes between
 // client-conversation.ts and wire.ts.
 
-import {
-  decodeHeaders,
-  encodeHeaders,
-  nextHeaders,
-  parseApiSubject,
-  QuorateError,
-} from '@quorate/protocol'
+import { decodeHeaders, parseApiSubject, QuorateError } from '@quorate/protocol'
 import { operationOf } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
@@ -21,29 +15,27 @@ import {
   type WireReply,
 } from './wire.ts'
 
-/**
- * The name that quorate's own client sends in CONNECT. Unlike standard NATS clients, that client retries until its own
- * timeout, so its requests are not marked `impatient`.
- */
-const patientClient = 'quorate-client'
+type Context = Pick<DoorContext, 'api' | 'counts' | 'limits' | 'log' | 'requestsInWork'>
 
-interface RequestEvents {
-  /** Called whenever a request has been accepted or answered. */
-  changed(): void
-  reply(message: CoreMessage): void
+interface RequestOptions {
+  /** True if the client is likely to time out soon, as standard NATS clients do. */
+  readonly impatient: boolean
+  /** The bytes that count against this client's limit in addition to the payload. */
+  readonly otherBytes?: number
 }
 
 export class ClientRequests {
-  readonly #context: DoorContext
+  readonly #context: Context
   readonly #caller: Caller
-  readonly #events: RequestEvents
+  readonly #changed: () => void
   #count = 0
   #bytes = 0
 
-  constructor(context: DoorContext, caller: Caller, events: RequestEvents) {
+  /** `changed` is called whenever a request has been accepted or answered. */
+  constructor(context: Context, caller: Caller, changed: () => void) {
     this.#context = context
     this.#caller = caller
-    this.#events = events
+    this.#changed = changed
   }
 
   /** The number of requests that have not been answered yet. */
@@ -59,8 +51,12 @@ export class ClientRequests {
     )
   }
 
-  /** Accepts or rejects one request. `name` is the name that the client sent in CONNECT. */
-  take({ subject, reply, headers, payload }: CoreMessage, name: string): void {
+  /** Accepts or rejects one request. `respond` is called once, unless the request lacks a reply subject that it needs. */
+  take(
+    { subject, reply, headers, payload }: CoreMessage,
+    { impatient, otherBytes = 0 }: RequestOptions,
+    respond: (answer: WireReply) => void,
+  ): void {
     const { counts, limits, requestsInWork } = this.#context
     if (reply === undefined && !isOneWay(subject)) {
       counts.requestsDropped += 1
@@ -69,7 +65,7 @@ export class ClientRequests {
     if (requestsInWork.bytes + payload.byteLength > limits.requestBytesMax) {
       counts.requestsOverloaded += 1
       const detail = 'this node has too many bytes of unanswered requests from its clients'
-      this.#reply(reply, errorReply(new QuorateError('QUORATE_OVERLOADED', detail)))
+      respond(errorReply(new QuorateError('QUORATE_OVERLOADED', detail)))
       return
     }
     let decoded: ReadonlyHeaders | undefined
@@ -77,39 +73,32 @@ export class ClientRequests {
       decoded = headers === undefined ? undefined : decodeHeaders(headers)
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
-      this.#reply(reply, errorReply(error))
+      respond(errorReply(error))
       return
     }
     counts.requests += 1
-    const impatient = name !== patientClient
-    this.#serve({ subject, headers: decoded, payload, caller: this.#caller, impatient }, reply)
+    const call = { subject, headers: decoded, payload, caller: this.#caller, impatient }
+    this.#serve(call, otherBytes, respond)
   }
 
-  #serve(call: WireCall, reply: string | undefined): void {
+  #serve(call: WireCall, otherBytes: number, respond: (answer: WireReply) => void): void {
     const { api, log, requestsInWork } = this.#context
     const { subject } = call
     const { byteLength } = call.payload
     requestsInWork.count += 1
     requestsInWork.bytes += byteLength
     this.#count += 1
-    this.#bytes += byteLength
-    this.#events.changed()
-    const respond = (answer: WireReply): void => {
+    this.#bytes += byteLength + otherBytes
+    this.#changed()
+    const answered = (answer: WireReply): void => {
       requestsInWork.count -= 1
       requestsInWork.bytes -= byteLength
       this.#count -= 1
-      this.#bytes -= byteLength
-      this.#reply(reply, answer)
-      this.#events.changed()
+      this.#bytes -= byteLength + otherBytes
+      respond(answer)
+      this.#changed()
     }
-    serveWire(call, api, respond, (error) => log.error('door.handler-failed', { subject, error }))
-  }
-
-  #reply(to: string | undefined, { status, headers, payload }: WireReply): void {
-    if (to === undefined) return
-    const block = (headers ?? status) && encodeHeaders(headers ?? {}, status)
-    const reply = headers?.[nextHeaders.ack]
-    this.#events.reply({ subject: to, reply, headers: block, payload })
+    serveWire(call, api, answered, (error) => log.error('door.handler-failed', { subject, error }))
   }
 }
 

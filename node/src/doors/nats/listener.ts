@@ -150,6 +150,11 @@ export class NatsDoor {
     return this.#listener?.address ?? ''
   }
 
+  /** The handlers, limits and counters that the door's connections share. */
+  get context(): DoorContext {
+    return this.#context
+  }
+
   get counts(): DoorCounts {
     return this.#context.counts
   }

@@ -67,8 +67,17 @@ const receivedAs = new WeakMap<PlainMessage, WireReply>()
 export function encodeMessage(message: PlainMessage | undefined): WireReply {
   if (message === undefined)
     return { status: { code: 404, text: 'No Messages' }, payload: emptyChunks }
-  const received = receivedAs.get(message)
-  if (received !== undefined) return received
+  return receivedAs.get(message) ?? replyOf(message)
+}
+
+/** Returns a reply to `next` in which the record's headers with these names are encoded as base64. */
+export function withBase64Headers(reply: WireReply, names: RegExp): WireReply {
+  const hasAny = Object.keys(reply.headers ?? {}).some((name) => names.test(name))
+  const message = hasAny ? decodeMessage(reply) : undefined
+  return message === undefined ? reply : replyOf(message, names)
+}
+
+function replyOf(message: PlainMessage, base64Names?: RegExp): WireReply {
   const headers: Header[] = [
     [nextHeaders.topic, message.topic],
     [nextHeaders.partition, String(message.partition)],
@@ -79,7 +88,7 @@ export function encodeMessage(message: PlainMessage | undefined): WireReply {
   ]
   let roomBytes: number = limits.plainHeaderBytesMax
   let omitted = message.headers.length + (message.key === null ? 0 : 1)
-  for (const header of headersOf(message)) {
+  for (const header of headersOf(message, base64Names)) {
     if (roomBytes < lineBytes) break
     const byteLength = lineBytes + header[0].length + Buffer.byteLength(header[1])
     if (byteLength > roomBytes) continue
@@ -132,7 +141,7 @@ export function decodeMessage({ headers, payload: value }: WireReply): PlainMess
   return message
 }
 
-function* headersOf({ key, headers }: PlainMessage): Generator<Header> {
+function* headersOf({ key, headers }: PlainMessage, base64Names?: RegExp): Generator<Header> {
   if (key !== null) {
     const text = plainText(key)
     yield text === undefined ? [nextHeaders.keyBase64, base64(key)] : [nextHeaders.key, text]
@@ -144,7 +153,7 @@ function* headersOf({ key, headers }: PlainMessage): Generator<Header> {
     const text = value === null ? '' : plainText(value)
     const isPlain = plainName.test(name) && !reservedName.test(name) && !seen.has(name)
     seen.add(name)
-    if (isPlain && text !== undefined) yield [name, text]
+    if (isPlain && text !== undefined && !base64Names?.test(name)) yield [name, text]
     else yield [`${nextHeaders.header}${at}`, `${base64(name)}:${base64(value ?? '')}`]
   }
 }

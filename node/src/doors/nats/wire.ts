@@ -4,16 +4,19 @@
 import {
   type Chunks,
   chunksOf,
+  encodeHeaders,
   errorBody,
   headerNames,
   joinChunks,
   leaderEventSubject,
+  nextHeaders,
   parseApiSubject,
   QuorateError,
   type Verb,
 } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
 import { invalidRequest } from '../../api/request.ts'
+import type { CoreMessage } from '../../core-messaging/subscription.ts'
 
 export interface ReadonlyHeaders {
   /** Returns the first value of a header. The name is case-insensitive. */
@@ -70,6 +73,12 @@ export function jsonReply(body: unknown, headers?: Readonly<Record<string, strin
 /** Encodes an error as a JSON body, and repeats its code in the header `q-error`. */
 export function errorReply(error: QuorateError): WireReply {
   return jsonReply(errorBody(error), { [headerNames.error]: error.code })
+}
+
+/** Encodes a reply as a message to the subject `to`. If it carries a leased record, its reply subject settles that. */
+export function replyMessage(to: string, { status, headers, payload }: WireReply): CoreMessage {
+  const block = (headers ?? status) && encodeHeaders(headers ?? {}, status)
+  return { subject: to, reply: headers?.[nextHeaders.ack], headers: block, payload }
 }
 
 /**
