@@ -2,17 +2,19 @@
 // the three NATS connections. A node that has its own port too accepts connections both ways, and prefers direct links.
 import { FabricSubjects, fabricLimits } from '@quorate/protocol/private'
 import type { HealthCheck } from '../doors/http/routes.ts'
+import type { NatsDoor } from '../doors/nats/listener.ts'
 import { rationedLog } from '../doors/nats/rationed-log.ts'
 import { Discovery } from '../fabric/discovery.ts'
 import { FabricLinks } from '../fabric/fabric-links.ts'
 import type { FabricOptions } from '../fabric/fabric-options.ts'
 import { dialWithFallback } from '../fabric/fallback-dial.ts'
-import type { ByteLink, LinkHandlers, Network } from '../mesh/network.ts'
+import { PlainDoor } from '../fabric/plain-door.ts'
+import type { Network } from '../mesh/network.ts'
 import type { NodeParts } from './node-parts.ts'
 
 type FabricParts = Pick<
   NodeParts,
-  'environment' | 'options' | 'opened' | 'addressOf' | 'otherAddresses'
+  'environment' | 'options' | 'opened' | 'addressOf' | 'otherAddresses' | 'health'
 >
 
 export class NodeFabric implements Network {
@@ -27,6 +29,7 @@ export class NodeFabric implements Network {
   #openSubject: string | undefined
   /** True if the server has denied the subscription to `#openSubject`, which is tried again after a reconnection. */
   #isOpenDenied = false
+  #plain: PlainDoor | undefined
 
   constructor(parts: FabricParts, fabric: FabricOptions) {
     const { host } = parts.environment
@@ -61,7 +64,7 @@ export class NodeFabric implements Network {
   }
 
   /** Starts serving on the fabric under the advertised `address`. The mesh and the handlers must exist. */
-  serve(address: string, accept: (link: ByteLink) => LinkHandlers): void {
+  serve(address: string, { accept, context }: NatsDoor): void {
     const parts = this.#parts
     const { host, log } = parts.environment
     const { clusterId } = parts.opened.identity
@@ -78,6 +81,23 @@ export class NodeFabric implements Network {
       addresses: () => [address, ...parts.otherAddresses()],
     })
     this.#services.push(() => discovery.close())
+    const plain = new PlainDoor({
+      bus: this.#fabric.buses.plain,
+      subjects,
+      host,
+      context,
+      user: this.#fabric.user,
+      isReady: () => parts.health.ready().every(({ ok }) => ok),
+      isContested: () => discovery.otherClusterId !== undefined,
+    })
+    this.#plain = plain
+    this.#services.push(() => plain.leave())
+  }
+
+  /** Calls `done` when the requests of standard NATS clients are answered. `leave` must be called first. */
+  drain(done: () => void): void {
+    if (this.#plain === undefined) done()
+    else this.#plain.drain(done)
   }
 
   /** A node without its own port is ready only while clients and peers can open streams to it. */

@@ -169,10 +169,13 @@ export class BrokerNode {
       draining: () => parts.shared.groups.isDraining,
       after: (delayMs, run) => this.#context.host.after(delayMs, run),
       dismissClients: (dismissed) => {
-        this.#door.dismissClients(() => {
-          this.#deserted = true
-          dismissed()
-        })
+        const dismiss = (): void =>
+          this.#door.dismissClients(() => {
+            this.#deserted = true
+            dismissed()
+          })
+        if (parts.fabric === undefined) dismiss()
+        else parts.fabric.drain(dismiss)
       },
       endReplicas: () => {
         parts.system.stop(this.#supervisor)
@@ -251,7 +254,7 @@ export class BrokerNode {
         this.#address = advertise ?? door.address
         door.advertise(this.#address)
         handler = this.#join()
-        parts.fabric?.serve(this.#address, door.accept)
+        parts.fabric?.serve(this.#address, door)
         done(undefined, this)
       },
     )

@@ -1,0 +1,210 @@
+// Serves the requests that standard NATS clients send over a fabric. They take the same path as the requests of one
+// client of the NATS door, with its limits, rights and metrics. This file adds what differs on a fabric: the prefix of
+// the subjects, the shorter list of verbs, and the limits of the NATS server. plain-door.ts decides when to serve them.
+import {
+  apiPrefix,
+  chunksOf,
+  errorOfBody,
+  headerNames,
+  joinChunks,
+  nextHeaders,
+  parseApiSubject,
+  QuorateError,
+  type Verb,
+} from '@quorate/protocol'
+import type { Bus, BusMessage, FabricSubjects } from '@quorate/protocol/private'
+import type { Caller } from '../api/caller.ts'
+import { ClientRequests } from '../doors/nats/client-requests.ts'
+import type { DoorContext } from '../doors/nats/door-context.ts'
+import { withBase64Headers } from '../doors/nats/plain-codec.ts'
+import {
+  errorReply,
+  jsonBody,
+  type ReadonlyHeaders,
+  replyMessage,
+  type WireHandler,
+  type WireReply,
+} from '../doors/nats/wire.ts'
+
+/** What plain requests share with the connections of the NATS door. */
+export type PlainContext = Pick<
+  DoorContext,
+  'api' | 'counts' | 'guard' | 'limits' | 'log' | 'logins' | 'requestsInWork' | 'strangerLog'
+>
+
+const servedVerbs: readonly Verb[] = ['produce', 'next', 'ack', 'offsets', 'describe', 'list']
+/** A NATS server disconnects a client that sends a line of more than 4,096 bytes, and a reply's line has two subjects. */
+const replySubjectBytesMax = 1024
+/** NATS servers describe a caller from another account in this header, but a client can set it too. */
+const requestInfo = /^nats-request-info$/i
+/** Matches the headers that NATS servers act on. For example, they do not deliver a message with `Nats-Trace-Only`. */
+const serverHeaders = /^nats-(?:trace-|request-info$)/i
+
+export class PlainRequests {
+  /** Every request's subject begins with this, in place of `$Q.1.`. */
+  readonly prefix: string
+  readonly #bus: Bus
+  readonly #context: PlainContext
+  readonly #caller: Caller
+  readonly #requests: ClientRequests
+
+  constructor(bus: Bus, subjects: FabricSubjects, context: PlainContext, caller: Caller) {
+    this.prefix = subjects.prefix + apiPrefix.slice(apiPrefix.indexOf('.'))
+    this.#bus = bus
+    this.#context = context
+    this.#caller = caller
+    const api: WireHandler = (request) =>
+      context.api({ ...request, headers: withoutRequestInfo(request.headers) })
+    this.#requests = new ClientRequests({ ...context, api }, caller, () => {})
+  }
+
+  /** The number of requests that have not been answered yet. */
+  get inWork(): number {
+    return this.#requests.inWork
+  }
+
+  /** Serves or refuses one request. It never throws, because that would stop the NATS client from reading. */
+  receive(message: BusMessage): void {
+    try {
+      this.#receive(message)
+    } catch (error) {
+      this.#context.log.error('door.handler-failed', { subject: message.subject, error })
+    }
+  }
+
+  #receive(message: BusMessage): void {
+    const { reply, payload } = message
+    // A server may report to an ack subject that nobody has received the record. The empty body would mean `+ACK`.
+    if (message.isNoResponders) return
+    const problem = reply === undefined ? undefined : replySubjectProblem(reply)
+    if (problem !== undefined) {
+      this.#logFailure(message, problem)
+      return
+    }
+    const subject = apiPrefix + message.subject.slice(this.prefix.length)
+    const { verb } = (message.subject.startsWith(this.prefix) && parseApiSubject(subject)) || {}
+    const headers = message.headers()
+    const refusal =
+      verbRefusal(message.subject, verb) ??
+      this.#sizeRefusal(payload.byteLength + (headers?.byteLength ?? 0))
+    if (refusal !== undefined) {
+      this.#answer(message, errorReply(refusal))
+      return
+    }
+    const isStillAllowed = this.#watchRights()
+    const respond = (answer: WireReply): void => {
+      if (answer.headers?.[nextHeaders.ack] === undefined) this.#answer(message, answer)
+      else if (isStillAllowed()) this.#deliver(message, answer, verb === 'next')
+      else this.#answer(message, errorReply(lostRight()))
+    }
+    const request = { subject, reply, headers, payload: chunksOf(payload) }
+    const otherBytes = headers?.byteLength ?? 0
+    this.#requests.take(request, { impatient: true, otherBytes }, respond)
+  }
+
+  /** The node cannot stop reading from the senders, as it does on its own port, so it refuses what it has no room for. */
+  #sizeRefusal(sizeBytes: number): QuorateError | undefined {
+    const { counts, limits } = this.#context
+    if (sizeBytes > limits.maxPayloadBytes) {
+      const detail = `the request has ${sizeBytes} bytes, and a node accepts at most ${limits.maxPayloadBytes}`
+      return new QuorateError('QUORATE_PAYLOAD_TOO_LARGE', detail)
+    }
+    if (!this.#requests.isFull(1)) return undefined
+    counts.requestsOverloaded += 1
+    const detail = 'this node has too many unanswered requests from the fabric'
+    return new QuorateError('QUORATE_OVERLOADED', detail)
+  }
+
+  /** Returns a function that says whether the user still has all the rights that it has now, or needs none. */
+  #watchRights(): () => boolean {
+    const { guard, logins } = this.#context
+    const { login } = this.#caller
+    const user = guard.userOf(this.#caller)
+    const admission = login && user && { login, user }
+    return () => !guard.isLocked || (admission !== undefined && logins.isStillValid(admission))
+  }
+
+  /** Sends a reply that has no record. */
+  #answer(request: BusMessage, answer: WireReply): void {
+    if (request.reply !== undefined) {
+      const excess = this.#publish(request.reply, answer)
+      if (excess !== undefined) this.#publish(request.reply, tooLarge(`the reply ${excess}`))
+    } else if (answer.headers?.[headerNames.error] !== undefined) {
+      this.#logFailure(request, errorOfBody(jsonBody(answer.payload))?.message)
+    }
+  }
+
+  /**
+   * Sends a record. If NATS cannot carry it and its lease is new, the attempt fails at once, so that the record is
+   * retried and finally becomes a dead letter with this reason. A record that was given back would instead be the
+   * first one again for every following `next`.
+   */
+  #deliver({ reply }: BusMessage, record: WireReply, isNewLease: boolean): void {
+    if (reply === undefined) return
+    const { headers = {}, payload } = withBase64Headers(record, serverHeaders)
+    const { [nextHeaders.ack]: subject = '', [nextHeaders.offset]: offset } = headers
+    const ack = this.prefix + subject.slice(apiPrefix.length)
+    const excess = this.#publish(reply, {
+      headers: { ...headers, [nextHeaders.ack]: ack },
+      payload,
+    })
+    if (excess === undefined) return
+    const place = `partition ${headers[nextHeaders.partition]} of ${headers[nextHeaders.topic]}`
+    const reason = `the message at offset ${offset} in ${place} ${excess}`
+    this.#publish(reply, tooLarge(reason))
+    if (!isNewLease) return
+    const failure = chunksOf(Buffer.from(`-NAK ${JSON.stringify({ reason })}`))
+    // If this request fails, the lease expires, which also counts as a failed attempt.
+    const request = { subject, reply: undefined, headers: undefined, payload: failure }
+    this.#requests.take(request, { impatient: true }, () => {})
+  }
+
+  /** Publishes a reply. If it is too large for the NATS server, returns the end of a sentence that says so instead. */
+  #publish(to: string, answer: WireReply): string | undefined {
+    const { reply, headers, payload } = replyMessage(to, answer)
+    const sizeBytes = payload.byteLength + (headers?.byteLength ?? 0)
+    const { payloadBytesMax } = this.#bus
+    if (sizeBytes > payloadBytesMax)
+      return `has ${sizeBytes} bytes, but the max_payload of the NATS server is ${payloadBytesMax}`
+    this.#bus.publish(to, reply, joinChunks(payload), headers)
+    return undefined
+  }
+
+  #logFailure({ subject }: BusMessage, reason: string | undefined): void {
+    const fields = { subject: subject.slice(0, 300), reason: reason?.slice(0, 300) }
+    this.#context.strangerLog.warn('fabric.request-failed', fields)
+  }
+}
+
+function replySubjectProblem(reply: string): string | undefined {
+  // The reply would be a request to NATS or to quorate, made with the NATS permissions of this node.
+  if (reply.startsWith('$')) return 'the reply subject begins with $'
+  if (Buffer.byteLength(reply) <= replySubjectBytesMax) return undefined
+  return `the reply subject has more than ${replySubjectBytesMax} bytes`
+}
+
+function verbRefusal(subject: string, verb: Verb | undefined): QuorateError | undefined {
+  if (verb === undefined) return new QuorateError('QUORATE_UNKNOWN_SUBJECT', subject)
+  if (servedVerbs.includes(verb)) return undefined
+  const detail = `${verb} is not served to standard NATS clients on a fabric, which can use ${servedVerbs.join(', ')}`
+  return new QuorateError('QUORATE_UNSUPPORTED', detail)
+}
+
+function withoutRequestInfo(headers: ReadonlyHeaders | undefined): ReadonlyHeaders | undefined {
+  if (headers === undefined) return undefined
+  const { entries, malformed } = headers
+  return {
+    get: (name) => (requestInfo.test(name) ? undefined : headers.get(name)),
+    entries: entries.filter(([name]) => !requestInfo.test(name)),
+    ...(malformed !== undefined && { malformed }),
+  }
+}
+
+function tooLarge(detail: string): WireReply {
+  return errorReply(new QuorateError('QUORATE_PAYLOAD_TOO_LARGE', detail))
+}
+
+function lostRight(): QuorateError {
+  const detail = 'the rights of the user of --fabric-user have changed while this request waited'
+  return new QuorateError('QUORATE_PERMISSION', detail)
+}
