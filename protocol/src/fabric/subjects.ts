@@ -5,6 +5,12 @@
 export const fabricNamePattern: RegExp = /^[A-Za-z0-9_-]{1,64}$/
 export const fabricNameRule = 'must have 1 to 64 letters, digits, "_" or "-"'
 
+/**
+ * A NATS server disconnects a client that sends a line of more than 4,096 bytes. A character may take three bytes, and
+ * the line of an answer has a second subject.
+ */
+const replySubjectLengthMax = 1024
+
 export class FabricSubjects {
   /** The first token of every subject: `$Q`, or `$Q-NAME`. */
   readonly prefix: string
@@ -32,7 +38,8 @@ export class FabricSubjects {
    * requests to NATS or to quorate, which the stranger could otherwise make with this process's NATS permissions.
    */
   mayAnswer(reply: string | undefined): reply is string {
-    return reply !== undefined && (!reply.startsWith('$') || reply.startsWith(this.ends('')))
+    if (reply === undefined || reply.length > replySubjectLengthMax) return false
+    return !reply.startsWith('$') || reply.startsWith(this.ends(''))
   }
 }
 
