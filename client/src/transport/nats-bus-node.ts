@@ -96,8 +96,15 @@ export class NatsBus implements Bus {
 
   subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe {
     const callback = (error: Error | null, message: NatsMessage): void => {
-      if (error === null) receive(busMessage(message))
-      else subscription.active = undefined
+      try {
+        if (error === null) receive(busMessage(message))
+        else subscription.active = undefined
+      } catch (thrown) {
+        // The client would catch this and stop reading for all subscriptions. It is uncaught instead, as with a socket.
+        queueMicrotask(() => {
+          throw thrown
+        })
+      }
     }
     const subscription: Subscription = {
       active: undefined,
