@@ -47,7 +47,9 @@ export class NodeSecrets implements ClusterSecrets, SecretRotation {
       .mesh()
       .connections()
       .filter(({ isEncrypted }) => !isEncrypted)
-      .filter(({ isOverFabric, address }) => isOverFabric || !isLoopback(parseAddress(address).host))
+      .filter(
+        ({ isOverFabric, address }) => isOverFabric || !isLoopback(parseAddress(address).host),
+      )
     return { stage: this.#stage(id), plainTo: [...new Set(exposed.map(({ node }) => node))] }
   }
 

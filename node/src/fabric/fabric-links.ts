@@ -72,7 +72,10 @@ export class FabricLinks {
   ): void {
     const { subjects, clusterId } = this.#options
     const endpoint = isControl ? this.control : this.bulk
-    const whileDialling: StreamHandlers = { data: () => {}, closed: (error) => handlers.closed(error) }
+    const whileDialling: StreamHandlers = {
+      data: () => {},
+      closed: (error) => handlers.closed(error),
+    }
     const opened = (stream: FabricStream): void => {
       const { link, attach } = this.#linkOf(stream, () => {})
       stream.handlers = attach(handlers)

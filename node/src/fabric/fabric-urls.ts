@@ -2,7 +2,9 @@
 // may be shown, and the login, which never is.
 import { QuorateError } from '@quorate/protocol'
 
-export type NatsLogin = { readonly user: string; readonly pass: string } | { readonly token: string }
+export type NatsLogin =
+  | { readonly user: string; readonly pass: string }
+  | { readonly token: string }
 
 export interface FabricServers {
   /** The URLs without their logins, such as `tls://nats.example:4222`. There is at least one. */
@@ -39,7 +41,8 @@ export function parseFabricUrls(given: readonly string[]): FabricServers {
 }
 
 function parseUrl(text: string): { url: string; login: NatsLogin | undefined } | undefined {
-  const parts = /^(?:(nats|tls):\/\/(?:([^/]+)@)?)?([\w.-]+|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/i.exec(text)
+  const parts =
+    /^(?:(nats|tls):\/\/(?:([^/]+)@)?)?([\w.-]+|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/i.exec(text)
   if (parts === null) return undefined
   const [, scheme = 'nats', login, host, port = defaultPort] = parts
   if (Number(port) === 0 || !URL.canParse(`http://${host}:${port}`)) return undefined

@@ -75,7 +75,9 @@ function loginOptions(
   const authenticator = (nonce?: string) => {
     const text = readText('--fabric-creds', credsFile)
     // A JWT is a line that begins with the encoding of `{"`, and the seed of a user begins with `SU`.
-    const [jwt, seed = ''] = [/^eyJ[\w.-]+/m, /^SU[A-Z2-7]{56}\b/m].map((line) => line.exec(text)?.[0])
+    const [jwt, seed = ''] = [/^eyJ[\w.-]+/m, /^SU[A-Z2-7]{56}\b/m].map(
+      (line) => line.exec(text)?.[0],
+    )
     try {
       const seedBytes = new TextEncoder().encode(seed)
       nats.nkeys.fromSeed(seedBytes)
@@ -115,7 +117,10 @@ function tlsOptions(servers: FabricServers, { caFile }: FabricTarget): Connectio
 function readText(flag: string, path: string): string {
   // An environment variable is easily given a file's content, which must not be shown.
   if (/\n|-----BEGIN|^SU[A-Z2-7]{56}$/.test(path))
-    throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} takes a file's path, not its content`)
+    throw new QuorateError(
+      'QUORATE_INVALID_ARGUMENT',
+      `${flag} takes a file's path, not its content`,
+    )
   try {
     return readFileSync(path, 'utf8')
   } catch (error) {

@@ -149,7 +149,10 @@ export class LinkChanges {
     for (const channel of meshChannels) {
       const link = this.#options.peers.get(node)?.links[channel]
       if (kept === `out/${channel}` || link?.actor?.connection?.isOverFabric !== true) continue
-      const error = new QuorateError('QUORATE_CONNECTION_FAILED', `the process of ${node} has ended`)
+      const error = new QuorateError(
+        'QUORATE_CONNECTION_FAILED',
+        `the process of ${node} has ended`,
+      )
       link.ref.reply({ type: 'drop', error })
     }
   }

@@ -37,7 +37,8 @@ test.each([
   'nats://ada:s3cret@a:port',
   'nats://ada:s3cret@a,nats://ada:other@b',
 ])('the error for %s does not show the password', (QUORATE_FABRIC) => {
-  const parse = () => parseServerConfig({ flags: { data: '/data' }, environment: { QUORATE_FABRIC } })
+  const parse = () =>
+    parseServerConfig({ flags: { data: '/data' }, environment: { QUORATE_FABRIC } })
   expect(parse).toThrow(/^--fabric URL \(QUORATE_FABRIC\): /)
   expect(parse).not.toThrow(/s3cret/)
 })

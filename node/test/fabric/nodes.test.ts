@@ -32,8 +32,7 @@ function waysOf(name: string, peer: string): unknown[] {
   return [...new Map(links.map(({ channel, detail }) => [channel, detail])).values()]
 }
 
-const leaderOf = (client: TestClient): string =>
-  client.call('route', 'orders').partitions[0].leader
+const leaderOf = (client: TestClient): string => client.call('route', 'orders').partitions[0].leader
 
 function valuesIn(topicId: number): string[] {
   const client = cluster.client(leaderOf(cluster.client('n1')))
@@ -89,7 +88,12 @@ describe('three nodes on a fabric', () => {
     for (const name of cluster.names) cluster.start(name)
     cluster.untilReady()
     // Each node has one NATS connection for the role 2, which is `control`, and another for the role 1.
-    expect([...roles].map((each) => each.at(-1)).sort().join('')).toBe('111222')
+    expect(
+      [...roles]
+        .map((each) => each.at(-1))
+        .sort()
+        .join(''),
+    ).toBe('111222')
     expect(new Set([...roles].map((each) => each.slice(0, -2))).size).toBe(6)
     cluster.client('n1').create('orders')
     const leader = leaderOf(cluster.client('n1'))
@@ -108,7 +112,10 @@ describe('three nodes on a fabric', () => {
     for (const name of cluster.names) cluster.start(name, { isStrict: true })
     cluster.untilReady()
     const loggedIn = (secret: string) =>
-      cluster.client('n1', (...session) => ownerLogin([secret], () => 'n', false)(...session)!.fields)
+      cluster.client(
+        'n1',
+        (...session) => ownerLogin([secret], () => 'n', false)(...session)!.fields,
+      )
     const owner = loggedIn(cluster.plan.secret)
     owner.create('orders')
     expect(owner.produce('orders', 'v')).toMatchObject({ offset: 0 })
@@ -125,7 +132,10 @@ describe('three nodes on a fabric', () => {
     for (const name of cluster.names) cluster.form(name)
     cluster.untilReady()
     const { secret } = cluster.plan
-    const owner = cluster.client('n1', (...session) => ownerLogin([secret], () => 'n', false)(...session)!.fields)
+    const owner = cluster.client(
+      'n1',
+      (...session) => ownerLogin([secret], () => 'n', false)(...session)!.fields,
+    )
     const { error } = owner.call('secret', undefined, { round: 'accept', secret: '1f'.repeat(32) })
     expect(error.message).toContain('n1 is connected to n2, n3 without TLS')
   })
@@ -139,7 +149,9 @@ describe('three nodes on a fabric', () => {
     cluster.pass(100)
     cluster.crash('n2', 'power')
     const { disk } = cluster.node('n2')
-    const { path, sizeBytes } = damageableFiles(disk, dataFolder).find(({ kind }) => kind === 'wal')!
+    const { path, sizeBytes } = damageableFiles(disk, dataFolder).find(
+      ({ kind }) => kind === 'wal',
+    )!
     const bytes = Buffer.alloc(sizeBytes)
     disk.syncedView().openSync(path, 'read').readSync(bytes, 0)
     const from = Math.ceil(bytes.indexOf(values[2]!) / 4096) * 4096
@@ -151,7 +163,9 @@ describe('three nodes on a fabric', () => {
 
     cluster.join('node-add', 'n4', client)
     cluster.untilReady()
-    expect(client.call('move', 'orders', { partition: 0, replicas: ['n1', 'n2', 'n4'] }).error).toBeUndefined()
+    expect(
+      client.call('move', 'orders', { partition: 0, replicas: ['n1', 'n2', 'n4'] }).error,
+    ).toBeUndefined()
     cluster.until('the replica has moved', () => {
       const [{ replicas }] = client.call('route', 'orders').partitions
       return [...replicas].sort().join() === 'n1,n2,n4'

@@ -1,11 +1,6 @@
 // Links over streams, with and without real TLS inside. Both ends share a bus in memory.
 import tls from 'node:tls'
-import {
-  type Bus,
-  type BusMessage,
-  FabricSubjects,
-  fabricLimits,
-} from '@quorate/protocol/private'
+import { type Bus, type BusMessage, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FabricLinks } from '../../src/fabric/fabric-links.ts'
@@ -74,7 +69,11 @@ async function connected(usesTls: boolean) {
   const bus = memoryBus(published)
   let ids = 0
   const links = new FabricLinks({
-    fabric: { buses: { control: bus, bulk: bus, plain: bus }, isDirectToo: false, linkOf: linkOfStream },
+    fabric: {
+      buses: { control: bus, bulk: bus, plain: bus },
+      isDirectToo: false,
+      linkOf: linkOfStream,
+    },
     subjects: new FabricSubjects(),
     limits: { ...fabricLimits, windowBytes: 65_536 },
     host: {
