@@ -89,6 +89,10 @@ const prerequisites = {
     isMet: () => process.platform === 'linux' && process.getuid?.() === 0,
     advice: 'Mounting a small file system needs root on Linux. Run the tests as root.',
   },
+  openssl: {
+    isMet: () => pathOf('openssl') !== undefined,
+    advice: `The openssl command is not installed. ${apt('openssl')}`,
+  },
   network: {
     isMet: () =>
       ['ip', 'nsenter', 'openssl'].every((name) => pathOf(name) !== undefined) &&
