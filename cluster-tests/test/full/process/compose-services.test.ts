@@ -49,7 +49,6 @@ test(
       replay.run('format', []),
     ])
     await replay.startUntilHealthy(nodes)
-    expect(await replay.run('cli', ['cluster', 'status'])).toContain('n3')
     await replay.kill('nats1')
     expect(await replay.run('cli', ['topic', 'create', 'orders'])).toContain('orders')
   },

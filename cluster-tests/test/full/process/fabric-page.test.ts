@@ -133,10 +133,10 @@ describe('the page on the fabric', needs('nats-server'), () => {
 
   test('a secure cluster works with exactly the NATS permissions of the page', async () => {
     const [node, app, guest] = [nkeys.createUser(), nkeys.createUser(), nkeys.createUser()]
-    const configuration = `${page('QUORATE_NODE =')}
+    const configuration = `${page('NODE_PERMISSIONS =')}
       authorization { users: [
-        { nkey: ${node.getPublicKey()}, permissions: $QUORATE_NODE }
-        { nkey: ${app.getPublicKey()}, permissions: $QUORATE_CLIENT }
+        { nkey: ${node.getPublicKey()}, permissions: $NODE_PERMISSIONS }
+        { nkey: ${app.getPublicKey()}, permissions: $CLIENT_PERMISSIONS }
         { nkey: ${guest.getPublicKey()}, permissions: { publish: ["$Q.who", "$Q.open.>"] } }
       ] }`
     const nats = await startNats({ servers: 1, configuration })
