@@ -141,7 +141,7 @@ export const optionTable: readonly OptionRow[] = [
     unit: 'URL',
     default: 'none',
     range:
-      'such as nats://nats.example:4222, or tls://nats.example:4222 to require TLS; can be repeated, and takes a comma-separated list',
+      'one URL or a comma-separated list, where tls:// instead of nats:// requires TLS; can be repeated',
     relation:
       'needs a certificate or --insecure; with --listen too, the node dials other nodes directly first',
     about: 'NATS server through which clients and other nodes reach this node',

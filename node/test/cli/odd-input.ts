@@ -360,7 +360,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['https://ada:secret@quorate.example', 'a URL with a login is not'],
   ],
   'quorate server start --fabric': [
-    ['', '--fabric is empty'],
+    ['', 'an empty text is not the URL of a NATS server'],
     ['http://nats.example', 'http://nats.example is not the URL of a NATS server'],
     ['nats://ada:secret@nats.example', '--fabric must not contain credentials'],
   ],
