@@ -125,6 +125,21 @@ export function entryPlaces(
     })
 }
 
+/**
+ * Whether the page cache holds a copy of the entry that `entryPlaces` does not find. A process that was killed before
+ * its fsync leaves such a copy, and recovers it at its next start.
+ */
+export function hasUnsyncedCopy({ tree }: SimulatedDisk, chain: string): boolean {
+  const wanted = Buffer.from(chain, 'hex')
+  const named = new Set(tree.syncedFiles())
+  return [...tree.files()].some((file) => {
+    const cached = new Uint8Array(file.size)
+    file.read(cached, 0)
+    const synced = named.has(file) ? headersOf(file.synced(), wanted) : []
+    return headersOf(cached, wanted).some((position) => !synced.includes(position))
+  })
+}
+
 /** Returns the positions at which an entry header with this chain hash may begin. */
 function headersOf(bytes: Uint8Array, chain: Buffer): number[] {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)

@@ -7,6 +7,7 @@ import {
   damageableFiles,
   damageableKinds,
   entryPlaces,
+  hasUnsyncedCopy,
 } from '../../../simulation/damageable-files.ts'
 import {
   type FolderSnapshot,
@@ -426,7 +427,8 @@ function pickEntry(
       })
       return [node, flips] as const
     })
-    const everywhere = hit.length === holders.length
+    const everywhere =
+      hit.length === holders.length && !nodes.some(({ disk }) => hasUnsyncedCopy(disk, chain))
     const entry = { group: shard, partition, index, baseOffset }
     return { entry, everywhere, damages: new Map(damages) }
   }
