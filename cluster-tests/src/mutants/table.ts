@@ -5,6 +5,7 @@
 // the unbroken build must pass that plan.
 import { accessMutants } from './access-mutants.ts'
 import { combinedMutants } from './combined-mutants.ts'
+import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { heldMutants } from './held-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
@@ -22,6 +23,7 @@ export const mutants: readonly Mutant[] = [
   ...heldMutants,
   ...combinedMutants,
   ...accessMutants,
+  ...fabricMutants,
 ]
 
 export function mutantOf(name: string): Mutant {
