@@ -85,7 +85,8 @@ export class SimulatedStreamLink implements StreamLink, ByteLink {
   }
 
   write(bytes: Chunks | Uint8Array): void {
-    for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes.pieces) this.#observer?.wrote(piece)
+    for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes.pieces)
+      this.#observer?.wrote(piece)
     this.#stream.write(bytes)
   }
 

@@ -116,7 +116,8 @@ export class SimulatedBus implements Bus {
   }
 
   subscribe(pattern: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe {
-    if (!validPattern(pattern)) throw new Error(`cannot subscribe to the invalid subject ${pattern}`)
+    if (!validPattern(pattern))
+      throw new Error(`cannot subscribe to the invalid subject ${pattern}`)
     const subscription: NatsSubscription = { bus: this, pattern, queue, receive, knownFromMs: 0 }
     this.#subscriptions.add(subscription)
     this.#register(subscription)

@@ -110,7 +110,8 @@ export class SimulatedNats {
       subscribe: (subscription) => this.#subscribe(subscription),
       unsubscribe: (each) => void this.#subscriptions.remove(each.pattern, each),
       publish: (from, publication) => {
-        if (!this.#waits(from, () => this.#publish(from, publication))) this.#publish(from, publication)
+        if (!this.#waits(from, () => this.#publish(from, publication)))
+          this.#publish(from, publication)
       },
     }
   }
@@ -125,7 +126,8 @@ export class SimulatedNats {
     const count = this.options.servers
     const first = this.#firstServers.get(host) ?? this.#firstServers.size % count
     this.#firstServers.set(host, first)
-    const servers = options.servers ?? Array.from({ length: count }, (_, at) => (first + at) % count)
+    const servers =
+      options.servers ?? Array.from({ length: count }, (_, at) => (first + at) % count)
     return new SimulatedBus(this.#servers, this.#network.process(host), { ...options, servers })
   }
 

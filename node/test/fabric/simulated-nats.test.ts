@@ -109,6 +109,22 @@ describe('the simulated NATS', () => {
     expect([a.heard, b.heard, nats.serversOf('b')]).toEqual([[], ['down', 'up', 'delivered'], [2]])
   })
 
+  test('holds messages back in a frozen server, until its clients give it up', () => {
+    const { a, b, nats, pass } = world()
+    nats.pauseServer(1)
+    a.ask('b', 'to the frozen server')
+    b.ask('a', 'from the frozen server')
+    pass(1_000)
+    expect([a.heard, b.heard]).toEqual([[], []])
+    nats.startServer(1)
+    pass(10)
+    nats.pauseServer(1)
+    a.ask('b', 'lost')
+    pass(3_000)
+    expect(a.heard).toEqual(['from the frozen server'])
+    expect(b.heard).toEqual(['to the frozen server', 'down', 'up'])
+  })
+
   test('keeps messages for a paused process, and disconnects it when too many wait', () => {
     const { a, b, nats, pass } = world({ pendingBytesMax: 8 })
     for (const texts of [

@@ -4,11 +4,7 @@
 
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
-import {
-  FabricEndpoint,
-  FabricSubjects,
-  fabricLimits,
-} from '@quorate/protocol/private'
+import { FabricEndpoint, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
 import type { NodeOptions } from '../../src/assembly/node-environment.ts'
 import { withMembers } from '../../src/cli/common/plan-file.ts'
 import {

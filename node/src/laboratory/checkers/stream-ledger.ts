@@ -42,7 +42,8 @@ export class StreamLedger {
     const key = keyOf(end.subject, end.peerSubject)
     const peerKey = keyOf(end.peerSubject, end.subject)
     const [outgoing, incoming] = [this.#direction(key), this.#direction(peerKey)]
-    const violated = (what: string): void => void this.violations.push(`a stream at ${end.host} ${what}`)
+    const violated = (what: string): void =>
+      void this.violations.push(`a stream at ${end.host} ${what}`)
     this.#open.set(key, end)
     this.counts.ends += 1
     return {
@@ -52,7 +53,9 @@ export class StreamLedger {
       },
       drained: () => {
         if (outgoing.sizeBytes <= this.#windowBytes) return
-        violated(`has sent ${outgoing.sizeBytes} bytes ahead, beyond its window of ${this.#windowBytes}`)
+        violated(
+          `has sent ${outgoing.sizeBytes} bytes ahead, beyond its window of ${this.#windowBytes}`,
+        )
       },
       delivered: (chunk) => {
         this.counts.bytes += chunk.byteLength
@@ -69,7 +72,8 @@ export class StreamLedger {
   /** Returns the open ends of running processes whose other end has closed, has crashed or does not exist. */
   get orphans(): StreamEnd[] {
     return [...this.#open.values()].filter(
-      (end) => end.isAlive() && this.#open.get(keyOf(end.peerSubject, end.subject))?.isAlive() !== true,
+      (end) =>
+        end.isAlive() && this.#open.get(keyOf(end.peerSubject, end.subject))?.isAlive() !== true,
     )
   }
 

@@ -322,7 +322,11 @@ export class SimulatedCluster implements Aim {
       simulation: this.simulation,
       network: this.network,
       probe: (node) => this.probes.of(node),
-      options: () => ({ ...nodeOptions(settings), ...this.combined.levelOptions, isStrict: this.isStrict }),
+      options: () => ({
+        ...nodeOptions(settings),
+        ...this.combined.levelOptions,
+        isStrict: this.isStrict,
+      }),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)
         this.ledger.opened(disk)

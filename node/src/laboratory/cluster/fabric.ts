@@ -71,10 +71,15 @@ export class ClusterFabric {
   }
 
   #linksOf(host: string): (stream: FabricStream, peer: string) => SimulatedStreamLink {
-    const process = this.#network.process(host)
+    const incarnation = this.#network.process(host)
     return (stream, peer) => {
       const { subject, peerSubject } = stream
-      const observer = this.ledger.opened({ host, subject, peerSubject, isAlive: () => process.alive })
+      const observer = this.ledger.opened({
+        host,
+        subject,
+        peerSubject,
+        isAlive: () => incarnation.alive,
+      })
       return new SimulatedStreamLink(this.nats, stream, peer, observer)
     }
   }

@@ -158,7 +158,8 @@ export const faultTable = {
   },
   'mask-no-responders': {
     targets: ['all'],
-    meaning: 'NATS does not report that a subject has no subscriber, as if somebody subscribed to `>`.',
+    meaning:
+      'NATS does not report that a subject has no subscriber, as if somebody subscribed to `>`.',
   },
   'delay-interest': {
     targets: ['all'],

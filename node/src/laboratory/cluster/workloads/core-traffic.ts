@@ -69,8 +69,10 @@ class ChatClient {
           const link = opened
           opened = undefined
           if (link === undefined) return
-          const greet = (exporter: string) => this.#greet(link, this.#login?.(info, exporter)?.fields)
-          if (info['tls_required'] === true) link.secure?.('unverified', (exporter) => greet(exporter()))
+          const greet = (exporter: string) =>
+            this.#greet(link, this.#login?.(info, exporter)?.fields)
+          if (info['tls_required'] === true)
+            link.secure?.('unverified', (exporter) => greet(exporter()))
           else greet('')
         },
         msg: ({ sid, payload }) => {

@@ -251,9 +251,14 @@ export class PlainMember {
     this.#work = work
     this.#connections = number
     this.#host = simulation.host(name)
-    this.#opener = byteLinkOpener(cluster.clientNetwork(this.#host), this.#host, simulation.random, {
-      security: () => ({ secretLogin: cluster.login }),
-    })
+    this.#opener = byteLinkOpener(
+      cluster.clientNetwork(this.#host),
+      this.#host,
+      simulation.random,
+      {
+        security: () => ({ secretLogin: cluster.login }),
+      },
+    )
   }
 
   start(): void {
