@@ -1,4 +1,5 @@
 // Standard NATS clients produce and consume through a real NATS server, to which three real nodes are connected.
+// The test runs alone, because `next` fails if no leader answers within 400 ms, and no election may fail a `produce`.
 import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import { connect, headers, type Msg, type NatsConnection } from '@nats-io/transport-node'
@@ -83,7 +84,8 @@ test('a standard NATS client produces and consumes over a fabric, also while a n
   expect(delivered.json()).toBe('traced')
   expect(errorOf(await ask(delivered.reply!))).toBe('')
   await producer.send(topic('large'), 'x'.repeat(70_000))
-  expect(errorOf(await next('large'))).toBe('QUORATE_PAYLOAD_TOO_LARGE')
+  const refusal = await next('large')
+  expect(errorOf(refusal), refusal.string()).toBe('QUORATE_PAYLOAD_TOO_LARGE')
 
   // A request that reached a node after it had unsubscribed would time out.
   const leader = await cluster.leaderOf(client, 'load', 0)
