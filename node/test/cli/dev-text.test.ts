@@ -43,7 +43,9 @@ describe('what dev says when it is ready', () => {
     expect(welcomeText(onFabric)).toContain('the cluster is open')
     const text = welcomeText({ ...onFabric, credentials: 'admin.json' })
     expect(text.match(/ --fabric nats:\/\/hub:1 --fabric-name me\b/g)).toHaveLength(4)
-    expect(text).toContain('connect(natsConnection, { fabricName: "me", credentials: "admin.json" })')
+    expect(text).toContain(
+      'connect(natsConnection, { fabricName: "me", credentials: "admin.json" })',
+    )
     expect(text).not.toMatch(/:4222|isolate|is open/)
   })
 

@@ -9,7 +9,13 @@ import { shellWord } from '../../text/shell.ts'
 import { defaultServer } from './command.ts'
 import { fabricWords } from './fabric-flags.ts'
 import { explained, missingQuorum, sayWhenStuck, statusSource } from './quorum.ts'
-import { fabricAdvice, type Target, type TargetOptions, targetOf, withLoginAdvice } from './target.ts'
+import {
+  fabricAdvice,
+  type Target,
+  type TargetOptions,
+  targetOf,
+  withLoginAdvice,
+} from './target.ts'
 
 export interface ClientOptions extends TargetOptions {
   readonly output: string

@@ -16,7 +16,9 @@ const parentVariable = 'DEV_CLUSTER_PARENT_PID'
  * shell that has them for other purposes must not expose a local cluster there.
  */
 export function devNodeEnvironment(): NodeJS.ProcessEnv {
-  const kept = Object.entries(process.env).filter(([name]) => !/^QUORATE_(?:FABRIC|LISTEN)/.test(name))
+  const kept = Object.entries(process.env).filter(
+    ([name]) => !/^QUORATE_(?:FABRIC|LISTEN)/.test(name),
+  )
   return { ...Object.fromEntries(kept), [parentVariable]: String(process.pid) }
 }
 
