@@ -34,8 +34,8 @@ const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
                 overload, security, growth, large-cluster, console, peers, fabric or all
-  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and fabric, 1 for growth, and 16 for
-                console)
+  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1.5 for fabric, 1 for growth,
+                and 16 for console)
   --rounds N    of throughput, latency, large-state, groups, overload, simulation, console and fabric (default 3),
                 of partitions and growth (default 1), and of peers (default 5)
   --minutes N   of steady (default 10) and security (default 4)
@@ -51,7 +51,7 @@ const usage = `npm run bench -- WHAT [options]
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
-  --warm-up N   peers and fabric: seconds of the workload that end each system's warm-up (default 10 and 4)
+  --warm-up N   peers and fabric: seconds of the workload that end each system's warm-up (default 10 and 6)
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
@@ -126,7 +126,7 @@ async function main(): Promise<number> {
       }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
-    fabric: () => fabric({ ...options, ...peersOptionsOf(values, 4) }),
+    fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
     all: async () =>
@@ -157,7 +157,7 @@ function numbersOf(what: string, values: Values): number[] {
   const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '1' }[what] || '3')
   const givenSeconds =
     values.seconds ??
-    ({ security: '0.2', console: '16', peers: '2', fabric: '2', growth: '1' }[what] || '5')
+    ({ security: '0.2', console: '16', peers: '2', fabric: '1.5', growth: '1' }[what] || '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,

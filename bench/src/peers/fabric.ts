@@ -10,7 +10,7 @@ import { pidsOf } from '../process-usage.ts'
 import type { Outcome, Table } from '../report.ts'
 import { compare, type PeersOptions } from './peers.ts'
 import { killServers } from './processes.ts'
-import type { System, Topic } from './system.ts'
+import { partitions, type System, type Topic } from './system.ts'
 import { checkNatsServer, jetStream, jetStreamVersions, openStream } from './systems/jetstream.ts'
 import { openTopic, ownVersion, quorate } from './systems/quorate.ts'
 
@@ -61,7 +61,14 @@ async function openCounted(
 ): Promise<Topic> {
   const connection = await connectNats({ servers: nats.urls[0]!, noAsyncTraces: true })
   const topic = await connect(connection)
-    .then((client) => openTopic(cluster, client, name))
+    .then(async (client) => {
+      const opened = await openTopic(cluster, client, name)
+      // The first election of each partition must not be counted.
+      for (let partition = 0; partition < partitions; partition += 1) {
+        await cluster.leaderOf(client, name, partition)
+      }
+      return opened
+    })
     .catch(async (error: unknown) => {
       await connection.close()
       throw error
