@@ -41,10 +41,17 @@ const lasting = (durationMs: number): Partial<Plan> => ({
   workload: { ...smallPlan([]).workload, durationMs, everyMs: 1_000 },
 })
 
+interface Example {
+  readonly step?: Partial<Step>
+  readonly plan?: Partial<Plan>
+  /** Other steps, without which the fault would have nothing to affect. */
+  readonly beside?: readonly Partial<Step>[]
+}
+
+const restart: Partial<Step> = { atMs: 1_100, fault: 'kill', target: 'node:0', forMs: 200 }
+
 /** Of every fault one step that takes effect. */
-const steps: Readonly<
-  Record<string, { readonly step?: Partial<Step>; readonly plan?: Partial<Plan> }>
-> = {
+const steps: Readonly<Record<string, Example>> = {
   isolate: { step: { target: 'leader:0' } },
   'isolate-peers': { step: { target: 'leader:0' } },
   mute: { step: { target: 'leader:0' } },
@@ -71,8 +78,8 @@ const steps: Readonly<
   'lose-in-nats': { step: { target: 'leader:0', detail: '100' }, plan: onFabric },
   'repeat-in-nats': { step: { target: 'client:0', detail: '1000' }, plan: onFabric },
   'reorder-in-nats': { step: { target: 'leader:0/follower:0:0', detail: '500' }, plan: onFabric },
-  'mask-no-responders': { plan: onFabric },
-  'delay-interest': { plan: onFabric },
+  'mask-no-responders': { plan: onFabric, beside: [restart] },
+  'delay-interest': { plan: onFabric, beside: [restart] },
   power: { step: { target: 'leader:0' } },
   kill: {},
   stop: { step: { target: 'leader:0' } },
@@ -147,12 +154,13 @@ describe('every fault of a plan takes effect, and is over when it is healed', ()
     expect(Object.keys(steps).sort()).toEqual(Object.keys(faultTable).sort())
   })
 
-  test.each(Object.entries(steps))('%s', { timeout: 60_000 }, (fault, { step, plan }) => {
-    const result = runPlan(smallPlan([{ ...step, fault } as Partial<Step>], plan))
+  test.each(Object.entries(steps))('%s', { timeout: 60_000 }, (fault, example) => {
+    const { step, plan, beside = [] } = example
+    const result = runPlan(smallPlan([{ ...step, fault } as Partial<Step>, ...beside], plan))
     expect(result.violations).toEqual([])
     expect(result.applied).toMatchObject({ [fault]: 1 })
     const others = Object.entries(result.applied).filter(([name]) => name !== fault)
-    expect(others.filter(([, count]) => count > 0)).toEqual([])
+    expect(others.filter(([, count]) => count > 0)).toEqual(beside.map((each) => [each.fault, 1]))
   })
 })
 
