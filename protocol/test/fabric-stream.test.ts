@@ -78,6 +78,21 @@ describe('a stream', () => {
     expect([node.bytes, node.closes]).toEqual([counting(10), [undefined]])
   })
 
+  test('a chunk is not delivered again after its handler has thrown', () => {
+    const world = new World()
+    const [client, node] = connected(world)
+    const { data } = node.handlers
+    node.handlers.data = () => {
+      node.handlers.data = data
+      throw new Error('a bug in the handler')
+    }
+    client.stream!.write(counting(10))
+    expect(() => world.run(1)).toThrow('a bug in the handler')
+    client.stream!.write(counting(5, 10))
+    world.run(1)
+    expect(node.bytes).toEqual(counting(5, 10))
+  })
+
   test('an ended stream gives up if the other end takes no more bytes', () => {
     const world = new World(small)
     const [client, node] = connected(world)
@@ -250,7 +265,7 @@ test('under any loss, repetition and reordering, a stream delivers a prefix and 
         if (action === 'write') {
           stream.write(counting(size, written[side]))
           written[side]! += size
-        } else stream[action]()
+        } else stream[action as 'pause' | 'resume']()
         world.run(ms)
         const sent = world.published.filter(({ from }) => from === 'client').map(decoded).at(-1)!
         if (sent.kind === StreamKind.data)

@@ -189,12 +189,16 @@ export class FabricStream {
   #deliver(): void {
     const chunks = this.#undelivered
     let count = 0
-    while (count < chunks.length && !this.#isPaused && this.#state !== 'closed') {
-      const chunk = chunks[count++]!
-      this.#consumed += chunk.byteLength
-      this.handlers?.data(chunk)
+    try {
+      while (count < chunks.length && !this.#isPaused && this.#state !== 'closed') {
+        const chunk = chunks[count++]!
+        this.#consumed += chunk.byteLength
+        this.handlers?.data(chunk)
+      }
+    } finally {
+      // A chunk counts as delivered even if the handler has thrown, so that it is never delivered twice.
+      if (count > 0) chunks.splice(0, count)
     }
-    if (count > 0) chunks.splice(0, count)
     if (this.#state === 'ended' && chunks.length === 0) this.#close()
   }
 
