@@ -10,8 +10,8 @@ import {
   PlannedCluster,
   replacements,
   type Servers,
-  startNats,
   shares,
+  startNats,
 } from '@quorate/cluster-tests'
 import type { Outcome } from './report.ts'
 

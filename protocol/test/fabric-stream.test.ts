@@ -32,7 +32,12 @@ describe('the format', () => {
   test('only a well-formed answer to `who` is read', () => {
     const answer = { clusterId: 'c1', addresses: ['n1:4222'], otherClusterId: 'c2' }
     expect(decodeWho(encodeWho(answer))).toEqual(answer)
-    for (const text of ['', 'null', '{"clusterId":"c"}', '{"clusterId":"c","addresses":["a\\n"]}']) {
+    for (const text of [
+      '',
+      'null',
+      '{"clusterId":"c"}',
+      '{"clusterId":"c","addresses":["a\\n"]}',
+    ]) {
       expect(decodeWho(Buffer.from(text))).toBeUndefined()
     }
   })
@@ -259,7 +264,7 @@ test('under any loss, repetition and reordering, a stream delivers a prefix and 
       const ends = connected(world)
       const written = [0, 0]
       let count = 0
-      world.fate = () => fates[count++] ?? [1]
+      world.fate = () => [...(fates[count++] ?? [1])]
       for (const { side, action, size, ms } of steps) {
         const stream = ends[side]!.stream!
         if (action === 'write') {
@@ -267,7 +272,10 @@ test('under any loss, repetition and reordering, a stream delivers a prefix and 
           written[side]! += size
         } else stream[action as 'pause' | 'resume']()
         world.run(ms)
-        const sent = world.published.filter(({ from }) => from === 'client').map(decoded).at(-1)!
+        const sent = world.published
+          .filter(({ from }) => from === 'client')
+          .map(decoded)
+          .at(-1)!
         if (sent.kind === StreamKind.data)
           expect(sent.offset + sent.bytes.length).toBeLessThanOrEqual(ends[1].bytes.length + 100)
       }

@@ -56,7 +56,11 @@ export class World {
   readonly subjects = new FabricSubjects()
   readonly open = this.subjects.open('c1', 'n1:4222')
   readonly limits: FabricLimits
-  readonly buses = { client: this.bus('client'), control: this.bus('control'), bulk: this.bus('bulk') }
+  readonly buses = {
+    client: this.bus('client'),
+    control: this.bus('control'),
+    bulk: this.bus('bulk'),
+  }
   readonly client: FabricEndpoint
   readonly control: FabricEndpoint
   readonly bulk: FabricEndpoint
@@ -67,7 +71,11 @@ export class World {
     monotonicMs: () => this.nowMs,
     setTimer: (run: () => void, delayMs: number) => {
       const event = { atMs: this.nowMs + delayMs, run }
-      this.#events.splice(this.#events.findLastIndex(({ atMs }) => atMs <= event.atMs) + 1, 0, event)
+      this.#events.splice(
+        this.#events.findLastIndex(({ atMs }) => atMs <= event.atMs) + 1,
+        0,
+        event,
+      )
       return event
     },
     clearTimer: (handle: unknown) => {
@@ -162,7 +170,12 @@ export class World {
     for (const delayMs of this.fate(message)) {
       this.host.setTimer(() => {
         if (this.#deliver({ subject, reply, payload, headers, isNoResponders: false })) return
-        const status = { reply: undefined, payload: new Uint8Array(), headers, isNoResponders: true }
+        const status = {
+          reply: undefined,
+          payload: new Uint8Array(),
+          headers,
+          isNoResponders: true,
+        }
         if (reply !== undefined) this.#deliver({ subject: reply, ...status })
       }, delayMs)
     }

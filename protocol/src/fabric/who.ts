@@ -18,7 +18,9 @@ export function encodeWho(answer: WhoAnswer): Uint8Array {
 /** Returns undefined if the payload is not such an answer. */
 export function decodeWho(payload: Uint8Array): WhoAnswer | undefined {
   try {
-    const { clusterId, addresses, otherClusterId } = JSON.parse(readUtf8(payload, 0, payload.byteLength))
+    const { clusterId, addresses, otherClusterId } = JSON.parse(
+      readUtf8(payload, 0, payload.byteLength),
+    )
     if (!isName(clusterId) || !Array.isArray(addresses)) return undefined
     if (addresses.length === 0 || !addresses.every(isName)) return undefined
     return { clusterId, addresses, ...(isName(otherClusterId) && { otherClusterId }) }
