@@ -117,6 +117,35 @@ describe('a stream', () => {
     expect([node.chunks, node.closes, client.closes]).toEqual([[], ['ECONNRESET'], ['ECONNRESET']])
   })
 
+  test('a huge limit lets a stream send only one window for each message that tells it', () => {
+    const world = new World(small)
+    const tell = (subject: string, kind: StreamKind, sizeBytes: number) => {
+      world.buses.client.publish(subject, 'liar', newStreamMessage(kind, 0, 2 ** 50, sizeBytes))
+      world.run(10)
+    }
+    world.buses.client.subscribe('liar', () => {})
+    tell(world.open, StreamKind.open, 1)
+    const stream = world.accepted[0]!.stream!
+    stream.write(counting(1_000))
+    world.run(10)
+    expect(stream.backlogBytes).toBe(900)
+    tell(stream.subject, StreamKind.data, 0)
+    expect(stream.backlogBytes).toBe(800)
+  })
+
+  test('a paused receiver keeps many tiny messages in few chunks', () => {
+    const world = new World()
+    const [client, node] = connected(world)
+    node.stream!.pause()
+    for (let from = 0; from < 5_000; from += 5) {
+      client.stream!.write(counting(5, from))
+      world.run(1)
+    }
+    node.stream!.resume()
+    world.run(0)
+    expect([node.bytes, node.chunks.length]).toEqual([counting(5_000), 2])
+  })
+
   test.each([
     [undefined, 500],
     ['peer', 1_000],

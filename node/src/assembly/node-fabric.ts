@@ -70,7 +70,7 @@ export class NodeFabric implements Network {
     const { clusterId } = parts.opened.identity
     const subjects = this.#subjects
     this.#openSubject = subjects.open(clusterId, address)
-    this.#services.push(this.#links.accept(address, accept))
+    this.#services.push(this.#links.accept(address, accept, context.strangerLog))
     const discovery = new Discovery({
       bus: this.#fabric.buses.control,
       endpoint: this.#links.control,

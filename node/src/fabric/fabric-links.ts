@@ -11,7 +11,8 @@ import {
   type FabricSubjects,
   type StreamHandlers,
 } from '@quorate/protocol/private'
-import type { ByteLink, DialOptions, LinkHandlers } from '../mesh/network.ts'
+import type { ByteLink, DialOptions, FabricHooks, LinkHandlers } from '../mesh/network.ts'
+import type { EventLog } from '../observe/log.ts'
 import type { FabricOptions, StreamLink } from './fabric-options.ts'
 
 export interface FabricLinksOptions {
@@ -39,26 +40,37 @@ export class FabricLinks {
 
   constructor(options: FabricLinksOptions) {
     const { fabric, host, subjects, limits, nonce } = options
+    const suffix = (): string => nonce().slice(0, 16)
     const endpointOn = (bus: Bus): FabricEndpoint =>
-      new FabricEndpoint({ bus, host, subjects, limits, ends: subjects.ends(nonce().slice(0, 16)) })
+      new FabricEndpoint({ bus, host, subjects, limits, ends: subjects.ends(suffix()), suffix })
     this.#options = options
     this.control = endpointOn(fabric.buses.control)
     this.bulk = endpointOn(fabric.buses.bulk)
   }
 
-  /** Accepts the streams that are opened to `address`, until the returned function is called. */
-  accept(address: string, accept: (link: ByteLink) => LinkHandlers): () => void {
+  /**
+   * Accepts the streams that are opened to `address`, until the returned function is called. Anybody on the fabric can
+   * cause lines in `log`, so it must be rationed.
+   */
+  accept(
+    address: string,
+    accept: (link: ByteLink) => LinkHandlers,
+    log: Pick<EventLog, 'warn'>,
+  ): () => void {
     const { fabric, subjects, limits, clusterId } = this.#options
+    const subject = subjects.open(clusterId, address)
     const { close } = new FabricAcceptor({
       bus: fabric.buses.control,
       subjects,
       limits,
-      subject: subjects.open(clusterId, address),
+      subject,
       endpoints: { control: this.control, bulk: this.bulk },
-      accept: (stream, proven) => {
-        const { link, attach } = this.#linkOf(stream, proven)
+      accept: (stream, proven, role) => {
+        const { link, attach } = this.#linkOf(stream, { isForNodes: role !== 'client', proven })
         return attach(accept(link))
       },
+      full: (clients) => log.warn('door.connections-full', { from: callerHost, clients }),
+      invalid: (reason) => log.warn('fabric.request-failed', { subject, reason }),
     })
     return close
   }
@@ -77,7 +89,7 @@ export class FabricLinks {
       closed: (error) => handlers.closed(error),
     }
     const opened = (stream: FabricStream): void => {
-      const { link, attach } = this.#linkOf(stream, () => {})
+      const { link, attach } = this.#linkOf(stream, { isForNodes: true, proven: () => {} })
       stream.handlers = attach(handlers)
       open(link)
     }
@@ -91,10 +103,10 @@ export class FabricLinks {
     this.bulk.close()
   }
 
-  #linkOf(stream: FabricStream, proven: () => void): StreamLink {
+  #linkOf(stream: FabricStream, overFabric: FabricHooks): StreamLink {
     this.#lastPort = (this.#lastPort % portMax) + 1
     const made = this.#options.fabric.linkOf(stream, `${callerHost}:${this.#lastPort}`)
-    made.link.overFabric = { proven }
+    made.link.overFabric = overFabric
     return { link: made.link, attach: (handlers) => made.attach(handlers) }
   }
 }

@@ -50,11 +50,8 @@ export interface ByteLink {
   startTls?(side: TlsSide, secured: (session: TlsSession) => void): void
   /** The address of the other end, for logs and error messages. */
   readonly peer: string
-  /**
-   * Present if the link runs over a fabric, and therefore never stays on this machine. The accepting side must call
-   * `proven` once the other end has proved that it is a node, which may then send more bytes ahead.
-   */
-  overFabric?: { proven(): void }
+  /** Present if the link runs over a fabric, and therefore never stays on this machine. */
+  overFabric?: FabricHooks
   /** Queues bytes for sending. Everything written during one event-loop callback is sent together. */
   write(bytes: Chunks | Uint8Array): void
   /** The number of written bytes that the operating system has not accepted yet. */
@@ -72,6 +69,14 @@ export interface Listener {
   /** The bound `host:port`. If port 0 was requested, this has the port that was assigned. */
   readonly address: string
   close(): void
+}
+
+/** What the accepting side must know and do for a link over a fabric. */
+export interface FabricHooks {
+  /** True if the link was opened as that of a node. It is exempt from the limits on clients, so no client may use it. */
+  readonly isForNodes: boolean
+  /** Must be called once the other end has proved that it is a node, which may then send more bytes ahead. */
+  proven(): void
 }
 
 export interface DialOptions {

@@ -52,7 +52,7 @@ function memoryBus(published: Uint8Array[]): Bus {
     payloadBytesMax: 65_536,
     publish: (subject, reply, payload) => {
       published.push(payload)
-      const receive = receivers.get(subject) ?? receivers.get(subject.replace(/\d+$/, '*'))
+      const receive = receivers.get(subject) ?? receivers.get(subject.replace(/[^.]+$/, '*'))
       const message = { subject, reply, payload, isNoResponders: false, headers: () => undefined }
       setImmediate(() => receive?.(message))
     },
@@ -88,7 +88,7 @@ async function connected(usesTls: boolean) {
   onTestFinished(() => links.close())
   const [dialler, acceptor] = [new End(), new End()]
   acceptor.upgrades = usesTls
-  links.accept('n2:4222', (link) => Object.assign(acceptor, { link }))
+  links.accept('n2:4222', (link) => Object.assign(acceptor, { link }), { warn: () => {} })
   links.connect('n2:4222', dialler, (link) => {
     dialler.link = link
     if (usesTls) link.startTls?.('dial', dialler.secured)

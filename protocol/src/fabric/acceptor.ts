@@ -8,6 +8,7 @@ import {
   decodeStreamMessage,
   StreamKind,
   type StreamMessage,
+  type StreamRole,
   streamRoles,
 } from './stream-message.ts'
 import type { FabricSubjects } from './subjects.ts'
@@ -23,9 +24,14 @@ export interface AcceptorOptions {
   readonly endpoints: { readonly control: FabricEndpoint; readonly bulk: FabricEndpoint }
   /**
    * Called for each new stream. `proven` must be called once the other end has proved that it is a node of the
-   * cluster. The callee must limit the number of streams that have not logged in.
+   * cluster. The callee must limit the number of streams that have not logged in, and must serve a client only on a
+   * stream whose `role` is `client`.
    */
-  readonly accept: (stream: FabricStream, proven: () => void) => StreamHandlers
+  readonly accept: (stream: FabricStream, proven: () => void, role: StreamRole) => StreamHandlers
+  /** Called when a client is turned away because the node has this many client streams. */
+  readonly full?: (clients: number) => void
+  /** Called when a message on the `open` subject is not a valid request for a stream. */
+  readonly invalid?: (reason: string) => void
 }
 
 export class FabricAcceptor {
@@ -42,13 +48,22 @@ export class FabricAcceptor {
   }
 
   #opened({ reply, payload }: BusMessage): void {
-    const { bus, subjects, limits, endpoints, accept } = this.#options
+    const { bus, subjects, limits, endpoints, accept, full, invalid } = this.#options
     const opening = decodeStreamMessage(payload)
-    if (opening?.kind !== StreamKind.open || !subjects.mayAnswer(reply)) return
+    if (opening?.kind !== StreamKind.open) {
+      invalid?.('the message does not open a stream, or has an unknown version')
+      return
+    }
+    if (!subjects.mayAnswer(reply)) {
+      invalid?.('the reply subject is missing, is too long or begins with $')
+      return
+    }
     const role = streamRoles[opening.bytes[0] ?? streamRoles.length]
     const endpoint = role === 'control' ? endpoints.control : endpoints.bulk
     const isFull = role === 'client' && this.#clients.size >= limits.clientStreamsMax
     if (role === undefined || isFull || !endpoint.isUp) {
+      if (role === undefined) invalid?.('the stream has an unknown role')
+      if (isFull) full?.(this.#clients.size)
       refuse(bus, reply)
       return
     }
@@ -58,10 +73,11 @@ export class FabricAcceptor {
     }
     const window = { bytes: limits.unprovenWindowBytes }
     const stream = endpoint.accept(reply, opening, role, window, () => {})
-    stream.handlers = accept(stream, () => {
+    const proven = (): void => {
       window.bytes = limits.windowBytes
       stream.windowChanged()
-    })
+    }
+    stream.handlers = accept(stream, proven, role)
   }
 
   #acceptClient(reply: string, opening: StreamMessage): void {
@@ -72,7 +88,7 @@ export class FabricAcceptor {
       this.#resize(this.#clients.size)
     })
     this.#clients.add(stream)
-    stream.handlers = accept(stream, () => {})
+    stream.handlers = accept(stream, () => {}, 'client')
   }
 
   /** Sets the window for this many clients. They hear of a smaller one at once, and of a larger one later. */

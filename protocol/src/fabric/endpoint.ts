@@ -22,6 +22,11 @@ export interface EndpointOptions {
   readonly limits: FabricLimits
   /** The subject below which the ends are numbered: a client's inbox, or `subjects.ends` of a random id. */
   readonly ends: string
+  /**
+   * Returns random letters or digits, which are added to the number of each end. Whoever knows an end's subject can
+   * reset its stream, so an endpoint that shows some of its ends to strangers needs this.
+   */
+  readonly suffix?: () => string
 }
 
 export interface RequestHandlers {
@@ -77,8 +82,8 @@ export class FabricEndpoint {
     timeoutMs: number,
     handlers: RequestHandlers,
   ): () => void {
-    const { bus, host, ends } = this.#options
-    const subject = `${ends}.${++this.#lastNumber}`
+    const { bus, host } = this.#options
+    const subject = this.#newEnd()
     const refusal = this.#failure ?? (bus.isUp ? undefined : downError())
     const timer = host.setTimer(
       () => {
@@ -143,7 +148,7 @@ export class FabricEndpoint {
     window: StreamWindow,
     released: () => void,
   ): FabricStream {
-    const subject = `${this.#options.ends}.${++this.#lastNumber}`
+    const subject = this.#newEnd()
     const accepting = newStreamMessage(StreamKind.accept, 0, window.bytes)
     this.#options.bus.publish(peerSubject, subject, accepting)
     return this.#add(subject, peerSubject, opening, window, this.#probeMs(role), released)
@@ -161,6 +166,12 @@ export class FabricEndpoint {
     this.#fail(this.#failure)
     this.#unwatch()
     this.#unsubscribe()
+  }
+
+  #newEnd(): string {
+    const { ends, suffix } = this.#options
+    const numbered = `${ends}.${++this.#lastNumber}`
+    return suffix === undefined ? numbered : `${numbered}-${suffix()}`
   }
 
   #probeMs(role: StreamRole): number {

@@ -2,7 +2,7 @@
 // that is lost, repeated or out of order resets the stream, and the layers above reconnect. The stream delivers a
 // prefix of what the other end has written, and closes exactly once. Flow control by credit bounds the bytes that wait
 // in NATS servers. endpoint.ts creates streams and passes their messages to them.
-import type { Chunks } from '../chunks.ts'
+import { type Chunks, joinChunks } from '../chunks.ts'
 import { type Bus, FabricError, type FabricHost } from './bus.ts'
 import type { FabricLimits } from './limits.ts'
 import {
@@ -43,6 +43,9 @@ export interface StreamOptions {
   readonly released: () => void
 }
 
+/** A waiting chunk below this size is joined with the next one, because each chunk costs memory beyond its bytes. */
+const smallChunkBytes = 4096
+
 export class FabricStream {
   handlers: StreamHandlers | undefined
   window: StreamWindow
@@ -74,7 +77,7 @@ export class FabricStream {
   constructor(options: StreamOptions, window: StreamWindow) {
     this.#options = options
     this.window = window
-    this.#sendLimit = options.sendLimit
+    this.#sendLimit = this.#clamped(options.sendLimit)
     this.#toldLimit = options.receiveLimit
     this.#highestLimit = options.receiveLimit
     this.#sentMs = options.host.monotonicMs()
@@ -155,11 +158,27 @@ export class FabricStream {
       return
     }
     this.#received += bytes.byteLength
-    this.#sendLimit = limit
-    if (bytes.byteLength > 0) this.#undelivered.push(bytes)
+    this.#sendLimit = this.#clamped(limit)
+    if (bytes.byteLength > 0) this.#enqueue(bytes)
     if (kind === StreamKind.end) this.#disconnect('ended')
     this.#deliver()
     if ((this.#unsentBytes > 0 && limit > this.#sent) || this.#isLimitStale) this.#requestTurn()
+  }
+
+  /** Lowers a limit to one full window beyond what was sent, because the bus takes any number of bytes. */
+  #clamped(limit: number): number {
+    return Math.min(limit, this.#sent + this.#options.limits.windowBytes)
+  }
+
+  #enqueue(bytes: Uint8Array): void {
+    const chunks = this.#undelivered
+    const last = chunks.at(-1)
+    if (last === undefined || last.byteLength >= smallChunkBytes) {
+      chunks.push(bytes)
+      return
+    }
+    const byteLength = last.byteLength + bytes.byteLength
+    chunks[chunks.length - 1] = joinChunks({ pieces: [last, bytes], byteLength })
   }
 
   get #isConnected(): boolean {

@@ -364,6 +364,12 @@ export class NatsConnection implements LinkHandlers {
 
   #becomeClient(admission: Admission | undefined): ClientConversation | undefined {
     const context = this.#context
+    if (this.#link.overFabric?.isForNodes) {
+      const text = 'a client has used a stream that was opened for a node'
+      context.strangerLog.warn('door.protocol-error', { from: this.#link.peer, kind: 'role', text })
+      this.end('protocol-error')
+      return undefined
+    }
     if (context.clients >= context.limits.clientsMax) {
       this.#log.warn('door.connections-full', { clients: context.clients })
       this.end('connections-full', 'maximum connections exceeded')
