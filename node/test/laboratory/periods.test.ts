@@ -26,6 +26,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'node/src/doors/nats/limits.ts pingIntervalMs': 'timers',
   'node/src/doors/nats/rationed-log.ts periodMs': 'timers',
   'node/src/doors/nats/subject-rights.ts replyWindowMs': 'timers',
+  'node/src/fabric/fabric-connections-node.ts repeatLogMs': 'timers',
   'node/src/access/audit.ts periodMs': 'timers',
   'node/src/access/throttle.ts quietMs': 'timers',
   'node/src/limits/group-limits.ts filterProtectionMs': 'calendar',
