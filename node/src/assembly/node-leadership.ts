@@ -69,14 +69,10 @@ export class NodeLeadership {
     return this.#leading.size
   }
 
-  /** The number of partitions that this node leads and that have another replica that could take over. */
-  get handable(): number {
+  /** The partitions that this node leads and that have another replica that could take over. */
+  get handable(): LeaderHint[] {
     const machine = this.#parts.machine
-    let count = 0
-    for (const hint of this.#leading.values()) {
-      if ((machine.membersOf(hint)?.length ?? 0) > 1) count += 1
-    }
-    return count
+    return [...this.#leading.values()].filter((hint) => (machine.membersOf(hint)?.length ?? 0) > 1)
   }
 
   /** Records a change of leader that a local replica has reported. */

@@ -6,7 +6,19 @@ import { limits } from '../limits/limits.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { PartitionMessage } from '../partition/partition-message.ts'
+import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
+
+export interface Leadership {
+  readonly shard: ShardKey | 'metadata'
+  readonly term: number
+}
+
+/**
+ * A node stops waiting for a leadership that has come back three times, which takes six terms. Its successor is then
+ * probably stopping too, and the two would pass the leadership back and forth until their time is up.
+ */
+const returnTermsMax = 6
 
 export interface StoppedNode {
   readonly metadata: ActorRef<MetadataMessage>
@@ -14,8 +26,8 @@ export interface StoppedNode {
   readonly storage: Storage
   monotonicMs(): number
   partitions(): readonly ActorRef<PartitionMessage>[]
-  /** Returns true while this node has a leadership that another node could take over. */
-  leading(): boolean
+  /** Returns the leaderships of this node that another node could take over. */
+  leaderships(): readonly Leadership[]
   /**
    * Returns true while consumers are still handling records that the next leader would deliver again. It returns false
    * after a timeout of its own, so the shutdown can safely wait for it.
@@ -31,17 +43,29 @@ export interface StoppedNode {
 }
 
 export function stopNode(node: StoppedNode): void {
-  handOver(node, node.monotonicMs() + limits.handOverMs)
+  handOver(node, node.monotonicMs() + limits.handOverMs, new Map())
 }
 
-function handOver(node: StoppedNode, untilMs: number): void {
+/** `firstTerms` has the term in which this node first tried to hand over each shard. */
+function handOver(
+  node: StoppedNode,
+  untilMs: number,
+  firstTerms: Map<Leadership['shard'], number>,
+): void {
+  const awaited = node.leaderships().filter(({ shard, term }) => {
+    const firstTerm = firstTerms.get(shard) ?? term
+    firstTerms.set(shard, firstTerm)
+    return term - firstTerm < returnTermsMax
+  })
   const isDraining = node.draining?.() === true
-  if (!isDraining && (!node.leading() || node.monotonicMs() >= untilMs)) {
+  if (!isDraining && (awaited.length === 0 || node.monotonicMs() >= untilMs)) {
     node.dismissClients(() => checkpoint(node))
     return
   }
   for (const ref of [node.metadata, ...node.partitions()]) ref.send({ type: 'transfer', to: 0 })
-  node.after(limits.handOverRetryMs, () => (isDraining ? stopNode(node) : handOver(node, untilMs)))
+  node.after(limits.handOverRetryMs, () =>
+    isDraining ? stopNode(node) : handOver(node, untilMs, firstTerms),
+  )
 }
 
 function checkpoint(node: StoppedNode): void {

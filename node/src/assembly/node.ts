@@ -25,6 +25,7 @@ import { mayFail } from '../observe/background-work.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import { entriesMethod, type RepairSource, stateMethod } from '../replication/repair-methods.ts'
 import { planNode } from '../storage/folder/plan.ts'
+import { shardKey } from '../storage/log/log-entry.ts'
 import { type OpenedStorage, openStorage } from '../storage/storage.ts'
 import { parseAddress } from '../text/address.ts'
 import { accessTableMethod } from './access-transfer.ts'
@@ -39,7 +40,7 @@ import { registerNodeMetrics } from './node-metrics.ts'
 import { NodeParts } from './node-parts.ts'
 import { Registrar } from './node-registration.ts'
 import { spawnMetadata, spawnSupervisor } from './node-replicas.ts'
-import { stopNode } from './node-stop.ts'
+import { type Leadership, stopNode } from './node-stop.ts'
 import { NodeWatch, type Watched } from './node-watch.ts'
 import type { SupervisorMessage } from './partition-supervisor.ts'
 
@@ -165,7 +166,7 @@ export class BrokerNode {
       storage: parts.storage,
       monotonicMs: () => host.monotonicMs(),
       partitions: () => parts.directory.running(),
-      leading: () => this.#leads(),
+      leaderships: () => this.#leaderships(),
       draining: () => parts.shared.groups.isDraining,
       after: (delayMs, run) => this.#context.host.after(delayMs, run),
       dismissClients: (dismissed) => {
@@ -203,11 +204,16 @@ export class BrokerNode {
     return impatient ? this.#deserted : this.#stopping && !this.#parts.shared.groups.isDraining
   }
 
-  /** Returns true if this node leads a shard that a peer could lead instead. */
-  #leads(): boolean {
-    if (this.#parts.leadership.peersUp.size === 0) return false
-    const isMetadataHere = this.#parts.health.metadataLeader.node === this.nodeId
-    return isMetadataHere || this.#parts.leadership.handable > 0
+  /** Returns the shards that this node leads and that a peer could lead instead. */
+  #leaderships(): Leadership[] {
+    const { leadership, health } = this.#parts
+    if (leadership.peersUp.size === 0) return []
+    const { node, term } = health.metadataLeader
+    const partitions = leadership.handable.map((hint) => ({
+      shard: shardKey(hint),
+      term: hint.term,
+    }))
+    return node === this.nodeId ? [{ shard: 'metadata', term }, ...partitions] : partitions
   }
 
   // ── start ──────────────────────────────────────────────────────────────────────────────────

@@ -109,7 +109,7 @@ describe('stop', () => {
       } as unknown as StoppedNode['storage'],
       monotonicMs: () => host.monotonicMs(),
       partitions: () => [ref('p0'), ref('p1')],
-      leading: () => leading,
+      leaderships: () => (leading ? [{ shard: 'metadata', term: 1 }] : []),
       after: (delayMs, run) => host.setTimer(run, delayMs),
       dismissClients: (dismissed) => {
         steps.push('clients dismissed')
