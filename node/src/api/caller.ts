@@ -27,6 +27,8 @@ export interface Caller {
   readonly connection: number
   /** The address of a client or the id of a node, for logs and reports. */
   readonly peer: string
+  /** The size of the largest reply that can reach the caller, if something other than this node limits it. */
+  readonly replyBytesMax?: number | undefined
   /**
    * True once the connection has closed. Requests that have already arrived are still carried out and answered,
    * because a reply may reach the requester over another connection.
@@ -46,6 +48,7 @@ export interface Caller {
  */
 export class ConnectedCaller implements Caller {
   login: Login | undefined
+  replyBytesMax: number | undefined
   readonly door: DoorKind
   readonly connection: number
   readonly peer: string

@@ -58,6 +58,8 @@ export class PlainDoor {
   /** Calls `done` when all requests have arrived and are answered, or after a timeout. `leave` must be called first. */
   drain(done: () => void): void {
     const { host, context } = this.#options
+    // This ends each waiting `receive` with an empty reply.
+    this.#caller.close()
     const untilMs = host.monotonicMs() + 2 * context.limits.dismissMs
     const step = (): void => {
       if (this.#draining + this.#requests.inWork === 0 || host.monotonicMs() >= untilMs) done()
@@ -73,7 +75,8 @@ export class PlainDoor {
   }
 
   #review(): void {
-    const { host, context, isReady, isContested } = this.#options
+    const { bus, host, context, isReady, isContested } = this.#options
+    this.#caller.replyBytesMax = bus.payloadBytesMax
     const found = this.#findLogin()
     this.#caller.login = typeof found === 'string' ? undefined : found
     const nowMs = host.monotonicMs()

@@ -20,6 +20,7 @@ import { withBase64Headers } from '../doors/nats/plain-codec.ts'
 import {
   errorReply,
   jsonBody,
+  jsonReply,
   type ReadonlyHeaders,
   replyMessage,
   type WireHandler,
@@ -32,7 +33,23 @@ export type PlainContext = Pick<
   'api' | 'counts' | 'guard' | 'limits' | 'log' | 'logins' | 'requestsInWork' | 'strangerLog'
 >
 
-const servedVerbs: readonly Verb[] = ['produce', 'next', 'ack', 'offsets', 'describe', 'list']
+/** The fields of a message in the reply to `receive` that this file uses. */
+interface Received {
+  readonly id: string
+  readonly ack: string
+}
+
+const servedVerbs: readonly Verb[] = [
+  'send',
+  'cancel',
+  'receive',
+  'produce',
+  'next',
+  'ack',
+  'offsets',
+  'describe',
+  'list',
+]
 /** A NATS server disconnects a client that sends a line of more than 4,096 bytes, and a reply's line has two subjects. */
 const replySubjectBytesMax = 1024
 /** NATS servers describe a caller from another account in this header, but a client can set it too. */
@@ -93,7 +110,9 @@ export class PlainRequests {
     }
     const isStillAllowed = this.#watchRights()
     const respond = (answer: WireReply): void => {
-      if (answer.headers?.[nextHeaders.ack] === undefined) this.#answer(message, answer)
+      const isBatch = verb === 'receive' && answer.headers?.[headerNames.error] === undefined
+      if (isBatch) this.#deliverBatch(message, answer)
+      else if (answer.headers?.[nextHeaders.ack] === undefined) this.#answer(message, answer)
       else if (isStillAllowed()) this.#deliver(message, answer, verb === 'next')
       else this.#answer(message, errorReply(lostRight()))
     }
@@ -143,16 +162,37 @@ export class PlainRequests {
     if (reply === undefined) return
     const { headers = {}, payload } = withBase64Headers(record, serverHeaders)
     const { [nextHeaders.ack]: subject = '', [nextHeaders.offset]: offset } = headers
-    const ack = this.prefix + subject.slice(apiPrefix.length)
     const excess = this.#publish(reply, {
-      headers: { ...headers, [nextHeaders.ack]: ack },
+      headers: { ...headers, [nextHeaders.ack]: this.#onFabric(subject) },
       payload,
     })
     if (excess === undefined) return
     const place = `partition ${headers[nextHeaders.partition]} of ${headers[nextHeaders.topic]}`
     const reason = `the message at offset ${offset} in ${place} ${excess}`
     this.#publish(reply, tooLarge(reason))
-    if (!isNewLease) return
+    if (isNewLease) this.#failAttempt(subject, reason)
+  }
+
+  /**
+   * Sends the reply to `receive`, whose handler has checked the rights again. The handler keeps a batch within the
+   * caller's `replyBytesMax`, unless its only message is too large. That message fails its attempt, as with `next`.
+   */
+  #deliverBatch({ reply }: BusMessage, batch: WireReply): void {
+    if (reply === undefined) return
+    const received = jsonBody(batch.payload)['messages'] as readonly Received[]
+    const messages = received.map((each) => ({ ...each, ack: this.#onFabric(each.ack) }))
+    const excess = this.#publish(reply, jsonReply({ messages }))
+    if (excess === undefined) return
+    const reason = `the reply with the message ${received[0]?.id} ${excess}`
+    this.#publish(reply, tooLarge(reason))
+    for (const { ack } of received) this.#failAttempt(ack, reason)
+  }
+
+  #onFabric(apiSubject: string): string {
+    return this.prefix + apiSubject.slice(apiPrefix.length)
+  }
+
+  #failAttempt(subject: string, reason: string): void {
     const failure = chunksOf(Buffer.from(`-NAK ${JSON.stringify({ reason })}`))
     // If this request fails, the lease expires, which also counts as a failed attempt.
     const request = { subject, reply: undefined, headers: undefined, payload: failure }

@@ -60,7 +60,10 @@ test('requests have the rights of --fabric-user, for as long as it exists and is
   expect(cluster.defects).toEqual([])
 })
 
-test('a waiting request gets no record after its user has lost the right', () => {
+test.each([
+  ['next', '', '404'],
+  ['receive', '{"waitMs":2000}', 'ok'],
+])('a waiting %s gets no record after its user has lost the right', (verb, body, whenEmpty) => {
   const rig = new RightsRig(1, { fabric: { user: 'apps' } })
   const plain = new PlainClient(rig.cluster)
   const consume = { right: 'consume', on: 'orders' }
@@ -69,8 +72,8 @@ test('a waiting request gets no record after its user has lost the right', () =>
   rig.addUser(['admin'])
   rig.owner.call('user-set', { name: 'apps', create: true, grant, credential: tokenVerifier('a') })
   rig.lock()
-  expect(plain.ask('$Q.1.next.g.orders').code).toBe('404')
-  const waiting = plain.start('$Q.1.next.g.orders')
+  expect(plain.ask(`$Q.1.${verb}.g.orders`).code).toBe(whenEmpty)
+  const waiting = plain.start(`$Q.1.${verb}.g.orders`, body)
   rig.cluster.pass(20)
   rig.owner.call('user-set', { name: 'apps', revoke: [consume] })
   rig.owner.client.produce('orders', 'private')
@@ -120,6 +123,7 @@ test('a stopping node answers the requests that wait in it or are on their way t
   own.create('empty')
   cluster.pass(100)
   const waiting = plain.start('$Q.1.next.g.empty')
+  const polling = plain.start('$Q.1.receive.g.empty', '{"waitMs":20000}')
   cluster.pass(50)
   const onItsWay = plain.start('$Q.1.produce.orders', 'v')
   let isStopped = false
@@ -130,4 +134,5 @@ test('a stopping node answers the requests that wait in it or are on their way t
   cluster.until('n1 has stopped', () => isStopped)
   cluster.crash('n1')
   expect([waiting().code, onItsWay().code, late().code]).toEqual(['404', 'ok', nobody])
+  expect(polling().text).toBe('{"messages":[]}')
 })

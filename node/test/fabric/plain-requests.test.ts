@@ -37,6 +37,8 @@ describe('a cluster named shop', () => {
     JSON.parse(plain.ask(`${api}.offsets.${topic}`, '{"partition":0,"at":"latest"}').text).offset
   const call = (path: string, body: object = {}) =>
     JSON.parse(own.wait(own.ask(`$Q.1.${path}`, chunksOf(Buffer.from(JSON.stringify(body))))).text)
+  const receive = (topic: string, group = 'g'): { ack: string; attempt: number }[] =>
+    JSON.parse(plain.ask(`${api}.receive.${group}.${topic}`, '{"max":100}').text).messages
   const failures = (): unknown[] =>
     cluster.names.flatMap((name) =>
       cluster.events(name, 'fabric.request-failed').map(({ fields }) => fields),
@@ -68,8 +70,45 @@ describe('a cluster named shop', () => {
     expect(plain.ask('$Q.1.list').code).toBe('no-responders')
   })
 
+  test('send honours idempotency keys and delays, and cancel removes a delayed record', () => {
+    own.create('sent')
+    const send = (value: string, headers: Record<string, string>) =>
+      JSON.parse(plain.ask(`${api}.send.sent`, value, headers).text)
+    expect(send('once', { 'Nats-Msg-Id': '7' })).toMatchObject({ offset: 0 })
+    expect(send('once', { 'Nats-Msg-Id': '7' })).toMatchObject({ offset: 0, duplicate: true })
+    send('later', { 'q-delay': '1s' })
+    const { id } = send('never', { 'q-delay': '1s' })
+    expect(plain.ask(`${api}.cancel.sent`, JSON.stringify({ id })).code).toBe('ok')
+    expect(receive('sent')).toMatchObject([{ value: 'once' }])
+    cluster.pass(2000)
+    expect(receive('sent')).toMatchObject([{ value: 'later' }])
+  })
+
+  test('receive splits a backlog into replies that fit max_payload, without using up an attempt', () => {
+    own.create('batches')
+    for (let count = 0; count < 12; count++) own.produce('batches', 'x'.repeat(600))
+    const sizes: number[] = []
+    for (let batch = receive('batches'); batch.length > 0; batch = receive('batches')) {
+      sizes.push(batch.length)
+      for (const { ack, attempt } of batch)
+        expect([attempt, plain.ask(ack, '+ACK').text]).toEqual([1, '{"ok":true}'])
+    }
+    expect(sizes).toEqual([4, 4, 4])
+  })
+
+  test('a message that is too large for receive becomes a dead letter, and fails no other', () => {
+    own.create('huge')
+    call('join.h', { topic: 'huge', retry: { attempts: 1 } })
+    own.produce('huge', 'x'.repeat(5000))
+    own.produce('huge', 'small')
+    expect(plain.ask(`${api}.receive.h.huge`, '{"max":9}').code).toBe('QUORATE_PAYLOAD_TOO_LARGE')
+    cluster.pass(500)
+    expect(receive('huge', 'h')).toMatchObject([{ value: 'small', attempt: 1 }])
+    expect(JSON.stringify(call('dlq-list.h').deadLetters)).toMatch(/huge\/0\/0 has \d+ bytes/)
+  })
+
   test('all other verbs are refused by name', () => {
-    const served = ['produce', 'next', 'ack', 'offsets', 'describe', 'list']
+    const served = 'send cancel receive produce next ack offsets describe list'.split(' ')
     for (const { verb, group, topic } of verbTable.filter(({ verb }) => !served.includes(verb))) {
       const { code, text } = plain.ask(`${api}.${verb}${group ? '.g' : ''}${topic ? '.t' : ''}`)
       expect([code, text]).toEqual(['QUORATE_UNSUPPORTED', expect.stringContaining(`: ${verb} is`)])

@@ -86,7 +86,7 @@ describe('the page on the fabric', needs('nats-server'), () => {
     })
     expect(dev.lastWords()).toContain(`topic describe orders --fabric ${url}\n`)
     expect(await reader.paste(page(pasted.produce))).toContain('orders')
-    expect(await reader.run(page('$Q.1.produce.orders'))).toBe('hello\n')
+    expect(await reader.run(page('$Q.1.send.orders'))).toBe('hello\n')
     expect(await reader.paste(`quorate dev isolate n1 --data ${data}`, 2)).toContain('on a fabric')
     const second = await reader.paste(`${page(pasted.dev).trim()} --data second --http-port 0`, 1)
     expect(second).toMatch(/already uses this fabric\nnext: .* --fabric-name/)

@@ -20,6 +20,8 @@ type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls
 const retryMs = 200
 /** If no leader has answered, the request fails only after this time, so that a slow leader is not taken for none. */
 const patienceMs = 400
+/** A door adds at most this many bytes to each message of a reply, such as its ack subject. */
+const addedBytes = 192
 
 function handleReceive(context: Context, request: ApiRequest<'receive'>): void {
   const untilMs = context.host.monotonicMs() + (request.body.waitMs ?? limits.plainWaitMs)
@@ -86,6 +88,14 @@ class Batch {
 
   get #roomBytes(): number {
     return this.#messages.reduce((room, { bytes }) => room - bytes, recordsBytesMax)
+  }
+
+  /** The first message always counts as fitting, so that a door can fail one that is too large for its caller. */
+  #fitsCaller(bytes: number): boolean {
+    const { replyBytesMax } = this.#request.caller
+    if (replyBytesMax === undefined || this.#messages.length === 0) return true
+    const usedBytes = recordsBytesMax - this.#roomBytes
+    return usedBytes + bytes + (this.#messages.length + 1) * addedBytes <= replyBytesMax
   }
 
   /** Asks the first of these nodes for what it has ready, and then the others while the batch has room. */
@@ -175,7 +185,8 @@ class Batch {
     }
     if (isIsolated) this.#giveBack(this.#messages.splice(0))
     const extra = messages.filter((each) => {
-      const fits = this.#roomRecords > 0 && each.bytes <= this.#roomBytes
+      const fits =
+        this.#roomRecords > 0 && each.bytes <= this.#roomBytes && this.#fitsCaller(each.bytes)
       if (fits) this.#messages.push(each)
       return !fits
     })
