@@ -114,6 +114,7 @@ describe('the choice of TLS', () => {
     ['n1', token, none, 'the credentials were not sent'],
     ['bob:hunter2@n1', {}, none, 'the credentials were not sent'],
     ['tls://n1', {}, none, 'the node has no TLS'],
+    ['tls://n1', {}, { ...none, go: 'go1.25.0' }, 'this is a NATS server, not a node'],
     ['n1', { ...token, tls: false }, required, 'the node requires TLS'],
   ])('%s with %j sends nothing to a remote node with %j', (url, options, info, says) => {
     const { node, open } = scripted(given(options, url), info)

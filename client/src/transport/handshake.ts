@@ -45,6 +45,7 @@ export function needsTls(security: LinkSecurity, info: Info, isLoopback: boolean
   }
   if (security.tls === true) {
     if (isOffered) return true
+    if (isNatsServer(info)) throw new TlsFailure(natsServerAdvice)
     throw new TlsFailure(
       'the node has no TLS: give it a certificate with `quorate cert issue`, or connect without tls:// and ca',
     )
@@ -67,4 +68,12 @@ export function handshakeError(address: string, security: LinkSecurity, text: st
       ? 'requires a login, and no credentials were given'
       : `does not accept ${name}`
   return new QuorateError('QUORATE_AUTHENTICATION', `${address} ${problem}`)
+}
+
+const natsServerAdvice =
+  'this is a NATS server, not a node: to reach a cluster that runs on it, use --fabric, or pass a NATS connection to connect()'
+
+/** A NATS server names its version of Go, which a node never does. */
+function isNatsServer(info: Info): boolean {
+  return typeof info['go'] === 'string'
 }

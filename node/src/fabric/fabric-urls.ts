@@ -23,7 +23,13 @@ export function parseFabricUrls(given: readonly string[]): FabricServers {
     const server = parseUrl(text.trim())
     if (server !== undefined) return server
     // A comma in a password splits its URL, so no part of a list with a login may be shown.
-    const shown = list.includes('@') ? 'a URL with a login' : text.trim() || 'an empty text'
+    if (list.includes('@')) {
+      throw new QuorateError(
+        'QUORATE_INVALID_ARGUMENT',
+        'the URL is not of the form nats://USER:PASSWORD@HOST:PORT; percent-encode characters such as / , @ and % in the login',
+      )
+    }
+    const shown = text.trim() || 'an empty text'
     throw new QuorateError(
       'QUORATE_INVALID_ARGUMENT',
       `${shown} is not the URL of a NATS server, such as nats://HOST:PORT or tls://HOST:PORT`,

@@ -132,7 +132,7 @@ function readText(flag: string, path: string): string {
 function connectError(
   nats: NatsClient,
   { urls, login }: FabricServers,
-  { credsFile }: FabricTarget,
+  { credsFile, caFile }: FabricTarget,
   error: unknown,
 ): QuorateError {
   if (error instanceof QuorateError) return error
@@ -149,8 +149,10 @@ function connectError(
     return new QuorateError('QUORATE_PERMISSION', detail)
   }
   const isUntrusted = /SELF_SIGNED|UNABLE_TO_(?:VERIFY|GET_ISSUER)/.test(code)
-  const reason = isUntrusted
-    ? 'its certificate is signed by an unknown authority; give that authority with --fabric-ca'
-    : message
+  const untrusted =
+    caFile === undefined
+      ? 'its certificate is signed by an unknown authority; give that authority with --fabric-ca'
+      : `its certificate is not signed by ${caFile}; --fabric-ca must be the authority of NATS, not that of quorate`
+  const reason = isUntrusted ? untrusted : message
   return new QuorateError('QUORATE_CONNECTION_FAILED', `cannot connect to ${server}: ${reason}`)
 }

@@ -226,7 +226,7 @@ function replySubjectProblem(reply: string): string | undefined {
 function verbRefusal(subject: string, verb: Verb | undefined): QuorateError | undefined {
   if (verb === undefined) return new QuorateError('QUORATE_UNKNOWN_SUBJECT', subject)
   if (servedVerbs.includes(verb)) return undefined
-  const detail = `${verb} is not served to standard NATS clients on a fabric, which can use ${servedVerbs.join(', ')}`
+  const detail = `${verb} is not served to standard NATS clients on a fabric, which can use ${servedVerbs.join(', ')}; for the rest, use --fabric, or pass a NATS connection to connect()`
   return new QuorateError('QUORATE_UNSUPPORTED', detail)
 }
 

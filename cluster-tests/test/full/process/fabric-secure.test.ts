@@ -218,6 +218,7 @@ test('a wrong URL, refused credentials and a missing permission are named', opti
   const QUORATE_FABRIC = `tls://ada:s3cret@${address}`
   const output = await refusal(['--fabric-ca', site.path('nats.pem')], { QUORATE_FABRIC })
   expect(output).toContain(`the NATS server at tls://${address} refused the credentials in the URL`)
+  expect(output).toContain('these log in to NATS, not to quorate')
   expect(output).not.toContain('s3cret')
 
   const untrusting = await site.start('n1', ['--fabric', `tls://${address}`])

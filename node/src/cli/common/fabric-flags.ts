@@ -18,6 +18,10 @@ export const fabricFlagTable = [
   { name: 'fabricName', flag: '--fabric-name', variable: 'QUORATE_FABRIC_NAME' },
 ] as const
 
+/** What to do when a NATS server has refused the credentials. */
+export const natsLoginAdvice =
+  'check --fabric-creds, or the login in QUORATE_FABRIC; these log in to NATS, not to quorate'
+
 /** Returns the four options. The help of `--fabric` mentions the others, so they need no lines of their own. */
 export function fabricOptions(purpose: string): Option[] {
   const others = 'goes with --fabric-creds FILE, --fabric-ca FILE and --fabric-name NAME'
@@ -43,7 +47,7 @@ export function fabricFlagsOf(
   }
   if (flags.fabric?.includes('@')) {
     throw new UsageError(
-      '--fabric must not contain credentials, because other users of this machine can see the command line; use --fabric-creds FILE',
+      '--fabric must not contain credentials, because other users of this machine can see the command line; use --fabric-creds FILE, or put the URL into QUORATE_FABRIC',
     )
   }
   const { fabric } = merged

@@ -7,7 +7,7 @@ import { QuorateError } from '@quorate/protocol'
 import { fabricNamePattern, fabricNameRule, shown } from '@quorate/protocol/private'
 import { connectFabric } from '../../fabric/nats-connection-node.ts'
 import { GuidedError, UsageError } from './errors.ts'
-import type { FabricFlags } from './fabric-flags.ts'
+import { type FabricFlags, natsLoginAdvice } from './fabric-flags.ts'
 import { fabricAdvice, type Target } from './target.ts'
 
 const checkFlags =
@@ -26,7 +26,9 @@ export async function withFabric<Result>(
     credsFile,
     caFile,
     name: 'quorate command',
-  }).catch((error: unknown) => guided(error, checkFlags))
+  }).catch((error: QuorateError) =>
+    guided(error, error.code === 'QUORATE_PERMISSION' ? natsLoginAdvice : checkFlags),
+  )
   const fabric = new Fabric(connection, fabricName)
   try {
     return await use(fabric)

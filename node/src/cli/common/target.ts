@@ -159,5 +159,5 @@ function adviceFor(
   if (error.code !== 'QUORATE_CONNECTION_FAILED') return undefined
   if (via) return fabricAdvice
   if (source === undefined) return undefined
-  return 'check that the nodes are running, or name another node with --server HOST:PORT'
+  return 'check that the nodes are running, or name another node with --server HOST:PORT; if they run over NATS, add --fabric URL'
 }

@@ -20,7 +20,8 @@ import {
 import { type CliCommand, collect } from '../common/command.ts'
 import { createSecretFile } from '../common/create-file.ts'
 import { networkControlledByDev } from '../common/dev-channel.ts'
-import { UsageError } from '../common/errors.ts'
+import { GuidedError, UsageError } from '../common/errors.ts'
+import { natsLoginAdvice } from '../common/fabric-flags.ts'
 import { folderError } from '../common/folder-error.ts'
 import { jsonText } from '../common/output.ts'
 import { randomPlan, readPlanFile } from '../common/plan-file.ts'
@@ -202,6 +203,8 @@ async function runStart(flags: Readonly<Record<string, unknown>>): Promise<void>
     // An open IPC channel would keep the process alive after it has reported the error.
     process.removeAllListeners('disconnect')
     if (process.connected) process.disconnect()
-    throw error
+    // The only login that a starting node makes is the one to the NATS server of its fabric.
+    const isRefused = error instanceof QuorateError && error.code === 'QUORATE_PERMISSION'
+    throw isRefused ? new GuidedError(error, { next: natsLoginAdvice }) : error
   }
 }
