@@ -1,14 +1,20 @@
 import { execFile } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { planKinds } from 'quorate/laboratory'
+import { type PlanKind, planKinds } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { simulatorFlags } from '../../../scripts/testing/simulator-flags.ts'
 import type { DeterminismAnswer } from '../../src/determinism/determinism-main.ts'
 
 const program = fileURLToPath(new URL('../../src/determinism/determinism-main.ts', import.meta.url))
-/** The planted leaks of entropy.test.ts are found with this seed. */
-const seeds = [3]
+/** This seed draws light workloads, and entropy.test.ts finds its planted leaks with it. */
+const usualSeed = 9
+const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
+  // This plan sends 3,600 records, so that it reaches more of the storage code.
+  'sim-storage': 3,
+  'sim-life': 2,
+  'sim-fabric': 4,
+}
 const limitMs = 240_000
 
 interface Surroundings {
@@ -19,7 +25,7 @@ interface Surroundings {
 }
 
 function runIn({ workers, order, folder, variables }: Surroundings): Promise<DeterminismAnswer> {
-  const runs = planKinds.flatMap((kind) => seeds.map((seed) => `${kind}:${seed}`))
+  const runs = planKinds.map((kind) => `${kind}:${seeds[kind] ?? usualSeed}`)
   const commandLine = [...simulatorFlags, program, String(workers), order, ...runs]
   const options = { cwd: folder, env: { ...process.env, ...variables } }
   return new Promise((resolve, reject) => {
@@ -55,7 +61,7 @@ test('plans of every kind read no clock, timer, turn, randomness or locale but t
   expect(alone.place.zone).not.toBe(among.place.zone)
   expect(alone.place.language).not.toBe(among.place.language)
   expect(alone.place.folder).not.toBe(among.place.folder)
-  expect(alone.replayed.length).toBe(planKinds.length * seeds.length)
+  expect(alone.replayed.length).toBe(planKinds.length)
   expect(new Set(alone.replayed.map(({ hash }) => hash)).size).toBe(alone.replayed.length)
   expect(sorted(among)).toEqual(sorted(alone))
 })

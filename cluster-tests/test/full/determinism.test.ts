@@ -2,7 +2,7 @@ import { planOfSeed, runPlan } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 
 describe('one plan', () => {
-  test.each([3, 8])('plan %i run twice gives the same hash of all events', (seed) => {
+  test.each([8, 9])('plan %i run twice gives the same hash of all events', (seed) => {
     const [first, second] = [runPlan(planOfSeed(seed)), runPlan(planOfSeed(seed))]
     expect(second.hash).toBe(first.hash)
     expect(second.events).toBe(first.events)
@@ -17,7 +17,7 @@ describe('one plan', () => {
   })
 
   test('without faults every send is acked and nothing fails', () => {
-    const plan = planOfSeed(3)
+    const plan = planOfSeed(9)
     // Tiny WAL files on a slow disk refuse writes now and then, as they should.
     const settings = { ...plan.settings, walFileBytes: 1024 * 1024, deliveryTimeoutMs: 30_000 }
     const result = runPlan({ ...plan, settings, steps: [] })

@@ -8,7 +8,7 @@ import type { EntropyAnswer } from '../../src/entropy/entropy-main.ts'
 import { leaks } from '../../src/entropy/leaks.ts'
 
 const program = fileURLToPath(new URL('../../src/entropy/entropy-main.ts', import.meta.url))
-const seed = 3
+const seed = 9
 const limitMs = 180_000
 
 /** In a process of its own, since clocks and timers are replaced before anything else is loaded. */
