@@ -4,7 +4,7 @@
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
-import { simulatorFlags } from './scripts/testing/simulator-flags.ts'
+import { simulatorFlags } from './node/src/laboratory/runs/simulator-flags.ts'
 import { SkipReporter } from './scripts/testing/skip-reporter.ts'
 import { SlowFirst } from './scripts/testing/slow-first.ts'
 

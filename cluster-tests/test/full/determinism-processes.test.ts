@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { simulatorFlags } from 'quorate/internal'
 import { type PlanKind, planKinds } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import { simulatorFlags } from '../../../scripts/testing/simulator-flags.ts'
 import type { DeterminismAnswer } from '../../src/determinism/determinism-main.ts'
 
 const program = fileURLToPath(new URL('../../src/determinism/determinism-main.ts', import.meta.url))

@@ -2,8 +2,8 @@
 // runs a plan of every kind under that guard.
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { simulatorFlags } from 'quorate/internal'
 import { describe, expect, test } from 'vitest'
-import { simulatorFlags } from '../../../scripts/testing/simulator-flags.ts'
 import type { EntropyAnswer } from '../../src/entropy/entropy-main.ts'
 import { leaks } from '../../src/entropy/leaks.ts'
 

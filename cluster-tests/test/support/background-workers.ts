@@ -3,8 +3,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { availableParallelism, setPriority } from 'node:os'
-import { WorkerProcess } from 'quorate/internal'
-import { simulatorFlags } from '../../../scripts/testing/simulator-flags.ts'
+import { simulatorFlags, WorkerProcess } from 'quorate/internal'
 
 /** Linux gives such a process a tenth of a normal share, so it still advances on a busy machine. */
 const niceValue = 10

@@ -10,6 +10,7 @@ import type { RunSummary } from '../cluster/harness/run-result.ts'
 import type { Plan } from '../plan/plan.ts'
 import type { PlanKind } from '../plan/plan-kinds.ts'
 import type { SimulationReport } from './simulation-report.ts'
+import { simulatorFlags } from './simulator-flags.ts'
 
 export type Task =
   | { readonly task: 'run'; readonly kind: PlanKind; readonly seed: number }
@@ -58,7 +59,7 @@ export type StartWorker = (script: string) => ChildProcess
 
 /** The worker must not inherit this process's Node.js options, such as those of a debugger. */
 const startPlainWorker: StartWorker = (path) =>
-  fork(path, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+  fork(path, [], { execArgv: [...simulatorFlags], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
 
 export class WorkerProcess {
   readonly #startWorker: StartWorker
