@@ -1,0 +1,17 @@
+// `npm run check` runs the linter, the compiler and the repository checks, and fails if any of them fails. They run at
+// the same time, because each of them leaves cores idle. The output of each is printed in one piece when it ends.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+
+const commands: readonly string[] = ['biome check', 'tsc -b', 'node scripts/tidy.ts']
+
+async function passes(command: string): Promise<boolean> {
+  const child = spawn(`${command} 2>&1`, { shell: true, stdio: ['ignore', 'pipe', 'inherit'] })
+  const [output, [exitCode]] = await Promise.all([child.stdout.toArray(), once(child, 'close')])
+  process.stdout.write(Buffer.concat(output))
+  if (exitCode !== 0) console.error(`\`${command}\` failed.`)
+  return exitCode === 0
+}
+
+const results = await Promise.all(commands.map(passes))
+process.exitCode = results.includes(false) ? 1 : 0
