@@ -5,15 +5,22 @@ import { expect, test } from 'vitest'
 
 /**
  * The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. These seeds draw
- * workloads of ordinary size, and partitions that take effect.
+ * light workloads, and partitions that take effect.
  */
-const firstSeedOf = (kind: PlanKind): number => (kind === 'sim-combined' ? 1005 : 1009)
+const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
+  'sim-shaped': 1005,
+  'sim-groups': 1019,
+  'sim-held': 1013,
+  'sim-combined': 1005,
+  'sim-fabric': 1014,
+}
+const usualFirstSeed = 1009
 const seedsTried = 200
 
 const partitions: readonly FaultName[] = ['isolate', 'isolate-peers', 'split', 'cut', 'ring']
 
 function firstSeedWithPartition(kind: PlanKind): number {
-  const firstSeed = firstSeedOf(kind)
+  const firstSeed = firstSeeds[kind] ?? usualFirstSeed
   for (let seed = firstSeed; seed < firstSeed + seedsTried; seed += 1) {
     const { steps } = planOfSeed(seed, kind)
     if (steps.some(({ fault }) => partitions.includes(fault))) return seed
