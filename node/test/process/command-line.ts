@@ -8,8 +8,12 @@ import { fileURLToPath } from 'node:url'
 import type { DevFile } from '../../src/cli/dev/data.ts'
 
 export const script = fileURLToPath(new URL('../../bin/quorate.js', import.meta.url))
-/** Nothing of what the test runner or the shell of a developer has set. */
-const environment = { PATH: process.env['PATH'] ?? '', HOME: tmpdir() }
+/** Commands inherit nothing else from the test runner or from a developer's shell. */
+const environment = {
+  PATH: process.env['PATH'] ?? '',
+  HOME: tmpdir(),
+  NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? '',
+}
 const deadlineMs = 25_000
 const pollMs = 20
 

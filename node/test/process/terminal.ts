@@ -67,7 +67,6 @@ export class Terminal {
     const environment = {
       PATH: `${join(repository, 'node_modules/.bin')}${delimiter}${process.env['PATH']}`,
       HOME: this.folder,
-      NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? '',
       QUORATE_SERVER: this.server,
       QUORATE_HTTP: '127.0.0.1:0',
       npm_config_offline: 'true',
