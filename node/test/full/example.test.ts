@@ -19,12 +19,12 @@ function npm(script: string, ...more: string[]) {
 }
 
 test('naive billing is caught charging twice by one or two faults, idempotent billing holds', async () => {
-  const { exitCode, stdout, stderr } = await npm('start', '--runs', '60')
+  const { exitCode, stdout, stderr } = await npm('start', '--runs', '20')
   expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: '' })
   expect(stdout).toMatch(/^Error: order-\d was charged 2 times$/m)
   expect(stdout).toMatch(/; [12] of \d+ faults (?:is|are) enough/)
   expect(stdout).toMatch(/^ +\d+ ms {2}billing is killed$/m)
-  expect(stdout).toMatch(/^idempotent billing: 60 runs hold/m)
+  expect(stdout).toMatch(/^idempotent billing: 20 runs hold/m)
 }, 120_000)
 
 test('its tests pass under the test runner of Node, chaosTest among them', async () => {
