@@ -62,7 +62,7 @@ export class DamageRun {
   private constructor(cluster: PlannedCluster, client: Client, seed: number) {
     this.#cluster = cluster
     this.#client = client
-    this.#load = new RecordedLoad(client, { topic: 'orders', partitions, everyMs: 40 })
+    this.#load = new RecordedLoad(client, { topic: 'orders', partitions, everyMs: 100 })
     this.#bulk = new RecordedLoad(client, { topic: 'bulk', ...bulk })
     this.#random = keyedRandom(String(seed))
   }

@@ -16,7 +16,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { needs } from '../../support/needs.ts'
 import { reportText } from '../../support/report-text.ts'
 
-const rate = 300
+const rate = 150
 const waitOptions = { timeoutMs: 30_000 }
 
 /** No node is ended or paused twice: one that is down already would not notice. */

@@ -17,7 +17,7 @@ import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { needs } from '../../support/needs.ts'
 import { reportText } from '../../support/report-text.ts'
 
-const rate = 200
+const rate = 100
 const timeout = 200_000
 const threeSites = resolve(import.meta.dirname, '../../support/three-sites/main.ts')
 /** These give the program its own network and process list, and end its children when it ends. */

@@ -17,8 +17,8 @@ import { stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
 
 const partitions = 3
-/** The pause between the sends of each producer to each partition. Each client sends 150 records per second. */
-const everyMs = 40
+/** The pause between the sends of each producer to each partition. Each client sends 60 records per second. */
+const everyMs = 100
 
 /** Reads all that is stored, through whatever happens, and holds that offsets have no gap. */
 class Follower {

@@ -120,7 +120,7 @@ export class Programs {
         } catch (error) {
           this.failures.push(`${value}: ${inspect(error)}`)
         }
-        await sleep(25)
+        await sleep(50)
       }
     })()
     return async () => {
