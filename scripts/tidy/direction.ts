@@ -41,8 +41,11 @@ const layers = [
   ...['assembly', 'handlers', 'fabric', 'doors', 'partition', 'metadata', 'replication'],
   ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
 ]
-/** This benchmark may import broker internals, which would be permanent API if exported. */
-const looksInside = /^bench\/src\/large-state\//
+/**
+ * These files may import broker internals. The benchmark's would be permanent API if exported, and the configuration of
+ * the tests needs one constant without loading the whole laboratory.
+ */
+const looksInside = /^(?:bench\/src\/large-state\/|vitest\.config\.ts$)/
 const product = /^(?:protocol|raft|actors|client|node)\/src\//
 const testing = /^(?:[\w-]+\/src\/testing|node\/src\/(?:simulation|laboratory))\//
 /** Simulated parts themselves, the commands that run them, and the demo load, which uses the history checker. */
