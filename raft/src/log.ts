@@ -44,7 +44,7 @@ function isChainUnknown({ missing, chain }: Pick<RaftEntry, 'missing' | 'chain'>
   return missing === true && chain.high === 0 && chain.low === 0
 }
 
-function pointOf(place: LogPoint): LogPoint {
+export function pointOf(place: LogPoint): LogPoint {
   return { index: place.index, term: place.term, chain: place.chain }
 }
 

@@ -3,7 +3,7 @@
 // replication.ts builds and sends it.
 import type { Fence } from './fence.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
-import type { RaftOptions, ReplicaId } from './types.ts'
+import type { LogPoint, RaftOptions, ReplicaId } from './types.ts'
 
 /**
  * How a leader currently replicates to a peer. In `probe`, it sends one append at a time until it
@@ -55,6 +55,8 @@ export class Progress {
   transfer: SnapshotTransfer | undefined = undefined
   /** The first index that the host is reading from disk for this peer, or 0 if no read is pending. */
   readingFrom = 0
+  /** The last entry that was read from disk and sent. The leader's log in memory does not have it. */
+  lastRead: LogPoint | undefined = undefined
   /** The earliest time at which the leader may repeat a `read-entries` or `read-snapshot` effect. */
   readAgainMs = 0
   /** The total size of the entries in flight to the peer. Invariant: it is the sum of `sizes`. */

@@ -3,6 +3,7 @@
 // `propose` in leader.ts, and follower.ts handles them on each peer.
 import { beatSoon } from './beat.ts'
 import { noteRestart, noteTail, passFences } from './fence.ts'
+import { pointOf } from './log.ts'
 import { send } from './persist.ts'
 import type { Progress } from './progress.ts'
 import { quorumOver } from './quorum.ts'
@@ -105,6 +106,7 @@ export function onEntriesRead<Entry extends RaftEntry>(
   progress.readAgainMs = 0
   if (isWanted && progress.maySend(raft.options)) {
     sendAppend(raft, progress, input.previous, entries)
+    progress.lastRead = pointOf(entries.at(-1) as Entry)
   }
   sendAppends(raft, progress)
 }
@@ -231,7 +233,10 @@ export function resumeAppends<Entry extends RaftEntry>(
   const isUnreadable = progress.state === 'replicate' && progress.match < progress.reached
   if (isStill && (progress.inflightMessages > 0 || isUnreadable)) {
     progress.movedMs = raft.nowMs
-    const previous = raft.log.pointAt(progress.next - 1)
+    // Probing would repeat whole appends. On a link that is only slow, the copies would then delay the next append
+    // even more, and catching up would never end.
+    const { lastRead, next } = progress
+    const previous = lastRead?.index === next - 1 ? lastRead : raft.log.pointAt(next - 1)
     if (previous === undefined) progress.probeFrom(progress.reached + 1)
     else {
       const { term, log } = raft

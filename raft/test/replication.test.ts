@@ -227,6 +227,22 @@ describe('entries that have left memory', () => {
     expect(appends(solo.ack(2, 3), 2)).toEqual([[4, 2]])
   })
 
+  test('are not sent again to a peer that is only slow to acknowledge them', () => {
+    const solo = leaderWithShortMemory()
+    solo.receive(2, appendRefusal(2, 4, { index: 1, term: 1 }))
+    solo.ack(2, 1)
+    const entries = log.slice(1, 2)
+    solo.input({ type: 'entries-read', to: 2, previous: log[0]!, entries })
+    solo.nowMs += 100
+    expect(appends(solo.receive(2, heartbeatReply(2)), 2)).toEqual([[3, 0]])
+    expect(progress(solo, 2)).toMatchObject({ state: 'replicate', next: 3 })
+    // If the append was lost after all, the peer refuses the empty one, and the entry is read again.
+    solo.input({ type: 'entries-read', to: 2, previous: log[1]!, entries: [] })
+    solo.nowMs += 100
+    const refused = solo.receive(2, appendRefusal(2, 2, { index: 1, term: 1 }))
+    expect(only(refused, 'read-entries')).toMatchObject([{ fromIndex: 2 }])
+  })
+
   test('are dropped when the peer does not need them any more', () => {
     const solo = leaderWithShortMemory()
     solo.receive(2, appendRefusal(2, 4, { index: 1, term: 1 }))
