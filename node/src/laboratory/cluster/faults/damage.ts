@@ -18,6 +18,7 @@ import { type DiskImage, intactCopies, syncedImage } from '../../../simulation/i
 import type { DiskDamage } from '../../../simulation/simulated-damage.ts'
 import type { SimulatedDisk } from '../../../simulation/simulated-disk.ts'
 import { agesFrom, readAgesSync } from '../../../storage/folder/age-file.ts'
+import { manifestPaths } from '../../../storage/folder/manifest.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { dataFolder, type SimulatedNode } from '../simulated-node.ts'
 import { FaultAtlas } from './atlas.ts'
@@ -146,6 +147,7 @@ export class Damages {
     if (name === 'lose-disk') return this.#loseAll(node)
     const damage = this.#draw(node, name, kind, purpose, path)
     if (damage === undefined || this.#isGrowing(node, damage.path)) return false
+    if (isBeingNamed(node.disk, damage.path)) return false
     const after = intactCopies(this.#damagedImage(node, damage), dataFolder)
     if (!this.#mayBe(node.name, this.atlas.judge(node.name, after))) return false
     if (node.disk.damage.apply(damage) === undefined) return false
@@ -433,4 +435,17 @@ function pickEntry(
     return { entry, everywhere, damages: new Map(damages) }
   }
   return undefined
+}
+
+/**
+ * Whether `path` is a WAL file that may be in a manifest whose renaming is not synced yet. The atlas reads the synced
+ * manifest and ignores that file, but a node that was only killed reads the newer one.
+ */
+function isBeingNamed(disk: SimulatedDisk, path: string): boolean {
+  const { tree } = disk
+  if (manifestPaths(dataFolder).every((each) => tree.find(each) === tree.findSynced(each)))
+    return false
+  const file = damageableFiles(disk, dataFolder).find((each) => each.path === path)
+  if (file?.kind !== 'wal') return false
+  return !intactCopies(syncedImage(disk), dataFolder).walFiles.has(file.number!)
 }
