@@ -43,7 +43,11 @@ const pauseMs = { restartDelayMs: 100, restartDelayMaxMs: 10_000 }
 /** The backoff after a failure. It grows with each failure and resets after a period without one. */
 export class FailurePause {
   untilMs = 0
-  readonly #backoff = new Backoff(pauseMs)
+  readonly #backoff: Backoff
+
+  constructor(restartDelayMaxMs = pauseMs.restartDelayMaxMs) {
+    this.#backoff = new Backoff({ ...pauseMs, restartDelayMaxMs })
+  }
 
   /** Starts the backoff delay after a failure, and returns its length in milliseconds. */
   begin(nowMs: number): number {

@@ -95,7 +95,8 @@ export class SegmentActor implements Actor<SegmentMessage> {
   #timers = 0
   readonly #pacer: MovePacer
   readonly #copies: CopyForward
-  readonly #pause = new FailurePause()
+  /** The pause stays short, because a node refuses writes while its WAL is full, and only moves empty it. */
+  readonly #pause = new FailurePause(1_000)
   /**
    * The logs whose in-memory state could not be updated after a move. Their entries are not moved
    * again until the node restarts.
