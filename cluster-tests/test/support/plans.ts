@@ -17,19 +17,31 @@ const firstSeed = 1
 const repository = resolve(import.meta.dirname, '../../..')
 const shrinkLimitMs = 60_000
 
-/** Runs plans from the first seed on. Prints the totals of what took effect. */
+export interface SampleSize {
+  /** The number of plans that always run. */
+  readonly plansMin: number
+  /** Further plans run until the sample has reached enough, but never more than this many in all. */
+  readonly plansMax: number
+}
+
+/** Runs plans from the first seed on, until `isEnough` accepts their totals. Prints the totals. */
 export async function runPlans(
   workers: readonly WorkerProcess[],
   kind: PlanKind,
-  count: number,
+  { plansMin, plansMax }: SampleSize,
+  isEnough: (totals: Totals) => boolean,
 ): Promise<Totals> {
   const totals = new Totals()
+  const enough = new AbortController()
   let failed: SeedResult | undefined
   const onResult = (result: SeedResult): void => {
     if (result.violations.length > 0) failed = result
+    // Plans that were already running are left out, so that the totals do not depend on the number of workers.
+    if (enough.signal.aborted) return
     if (result.summary !== undefined) totals.add(result.summary)
+    if (totals.runs >= plansMin && isEnough(totals)) enough.abort()
   }
-  await runSeedsOn(workers, { kind, firstSeed, count, onResult })
+  await runSeedsOn(workers, { kind, firstSeed, count: plansMax, signal: enough.signal, onResult })
   if (failed !== undefined) throw await failure(kind, failed)
   process.stdout.write(`${kind}: ${[...totals.lines(), rareLine(totals)].join('\n')}\n`)
   return totals

@@ -1,103 +1,101 @@
-// The plans of every run of the suite. Long runs: npm run chaos -- sim.
-import { type PlanKind, planKinds, type Totals } from 'quorate/laboratory'
+// Runs a fixed sample of random fault plans of every kind. The sample guards against regressions, while the nightly
+// workflow and `npm run chaos -- sim` search for new bugs with new seeds.
+import { faultTable, type PlanKind, planKinds, planOfSeed, type Totals } from 'quorate/laboratory'
 import { afterAll, describe, expect, test } from 'vitest'
 import { backgroundWorkers } from '../../support/background-workers.ts'
-import { runPlans } from '../../support/plans.ts'
+import { runPlans, type SampleSize } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
-/** Without lives, groups, held records, combined features and the fabric. Plans without damage are the many; every other kind has the same share. */
-const plansInAll = 450
-const plansOfOtherKind = 36
+const samples: Readonly<Record<PlanKind, SampleSize>> = {
+  sim: { plansMin: 270, plansMax: 400 },
+  'sim-storage': { plansMin: 36, plansMax: 120 },
+  'sim-beyond': { plansMin: 36, plansMax: 120 },
+  'sim-membership': { plansMin: 36, plansMax: 120 },
+  'sim-mixed': { plansMin: 36, plansMax: 120 },
+  'sim-shaped': { plansMin: 36, plansMax: 120 },
+  // Each soak test simulates days of a cluster, and costs as much as several other plans.
+  'sim-life': { plansMin: 6, plansMax: 6 },
+  'sim-groups': { plansMin: 36, plansMax: 240 },
+  // These seeds draw each scene, and a few plans of other kinds.
+  'sim-held': { plansMin: 20, plansMax: 120 },
+  'sim-combined': { plansMin: 80, plansMax: 240 },
+  // These seeds draw one plan of each kind but `sim-life`.
+  'sim-fabric': { plansMin: 9, plansMax: 9 },
+}
 const countedMin = 500
 const zeroAcksMax = 0.01
 /** The plans wait while the tests with real processes need the CPU, so one kind can take most of the tier. */
 const timeoutMs = 2_400_000
 
-/** Each is days of a cluster, and costs as much as twenty others. */
-const lives = 6
-const withGroups = 36
-/** Each scene, and a few plans of other kinds. */
-const withHeld = 20
-const withCombined = 80
-/** One plan of each kind but `sim-life`. */
-const overFabric = 9
+/** Maps the name of a sum in `Totals` to the value that the sum must exceed. */
+type Floors = Readonly<Record<string, number>>
 
-const plansOf = (kind: PlanKind) => {
-  if (kind === 'sim-life') return lives
-  if (kind === 'sim-groups') return withGroups
-  if (kind === 'sim-held') return withHeld
-  if (kind === 'sim-combined') return withCombined
-  if (kind === 'sim-fabric') return overFabric
-  const others = planKinds.length - 6
-  return kind === 'sim' ? plansInAll - others * plansOfOtherKind : plansOfOtherKind
-}
+const atLeastOnce = (prefix: string, names: readonly string[]): Floors =>
+  Object.fromEntries(names.map((name) => [`${prefix} ${name}`, 0]))
 
-/** What plans of a kind must have met besides. */
-const met: Readonly<Partial<Record<PlanKind, (totals: Totals) => void>>> = {
-  sim: ({ coverage }) => {
-    // Without damage it would be a false alarm.
-    expect(coverage['replicas.amnesiac']).toBe(0)
-  },
-  'sim-storage': (totals) => {
-    const damages = ['flip', 'zero', 'truncate', 'delete', 'swap', 'stale']
-    const done = damages.map((kind) => totals.of(`damage ${kind}`))
-    expect(done.reduce((sum, count) => sum + count, 0)).toBeGreaterThan(totals.runs / 2)
-    expect(totals.of('away')).toBeGreaterThan(0)
-    expect(totals.of('storage.repaired')).toBeGreaterThan(0)
-  },
-  'sim-beyond': (totals) => {
-    expect(totals.of('beyond')).toBeGreaterThan(totals.runs)
-    // Entries that no disk holds any more: each is named, and nobody gets it.
-    expect(totals.of('lost')).toBeGreaterThan(totals.runs / 2)
-    expect(totals.of('stopped')).toBeGreaterThan(0)
-  },
-  'sim-groups': (totals) => {
-    expect(totals.of('groups started')).toBeGreaterThan(100 * totals.runs)
-    for (const name of ['attempts', 'failed', 'resets', 'overtaken', 'copies', 'replays']) {
-      expect(totals.of(`groups ${name}`), name).toBeGreaterThan(0)
-    }
-  },
-  'sim-held': (totals) => {
-    expect(totals.of('held release')).toBeGreaterThan(30 * totals.runs)
-    const judged = [
+/** What the plans of a kind must have reached, besides its probes. */
+const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = {
+  'sim-storage': () => ({ away: 0, 'storage.repaired': 0 }),
+  'sim-beyond': ({ runs }) => ({ beyond: runs, lost: runs / 2, stopped: 0 }),
+  'sim-groups': ({ runs }) => ({
+    'groups started': 100 * runs,
+    ...atLeastOnce('groups', ['attempts', 'failed', 'resets', 'overtaken', 'copies', 'replays']),
+  }),
+  'sim-held': ({ runs }) => ({
+    'held release': 30 * runs,
+    ...atLeastOnce('held', [
       ...['carry', 'close', 'unanswered', 'checks sent', 'duplicates', 'mismatches'],
       ...['hold aborted', 'commit aborted', 'commit lease-lost', 'commit unknown'],
       ...['cancel aborted', 'cancel unknown', 'output told decided', 'half told rolled-back'],
-    ]
-    expect(judged.filter((name) => totals.of(`held ${name}`) === 0)).toEqual([])
-    expect(totals.of('snapshot.installed')).toBeGreaterThan(0)
-  },
-  'sim-combined': (totals) => {
-    expect(totals.of('combined handled')).toBeGreaterThan(20 * totals.runs)
-    const reached = [
+    ]),
+    'snapshot.installed': 0,
+  }),
+  'sim-combined': ({ runs }) => ({
+    'combined handled': 20 * runs,
+    ...atLeastOnce('combined', [
       ...['filtered', 'expired', 'skipped', 'lost', 'dropped', 'forwarded', 'parked', 'displaced'],
       ...['dead letters', 'dead letters replayed', 'dead letters skipped'],
       ...['parked records replayed', 'replayed with a ttl', 'handled after a replay'],
       ...['headers passed on', 'loops that broke', 'loops that threw'],
       ...['sends refused while degraded', 'rates measured', 'disagreements resolved', 'upgrades'],
-    ]
-    expect(reached.filter((name) => totals.of(`combined ${name}`) === 0)).toEqual([])
-    for (const fault of ['deploy', 'add-member', 'add-topic', 'remove-group'])
-      expect(totals.of(`fault ${fault}`), fault).toBeGreaterThan(0)
-  },
-  'sim-fabric': (totals) => {
-    expect(totals.of('fabric bytes')).toBeGreaterThan(100 * totals.of('acked'))
-  },
-  'sim-mixed': (totals) => {
-    expect(totals.of('users changes with unconfirmed nodes')).toBeGreaterThan(0)
-  },
-  'sim-membership': (totals) => {
-    for (const kind of ['add-node', 'remove-node', 'replace-node', 'move-partition', 'rebalance']) {
-      expect(totals.of(`change ${kind}`), kind).toBeGreaterThan(0)
-    }
-    expect(totals.of('snapshot.installed')).toBeGreaterThan(0)
-    const ofUsers = [
+    ]),
+    ...atLeastOnce('fault', ['deploy', 'add-member', 'add-topic', 'remove-group']),
+  }),
+  'sim-fabric': (totals) => ({ 'fabric bytes': 100 * totals.of('acked') }),
+  'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
+  'sim-membership': () => ({
+    ...atLeastOnce('change', [
+      ...['add-node', 'remove-node', 'replace-node'],
+      ...['move-partition', 'rebalance'],
+    ]),
+    'snapshot.installed': 0,
+    ...atLeastOnce('users', [
       ...['removed', 'rotations finished', 'locked', 'unlocked'],
       ...['power cuts', 'damaged files', 'logins admitted', 'logins at a locked node'],
-    ]
-    expect(ofUsers.filter((name) => totals.of(`users ${name}`) === 0)).toEqual([])
-  },
+    ]),
+  }),
 }
+
+const damages = ['flip', 'zero', 'truncate', 'delete', 'swap', 'stale']
+
+/** Describes everything that the plans of a kind must reach, and have not reached yet. */
+function unreached(kind: PlanKind, totals: Totals): string[] {
+  const tooLow = Object.entries(floors[kind]?.(totals) ?? {})
+    .filter(([name, floor]) => totals.of(name) <= floor)
+    .map(([name, floor]) => `${name} is ${totals.of(name)}, but must exceed ${floor}`)
+  const damaged = damages.reduce((sum, damage) => sum + totals.of(`damage ${damage}`), 0)
+  if (kind === 'sim-storage' && damaged <= totals.runs / 2)
+    tooLow.push(`only ${damaged} files were damaged`)
+  return [...missed(kind, totals), ...tooLow]
+}
+
+test('the smallest sample draws every fault', () => {
+  const plans = planKinds.flatMap((kind) =>
+    Array.from({ length: samples[kind].plansMin }, (_, index) => planOfSeed(index + 1, kind)),
+  )
+  const drawn = new Set<string>(plans.flatMap(({ steps }) => steps.map(({ fault }) => fault)))
+  expect(Object.keys(faultTable).filter((fault) => !drawn.has(fault))).toEqual([])
+})
 
 describe('a cluster keeps its promises', () => {
   const all = new Map<PlanKind, Totals>()
@@ -110,10 +108,12 @@ describe('a cluster keeps its promises', () => {
     'under random plans of the kind %s',
     { timeout: timeoutMs },
     async (kind) => {
-      const totals = await runPlans(workers, kind, plansOf(kind))
+      const isEnough = (soFar: Totals) => unreached(kind, soFar).length === 0
+      const totals = await runPlans(workers, kind, samples[kind], isEnough)
       all.set(kind, totals)
-      expect(missed(kind, totals)).toEqual([])
-      met[kind]?.(totals)
+      expect(unreached(kind, totals)).toEqual([])
+      // These plans damage no file, so an amnesiac replica would be a false alarm.
+      if (kind === 'sim') expect(totals.coverage['replicas.amnesiac']).toBe(0)
     },
   )
 
