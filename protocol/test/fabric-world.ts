@@ -49,7 +49,7 @@ export class End {
 export class World {
   nowMs = 0
   payloadBytesMax = 1024 * 1024
-  /** Returns the delay of each copy of a message that arrives. */
+  /** Returns one delay for each delivery of a message: none if it is lost, and several if it is repeated. */
   fate: (message: Published) => number[] = () => [1]
   readonly published: Published[] = []
   readonly accepted: End[] = []

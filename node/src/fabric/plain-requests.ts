@@ -199,7 +199,7 @@ export class PlainRequests {
     this.#requests.take(request, { impatient: true }, () => {})
   }
 
-  /** Publishes a reply. If it is too large for the NATS server, returns the end of a sentence that says so instead. */
+  /** Publishes a reply. If it exceeds the server's `max_payload`, publishes nothing and returns the reason. */
   #publish(to: string, answer: WireReply): string | undefined {
     const { reply, headers, payload } = replyMessage(to, answer)
     const sizeBytes = payload.byteLength + (headers?.byteLength ?? 0)

@@ -28,7 +28,7 @@ export class FabricSubjects {
     return `${this.prefix}.open.${asToken(clusterId)}.${asToken(address)}`
   }
 
-  /** Returns the subject under which one NATS connection of a node has its ends of streams. */
+  /** Returns the prefix of the subjects on which one NATS connection of a node receives stream messages. */
   ends(id: string): string {
     return `${this.prefix}.end.${id}`
   }
