@@ -3,7 +3,9 @@
 // alone. For ordering and retries, the bundle counts as one batch of its producer. Big-endian:
 //
 //   bundle  = producer-id:uint64 epoch:uint16 base-sequence:uint32 length:uint32 count:uint16 *record *batch
-//   record  = flags:uint8(1 after, 2 at, 4 keyed) [time:uint64] [key-hash payload-hash] length:uint32
+//   record  = flags:uint8(1 after, 2 at, 4 keyed, 8 named, 16 recurring) [time:uint64] [key-hash payload-hash]
+//             [name:string] [recurrence] length:uint32
+//   recurrence = ttl:uint64 every:uint64 [cron:string zone:string]   ; ttl 0 is none; the strings follow if every is 0
 //   receipt = error:uint16 duplicate:uint8 offset:int64 number:uint64 due:uint64   ; hashes: 16 bytes
 //
 // A bundle without a producer has the epoch 0xffff, and 0 as its producer id and sequence number. Versions that do
@@ -44,7 +46,20 @@ export interface BundledRecord {
   readonly batch: Chunks
   readonly delay?: { readonly afterMs: number } | { readonly atMs: number } | undefined
   readonly idempotency?: IdempotencyHashes | undefined
+  /**
+   * The name of the timer that this record sets, which is also the record's key. Invariant: a record with a name has
+   * either `delay` or `recurrence`, and has no `idempotency`.
+   */
+  readonly timer?: string | undefined
+  /** Makes the timer a schedule, which appends a copy of the record at each tick. */
+  readonly recurrence?: Recurrence | undefined
 }
+
+/** Says when a schedule ticks, and for how long after its scheduled time each tick's record may be delivered. */
+export type Recurrence = (
+  | { readonly cron: string; readonly timeZone: string }
+  | { readonly everyMs: number }
+) & { readonly ttlMs?: number | undefined }
 
 /** The result for one record of a bundle. A retry gets the same receipt. */
 export interface Receipt {
@@ -63,7 +78,7 @@ export interface Receipt {
   readonly dueMs: number
 }
 
-const [flagAfter, flagAt, flagKeyed] = [1, 2, 4]
+const [flagAfter, flagAt, flagKeyed, flagNamed, flagRecurring] = [1, 2, 4, 8, 16]
 const headBytes = 18
 export const receiptBytes: number = 27
 
@@ -81,15 +96,33 @@ export function encodeBundle(bundle: Bundle): Chunks {
   return { pieces, byteLength: pieces.reduce((sum, piece) => sum + piece.byteLength, 0) }
 }
 
-function writeRecord(fields: FieldWriter, { batch, delay, idempotency }: BundledRecord): void {
+function writeRecord(fields: FieldWriter, record: BundledRecord): void {
+  const { batch, delay, idempotency, timer, recurrence } = record
   const ofDelay = delay && ('afterMs' in delay ? flagAfter : flagAt)
-  fields.uint8((ofDelay ?? 0) | (idempotency ? flagKeyed : 0))
+  const ofTimer = (timer === undefined ? 0 : flagNamed) | (recurrence ? flagRecurring : 0)
+  fields.uint8((ofDelay ?? 0) | (idempotency ? flagKeyed : 0) | ofTimer)
   if (delay !== undefined) fields.uint64('afterMs' in delay ? delay.afterMs : delay.atMs)
   if (idempotency !== undefined) {
     fields.hex128(idempotency.key)
     fields.hex128(idempotency.payload)
   }
+  if (timer !== undefined) fields.string(timer)
+  if (recurrence !== undefined) writeRecurrence(fields, recurrence)
   fields.uint32(batch.byteLength)
+}
+
+export function writeRecurrence(fields: FieldWriter, recurrence: Recurrence): void {
+  fields.uint64(recurrence.ttlMs ?? 0)
+  fields.uint64('everyMs' in recurrence ? recurrence.everyMs : 0)
+  if ('everyMs' in recurrence) return
+  fields.string(recurrence.cron)
+  fields.string(recurrence.timeZone)
+}
+
+export function readRecurrence(fields: FieldReader): Recurrence {
+  const [ttlMs, everyMs] = [fields.uint64() || undefined, fields.uint64()]
+  if (everyMs > 0) return { everyMs, ttlMs }
+  return { cron: fields.string(), timeZone: fields.string(), ttlMs }
 }
 
 /** Decodes a bundle, or throws QUORATE_INVALID_REQUEST. The batches are unvalidated views of `bytes`. */
@@ -113,14 +146,21 @@ export function decodeBundle(bytes: Chunks): Bundle {
 
 function readRecord(fields: FieldReader, batches: ChunkCursor): BundledRecord {
   const flags = fields.uint8()
-  const ofDelay = flags & ~flagKeyed
+  const ofDelay = flags & ~(flagKeyed | flagNamed | flagRecurring)
   if (ofDelay > flagAt) throw invalid(`flags ${flags}`)
   let delay: BundledRecord['delay']
   if (ofDelay === flagAfter) delay = { afterMs: fields.uint64() }
   if (ofDelay === flagAt) delay = { atMs: fields.uint64() }
   const idempotency =
     flags & flagKeyed ? { key: fields.hex128(), payload: fields.hex128() } : undefined
-  return { delay, idempotency, batch: takeStated(batches, fields.uint32()) }
+  const timer = flags & flagNamed ? fields.string() : undefined
+  const recurrence = flags & flagRecurring ? readRecurrence(fields) : undefined
+  const isValid =
+    timer === undefined
+      ? recurrence === undefined
+      : idempotency === undefined && (delay === undefined) !== (recurrence === undefined)
+  if (!isValid) throw invalid(`flags ${flags}`)
+  return { delay, idempotency, timer, recurrence, batch: takeStated(batches, fields.uint32()) }
 }
 
 export function writeReceipt(fields: FieldWriter, receipt: Receipt): void {

@@ -9,3 +9,4 @@ export const backlogLevel = 5
 export const groupSettingsLevel = 6
 export const accessLevel = 6
 export const sendLevel = 6
+export const timersLevel = 6

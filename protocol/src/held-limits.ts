@@ -15,4 +15,6 @@ export const heldLimits = {
   orderedKeys: 4096,
   /** The maximum time between the creation of a transaction id and its deadline. */
   timeoutMs: 300_000,
+  /** The maximum size of a timer's name in UTF-8. */
+  timerNameBytes: 256,
 } as const

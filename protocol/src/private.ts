@@ -29,7 +29,7 @@ export type {
 } from './activity-bodies.ts'
 export { invalid, lastTimeMs, shown } from './arguments.ts'
 export { requestLimits } from './body-fields.ts'
-export { noProducer } from './bundle-codec.ts'
+export { noProducer, type Recurrence, readRecurrence, writeRecurrence } from './bundle-codec.ts'
 export { callOperation, operationSender, type RequestBody } from './call-operation.ts'
 export { type CredentialsFile, type Login, loginOf, readCredentials } from './credentials-file.ts'
 export { deadLetter } from './dead-letter-bodies.ts'
@@ -66,6 +66,7 @@ export {
   groupsLevel,
   heldLevel,
   sendLevel,
+  timersLevel,
 } from './feature-levels.ts'
 export { groupMember, groupPartition, type JoinBody, unhandledCounts } from './group-bodies.ts'
 export {

@@ -2,7 +2,8 @@
 // ones. `send` takes bytes, so each protocol adapter has its own encoding for its request.
 import { errorCode, place, positive } from './body-fields.ts'
 import type { Chunks } from './chunks.ts'
-import { heldLevel, sendLevel } from './feature-levels.ts'
+import { heldLevel, sendLevel, timersLevel } from './feature-levels.ts'
+import { heldLimits } from './held-limits.ts'
 import { contentFields, type RecordContent } from './record-bodies.ts'
 import type { RecordHeader } from './record-codec.ts'
 import {
@@ -45,6 +46,14 @@ export interface SendRecord {
   /** A duration or a number of milliseconds. */
   readonly ttl: string | number | undefined
   readonly idempotencyKey: string | undefined
+  /** The name of the timer or schedule that the record sets or replaces. */
+  readonly timer?: string | undefined
+  /** A cron expression with five fields. */
+  readonly cron?: string | undefined
+  /** The interval of a schedule, as a duration or a number of milliseconds. */
+  readonly every?: string | number | undefined
+  /** The IANA name of the time zone in which `cron` is read. */
+  readonly timeZone?: string | undefined
 }
 
 /** A `send` request. The records of one partition are stored in this order, up to the first one that fails. */
@@ -54,6 +63,7 @@ export interface SendRequest {
 
 /** Returns the feature level that a `send` request needs, or undefined if every cluster can serve it. */
 export function levelOfSend({ records }: SendRequest): number | undefined {
+  if (records.some(({ timer }) => timer !== undefined)) return timersLevel
   if (records.some(({ delay, idempotencyKey }) => (delay ?? idempotencyKey) !== undefined))
     return sendLevel
   return records.some(({ ttl }) => ttl !== undefined) ? heldLevel : undefined
@@ -93,13 +103,20 @@ export type SendReply = ValueOf<typeof sendReply>
 
 const delayedId = refined(text, { minLength: 1, maxLength: 300 })
 
-export const cancelRequest = closed(inline({ id: delayedId }, 'CancelRequest'))
+const timerName = refined(text, { minLength: 1, maxLength: heldLimits.timerNameBytes })
+
+/** A request has exactly one of `id` and `timer`. */
+export const cancelRequest = closed(
+  inline({ id: optional(delayedId), timer: optional(timerName) }, 'CancelRequest'),
+)
 /** `cancelled` is true if the record will never be delivered, and false if it was delivered or is unknown. */
 export const cancelReply = inline({ cancelled: flag }, 'CancelReply')
 
 const delayedRequestFields = {
   /** Returns only the record with this id. */
   id: optional(delayedId),
+  /** Returns only the timer or schedule with this name. */
+  timer: optional(timerName),
   /** The maximum number of records. The default is 100. */
   limit: optional(refined(positive, { maximum: 1000 })),
   /** To get the following page, pass the `next` of the previous one. */
@@ -114,6 +131,20 @@ const delayedRecordFields = {
   ...place,
   /** The time at which the record is due. */
   deliverAtMs: number,
+  /** The name of the timer or schedule. It is absent for a delayed record without a name. */
+  timer: optional(text),
+  /** Set for a schedule, whose `deliverAtMs` is the time of its next tick. It has either `cron` or `everyMs`. */
+  schedule: optional(
+    inline({
+      cron: optional(text),
+      timeZone: optional(text),
+      everyMs: optional(count),
+      /** The time to live of each tick's record, counted from its scheduled time. */
+      ttlMs: optional(count),
+      /** The scheduled time of the latest tick. It is absent before the first tick. */
+      lastTickMs: optional(number),
+    }),
+  ),
   /**
    * Set if the value is left out because it is larger than 64 KiB. If the key and the headers together exceed that
    * size, they are left out as well as the value.

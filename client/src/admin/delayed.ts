@@ -9,6 +9,8 @@ import { adminCall, type CallSettings, timeLeft } from './call.ts'
 export interface ListDelayedOptions extends CallSettings {
   /** Returns only the record with this id, which a delayed `send` has returned. */
   readonly id?: string
+  /** Returns only the timer or schedule with this name. */
+  readonly timer?: string
   /** The maximum number of records, at most 100,000. Default: 100. */
   readonly limit?: number
 }
@@ -20,7 +22,7 @@ export async function listDelayed(
   topic: string,
   options: ListDelayedOptions,
 ): Promise<DelayedRecord[]> {
-  refuseUnknown('listDelayed', options, ['id', 'limit', 'timeout', 'signal'])
+  refuseUnknown('listDelayed', options, ['id', 'timer', 'limit', 'timeout', 'signal'])
   const id = options.id ?? undefined
   if (isGiven(id)) parseDelayedId(id)
   const limit = wholeNumber('limit', options.limit ?? 100, 1, 100_000)
@@ -28,7 +30,8 @@ export async function listDelayed(
   const records: DelayedRecord[] = []
   let after: string | undefined
   do {
-    const body = { id, after, limit: Math.min(limit - records.length, pageRecordsMax) }
+    const timer = options.timer ?? undefined
+    const body = { id, timer, after, limit: Math.min(limit - records.length, pageRecordsMax) }
     const timed = { ...options, timeout: leftMs() }
     const page = await adminCall(core, { verb: 'delayed', topic, body }, timed)
     records.push(...page.records)

@@ -82,6 +82,12 @@ export interface DelayedSendOptions extends SendOptions {
    * must not exceed the topic's retention. A `Date` in the past makes the record due immediately.
    */
   readonly delay: Duration | Date
+  /**
+   * Names the delayed record, in up to 256 bytes, so that you can replace, look up and cancel it by that name. The
+   * send replaces a pending timer of the same name in the topic. The name is also the record's key, so `timer`
+   * cannot be combined with `partition`, `idempotencyKey` or a different `key`.
+   */
+  readonly timer?: string
 }
 
 /** The result of a `producer.send` with a `delay`. The record has no offset until it is due. */
@@ -94,7 +100,7 @@ export interface DelayedSendResult {
   readonly duplicate: boolean
 }
 
-const known: KnownOptions<DelayedSendOptions> = {
+const known: KnownOptions<Omit<DelayedSendOptions, 'timer'>> = {
   key: true,
   partition: true,
   timestamp: true,

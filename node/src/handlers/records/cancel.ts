@@ -10,7 +10,7 @@ import { Retries, unanswered, unreached } from './retries.ts'
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'held'>
 
 function handleCancel(context: Context, request: ApiRequest<'cancel'>): void {
-  resolveDelayedId(context, request, request.body.id, (topic, found) => {
+  resolveDelayedId(context, request, request.body.id ?? '', (topic, found) => {
     if (found === undefined) {
       request.respond({ cancelled: false })
       return
