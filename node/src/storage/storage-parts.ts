@@ -116,6 +116,7 @@ export function startParts(
     workFailed,
     fileFilled: () => segments.reply({ type: 'work' }),
     diskFull: (full) => owner.diskFull('wal', full),
+    movesNeedSpace: (): boolean => segmentActor.needsSpace,
   })
   const wal = spawner.spawn('wal', () => walActor, spawnOptions)
   const segmentActor = new SegmentActor({

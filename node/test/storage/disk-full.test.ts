@@ -84,6 +84,23 @@ describe('a full disk', () => {
     expect(indexes(node.readAll())).toEqual(indexes(all))
   })
 
+  test('recovers with room for little more than one WAL file, however many wait for their move', () => {
+    const walFileBytes = 256 * 1024
+    const node = new TestNode('backlog', { walFileBytes, diskReserveBytes: 0 }).open()
+    const all: LogEntry[] = []
+    const append = () => all.push(...node.run(20).append([30_000], 1))
+    while (node.storage.metrics().walFiles < 4) append()
+    node.run(100).disk.capacityBytes = node.disk.usedBytes()
+    while (node.storage.writable() === undefined) append()
+    node.log().commit(node.log().lastIndex)
+    expect(node.run(3000).storage.writable()).toBe('QUORATE_DISK_FULL')
+
+    node.disk.capacityBytes += 1.25 * walFileBytes
+    expect(node.run(3000).storage.writable()).toBeUndefined()
+    expect(node.storage.metrics().walFiles).toBe(1)
+    expect(indexes(node.crash('power').open().readAll())).toEqual(indexes(all))
+  })
+
   test('met by a WAL write puts the same batch into another file', () => {
     const node = new TestNode('wal-write').open()
     node.append([100], 1)

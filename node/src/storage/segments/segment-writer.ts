@@ -91,6 +91,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
   readonly #options: SegmentWriterOptions
   #busy = false
   #tickScheduled = false
+  #needsSpace = false
   readonly #repairs: RepairTask[] = []
   #timers = 0
   readonly #pacer: MovePacer
@@ -121,6 +122,14 @@ export class SegmentActor implements Actor<SegmentMessage> {
   /** True while a tick is scheduled, so that a `work` message would change nothing. */
   get tickScheduled(): boolean {
     return this.#tickScheduled
+  }
+
+  /**
+   * True from a move that found the disk full until no move is due any more. Meanwhile each job moves only the entries
+   * of one WAL file, so that the space of that file is free for the next job.
+   */
+  get needsSpace(): boolean {
+    return this.#needsSpace
   }
 
   /**
@@ -206,6 +215,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     }
     const tasks = this.#dueTasks()
     if (tasks.length === 0) {
+      this.#needsSpace = false
       this.#options.diskFull(false)
       // No entry can move to a segment now, but uncommitted entries may keep the oldest WAL file in
       // use. Copy them to the newest file if that is due.
@@ -233,7 +243,8 @@ export class SegmentActor implements Actor<SegmentMessage> {
       const isDue =
         old !== undefined || this.movesEarly(log) || settings.probe.provoke('storage.move-early')
       const through = isDue ? movable : roll
-      if (through !== undefined && through > log.settled.index) tasks.push({ log, through })
+      if (through === undefined || through <= log.settled.index) continue
+      tasks.push({ log, through: this.#needsSpace ? lastInFirstFile(log, through) : through })
     }
     return tasks
   }
@@ -279,6 +290,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
       .filter((error) => error !== undefined)
       .filter((error) => !(error instanceof QuorateError && error.code === damagedCode))
     const others: unknown[] = errors.filter((error) => !isDiskFull(error))
+    this.#needsSpace ||= errors.length > others.length
     this.#options.diskFull(errors.length > others.length)
     const changed = outcomes.filter(({ moved }) => moved.length > 0)
     const finish = (): void => {
@@ -421,6 +433,14 @@ export class SegmentActor implements Actor<SegmentMessage> {
   #continue(run: () => void): void {
     this.#context.self.reply({ type: 'continue', run })
   }
+}
+
+/** Returns the index of the last entry, up to `through`, that can move without reading a second WAL file. */
+function lastInFirstFile(log: ShardLogState, through: number): number {
+  const from = log.settled.index + 1
+  const first = log.tail.get(from)?.file
+  const other = log.findRecord(from + 1, through, ({ file }) => file !== first)
+  return other === undefined ? through : other - 1
 }
 
 function isDiskFull(error: Error): boolean {

@@ -32,6 +32,11 @@ export interface WalPoolOptions {
   /** Called when a spare file is ready. */
   readonly ready: () => void
   readonly diskFull: (full: boolean) => void
+  /**
+   * Returns true while a full disk holds up the moves to segments. Only those moves can empty the WAL, so the pool
+   * then leaves the free space to them, unless a write is waiting for a spare.
+   */
+  readonly movesNeedSpace: () => boolean
   readonly failed: (error: DiskError) => void
   /** Reports a transient error, other than a full disk, while preparing a spare. It is retried. */
   readonly workFailed: (error: DiskError) => void
@@ -53,6 +58,8 @@ export class WalPool {
   readonly #released: WalFile[] = []
   #spare: WalFile | undefined
   #preparing = false
+  /** True while a write is waiting for a spare. */
+  #isAwaited = false
   #nextNumber: number
 
   constructor(used: WalFile[], nextNumber: number, options: WalPoolOptions) {
@@ -94,6 +101,7 @@ export class WalPool {
   /** Switches writing to the spare WAL file. Returns false if no spare is ready yet. */
   takeSpare(): boolean {
     const spare = this.#spare
+    this.#isAwaited = spare === undefined
     if (spare === undefined) {
       this.prepare()
       return false
@@ -107,6 +115,10 @@ export class WalPool {
   /** Prepares a spare, unless one is ready or already being prepared. */
   prepare(): void {
     if (this.#preparing || this.#spare !== undefined) return
+    if (!this.#isAwaited && this.#options.movesNeedSpace()) {
+      this.#options.retryLater(this.#options.settings.diskRetryMs)
+      return
+    }
     this.#preparing = true
     const number = this.#nextNumber
     this.#nextNumber += 1
@@ -121,6 +133,7 @@ export class WalPool {
    * still needed.
    */
   release(): void {
+    this.#removeSurplus()
     const given: WalFile[] = []
     while (this.#used.length > 1 && this.oldest.liveEntries === 0 && this.oldest.readers === 0) {
       given.push(this.#used.shift()!)
@@ -133,7 +146,12 @@ export class WalPool {
         ...manifest,
         walFiles: manifest.walFiles.filter((number) => !numbers.has(number)),
       }),
-      done: () => this.#options.continueWith(() => this.#keepOrRemove(given)),
+      done: () => {
+        this.#options.continueWith(() => {
+          this.#released.push(...given)
+          this.#removeSurplus()
+        })
+      },
     })
   }
 
@@ -142,13 +160,13 @@ export class WalPool {
     this.#spare?.file.close()
   }
 
-  #keepOrRemove(files: readonly WalFile[]): void {
-    for (const file of files) {
-      if (this.#released.length < recycledMax) this.#released.push(file)
-      else {
-        file.file.close()
-        this.#options.remover.remove(file.path)
-      }
+  /** Deletes the released files that are not kept for reuse. */
+  #removeSurplus(): void {
+    const keptWhenShort = this.#isAwaited ? 1 : 0
+    const kept = this.#options.movesNeedSpace() ? keptWhenShort : recycledMax
+    for (const file of this.#released.splice(kept)) {
+      file.file.close()
+      this.#options.remover.remove(file.path)
     }
   }
 
