@@ -1,7 +1,8 @@
-// Sends core NATS messages alongside the log traffic. Each initial node has one plain client, which
-// publishes, subscribes to all messages, and belongs to one shared queue group. Faults may lose
-// messages, but no subscriber may receive one twice or out of its publisher's order, and the queue
-// group may deliver it to only one member. Without faults, every message must arrive.
+// Sends core NATS messages alongside the log traffic. Each node has one plain client, which publishes,
+// subscribes to all messages, and belongs to one shared queue group. A node that joins gets its client
+// for the final check. Faults may lose messages, but no subscriber may receive one twice or out of its
+// publisher's order, and the queue group may deliver it to only one member. Without faults, every
+// message must arrive.
 import type { SimulatedHost } from '@quorate/actors/testing'
 import type { ByteLink, ByteNetwork } from '@quorate/client/testing'
 import { chunksOf, joinChunks, NatsParser, natsWriter } from '@quorate/protocol'
@@ -143,7 +144,7 @@ export class CoreTraffic {
   /** How many messages were delivered to plain subscriptions. */
   delivered = 0
   readonly #cluster: SimulatedCluster
-  readonly #clients: readonly ChatClient[]
+  readonly #clients: ChatClient[] = []
   /** The messages that a member of the queue group has received. */
   readonly #worked = new Set<string>()
   /** The messages of the current check, each with the number of deliveries still expected. */
@@ -152,9 +153,17 @@ export class CoreTraffic {
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
-    this.#clients = cluster.nodes.map(
-      (node) => new ChatClient(cluster, node, (client, id, note) => this.#heard(client, id, note)),
-    )
+    this.#addClients()
+  }
+
+  /** Creates a client for each node that has none, and returns the new clients. */
+  #addClients(): ChatClient[] {
+    const cluster = this.#cluster
+    const heard = this.#heard.bind(this)
+    const nodes = cluster.nodes.slice(this.#clients.length)
+    const added = nodes.map((node) => new ChatClient(cluster, node, heard))
+    this.#clients.push(...added)
+    return added
   }
 
   start(): void {
@@ -177,6 +186,10 @@ export class CoreTraffic {
    */
   everythingArrives(forMs: number): boolean {
     const { simulation } = this.#cluster
+    const joined = this.#addClients().filter(({ node }) => !this.#cluster.away.has(node))
+    for (const client of joined) client.connect()
+    if (joined.length > 0)
+      this.#cluster.waitUntil(() => joined.every(({ connected }) => connected), arrivesMs)
     const untilMs = simulation.nowMs + forMs
     while (simulation.nowMs < untilMs && !this.#cluster.violated && this.violations.length === 0) {
       const present = this.#clients.filter(
