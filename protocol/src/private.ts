@@ -32,6 +32,7 @@ export { requestLimits } from './body-fields.ts'
 export { noProducer, type Recurrence, readRecurrence, writeRecurrence } from './bundle-codec.ts'
 export { callOperation, operationSender, type RequestBody } from './call-operation.ts'
 export { type CredentialsFile, type Login, loginOf, readCredentials } from './credentials-file.ts'
+export { cronLengthMax } from './cron-expression.ts'
 export { deadLetter } from './dead-letter-bodies.ts'
 export { type DelayedName, delayedId, parseDelayedId } from './delayed-id.ts'
 export {
@@ -196,3 +197,4 @@ export type SecretLogin = (
 
 /** The label and length with which both ends of a TLS session compute its exporter value (RFC 9266). */
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
+export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

@@ -21,7 +21,7 @@ export interface SendTerms extends Omit<BundledRecord, 'batch'> {
 export const delayedBundleBytesMax: number = 32 * 1024
 
 /** Converts the option `name` to milliseconds, or throws QUORATE_INVALID_ARGUMENT. */
-type ToMs<Duration> = (name: string, duration: Duration) => number
+export type ToMs<Duration> = (name: string, duration: Duration) => number
 
 export function ttlMsOf<Duration>(ttl: Duration, toMs: ToMs<Duration>): number {
   const ttlMs = toMs('ttl', ttl)
