@@ -1,0 +1,106 @@
+// Computes the times at which a schedule ticks, and which overdue ticks are written or skipped. Only leaders call it, and
+// the log stores the results, so replicas with different time zone data cannot diverge.
+import { lastTimeMs, type Recurrence, recurrenceOf } from '@quorate/protocol/private'
+import { invariant } from '../../observe/invariants.ts'
+import { type CronTimes, cronTimes } from './croner-node.ts'
+
+/** The maximum number of overdue ticks that a schedule writes. Older ones are skipped. */
+export const overdueTicksMax = 1000
+/** The skipped ticks of a cron schedule must be counted one by one, so the count stops here. */
+export const countedTicksMax = 2000
+/** The number of expressions that are kept parsed. Each takes about 100 KB, and its remembered results up to 300 KB. */
+const cachedExpressionsMax = 32
+const cachedResultsMax = 4096
+
+/** What a schedule must do to catch up with the present. */
+export interface DueTicks {
+  /** The number of skipped ticks, all of which precede `ticks`. For `cron`, it is at most `countedTicksMax`. */
+  readonly skipped: number
+  /** The times of the ticks to write, oldest first. */
+  readonly ticks: readonly number[]
+  /** The time of the first tick that is not due yet. */
+  readonly nextMs: number
+}
+
+/** Returns whether a sender may have given this recurrence, and whether this node knows its time zone. */
+export function isValidRecurrence(recurrence: Recurrence, nowMs: number): boolean {
+  const options = 'everyMs' in recurrence ? { every: recurrence.everyMs } : recurrence
+  try {
+    recurrenceOf<number>(options, (_name, ms) => ms)
+    return nextTickMs(recurrence, nowMs) < lastTimeMs
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Returns the time of the first tick after `afterMs`, or `lastTimeMs` if there is none. Throws if this node does not
+ * know the time zone.
+ */
+export function nextTickMs(recurrence: Recurrence, afterMs: number): number {
+  if ('everyMs' in recurrence)
+    return (Math.floor(afterMs / recurrence.everyMs) + 1) * recurrence.everyMs
+  // Ticks fall on whole seconds. Rounding lets schedules that are set together share a cached result.
+  return cached(recurrence).after(Math.floor(afterMs / 1000) * 1000) ?? lastTimeMs
+}
+
+/**
+ * Returns the ticks from `dueMs`, the schedule's next tick, up to `nowMs`. The work is bounded however long ago `dueMs`
+ * is. Throws if this node does not know the time zone.
+ */
+export function dueTicks(recurrence: Recurrence, dueMs: number, nowMs: number): DueTicks {
+  invariant(dueMs <= nowMs, 'the schedule is due')
+  const expiredThroughMs = nowMs - (recurrence.ttlMs ?? Number.POSITIVE_INFINITY)
+  const liveMs = dueMs > expiredThroughMs ? dueMs : nextTickMs(recurrence, expiredThroughMs)
+  const firstMs = oldestKeptMs(recurrence, liveMs, nowMs)
+  const ticks: number[] = []
+  let nextMs = firstMs
+  for (; nextMs <= nowMs; nextMs = nextTickMs(recurrence, nextMs)) ticks.push(nextMs)
+  return { skipped: countTicks(recurrence, dueMs, firstMs), ticks, nextMs }
+}
+
+/** Returns the oldest of the latest `overdueTicksMax` ticks up to `nowMs`, or `fromMs` if that is later. */
+function oldestKeptMs(recurrence: Recurrence, fromMs: number, nowMs: number): number {
+  if ('everyMs' in recurrence)
+    return Math.max(fromMs, nextTickMs(recurrence, nowMs) - overdueTicksMax * recurrence.everyMs)
+  if (nowMs - fromMs < overdueTicksMax * 60_000) return fromMs
+  const times = cached(recurrence)
+  let tickMs = nextTickMs(recurrence, nowMs)
+  for (let left = overdueTicksMax; left > 0 && tickMs > fromMs; left -= 1)
+    tickMs = times.before(tickMs) ?? fromMs
+  return Math.max(tickMs, fromMs)
+}
+
+/** Counts the tick at `fromMs` and those after it that precede `untilMs`. */
+function countTicks(recurrence: Recurrence, fromMs: number, untilMs: number): number {
+  if ('everyMs' in recurrence) return Math.ceil((untilMs - fromMs) / recurrence.everyMs)
+  let count = 0
+  for (let tickMs = fromMs; tickMs < untilMs && count < countedTicksMax; count += 1)
+    tickMs = nextTickMs(recurrence, tickMs)
+  return count
+}
+
+/** The most recently used expressions, oldest first. Many schedules usually share an expression and tick together. */
+const expressions = new Map<string, CronTimes>()
+
+function cached({ cron, timeZone }: Extract<Recurrence, { cron: string }>): CronTimes {
+  const key = `${timeZone} ${cron}`
+  let times = expressions.get(key)
+  if (times === undefined) {
+    const { after, before } = cronTimes(cron, timeZone)
+    times = { after: remembering(after), before: remembering(before) }
+  }
+  expressions.delete(key)
+  expressions.set(key, times)
+  if (expressions.size > cachedExpressionsMax) expressions.delete(expressions.keys().next().value!)
+  return times
+}
+
+function remembering(find: CronTimes['after']): CronTimes['after'] {
+  const results = new Map<number, number | undefined>()
+  return (timeMs) => {
+    if (results.size >= cachedResultsMax) results.clear()
+    if (!results.has(timeMs)) results.set(timeMs, find(timeMs))
+    return results.get(timeMs)
+  }
+}
