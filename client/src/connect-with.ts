@@ -8,9 +8,10 @@ import { type ClientLimits, defaultLimits } from './common/limits.ts'
 import { parseServers } from './common/servers.ts'
 import { ClientCore } from './core/client-core.ts'
 import type { Environment } from './core/environment.ts'
+import { type TracingParts, tracingOf } from './tracing/tracing.ts'
 import type { LinkOpener } from './transport/link.ts'
 
-export interface ClientParts {
+export interface ClientParts extends TracingParts {
   readonly servers: string | readonly string[]
   readonly host: Host
   readonly random: Random
@@ -18,8 +19,6 @@ export interface ClientParts {
   readonly limits?: Partial<ClientLimits>
   /** Lets tests observe which code paths the client reaches. Default: `noProbe`, which does nothing. */
   readonly probe?: Probe
-  /** Reports warnings. By default they are discarded. */
-  readonly warn?: Environment['warn']
   /** The name under which this process appears among the members of a group. */
   readonly processName?: string
   /**
@@ -48,6 +47,7 @@ export function clientCore(parts: ClientParts): ClientCore {
       warn,
       processName,
       insight,
+      tracing: tracingOf(parts),
       limits: { ...defaultLimits, ...parts.limits },
     },
     addresses,

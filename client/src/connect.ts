@@ -10,6 +10,7 @@ import { nodeHost, nodeInboxToken, nodeProcessName, nodeRandom } from './host/ho
 import { nodeInsight } from './host/insight-node.ts'
 import { warn } from './host/warning-node.ts'
 import { securityOf } from './security-node.ts'
+import type { OpenTelemetryApi } from './tracing/api.ts'
 import { type ByteNetwork, byteLinkOpener } from './transport/byte-link.ts'
 import type { LinkSecurity } from './transport/handshake.ts'
 import type { FabricConnection } from './transport/nats-bus-node.ts'
@@ -47,6 +48,11 @@ export interface ConnectOptions {
         readonly servername?: string | undefined
       }
     | undefined
+  /**
+   * Turns on tracing. Pass the module from `import * as openTelemetry from '@opentelemetry/api'`. Each send and each
+   * attempt of a handler then gets a span, and records carry the trace context in their headers.
+   */
+  readonly openTelemetry?: OpenTelemetryApi | undefined
 }
 
 const known: KnownOptions<ConnectOptions> = {
@@ -57,6 +63,7 @@ const known: KnownOptions<ConnectOptions> = {
   token: true,
   nkeySeed: true,
   tls: true,
+  openTelemetry: 'exact',
 }
 
 /** How often the client pings a node. It closes the connection after two unanswered pings, to detect a dead node. */
@@ -149,7 +156,7 @@ function realParts(
   network: ByteNetwork,
   servers: readonly string[],
   security: () => LinkSecurity,
-  { signal }: ConnectOptions,
+  { signal, openTelemetry }: ConnectOptions,
 ): ClientParts {
   const host = nodeHost()
   const random = nodeRandom()
@@ -162,6 +169,7 @@ function realParts(
     warn,
     processName: nodeProcessName(),
     insight: nodeInsight,
+    openTelemetry,
     ...(signal ? { signal } : {}),
   }
 }

@@ -6,8 +6,11 @@ import { nearestName } from '@quorate/protocol'
 import { warnOnce } from '../host/warning-node.ts'
 import { checkSignal, invalid, isGiven, shown } from './arguments.ts'
 
-/** The set of option names that a call accepts. */
-export type KnownOptions<Options> = Readonly<Record<keyof Options, true>>
+/**
+ * The set of option names that a call accepts. A name that is added to a released call is marked `'exact'`. Similar
+ * names are then not refused as misspellings of it, because programs that pass them must keep working.
+ */
+export type KnownOptions<Options> = Readonly<Record<keyof Options, true | 'exact'>>
 
 /** Throws unless `options` is an object without misspelt names. */
 export function checkOptions<Options extends object>(
@@ -58,7 +61,8 @@ export function endingSignal(
 function unknown(call: string, options: object, known: object, name: string): void {
   const names = Object.keys(known)
   const takes = `it takes ${names.join(', ')}`
-  const meant = nearestName(name, names)
+  const guessable = names.filter((each) => Reflect.get(known, each) === true)
+  const meant = nearestName(name, guessable)
   const isGiven = meant !== undefined && (options as Record<string, unknown>)[meant] !== undefined
   if (meant !== undefined && !isGiven) {
     throw invalid(`${call} has no option '${name}' (did you mean '${meant}'?); ${takes}`)

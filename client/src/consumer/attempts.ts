@@ -75,14 +75,16 @@ export class Attempts<Value> {
     const verdict = verdictOf(thrown, this.clock.wallMs())
     // A TerminalError from a batch does not say which message is bad, so it counts as an ordinary
     // failure. The messages are then retried one at a time.
-    const isShared = leases.filter(({ state }) => state === 'started').length > 1
-    const used: Verdict = isShared ? { ...verdict, kind: 'fail' } : verdict
+    const started = leases.filter(({ state }) => state === 'started')
+    const used: Verdict = started.length > 1 ? { ...verdict, kind: 'fail' } : verdict
+    for (const lease of started) GivenMessage.traceFailure(lease, thrown)
     return leases.filter((lease) => this.#core.settle(lease, used, done))
   }
 
   /** Makes the message a dead letter immediately, whatever the class of the error. */
   bury(lease: Lease, error: Error): void {
     const verdict: Verdict = { ...verdictOf(error, this.clock.wallMs()), kind: 'terminal' }
+    GivenMessage.traceFailure(lease, error)
     if (this.#core.settle(lease, verdict)) this.tell([lease], error)
   }
 

@@ -6,6 +6,7 @@ import { isGiven } from '../common/arguments.ts'
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
 import type { Work } from '../core/group/lease.ts'
 import { isLater, type Topic } from '../records/topic.ts'
+import { traceAttempt } from '../tracing/process-span.ts'
 import { Attempts } from './attempts.ts'
 import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
 import { type ConsumerHome, ConsumerLifecycle } from './lifecycle.ts'
@@ -46,6 +47,8 @@ export class HandlerRunner<Value> {
   readonly #handler: Handler<Value>
   readonly #isBatch: boolean
   readonly #marking: Marking<Value> | undefined
+  /** Runs an attempt in the asynchronous context of `consume`, and in a consumer span if tracing is on. */
+  readonly #enter: (run: () => unknown, work: Work) => unknown
 
   constructor(
     home: ConsumerHome,
@@ -62,8 +65,18 @@ export class HandlerRunner<Value> {
       timedOut: (leases, error) => this.#attempts.tell(leases, error),
     })
     const { core } = this.#lifecycle
-    const { host } = home.client.environment
+    const { host, tracing } = home.client.environment
     this.#attempts = new Attempts(core, host, topic, settings, options.onError)
+    const { inContext } = this.#attempts
+    const traced = tracing && {
+      tracing,
+      group: settings.group,
+      topic: topic.name,
+      isBatch: this.#isBatch,
+    }
+    this.#enter = traced
+      ? (run, work) => inContext(() => traceAttempt(traced, work, run))
+      : inContext
     if (isGiven(options.store)) {
       const { client } = home
       const { group } = settings
@@ -96,7 +109,7 @@ export class HandlerRunner<Value> {
 
   #run(work: Work): void {
     try {
-      const result = this.#attempts.inContext(() => this.#begin(work))
+      const result = this.#enter(() => this.#begin(work), work)
       if (isLater(result)) void this.#await(work, result)
       else this.#returned(work)
     } catch (error) {

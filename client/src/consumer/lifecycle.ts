@@ -50,7 +50,11 @@ export class ConsumerLifecycle {
       },
       ready: listener.ready,
       timedOut: listener.timedOut,
-      notCommitted: (lease, thrown) => listener.notCommitted?.(lease, thrown),
+      committed: (lease) => GivenMessage.collectorOf(lease)?.spans?.end(),
+      notCommitted: (lease, thrown) => {
+        GivenMessage.traceFailure(lease, thrown)
+        listener.notCommitted?.(lease, thrown)
+      },
       aborted: GivenMessage.abort,
       draining: () => listener.closing?.(),
       ended: (error) => {

@@ -5,8 +5,10 @@ import { messageIdOf, QuorateError, type RecordHeader, reportLimits } from '@quo
 import { invalid } from '../common/arguments.ts'
 import { captureContext } from '../common/callback.ts'
 import type { Lease, Settled } from '../core/group/lease.ts'
+import { aborted } from '../core/transact/transaction.ts'
 import { Collector, type TransactionalSend } from '../producer/collector.ts'
 import { streamRecord, type TopicRecord } from '../stream/stream-record.ts'
+import { transactionSpans } from '../tracing/send-spans.ts'
 
 /**
  * A record that is delivered to a member of a consumer group.
@@ -105,7 +107,10 @@ export class GivenMessage<Value> implements Message<Value> {
     this.#clock = clock
     // When a store reruns the handler, a new message object is created. It keeps the abort signal of the
     // previous one.
-    if (lease.message instanceof GivenMessage) this.#controller = lease.message.#controller
+    if (lease.message instanceof GivenMessage) {
+      this.#controller = lease.message.#controller
+      lease.message.#collector?.spans?.end({ thrown: aborted('the store runs the handler again') })
+    }
     lease.message = this
   }
 
@@ -114,9 +119,17 @@ export class GivenMessage<Value> implements Message<Value> {
    * updating its state.
    */
   static abort(lease: Lease): void {
+    GivenMessage.traceFailure(lease, lease.abortReason)
+    lease.work?.span?.endIfAborted(lease.work.leases)
     const controller = (lease.message as GivenMessage<unknown>).#controller
     if (controller === undefined) return
     queueMicrotask(() => outsideHandlers(() => controller.abort(lease.abortReason)))
+  }
+
+  /** Records a failed attempt in its consumer span, and ends the spans of its sends. Does nothing without tracing. */
+  static traceFailure(lease: Lease, thrown: unknown): void {
+    lease.work?.span?.failed(thrown)
+    GivenMessage.collectorOf(lease)?.spans?.end({ thrown })
   }
 
   /** Returns the `Collector` that holds the records from `message.send`, or undefined if none has been created. */
@@ -125,7 +138,10 @@ export class GivenMessage<Value> implements Message<Value> {
   }
 
   static collecting(message: GivenMessage<unknown>): Collector {
-    message.#collector ??= new Collector(message.#clock)
+    message.#collector ??= new Collector(
+      message.#clock,
+      transactionSpans(message.#lease.run.member.owner.tracing),
+    )
     return message.#collector
   }
 
@@ -140,6 +156,7 @@ export class GivenMessage<Value> implements Message<Value> {
         throw new QuorateError('QUORATE_TRANSACTION_ENDED', detail)
       }
       GivenMessage.collecting(this).send(topic, value, options)
+      if (abortReason !== undefined) GivenMessage.traceFailure(this.#lease, abortReason)
     }
   }
 

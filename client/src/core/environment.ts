@@ -4,6 +4,7 @@
 import type { Host, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import type { ClientLimits } from '../common/limits.ts'
+import type { Tracing } from '../tracing/tracing.ts'
 import type { LinkOpener } from '../transport/link.ts'
 import type { ClientProbe } from './probes.ts'
 
@@ -37,4 +38,6 @@ export interface Environment {
   /** The host name and process id, which are shown in the list of a group's members. */
   readonly processName?: string | undefined
   readonly insight?: Insight | undefined
+  /** Creates OpenTelemetry spans. The core never calls it, and only passes it on to the public API. */
+  readonly tracing?: Tracing | undefined
 }

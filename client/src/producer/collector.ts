@@ -10,6 +10,7 @@ import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
 import type { TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
+import type { TransactionSpans } from '../tracing/send-spans.ts'
 import { EncodedRecord, type SendOptions } from './send.ts'
 import { checkSentValue } from './value-check.ts'
 
@@ -40,6 +41,8 @@ const known: KnownOptions<TransactionalSendOptions> = {
 const noOptions: TransactionalSendOptions = {}
 
 export class Collector {
+  /** The spans of the sends, if tracing is on. The owner of the collector must end them. */
+  readonly spans: TransactionSpans | undefined
   readonly #clock: Clock
   readonly #records: TransactionRecord[] = []
   #sizeBytes = 0
@@ -54,7 +57,8 @@ export class Collector {
   /** The topic of the previous send. It is cached to avoid validating the same topic name on every send. */
   #checked: Topic<never, unknown> | undefined
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, spans: TransactionSpans | undefined) {
+    this.spans = spans
     this.#clock = clock
   }
 
@@ -66,6 +70,7 @@ export class Collector {
       this.#add(topic, value, options)
     } catch (thrown) {
       this.#failure ??= { thrown }
+      this.spans?.refused(topic, thrown)
       throw thrown
     }
   }
@@ -84,6 +89,7 @@ export class Collector {
    */
   end(): readonly TransactionRecord[] | Promise<readonly TransactionRecord[]> {
     this.close()
+    this.spans?.writeHeaders(transactLimits.transactionBytes - this.#sizeBytes)
     if (this.#checks === undefined || this.#failure !== undefined) return this.#result()
     return Promise.all(this.#checks).then(() => this.#result())
   }
@@ -112,6 +118,7 @@ export class Collector {
       throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
     }
     this.#records.push(record)
+    this.spans?.add(record)
   }
 
   #checkLater(topic: string, validation: PromiseLike<StandardSchemaV1.Result<unknown>>): void {

@@ -14,6 +14,7 @@ import type { Half, HoldOptions } from '../core/half/half.ts'
 import type { Asked, Checker, HalfMember } from '../core/half/half-member.ts'
 import { checkOneTopic, issuesText, type Topic } from '../records/topic.ts'
 import { type StreamRecord, streamRecord } from '../stream/stream-record.ts'
+import { transactionSpans } from '../tracing/send-spans.ts'
 import { Collector, type TransactionalSendOptions } from './collector.ts'
 import { abortReason } from './send.ts'
 
@@ -170,14 +171,15 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
   ): Promise<Result> {
     const signal = options?.signal ?? undefined
     let stopListening: (() => void) | undefined
-    const sent = new Promise<Result>((resolve, reject) => {
+    const spans = transactionSpans(this.#core.environment.tracing)
+    const outcome = new Promise<Result>((resolve, reject) => {
       if (this.#closed)
         throw new QuorateError('QUORATE_CLOSED', 'halfMessages', { outcome: 'not-applied' })
       if (typeof work !== 'function') throw invalid(`send: work is ${shown(work)}, not a function`)
       refuseGenerator('send: work', work)
       checkSignal('send', signal)
       if (signal?.aborted) throw abortReason(signal, true)
-      const collector = new Collector(this.#core.environment.host)
+      const collector = new Collector(this.#core.environment.host, spans)
       const ofRecord = options?.signal === undefined ? options : { ...options, signal: undefined }
       collector.send(this.#topic, value, ofRecord)
       const records = collector.end()
@@ -185,6 +187,7 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
       stopListening = signal && giveUpWith(signal, call)
       this.#run(call, records).catch(reject)
     })
+    const sent = spans?.endWith(outcome) ?? outcome
     return stopListening === undefined ? sent : sent.finally(stopListening)
   }
 

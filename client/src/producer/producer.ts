@@ -17,6 +17,8 @@ import { checkOptions, endingSignal, type KnownOptions } from '../common/options
 import type { Cancellations } from '../core/producer/cancellations.ts'
 import type { ProducerCore, ProducerSettings } from '../core/producer/producer-core.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
+import { traceRefusal, traceSend } from '../tracing/send-spans.ts'
+import type { Tracing } from '../tracing/tracing.ts'
 import type { TransactionalSend } from './collector.ts'
 import {
   abortReason,
@@ -83,6 +85,7 @@ export class Producer implements AsyncDisposable {
   readonly #core: ProducerCore
   readonly #transactions: Transactions
   readonly #now: () => number
+  readonly #tracing: Tracing | undefined
   readonly #gone: (producer: Producer) => void
   /**
    * A promise that is pending while an asynchronous schema validates a value. Later sends wait for it, so
@@ -103,6 +106,7 @@ export class Producer implements AsyncDisposable {
     this.#transactions =
       transactions ?? new ProducerTransactions(core.transactions, () => this.#admission)
     this.#now = now
+    this.#tracing = core.transactions.environment.tracing
     this.#gone = gone
   }
 
@@ -160,20 +164,26 @@ export class Producer implements AsyncDisposable {
     options: SendOptions = {},
   ): Promise<SendResult | DelayedSendResult> {
     return new Promise((resolve, reject) => {
-      if (topic !== this.#checked) checkOneTopic('send', topic)
-      this.#checked = topic
-      checkSendOptions(options)
-      if (options.signal?.aborted) throw abortReason(options.signal, true)
-      const validation = topic.schema?.['~standard'].validate(value)
-      const later = isLater(validation)
-      if (!later && validation?.issues !== undefined) {
-        throw schemaError(topic.name, validation.issues)
+      try {
+        if (topic !== this.#checked) checkOneTopic('send', topic)
+        this.#checked = topic
+        checkSendOptions(options)
+        if (options.signal?.aborted) throw abortReason(options.signal, true)
+        const validation = topic.schema?.['~standard'].validate(value)
+        const later = isLater(validation)
+        if (!later && validation?.issues !== undefined) {
+          throw schemaError(topic.name, validation.issues)
+        }
+        const nowMs = this.#now()
+        const send = new Send(topic, value, options, nowMs, resolve, reject)
+        checkSentValue(topic, value, send.value, validation, nowMs)
+        if (this.#tracing !== undefined) traceSend(this.#tracing, send)
+        if (later || this.#admission !== undefined) this.#admitLater(send, validation)
+        else send.start(this.#core)
+      } catch (error) {
+        if (this.#tracing !== undefined) traceRefusal(this.#tracing, topic, error)
+        throw error
       }
-      const nowMs = this.#now()
-      const send = new Send(topic, value, options, nowMs, resolve, reject)
-      checkSentValue(topic, value, send.value, validation, nowMs)
-      if (later || this.#admission !== undefined) this.#admitLater(send, validation)
-      else send.start(this.#core)
     })
   }
 

@@ -116,7 +116,8 @@ export class EncodedRecord {
   readonly topic: string
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
-  readonly headers: readonly RecordHeader[]
+  /** Tracing may replace the headers before the record is given to the core. */
+  headers: readonly RecordHeader[]
   readonly timestampMs: number
   readonly partition: number | undefined
   readonly terms: SendTerms | undefined
@@ -135,8 +136,8 @@ export class EncodedRecord {
 }
 
 export class Send extends EncodedRecord implements PendingRecord {
-  readonly #resolve: (result: SendResult | DelayedSendResult) => void
-  readonly #reject: (error: unknown) => void
+  #resolve: (result: SendResult | DelayedSendResult) => void
+  #reject: (error: unknown) => void
   /** Removes the abort listener. It is undefined for a send without a signal, to save allocating a closure. */
   readonly #unlisten: (() => void) | undefined
   #core: ProducerCore | undefined
@@ -155,6 +156,22 @@ export class Send extends EncodedRecord implements PendingRecord {
     this.#resolve = resolve
     this.#reject = reject
     if (isGiven(options.signal)) this.#unlisten = this.#listen(options.signal)
+  }
+
+  /** Calls one of the two functions just before the promise of the send is settled. They must not throw. */
+  observe(
+    resolving: (result: SendResult | DelayedSendResult) => void,
+    rejecting: (error: unknown) => void,
+  ): void {
+    const [resolve, reject] = [this.#resolve, this.#reject]
+    this.#resolve = (result) => {
+      resolving(result)
+      resolve(result)
+    }
+    this.#reject = (error) => {
+      rejecting(error)
+      reject(error)
+    }
   }
 
   start(core: ProducerCore): void {

@@ -14,6 +14,7 @@ import { aborted } from '../core/transact/transaction.ts'
 import type { Queued, TransactionQueue } from '../core/transact/transaction-queue.ts'
 import { Waiters } from '../core/waiters.ts'
 import { isLater } from '../records/topic.ts'
+import { transactionSpans } from '../tracing/send-spans.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import { abortReason } from './send.ts'
 
@@ -55,13 +56,14 @@ export class ProducerTransactions {
   }
 
   run(collect: Collect, options: CallSettings): Promise<unknown> {
-    return new Promise((resolve, reject) => {
+    const spans = transactionSpans(this.#queue.environment.tracing)
+    const outcome = new Promise((resolve, reject) => {
       const { host, limits } = this.#queue.environment
       const timeoutMs = checkTransaction(collect, options, limits.callDeadlineMs)
       if (this.#isClosed) throw new QuorateError('QUORATE_CLOSED', 'producer')
       const { signal } = options
       const call: Call = {
-        collector: new Collector(host),
+        collector: new Collector(host, spans),
         span: this.#spans.current,
         signal,
         onAbort: () => this.#giveUp(call, (isCertain) => abortReason(signal!, isCertain)),
@@ -77,6 +79,7 @@ export class ProducerTransactions {
       signal?.addEventListener('abort', call.onAbort, { once: true })
       this.#collect(call, collect, timeoutMs).catch((error: unknown) => this.#fail(call, error))
     })
+    return spans?.endWith(outcome) ?? outcome
   }
 
   /** Resolves when all transactions that have begun so far have ended. */

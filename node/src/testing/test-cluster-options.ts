@@ -1,5 +1,5 @@
 // The option and result types of a test cluster's methods. test-cluster.ts validates and uses them.
-import type { Duration } from '@quorate/client'
+import type { ConnectOptions, Duration } from '@quorate/client'
 import type { FileKind } from '../laboratory/plan/fault-table.ts'
 import type { TimeMode } from './driver.ts'
 
@@ -51,6 +51,8 @@ export interface TestClientOptions {
   readonly name?: string
   /** The user to log in as, from the option `users`. By default the client may do everything. */
   readonly user?: string
+  /** The module `@opentelemetry/api`, which turns on tracing for this client. */
+  readonly openTelemetry?: ConnectOptions['openTelemetry']
 }
 
 /** Options of `crash`. */

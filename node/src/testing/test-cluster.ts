@@ -146,8 +146,12 @@ export class TestCluster implements AsyncDisposable {
       const options =
         typeof nameOrOptions === 'string' ? { name: nameOrOptions } : (nameOrOptions ?? {})
       refuseLogin('connect', options)
-      checkOptions<TestClientOptions>('connect', options, { name: true, user: true })
-      const { name, user }: TestClientOptions = options
+      checkOptions<TestClientOptions>('connect', options, {
+        name: true,
+        user: true,
+        openTelemetry: 'exact',
+      })
+      const { name, user, openTelemetry }: TestClientOptions = options
       const security = this.#world.users.securityOf(user)
       this.#clients += 1
       const own = name ?? `client${this.#clients}`
@@ -158,6 +162,7 @@ export class TestCluster implements AsyncDisposable {
       return simulatedClient(own, {
         servers,
         security,
+        openTelemetry,
         host: userHost(machine, touch),
         random: { integer: (purpose, bound) => random.integer(`${own}/${purpose}`, bound) },
         links: userNetwork(network.host(own, machine), touch),

@@ -4,7 +4,7 @@
 // advances.
 import type { Host, Random, TimerHandle } from '@quorate/actors'
 import type { SimulatedHost } from '@quorate/actors/testing'
-import type { Client } from '@quorate/client'
+import type { Client, ConnectOptions } from '@quorate/client'
 import {
   type ByteNetwork,
   byteLinkOpener,
@@ -12,6 +12,7 @@ import {
   type LinkSecurity,
 } from '@quorate/client/testing'
 import type { Network } from '../mesh/network.ts'
+import { unwatched } from './real-io-node.ts'
 import { type ClientWatch, trackedClient } from './tracked-client.ts'
 
 export interface ClientWorld extends ClientWatch {
@@ -20,6 +21,7 @@ export interface ClientWorld extends ClientWatch {
   readonly random: Random
   readonly links: ByteNetwork
   readonly security: LinkSecurity
+  readonly openTelemetry: ConnectOptions['openTelemetry']
   /** Receives the client's warnings in place of `process.emitWarning`. */
   note(text: string): void
 }
@@ -28,10 +30,20 @@ export interface ClientWorld extends ClientWatch {
  * Connects the client of the machine `name`. Rejects with QUORATE_CONNECTION_FAILED if no node answers.
  */
 export async function simulatedClient(name: string, world: ClientWorld): Promise<Client> {
-  const { servers, host, random, links, security } = world
+  const { servers, host, random, links, security, openTelemetry } = world
   const linkOpener = byteLinkOpener(links, host, random, { security: () => security })
   const warn = (code: string, text: string): void => world.note(`${name} warns: ${code}: ${text}`)
-  const client = await connectWith({ servers, host, random, linkOpener, warn, processName: name })
+  // Exporters use real timers and sockets, which do not affect the simulation.
+  const tracing = { openTelemetry, aroundTracer: unwatched }
+  const client = await connectWith({
+    servers,
+    host,
+    random,
+    linkOpener,
+    warn,
+    processName: name,
+    ...tracing,
+  })
   return trackedClient(client, name, world)
 }
 

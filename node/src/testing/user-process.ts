@@ -4,7 +4,7 @@
 import { setMaxListeners } from 'node:events'
 import type { Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors/testing'
-import type { Client, Duration } from '@quorate/client'
+import type { Client, ConnectOptions, Duration } from '@quorate/client'
 import { durationMs, type LinkSecurity, withStoreCaller } from '@quorate/client/testing'
 import type { SimulatedNetwork } from '../simulation/simulated-network.ts'
 import { type ProcessStore, processStore, StoredValues } from './process-store.ts'
@@ -19,8 +19,11 @@ import { Waits } from './waits.ts'
 export interface ProcessContext {
   /** The name that was given to `process`. */
   readonly name: string
-  /** Connects to the cluster over the simulated network, from the machine of this process. */
-  connect(): Promise<Client>
+  /**
+   * Connects to the cluster over the simulated network, from the machine of this process. `openTelemetry` turns on
+   * tracing, as it does for a real client.
+   */
+  connect(options?: Pick<ConnectOptions, 'openTelemetry'>): Promise<Client>
   /** Resolves after that much virtual time. Use it instead of timers. */
   sleep(time: Duration): Promise<void>
   /** Returns the milliseconds since 1970 on this machine's clock. Use it instead of `Date.now()`. */
@@ -272,10 +275,19 @@ export class UserProcess {
     const watch = { track, topic, history, finished, isAlive }
     return {
       name: this.name,
-      connect: () =>
+      connect: (options) =>
         track(
           'connect',
-          simulatedClient(this.name, { servers, security, host, random, links, note, ...watch }),
+          simulatedClient(this.name, {
+            servers,
+            security,
+            host,
+            random,
+            links,
+            note,
+            openTelemetry: options?.openTelemetry,
+            ...watch,
+          }),
         ),
       sleep: (time) => {
         const ms = durationMs('time', time)

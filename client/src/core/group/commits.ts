@@ -152,6 +152,7 @@ export class Commits {
   #ended(lease: Lease, error: QuorateError | undefined): void {
     if (error === undefined) {
       this.#remove(lease)
+      this.#listener.committed?.(lease)
       this.#buffer.committed(lease)
       this.advance(lease.run.first)
     } else if (error.code === 'QUORATE_LEASE_LOST' || error.outcome === 'unknown') {

@@ -239,6 +239,7 @@ export class ConsumerCore {
   #asOwner(name: string): MemberOwner {
     const { orderBy, concurrency, batch, marks, diagnostics } = this.#settings
     return {
+      tracing: this.#parts.environment.tracing,
       describe: () => ({
         name,
         orderBy,

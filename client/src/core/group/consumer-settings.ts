@@ -41,6 +41,8 @@ export interface ConsumerListener {
    * running.
    */
   timedOut(leases: readonly Lease[], error: QuorateError): void
+  /** The transaction that carried the lease's acknowledgement has committed. */
+  committed?(lease: Lease): void
   /** The transaction that carried the lease's acknowledgement was aborted, so the attempt has failed. */
   notCommitted?(lease: Lease, thrown: unknown): void
   /** The consumer is closing and will start no more work. */

@@ -9,6 +9,7 @@ import {
   type SettlementKind,
   type TakenRecord,
 } from '@quorate/protocol'
+import type { ProcessSpan } from '../../tracing/process-span.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import type { Member } from './member.ts'
 
@@ -46,6 +47,8 @@ export interface Work {
   /** When the abort signal of one of the call's records last fired. */
   abortedMs: number | undefined
   isOver: boolean
+  /** The call's consumer span. The field exists only if tracing is on. */
+  span?: ProcessSpan
   /** The step that the handler last reported, for diagnostics. */
   step?: {
     readonly label: string

@@ -10,11 +10,14 @@ import type {
   SessionMember,
   TakenRecord,
 } from '@quorate/protocol'
+import type { Environment } from '../environment.ts'
 import type { Lease, Run } from './lease.ts'
 import type { Session } from './session.ts'
 
 /** The methods that a member calls on the consumer that it belongs to. */
 export interface MemberOwner {
+  /** Traces the records that a handler sends. */
+  readonly tracing: Environment['tracing']
   describe(): Omit<SessionMember, 'member' | 'topicId' | 'groupId' | 'revision'>
   report(nowMs: number): MemberReport | undefined
   /** Called when a record's failed attempt is queued to be reported to the node. */

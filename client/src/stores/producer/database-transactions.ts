@@ -70,14 +70,14 @@ export class DatabaseTransactions<Tx> {
 
   constructor(core: ClientCore, given: DatabaseStore<Tx>, compression: Compression) {
     const store = calledStore(given)
-    const { host, random, warn, limits } = core.environment
+    const { host, random, warn, limits, tracing } = core.environment
     const { signal } = this.#lifecycle
     // Every running check adds a listener, so Node's warning about many listeners would be a false alarm.
     setMaxListeners(0, signal)
     this.#defaultTimeoutMs = limits.callDeadlineMs
     this.#caller = { host, random, warn, signal }
     const spent = new SpentRows(store, this.#caller)
-    this.#parts = { store, spent, compression, gate: new HoldGate(host, store.size) }
+    this.#parts = { store, spent, compression, tracing, gate: new HoldGate(host, store.size) }
     this.#member = new DatabaseMember(core, store, this.#caller)
     processCaller().signal?.addEventListener('abort', () => this.destroy(), { signal })
   }

@@ -8,6 +8,8 @@ import { abortable } from '../../common/abort.ts'
 import type { Half } from '../../core/half/half.ts'
 import type { TransactionRecord } from '../../core/transact/shares.ts'
 import { Collector, type TransactionalSend } from '../../producer/collector.ts'
+import { transactionSpans } from '../../tracing/send-spans.ts'
+import type { Tracing } from '../../tracing/tracing.ts'
 import { type Caller, unlessAborted } from '../caller.ts'
 import type { CalledStore } from '../sql-store.ts'
 import { aborted, ended, textOf } from '../store-errors.ts'
@@ -21,6 +23,7 @@ export interface FenceParts<Tx> {
   readonly gate: HoldGate
   readonly spent: SpentRows
   readonly compression: Compression
+  readonly tracing: Tracing | undefined
 }
 
 export interface FencedCall<Tx> {
@@ -54,10 +57,15 @@ export class FencedTransaction<Tx> {
     this.#half = half
     this.#databaseId = databaseId
     this.#key = halfKeyPrefix + half.key
-    this.#collector = new Collector(call.caller.host)
+    this.#collector = new Collector(call.caller.host, transactionSpans(parts.tracing))
   }
 
-  async run(alone: boolean): Promise<unknown> {
+  run(alone: boolean): Promise<unknown> {
+    const outcome = this.#run(alone)
+    return this.#collector.spans?.endWith(outcome) ?? outcome
+  }
+
+  async #run(alone: boolean): Promise<unknown> {
     const { caller, timeoutMs } = this.#call
     try {
       await this.#parts.gate.through(caller, timeoutMs, () => this.#commit(alone))

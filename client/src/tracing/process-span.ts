@@ -1,0 +1,95 @@
+// The consumer span of one attempt, which covers decoding, the handler and the transaction of a store. For a single
+// message it is a child of the producer span. A batch has many producer spans, so it only links to them.
+import type { Lease, Work } from '../core/group/lease.ts'
+import { isLater } from '../records/topic.ts'
+import type { Attributes } from './api.ts'
+import type { Failure, StartedSpan, Tracing } from './tracing.ts'
+
+export interface TracedConsumer {
+  readonly tracing: Tracing
+  readonly group: string
+  /** The topic or pattern that was passed to `consume`. */
+  readonly topic: string
+  readonly isBatch: boolean
+}
+
+/** Runs an attempt in a new span. Returns or throws what `run` does, but returns any thenable as a promise. */
+export function traceAttempt(consumer: TracedConsumer, work: Work, run: () => unknown): unknown {
+  const { tracing } = consumer
+  const started = start(consumer, work.leases)
+  if (started === undefined) return run()
+  const span = new ProcessSpan(tracing, started)
+  const threw = (thrown: unknown): void => {
+    span.failed(thrown)
+    span.end()
+  }
+  work.span = span
+  try {
+    const result = tracing.within(started, () => {
+      const returned = run()
+      // A query builder runs its query each time that `then` is called, so call it only once.
+      return isLater(returned) ? Promise.resolve(returned) : returned
+    })
+    if (isLater(result)) result.then(() => span.end(), threw)
+    else span.end()
+    return result
+  } catch (thrown) {
+    threw(thrown)
+    throw thrown
+  }
+}
+
+export class ProcessSpan {
+  readonly #tracing: Tracing
+  /** The span, or undefined once it has ended. */
+  #started: StartedSpan | undefined
+  #failure: Failure | undefined
+
+  constructor(tracing: Tracing, started: StartedSpan) {
+    this.#tracing = tracing
+    this.#started = started
+  }
+
+  /** Notes that a message of the attempt has failed. The span reports the first failure. */
+  failed(thrown: unknown): void {
+    this.#failure ??= { thrown }
+  }
+
+  /** Ends the span if timeouts or lost leases have left it no message, because its handler may never return. */
+  endIfAborted(leases: readonly Lease[]): void {
+    const isRunning = ({ state, abortReason }: Lease) => state === 'started' && !abortReason
+    if (!leases.some(isRunning)) this.end()
+  }
+
+  end(): void {
+    if (this.#started !== undefined) this.#tracing.end(this.#started, this.#failure)
+    this.#started = undefined
+  }
+}
+
+function start(consumer: TracedConsumer, leases: readonly Lease[]): StartedSpan | undefined {
+  const { tracing, group, isBatch } = consumer
+  const base = tracing.detached()
+  if (base === undefined) return undefined
+  const messages = leases.map((lease) => {
+    const { topic, partition, record } = lease.original
+    const attributes: Attributes = {
+      'messaging.destination.name': topic,
+      'messaging.destination.partition.id': String(partition),
+      'messaging.message.id': lease.id,
+      'messaging.quorate.attempt': lease.taken.attempt,
+    }
+    return { topic, attributes, ...tracing.extract(base, record.headers) }
+  })
+  const links = messages.flatMap(({ sender, attributes }) =>
+    sender === undefined ? [] : [{ context: sender, ...(isBatch && { attributes }) }],
+  )
+  const first = messages[0]!
+  const topic = messages.every((each) => each.topic === first.topic) ? first.topic : consumer.topic
+  const own = isBatch ? { 'messaging.batch.message_count': leases.length } : first.attributes
+  return tracing.start('process', topic, {
+    attributes: { 'messaging.consumer.group.name': group, ...own },
+    parent: isBatch ? base : (first.context ?? base),
+    links,
+  })
+}
