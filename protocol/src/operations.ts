@@ -21,7 +21,14 @@ import type { Chunks } from './chunks.ts'
 import * as cluster from './cluster-bodies.ts'
 import * as deadLetters from './dead-letter-bodies.ts'
 import * as diagnosis from './diagnosis-bodies.ts'
-import { accessLevel, backlogLevel, groupsLevel, heldLevel, sendLevel } from './feature-levels.ts'
+import {
+  accessLevel,
+  backlogLevel,
+  groupsLevel,
+  heldLevel,
+  sendLevel,
+  timersLevel,
+} from './feature-levels.ts'
 import * as groups from './group-bodies.ts'
 import * as members from './member-bodies.ts'
 import { type BodySchema, empty, encoded, type Operation, operation } from './operation.ts'
@@ -136,13 +143,13 @@ export const operations = {
     oneWay: true,
   }),
   cancel: operation({
-    meaning: 'Cancels a delayed record.',
+    meaning: 'Cancels a delayed record, a timer or a schedule.',
     names: ['topic'],
     request: sends.cancelRequest,
     reply: sends.cancelReply,
     needs: ({ topic }) => [onTopic('produce', topic)],
     changes: nothing,
-    level: heldLevel,
+    level: ({ timer }) => (timer === undefined ? heldLevel : timersLevel),
     retry: 'safe',
     servedBy: 'forward',
   }),
@@ -459,11 +466,11 @@ export const operations = {
   }),
   clock: operation({
     meaning: 'Returns the cluster time, which is the time that the nodes agree on.',
-    request: empty,
+    request: transactions.clockRequest,
     reply: transactions.clockReply,
     needs: login,
     changes: nothing,
-    level: heldLevel,
+    level: ({ level = 0 }) => Math.max(level, heldLevel),
     retry: 'safe',
     servedBy: 'any',
     withoutQuorum: true,

@@ -136,6 +136,9 @@ export {
   sizeRefusal,
   type TimedRecord,
   timedRecord,
+  timerHash,
+  timerKey,
+  timerName,
   ttlMsOf,
 } from './send-terms.ts'
 export {

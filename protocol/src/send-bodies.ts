@@ -1,6 +1,6 @@
 // The requests and replies with which programs without the quorate library send records, and list and cancel delayed
 // ones. `send` takes bytes, so each protocol adapter has its own encoding for its request.
-import { errorCode, place, positive } from './body-fields.ts'
+import { errorCode, option, place, positive } from './body-fields.ts'
 import type { Chunks } from './chunks.ts'
 import { heldLevel, sendLevel, timersLevel } from './feature-levels.ts'
 import { heldLimits } from './held-limits.ts'
@@ -105,12 +105,15 @@ const delayedId = refined(text, { minLength: 1, maxLength: 300 })
 
 const timerName = refined(text, { minLength: 1, maxLength: heldLimits.timerNameBytes })
 
-/** A request has exactly one of `id` and `timer`. */
+/** A request has exactly one of `id` and `timer`. With `dryRun`, it only looks up the timer. */
 export const cancelRequest = closed(
-  inline({ id: optional(delayedId), timer: optional(timerName) }, 'CancelRequest'),
+  inline({ id: optional(delayedId), timer: optional(timerName), dryRun: option }, 'CancelRequest'),
 )
-/** `cancelled` is true if the record will never be delivered, and false if it was delivered or is unknown. */
-export const cancelReply = inline({ cancelled: flag }, 'CancelReply')
+/**
+ * `cancelled` is true if the record will never be delivered, and false if it was delivered or is unknown. A dry
+ * run returns what a real one would, and the `id` if the timer is pending.
+ */
+export const cancelReply = inline({ cancelled: flag, id: optional(text) }, 'CancelReply')
 
 const delayedRequestFields = {
   /** Returns only the record with this id. */

@@ -1,10 +1,12 @@
-// The rules for a record's delay, time to live and idempotency key. The client library and the operation `send` both
-// apply them, so that it makes no difference which of the two has sent a record.
+// The rules for a record's delay, name, time to live and idempotency key. The client library and the operation `send`
+// both apply them, so that it makes no difference which of the two has sent a record.
+import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { invalid, lastTimeMs, shown } from './arguments.ts'
 import type { BundledRecord, IdempotencyHashes } from './bundle-codec.ts'
 import { QuorateError } from './error.ts'
 import { expiryHeaderBytes, withExpiry } from './expiry.ts'
+import { heldLimits } from './held-limits.ts'
 import { maxBatchBytes } from './limits.ts'
 import { batchHeaderBytes } from './record-batch.ts'
 import { type RecordInput, recordByteLength } from './record-codec.ts'
@@ -98,15 +100,68 @@ export function idempotencyHashes(
 }
 
 export function idempotencyKeyHash(name: string): string {
+  return hashOf(checkedName('idempotencyKey', name))
+}
+
+function checkedName(option: string, name: unknown): string {
   if (typeof name !== 'string' || name === '')
-    throw invalid(`idempotencyKey is ${shown(name)}, not a non-empty string`)
-  // UTF-8 encodes every unpaired surrogate as the same bytes, so two different keys would collide.
+    throw invalid(`${option} is ${shown(name)}, not a non-empty string`)
+  // UTF-8 encodes every unpaired surrogate as the same bytes, so two different names would collide.
   if (/\p{Surrogate}/u.test(name)) {
     throw invalid(
-      `idempotencyKey ${shown(name)} contains an unpaired surrogate, so it is not valid Unicode`,
+      `${option} ${shown(name)} contains an unpaired surrogate, so it is not valid Unicode`,
     )
   }
+  return name
+}
+
+function hashOf(name: string): string {
   return createHash('sha256').update(name).digest('hex').slice(0, hashDigits)
+}
+
+/** Returns the name of a timer, or throws QUORATE_INVALID_ARGUMENT if `given` is not a valid one. */
+export function timerName(given: unknown): string {
+  const name = checkedName('timer', given)
+  const sizeBytes = Buffer.byteLength(name)
+  if (sizeBytes <= heldLimits.timerNameBytes) return name
+  throw invalid(
+    `timer ${shown(name)} has ${sizeBytes} bytes, but a name can have at most ${heldLimits.timerNameBytes}`,
+  )
+}
+
+/** Returns the hash by which a partition knows a timer's name. Never change it, because partitions store it. */
+export function timerHash(name: string): string {
+  return hashOf(name)
+}
+
+/** The options of a send that could conflict with a timer's name. Null means that an option is not given. */
+interface KeyOptions {
+  readonly key?: Uint8Array | null | undefined
+  readonly partition?: unknown
+  readonly idempotencyKey?: unknown
+}
+
+const encoder = new TextEncoder()
+
+/**
+ * Returns the key of a timer's record, which is its name. Throws QUORATE_INVALID_ARGUMENT if the name is invalid or
+ * conflicts with another option.
+ */
+export function timerKey(given: unknown, options: KeyOptions): Uint8Array {
+  const name = timerName(given)
+  const { key, partition, idempotencyKey } = options
+  if ((partition ?? undefined) !== undefined)
+    throw invalid('timer cannot be combined with partition, because the name selects the partition')
+  if ((idempotencyKey ?? undefined) !== undefined) {
+    throw invalid(
+      'timer cannot be combined with idempotencyKey, because a repeated send replaces the timer',
+    )
+  }
+  const bytes = encoder.encode(name)
+  if (!key || Buffer.compare(key, bytes) === 0) return bytes
+  throw invalid(
+    `timer ${shown(name)} is also the record's key, so it cannot be combined with a different key`,
+  )
 }
 
 /**

@@ -96,6 +96,8 @@ const traceFields = {
   offset: optional(integer),
   /** The time at which a delayed record is due. */
   deliverAtMs: optional(number),
+  /** The name of a pending timer or schedule. */
+  timer: optional(text),
   /** The first 256 bytes of the key. If they are not UTF-8, they are in `keyBase64` instead. */
   key: optional(text),
   keyBase64: optional(text),

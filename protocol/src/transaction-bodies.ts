@@ -4,6 +4,7 @@ import { hexId, next, option, type PageRequest, pageFields, place } from './body
 import { decision } from './check-codec.ts'
 import {
   argument,
+  count,
   integer,
   list,
   matching,
@@ -12,16 +13,28 @@ import {
   oneOf,
   optional,
   optionalOrUndefined,
+  refined,
   request,
   type Shape,
   text,
 } from './schema.ts'
 import { nodeAddresses } from './topic-bodies.ts'
 
+const clockRequestFields = {
+  /** Makes the request fail with QUORATE_UNSUPPORTED unless the cluster has this feature level. */
+  level: optional(count),
+}
+export interface ClockRequest extends Shape<typeof clockRequestFields> {}
+export const clockRequest = refined(object<ClockRequest>(clockRequestFields, 'ClockRequest'), {
+  ignoreInvalid: true,
+})
+
 const clockFields = {
   /** The cluster time, which is the time that the nodes agree on. */
   nowMs: number,
   nodes: nodeAddresses,
+  /** Repeats the request's `level`. Nodes that are too old to check it leave it out. */
+  level: optional(count),
 }
 /** The reply to `clock`. That operation needs a feature level that supports delays and transactions. */
 export interface ClockReply extends Shape<typeof clockFields> {}

@@ -589,7 +589,8 @@ export class Admin {
   /**
    * Returns the topic's delayed records that readers cannot see yet, with the one that is due first at the
    * beginning. A value of more than 64 KiB is left out, and its record is marked `large`. Rejects with
-   * QUORATE_NO_LEADER while a partition has no leader, so the list is never incomplete.
+   * QUORATE_NO_LEADER while a partition has no leader, so the list is never incomplete. With `id` or `timer`,
+   * only that record's partition is asked.
    *
    * @example
    * const [next] = await client.admin.listDelayed(reminders, { limit: 1 })
@@ -604,7 +605,7 @@ export class Admin {
   /**
    * Returns when and by whom a record was sent, and its state in each group. Select records by
    * `{ partition, offset }`, by `{ idempotencyKey }`, or by `{ key }`, which returns the newest first.
-   * `{ id }` selects a delayed record that has not been delivered yet.
+   * `{ id }` selects a delayed record that has not been delivered yet, and `{ timer }` one with that name.
    */
   async trace(topic: TopicName, options: TraceOptions): Promise<readonly RecordTrace[]> {
     const name = topicName(topic)

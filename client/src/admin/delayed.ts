@@ -1,6 +1,6 @@
 // Lists the delayed records of a topic, from as many pages as the limit needs.
-import { type DelayedRecord, parseDelayedId } from '@quorate/protocol/private'
-import { isGiven, wholeNumber } from '../common/arguments.ts'
+import { type DelayedRecord, parseDelayedId, timerName } from '@quorate/protocol/private'
+import { invalid, isGiven, wholeNumber } from '../common/arguments.ts'
 import { refuseUnknown } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { adminCall, type CallSettings, timeLeft } from './call.ts'
@@ -25,12 +25,13 @@ export async function listDelayed(
   refuseUnknown('listDelayed', options, ['id', 'timer', 'limit', 'timeout', 'signal'])
   const id = options.id ?? undefined
   if (isGiven(id)) parseDelayedId(id)
+  const timer = isGiven(options.timer) ? timerName(options.timer) : undefined
+  if (isGiven(id) && isGiven(timer)) throw invalid('listDelayed takes either id or timer, not both')
   const limit = wholeNumber('limit', options.limit ?? 100, 1, 100_000)
   const leftMs = timeLeft(core, options)
   const records: DelayedRecord[] = []
   let after: string | undefined
   do {
-    const timer = options.timer ?? undefined
     const body = { id, timer, after, limit: Math.min(limit - records.length, pageRecordsMax) }
     const timed = { ...options, timeout: leftMs() }
     const page = await adminCall(core, { verb: 'delayed', topic, body }, timed)

@@ -18,7 +18,8 @@ import { adminCall, type CallSettings, callSettingsOf, timeLeft } from './call.t
 import { listDelayed } from './delayed.ts'
 
 /**
- * Options of `admin.trace`. Give exactly one of `partition` with `offset`, `key`, `idempotencyKey`, or `id`.
+ * Options of `admin.trace`. Give exactly one of `partition` with `offset`, `key`, `idempotencyKey`, `id`
+ * or `timer`.
  */
 export interface TraceOptions extends CallSettings {
   /** The record's partition. With `key`, give it only if the producer chose the partition explicitly. */
@@ -35,9 +36,21 @@ export interface TraceOptions extends CallSettings {
   readonly idempotencyKey?: string
   /** Traces the delayed record with this id. It is found only until it is delivered or cancelled. */
   readonly id?: string
+  /** Traces the pending timer or schedule with this name. Use `key` for those that have been delivered. */
+  readonly timer?: string
 }
 
-const names = ['partition', 'offset', 'key', 'limit', 'idempotencyKey', 'id', 'timeout', 'signal']
+const names = [
+  'partition',
+  'offset',
+  'key',
+  'limit',
+  'idempotencyKey',
+  'id',
+  'timer',
+  'timeout',
+  'signal',
+]
 const firstStretch = 1024
 
 /**
@@ -49,20 +62,22 @@ export async function findTraced(
   name: string,
   options: TraceOptions,
 ): Promise<readonly (TraceRequest | RecordTrace)[]> {
-  const { partition, offset, key, idempotencyKey, id } = options ?? {}
-  if ([offset, key, idempotencyKey, id].filter(isGiven).length !== 1)
+  const { partition, offset, key, idempotencyKey, id, timer } = options ?? {}
+  if ([offset, key, idempotencyKey, id, timer].filter(isGiven).length !== 1)
     throw invalid(
-      'trace takes exactly one of { partition, offset }, { key }, { idempotencyKey } or { id }',
+      'trace takes exactly one of { partition, offset }, { key }, { idempotencyKey }, { id } or { timer }',
     )
   refuseUnknown('trace', options, names)
   if (isGiven(key)) return new KeySearch(core, name, options).last()
-  if (isGiven(id)) {
-    const records = await listDelayed(core, name, { ...callSettingsOf(options), id })
-    return records.map(({ partition, deliverAtMs }) => ({
-      id,
+  if (isGiven(id) || isGiven(timer)) {
+    const only = { ...(isGiven(id) && { id }), ...(isGiven(timer) && { timer }) }
+    const records = await listDelayed(core, name, { ...callSettingsOf(options), ...only })
+    return records.map((record) => ({
+      id: record.id,
       topic: name,
-      partition,
-      deliverAtMs,
+      partition: record.partition,
+      deliverAtMs: record.deliverAtMs,
+      ...(record.timer !== undefined && { timer: record.timer }),
       groups: [],
     }))
   }

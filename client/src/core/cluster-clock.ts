@@ -5,6 +5,7 @@
 import { type ClockReply, type NodeAddress, QuorateError, transactionId } from '@quorate/protocol'
 import { type Calls, callApi } from './calls.ts'
 import type { CoreParts } from './client-core.ts'
+import { ClusterLevel } from './cluster-level.ts'
 import type { Environment } from './environment.ts'
 import { transactLimits } from './transact/transact-limits.ts'
 import { Waiters } from './waiters.ts'
@@ -22,6 +23,7 @@ export class ClusterClock {
   readonly #parts: CoreParts
   readonly #calls: Calls
   readonly #waiters: Waiters<Waiter>
+  readonly #level: ClusterLevel
   #readMs = 0
   /**
    * What to add to the monotonic clock to get cluster time (`#offsetMs`) and wall-clock time
@@ -35,6 +37,7 @@ export class ClusterClock {
   constructor(parts: CoreParts, calls: Calls) {
     this.#parts = parts
     this.#calls = calls
+    this.#level = new ClusterLevel(calls)
     this.#waiters = new Waiters(parts.environment.host, ({ done }) => {
       const detail = 'no node has reported the cluster time'
       done(new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' }))
@@ -51,6 +54,11 @@ export class ClusterClock {
     if (this.#isDoubted || nowMs - this.#readMs >= transactLimits.clockAgeMs) this.#read()
     if (this.#isDoubted) this.#waiters.add({ untilMs, done })
     else done()
+  }
+
+  /** See `ClusterLevel.when`. */
+  whenLevel(level: number, untilMs: number, done: (error?: QuorateError) => void): void {
+    this.#level.when(level, untilMs, done)
   }
 
   /**
@@ -143,24 +151,53 @@ function refusal(cause: QuorateError | undefined): QuorateError {
   )
 }
 
-/** How long `ClockGate` reuses a permanent refusal before it asks the cluster again. */
+/** How long a `Gate` reuses a permanent refusal before it asks the cluster again. */
 const refusalMs = 1_000
 
-/**
- * Gives producers and streams synchronous access to cluster time. While the time is unknown, the methods
- * return undefined, and `wake` is called when the caller should ask again.
- */
-export class ClockGate {
+/** Lets synchronous code poll a condition for which it may have to wait. */
+class Gate {
   readonly #environment: Environment
-  readonly #clock: ClusterClock
   readonly #wake: () => void
   #isWaiting = false
   #refusal: { readonly error: QuorateError; readonly untilMs: number } | undefined
 
-  constructor(environment: Environment, clock: ClusterClock, wake: () => void) {
+  constructor(environment: Environment, wake: () => void) {
     this.#environment = environment
-    this.#clock = clock
     this.#wake = wake
+  }
+
+  /** Returns true if `wait` ends synchronously. Otherwise it returns undefined, and calls `wake` when the wait ends. */
+  poll(wait: (untilMs: number, done: Waiter['done']) => void): true | QuorateError | undefined {
+    if (this.#isWaiting) return undefined
+    const { host, limits } = this.#environment
+    const askedMs = host.monotonicMs()
+    if (this.#refusal !== undefined && askedMs < this.#refusal.untilMs) return this.#refusal.error
+    let isLater = false
+    this.#isWaiting = true
+    wait(askedMs + limits.callDeadlineMs, (error) => {
+      this.#isWaiting = false
+      if (error?.retriable === false)
+        this.#refusal = { error, untilMs: host.monotonicMs() + refusalMs }
+      if (isLater) this.#wake()
+    })
+    isLater = true
+    return this.#isWaiting ? undefined : true
+  }
+}
+
+/**
+ * Gives producers and streams synchronous access to cluster time and to the feature level. While the answer is
+ * unknown, the methods return undefined, and `wake` is called when the caller should ask again.
+ */
+export class ClockGate {
+  readonly #clock: ClusterClock
+  readonly #time: Gate
+  readonly #level: Gate
+
+  constructor(environment: Environment, clock: ClusterClock, wake: () => void) {
+    this.#clock = clock
+    this.#time = new Gate(environment, wake)
+    this.#level = new Gate(environment, wake)
   }
 
   /** Returns cluster time like `nowMs`, but does not wait for a new reading, however old the last one is. */
@@ -168,25 +205,17 @@ export class ClockGate {
     return this.#clock.isSupported ? this.#clock.nowMs() : this.nowMs()
   }
 
-  /**
-   * Returns cluster time, or the error with which the cluster refused to report it. Returns undefined while
-   * the time is unknown, and later calls `wake` so that the caller can ask again.
-   */
+  /** Returns cluster time, or the error with which the cluster refused to report it. */
   nowMs(): number | QuorateError | undefined {
-    if (this.#isWaiting) return undefined
-    const { host, limits } = this.#environment
-    const askedMs = host.monotonicMs()
-    if (this.#refusal !== undefined && askedMs < this.#refusal.untilMs) return this.#refusal.error
-    let isLater = false
-    this.#isWaiting = true
-    this.#clock.doubtIfOld()
-    this.#clock.whenKnown(askedMs + limits.callDeadlineMs, (error) => {
-      this.#isWaiting = false
-      if (error?.retriable === false)
-        this.#refusal = { error, untilMs: host.monotonicMs() + refusalMs }
-      if (isLater) this.#wake()
+    const known = this.#time.poll((untilMs, done) => {
+      this.#clock.doubtIfOld()
+      this.#clock.whenKnown(untilMs, done)
     })
-    isLater = true
-    return this.#isWaiting ? undefined : this.#clock.nowMs()
+    return known === true ? this.#clock.nowMs() : known
+  }
+
+  /** Returns true if the cluster has this feature level, or the error that says why it does not. */
+  hasLevel(level: number): true | QuorateError | undefined {
+    return this.#level.poll((untilMs, done) => this.#clock.whenLevel(level, untilMs, done))
   }
 }

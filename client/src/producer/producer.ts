@@ -7,18 +7,17 @@ import {
   maxBatchBytes as largestBatchBytes,
   QuorateError,
 } from '@quorate/protocol'
-import { parseDelayedId } from '@quorate/protocol/private'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { type CallSettings, callSettings } from '../admin/call.ts'
+import type { CallSettings } from '../admin/call.ts'
 import { abortable } from '../common/abort.ts'
-import { checkSignal, invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
+import { invalid, shown, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions, endingSignal, type KnownOptions } from '../common/options.ts'
-import type { Cancellations } from '../core/producer/cancellations.ts'
 import type { ProducerCore, ProducerSettings } from '../core/producer/producer-core.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
 import { traceRefusal, traceSend } from '../tracing/send-spans.ts'
 import type { Tracing } from '../tracing/tracing.ts'
+import { cancelDelayed, type TimerSelector, type TopicArgument } from './cancel.ts'
 import type { TransactionalSend } from './collector.ts'
 import {
   abortReason,
@@ -135,10 +134,11 @@ export class Producer implements AsyncDisposable {
   /**
    * Sends a record that readers see only after `delay`. Resolves once a quorum of replicas has fsynced
    * it, with its delivery time and an `id` for `cancel`. If it rejects, the error's `outcome` says
-   * whether the record may still be stored.
+   * whether the record may still be stored. With `timer`, it replaces the pending record of that name.
    *
    * @example
    * const { id } = await producer.send(reminders, { user: 'ada' }, { delay: '15m' })
+   * await producer.send(reminders, cart, { delay: '24h', timer: 'cart-17' })
    */
   send<Input, Result extends DelayedSendResult = DelayedSendResult>(
     topic: Topic<Input, unknown>,
@@ -194,8 +194,40 @@ export class Producer implements AsyncDisposable {
    * Any process can cancel a record, and the call is safe to repeat. A partition remembers its last
    * 100,000 cancellations for an hour. After that, a repeated call resolves with false.
    */
-  cancel(id: string, options: CallSettings = {}): Promise<boolean> {
-    return cancelDelayed(this.#core.cancellations, id, options)
+  cancel<_Target, _Selector extends TimerSelector>(
+    id: string,
+    options?: CallSettings,
+  ): Promise<boolean>
+  /**
+   * Cancels the timer or schedule with this name. Resolves with true if it will never be delivered, and
+   * with false if it has already been delivered or is unknown. If an undecided transaction sets this name,
+   * the call waits for its decision.
+   *
+   * The call cancels the timer that is pending when it begins. If another send replaces that timer first,
+   * the new one stays and the result is false. A repeated call resolves with true for an hour, unless the
+   * name is set again or the partition has had 100,000 newer cancellations.
+   *
+   * @example
+   * await producer.cancel(reminders, { timer: 'cart-17' })
+   */
+  cancel<Target, Selector extends TimerSelector>(
+    topic: TopicArgument<Target>,
+    timer: Selector,
+    options?: CallSettings,
+  ): Promise<boolean>
+  // As with `send`, the overload for an id is both the first and the last one, and all three declare the same
+  // type parameters. A mock that takes only an id therefore still compiles.
+  /** Cancels a delayed record, given the `id` that its `send` returned. */
+  cancel<_Target, _Selector extends TimerSelector>(
+    id: string,
+    options?: CallSettings,
+  ): Promise<boolean>
+  cancel(
+    target: unknown,
+    second?: CallSettings | TimerSelector,
+    third?: CallSettings,
+  ): Promise<boolean> {
+    return cancelDelayed(this.#core.cancellations, target, second, third)
   }
 
   /**
@@ -330,22 +362,4 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     maxBatchBytes,
     maxBufferedBytes,
   }
-}
-
-async function cancelDelayed(
-  cancellations: Cancellations,
-  id: string,
-  options: CallSettings,
-): Promise<boolean> {
-  const name = parseDelayedId(id)
-  checkOptions('cancel', options, callSettings)
-  const { timeout, signal } = options
-  checkSignal('cancel', signal)
-  const timeoutMs = isGiven(timeout) ? durationMs('timeout', timeout) : undefined
-  return abortable<boolean>(signal ?? undefined, (resolve, reject) =>
-    cancellations.add(name, timeoutMs, (result) => {
-      if (typeof result === 'boolean') resolve(result)
-      else reject(result)
-    }),
-  )
 }

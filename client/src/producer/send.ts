@@ -11,7 +11,13 @@ import {
   type RecordHeader,
   type RecordInput,
 } from '@quorate/protocol'
-import { delayedId, idempotencyHashes, relativeDelay, ttlMsOf } from '@quorate/protocol/private'
+import {
+  delayedId,
+  idempotencyHashes,
+  relativeDelay,
+  timerKey,
+  ttlMsOf,
+} from '@quorate/protocol/private'
 import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
@@ -110,6 +116,7 @@ const known: KnownOptions<Omit<DelayedSendOptions, 'timer'>> = {
   idempotencyKey: true,
   ttl: true,
 }
+const added = ['timer']
 const noHeaders: readonly RecordHeader[] = []
 
 export class EncodedRecord {
@@ -125,12 +132,14 @@ export class EncodedRecord {
   constructor(topic: Topic<never, unknown>, value: unknown, options: SendOptions, nowMs: number) {
     const { partition, timestamp, headers } = options
     this.topic = topic.name
-    this.key = keyBytes(topic, value, options.key)
+    const timer = timerOf(options)
+    this.key =
+      timer === undefined ? keyBytes(topic, value, options.key) : keyOfTimer(timer, options)
     this.value = valueBytes(topic, value)
     this.headers = isGiven(headers) ? headerList(headers) : noHeaders
     this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
     this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
-    this.terms = sendTerms(options, this)
+    this.terms = sendTerms(options, this, timer)
     if (this.headers.length > 0) warnIfExpired(this, nowMs)
   }
 }
@@ -230,7 +239,7 @@ export class Send extends EncodedRecord implements PendingRecord {
 }
 
 export function checkSendOptions(options: SendOptions): void {
-  checkOptions('send', options, known)
+  checkOptions('send', options, known, added)
   checkSignal('send', options.signal)
 }
 
@@ -246,6 +255,22 @@ export function abortReason(signal: AbortSignal, takenBack: boolean): unknown {
     Reflect.set(reason, 'outcome', outcome)
   }
   return reason
+}
+
+/** Returns the name of the timer that a send sets. Without a delay the name is ignored, as in released versions. */
+function timerOf({ timer, delay }: Partial<DelayedSendOptions>): string | undefined {
+  if (!isGiven(timer)) return undefined
+  if (isGiven(delay)) return timer
+  const text = "send ignores the option 'timer' without 'delay', and sends the record at once"
+  warnOnce(text, 'QUORATE_INVALID_ARGUMENT', text)
+  return undefined
+}
+
+function keyOfTimer(timer: string, { key, partition, idempotencyKey }: SendOptions): Uint8Array {
+  const given = isGiven(key) ? takeBytes('key', key) : null
+  const bytes = timerKey(timer, { key: given, partition, idempotencyKey })
+  releaseBytes(given)
+  return bytes
 }
 
 function keyBytes(
@@ -320,12 +345,17 @@ interface TermOptions {
 
 type Payload = Pick<RecordInput, 'key' | 'value'>
 
-/** Returns the delay, idempotency and TTL of a send, or undefined if it has none of them. */
-function sendTerms(options: TermOptions, payload: Payload): SendTerms | undefined {
+/** Returns the delay, name, idempotency and TTL of a send, or undefined if it has none of them. */
+function sendTerms(
+  options: TermOptions,
+  payload: Payload,
+  timer: string | undefined,
+): SendTerms | undefined {
   const { delay, idempotencyKey, ttl } = options
   if (!isGiven(delay) && !isGiven(idempotencyKey) && !isGiven(ttl)) return undefined
   return {
     delay: isGiven(delay) ? delayOf(delay) : undefined,
+    timer,
     idempotency: isGiven(idempotencyKey) ? idempotencyHashes(idempotencyKey, payload) : undefined,
     ttlMs: isGiven(ttl) ? ttlMsOf(ttl, durationMs) : undefined,
   }

@@ -18,6 +18,7 @@ import { commits } from '../partition/parts/commits.ts'
 import { delays } from '../partition/parts/delays.ts'
 import { holds } from '../partition/parts/holds.ts'
 import { idempotencyKeys } from '../partition/parts/idempotency-keys.ts'
+import { timers } from '../partition/parts/timers.ts'
 import { isInFlight, type PartitionPlaces, type ReplicaPlace } from '../replication/places.ts'
 import { missingNodes, shardHealth } from '../replication/shard-health.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
@@ -262,6 +263,11 @@ function registerHeldMetrics(metrics: Metrics, { led }: NodeHolds): void {
     'delayed_records',
     'Delayed records that are not due yet, in the partitions that this node leads.',
     (machine) => machine.part(delays).size,
+  )
+  gauge(
+    'timers',
+    'Pending named timers and schedules, in the partitions that this node leads.',
+    (machine) => machine.part(timers).size,
   )
   gauge(
     'idempotency_keys',

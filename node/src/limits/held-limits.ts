@@ -19,6 +19,12 @@ export const heldLimitTable = {
     error: 'QUORATE_HELD_FULL',
     about: 'Delayed records in one partition.',
   },
+  timersMax: {
+    value: 1_000_000,
+    unit: 'count',
+    error: 'QUORATE_HELD_FULL',
+    about: 'Named timers and schedules in one partition. They also count as delayed records.',
+  },
   openTransactionsMax: {
     value: 100_000,
     unit: 'count',
@@ -53,7 +59,8 @@ export const heldLimitTable = {
     value: 3_600_000,
     unit: 'ms',
     error: 'none',
-    about: 'How long a partition remembers decided half messages and cancelled delayed records.',
+    about:
+      'How long a partition remembers decided half messages, and cancelled delayed records and timers.',
     replicated: true,
   },
   decisionsMax: {
@@ -62,7 +69,7 @@ export const heldLimitTable = {
     error: 'none',
     about:
       'Decided half messages that a partition remembers. The same limit applies to cancelled ' +
-      'delayed records. The oldest are forgotten first.',
+      'delayed records, and to the names of cancelled timers. The oldest are forgotten first.',
     replicated: true,
   },
   idempotencyKeysMax: {

@@ -24,7 +24,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   metadata commands and state; loans of a rate's slots between nodes; the reasons for which records
  *   left a group unhandled, in cursors and dead-letter topics; and users and the lock, in metadata commands
  *   and state and in the file `access`; bundles without a producer, and the
- *   listing of delayed records, between nodes.
+ *   listing of delayed records, between nodes; named timers and schedules, and delayed records in
+ *   transactions, in bundles, compound entries, their sections and requests between nodes.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

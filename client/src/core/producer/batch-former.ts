@@ -3,6 +3,7 @@
 // which older nodes do not report. While a batch waits for the producer id or cluster time, the lane's later
 // records wait too, so order is kept.
 import { type Compression, encodeBatch, QuorateError } from '@quorate/protocol'
+import { timersLevel } from '@quorate/protocol/private'
 import type { ClockGate } from '../cluster-clock.ts'
 import type { Environment } from '../environment.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
@@ -21,6 +22,7 @@ export interface FormerParts {
 }
 
 const hasTerms = ({ record }: Entry): boolean => record.terms !== undefined
+const isNamed = ({ record }: Entry): boolean => record.terms?.timer !== undefined
 const expires = ({ record }: Entry): boolean => record.terms?.ttlMs !== undefined
 
 /**
@@ -44,9 +46,15 @@ export function formNext(
   let moment: Moment | undefined
   if (entries.some(hasTerms)) {
     const clusterMs = entries.some(expires) ? clock.nowMs() : clock.roughMs()
-    if (clusterMs instanceof QuorateError) return refuseTerms(listener, lane, clusterMs)
+    if (clusterMs instanceof QuorateError) return refuse(listener, lane, hasTerms, clusterMs)
     if (clusterMs === undefined) {
       lane.lastError = new Error('no node has reported the cluster time')
+      return undefined
+    }
+    const hasLevel = !entries.some(isNamed) || clock.hasLevel(timersLevel)
+    if (hasLevel instanceof QuorateError) return refuse(listener, lane, isNamed, hasLevel)
+    if (hasLevel === undefined) {
+      lane.lastError = new Error('no node has confirmed that the cluster supports timers')
       return undefined
     }
     moment = { monotonicMs: nowMs, clusterMs }
@@ -66,12 +74,17 @@ export function formNext(
   return encode(parts, lane, gathering, moment)
 }
 
-/** Fails those records of the lane's next batch that need cluster time, and requeues the others. */
-function refuseTerms(listener: DeliveryListener, lane: Lane, error: QuorateError): 'nothing' {
+/** Fails those records of the lane's next batch that the cluster does not support, and requeues the others. */
+function refuse(
+  listener: DeliveryListener,
+  lane: Lane,
+  isRefused: (entry: Entry) => boolean,
+  error: QuorateError,
+): 'nothing' {
   const { entries, sinceMs } = lane.takeNext()!
-  const plain = entries.filter((entry) => !hasTerms(entry))
-  if (plain.length > 0) lane.queue.unshift(newGathering(sinceMs, plain))
-  listener.settled(entries.filter(hasTerms), error, lane.partition, -1)
+  const others = entries.filter((entry) => !isRefused(entry))
+  if (others.length > 0) lane.queue.unshift(newGathering(sinceMs, others))
+  listener.settled(entries.filter(isRefused), error, lane.partition, -1)
   return 'nothing'
 }
 

@@ -56,7 +56,8 @@ export function bundleBytes(
   const records = entries.map((entry): BundledRecord => {
     const { record, delay } = timed(entry, moment)
     const batch = chunksOf(batchOf(record, compression))
-    return { batch, delay, idempotency: entry.record.terms?.idempotency }
+    const { idempotency, timer, recurrence } = entry.record.terms ?? {}
+    return { batch, delay, idempotency, timer, recurrence }
   })
   return joinChunks(encodeBundle({ ...sequence, records }))
 }

@@ -81,7 +81,7 @@ export class ProducerCore {
       () => this.wakeAll(),
       (error) => this.failed(error),
     )
-    this.cancellations = new Cancellations(parts, this.#spans)
+    this.cancellations = new Cancellations(parts, calls, this.#spans)
     const clock = new ClockGate(parts.environment, parts.clock, () => this.wakeAll())
     this.#delivery = new Delivery(parts, this.#identity, clock, settings, {
       wake: (lane) => this.#wake(lane),

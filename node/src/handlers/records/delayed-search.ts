@@ -5,6 +5,7 @@ import {
   type Chunks,
   type DecodedRecord,
   decodeBatch,
+  heldLimits,
   QuorateError,
   recordByteLength,
 } from '@quorate/protocol'
@@ -23,6 +24,7 @@ import { readHeld } from '../../partition/held/copy-queue.ts'
 import type { LedHolds } from '../../partition/held/node-holds.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import type { BatchPlace } from '../../partition/parts/held-change.ts'
+import { timers } from '../../partition/parts/timers.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { compareRanks, firstWithin } from '../common/page.ts'
@@ -37,6 +39,8 @@ const searchSchema = z.object({
   partitions: z.array(z.int()),
   /** If given, only the record with this number is wanted. */
   number: z.int().optional(),
+  /** If given, only the timer whose name has this hash is wanted. */
+  hash: z.string().length(32).optional(),
   after: rankSchema.optional(),
   limit: z.int().min(1),
 })
@@ -52,12 +56,14 @@ interface Candidate {
   readonly rank: [dueMs: number, partition: number, number: number]
   readonly held: LedHolds
   readonly place: BatchPlace
+  readonly isNamed: boolean
 }
 
 /** A listing leaves out a larger value, and also a key and headers that are larger together. */
 const shownBytesMax = 64 * 1024
 /** How many bytes of records a node reads for one page, and how many it decompresses. */
 const readBytesMax = 4 * 1024 * 1024
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export const delayedMethod: PeerMethod<Search, Found, Context> = {
   name: 'delayed-records',
@@ -107,16 +113,19 @@ function firstDue(led: ReadonlyMap<number, LedHolds>, search: Search): Candidate
   }
   for (const [partition, held] of led) {
     const table = held.leadership.machine.part(delays)
+    const names = held.leadership.machine.part(timers)
     const offer = (number: number, dueMs: number): boolean => {
       if (after !== undefined && order(dueMs, partition, number, after) <= 0) return true
       if (last !== undefined && order(dueMs, partition, number, last.rank) > 0) return false
       const place = table.get(number)
-      if (place !== undefined) kept.push({ rank: [dueMs, partition, number], held, place })
+      if (place !== undefined)
+        kept.push({ rank: [dueMs, partition, number], held, place, isNamed: names.isNamed(number) })
       if (kept.length > 2 * limit) trim()
       return true
     }
-    if (search.number === undefined) held.visitDelayed(offer)
-    else offer(search.number, table.get(search.number)?.dueMs ?? 0)
+    const only = search.hash === undefined ? search.number : names.numberOf(search.hash)
+    if (only !== undefined) offer(only, table.get(only)?.dueMs ?? 0)
+    else if (search.hash === undefined) held.visitDelayed(offer)
   }
   trim()
   return kept
@@ -163,7 +172,15 @@ function rowsOf(
     const [deliverAtMs, partition, number] = rank
     const decoded = decodedOf(batches.get(candidate)!)
     const id = delayedId({ ...name, partition, number })
-    const record = { id, topic: name.topic, partition, deliverAtMs, ...contentOf(decoded) }
+    const timer = candidate.isNamed ? timerOf(decoded) : {}
+    const record = {
+      id,
+      topic: name.topic,
+      partition,
+      deliverAtMs,
+      ...timer,
+      ...contentOf(decoded),
+    }
     pageBytes += jsonBytes({ rank, record })
     if (pageBytes > limits.pageBytesMax && rows.length > 0) break
     rows.push({ rank, record })
@@ -181,6 +198,12 @@ function decodedOf(batch: Chunks): DecodedRecord | undefined {
     if (error instanceof QuorateError) return undefined
     throw error
   }
+}
+
+/** Returns the name of a timer, which is its record's key. */
+function timerOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'timer'> {
+  if (!record?.key) return {}
+  return { timer: decoder.decode(record.key.subarray(0, heldLimits.timerNameBytes)) }
 }
 
 function contentOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'headers' | 'large'> {

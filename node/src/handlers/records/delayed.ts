@@ -3,7 +3,7 @@
 // partition has no leader, because a partial list would look complete.
 
 import { QuorateError } from '@quorate/protocol'
-import type { ReplyOf } from '@quorate/protocol/private'
+import { invalid, type ReplyOf } from '@quorate/protocol/private'
 import { together } from '../../api/peers.ts'
 import type { ApiRequest, Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -13,25 +13,37 @@ import { compareRanks, firstWithin, pageStart, some } from '../common/page.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { delayedMethod, type Found, type Search } from './delayed-search.ts'
+import { placeOfTimer } from './find-timer.ts'
 import { unreached } from './retries.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 type Row = Found['rows'][number]
 
 function handleDelayed(context: Context, request: ApiRequest<'delayed'>): void {
-  const { id, limit = 100 } = request.body
+  const { id, timer, limit = 100 } = request.body
+  if (id !== undefined && timer !== undefined)
+    throw invalid('delayed takes either id or timer, not both')
   const after = pageStart(request.body, 3)
-  const list = (topic: Topic, partitions: number[], number?: number): void => {
-    const search = { topic: topic.name, topicId: topic.id, partitions, number, after, limit }
+  const list = (
+    topic: Topic,
+    partitions: number[],
+    only: Pick<Search, 'number' | 'hash'> = {},
+  ): void => {
+    const search = { topic: topic.name, topicId: topic.id, partitions, ...only, after, limit }
     askLeaders(context, request, search, (answers) => request.respond(pageOf(answers, limit)))
   }
-  if (id === undefined) {
+  if (timer !== undefined) {
+    resolveTopic(context, request, request.topic, {}, (topic) => {
+      const { partition, hash } = placeOfTimer(topic, timer)
+      list(topic, [partition], { hash })
+    })
+  } else if (id === undefined) {
     resolveTopic(context, request, request.topic, {}, (topic) =>
       list(topic, [...topic.partitions.keys()]),
     )
   } else {
     resolveDelayedId(context, request, id, (topic, found) =>
-      list(topic, found === undefined ? [] : [found.partition], found?.number),
+      list(topic, found === undefined ? [] : [found.partition], { number: found?.number }),
     )
   }
 }

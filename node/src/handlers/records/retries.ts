@@ -26,8 +26,12 @@ export class Retries {
   readonly #request: AnyRequest
   readonly #untilMs: number
 
-  constructor({ host }: Needs<'host'>, request: AnyRequest) {
-    const longestMs = host.monotonicMs() + limits.plainRequestTimeoutMs
+  constructor(
+    { host }: Needs<'host'>,
+    request: AnyRequest,
+    timeoutMs: number = limits.plainRequestTimeoutMs,
+  ) {
+    const longestMs = host.monotonicMs() + timeoutMs
     this.#host = host
     this.#request = request
     this.#untilMs = Math.min(request.deadlineMs ?? longestMs, longestMs)

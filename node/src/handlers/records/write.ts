@@ -9,7 +9,7 @@ import {
   type WriteItem,
   type WriteResult,
 } from '@quorate/protocol'
-import { onTopicId, sendLevel } from '@quorate/protocol/private'
+import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest, type Outcome } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
@@ -98,6 +98,11 @@ function checkedBundle(
   const bundle = decodeBundle(item.batch)
   if (bundle.producerId === -1) checkLevel(sendLevel, 'bundles without a producer')
   const { records, ...sequence } = bundle
+  for (const { timer } of records) {
+    if (timer === undefined) continue
+    checkLevel(timersLevel, 'timers')
+    timerName(timer)
+  }
   const headers = records.map(({ batch }) => validateBatch(batch))
   if (headers.some(({ recordCount }) => recordCount > 1))
     throw invalidRequest('each batch in a bundle must have exactly one record')

@@ -42,7 +42,9 @@ export type TransactContext = Needs<
 >
 
 function handleClock(context: TransactContext, request: ApiRequest<'clock'>): void {
-  request.respond({ nowMs: context.held.clusterTimeMs(), nodes: nodeAddresses(context) })
+  const { level } = request.body
+  const nowMs = context.held.clusterTimeMs()
+  request.respond({ nowMs, nodes: nodeAddresses(context), ...(level !== undefined && { level }) })
 }
 
 function handleTransact(context: TransactContext, request: ApiRequest<'transact'>): void {

@@ -2,15 +2,13 @@
 // sequence number is accepted. A record is a duplicate (by its idempotency key), is refused, is held until it
 // is due, or is readable at once. The outcomes for the whole bundle go into one compound entry.
 import type { Bundle, BundledRecord, ErrorCode, Receipt } from '@quorate/protocol'
-import { topicOptions } from '@quorate/protocol/private'
+import { timerHash } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { idempotencyWindowOf, type TopicConfig } from '../../metadata/topic-config.ts'
 import { changeBatch } from '../parts/change-codec.ts'
-import { delays } from '../parts/delays.ts'
-import { weightOf } from '../parts/held-change.ts'
 import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { CompoundDraft } from './compound-draft.ts'
-import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
+import { addDelayed, hasRoomFor, longestDelayMs } from './timer-rules.ts'
 
 /**
  * Stores or refuses each record of the bundle, and returns their receipts. `nowMs` must be cluster time,
@@ -68,7 +66,7 @@ function admitRecord(
 }
 
 function store(
-  { batch, delay }: BundledRecord,
+  { batch, delay, timer }: BundledRecord,
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
@@ -79,17 +77,11 @@ function store(
     return { error: undefined, duplicate: false, offset, number: 0, dueMs: nowMs }
   }
   const delayMs = 'afterMs' in delay ? delay.afterMs : Math.max(0, delay.atMs - nowMs)
-  const longestMs = config.retentionMs < 0 ? topicOptions.retentionMs.max : config.retentionMs
-  if (delayMs > longestMs) return refused('QUORATE_DELAY_TOO_LONG')
-  const { size, nextNumber: number } = draft.part(delays)
-  if (
-    size >= limits.delayedRecordsMax ||
-    heldBytesOf(draft) + weightOf(batch) > heldBytesMax(config)
-  ) {
-    return refused('QUORATE_HELD_FULL')
-  }
+  if (delayMs > longestDelayMs(config)) return refused('QUORATE_DELAY_TOO_LONG')
+  const hash = timer === undefined ? undefined : timerHash(timer)
+  if (!hasRoomFor(draft, config, { batch, hash })) return refused('QUORATE_HELD_FULL')
   const dueMs = nowMs + delayMs
-  draft.add({ kind: 'delay', number, dueMs, batch: changeBatch(batch) })
+  const number = addDelayed(draft, { batch, dueMs, hash })
   return { error: undefined, duplicate: false, offset: -1, number, dueMs }
 }
 

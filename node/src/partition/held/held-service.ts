@@ -20,6 +20,7 @@ import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { PartKind } from '../parts/part.ts'
 import { receipts } from '../parts/receipts.ts'
 import type { TabledPart } from '../parts/tabled-part.ts'
+import { timers } from '../parts/timers.ts'
 import { followWindow } from './bundle-admission.ts'
 import { CommitNotifier } from './commit-notifier.ts'
 import { CompoundDraft } from './compound-draft.ts'
@@ -28,6 +29,7 @@ import { DueRecords } from './due-records.ts'
 import { InDoubtResolver } from './in-doubt-resolver.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
 import { ReleaseOrder } from './release-order.ts'
+import { judgeFindTimer } from './timer-rules.ts'
 import { allRefused, batchBytesOf, TransactQueue } from './transact-queue.ts'
 import {
   expireIfLate,
@@ -48,6 +50,7 @@ const forgetful: readonly PartKind<TabledPart>[] = [
   receipts,
   holds,
   commits,
+  timers,
 ]
 /**
  * Expired rows are dropped only when a log entry is applied. An idle partition writes an entry for that purpose
@@ -245,6 +248,7 @@ export class HeldService implements LeaderService, LedHolds {
     if (operation.kind === 'ask') return judgeAsk(operation.id, draft)
     if (operation.kind === 'close') return judgeClose(draft)
     if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
+    if (operation.kind === 'find-timer') return judgeFindTimer(operation, draft)
     const before = this.hold(operation.id)
     const result = this.#judgeAsParticipant(operation, draft)
     this.#follow(operation.id, before, this.hold(operation.id))

@@ -24,6 +24,17 @@ export interface NodeHolds {
   clusterTimeMs(): number
 }
 
+/**
+ * Looks up the timer whose name has this hash. The verdict is `committed` if it is pending, `aborted` if it was
+ * cancelled, and `unknown` if it was delivered or never set. `open` means that a transaction may still set it.
+ */
+export interface FindTimer {
+  readonly kind: 'find-timer'
+  readonly hash: string
+  /** Receives the number of a pending timer. The number must not be used before the verdict has arrived. */
+  readonly found: (number: number) => void
+}
+
 /** An operation whose topic ids are the cluster's internal ones and whose batch is validated. */
 export type HeldOperation =
   | Exclude<TransactOperation, CommitOperation>
@@ -42,6 +53,7 @@ export type HeldOperation =
    * decided.
    */
   | { readonly kind: 'check'; readonly id: string; readonly checks: Checks }
+  | FindTimer
 
 /** Called once, with one result for each operation. */
 export type Transacted = (results: readonly TransactResult[]) => void

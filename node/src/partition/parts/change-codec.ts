@@ -11,6 +11,7 @@
 //          | 11 id count:uint16 *partition | (12 | 13) id                         ; commit; refuse, finish
 //          | 14 length:uint32 cursor-entry | 15 | 16 window:uint32                ; cursor, close, window
 //          | 17 now:uint64 | 18 id                                                ; time, expire
+//          | 19 number:uint64 | 20 number:uint64 name-hash                        ; replace, timer
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -55,6 +56,8 @@ const kinds = [
   'window',
   'time',
   'expire',
+  'replace',
+  'timer',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -69,9 +72,12 @@ export function isReadable({ kind }: HeldChange): boolean {
 export function writeChange(fields: FieldWriter, change: HeldChange): void {
   fields.uint8(kinds.indexOf(change.kind))
   if ('id' in change) writeNamed(fields, change)
-  else if (change.kind === 'delay' || change.kind === 'cancel') {
+  else if (change.kind === 'delay' || change.kind === 'cancel' || change.kind === 'replace') {
     fields.uint64(change.number)
     if (change.kind === 'delay') fields.uint64(change.dueMs)
+  } else if (change.kind === 'timer') {
+    fields.uint64(change.number)
+    fields.hex128(change.hash)
   } else if (change.kind === 'key') {
     fields.hex128(change.hashes.key)
     fields.hex128(change.hashes.payload)
@@ -142,7 +148,10 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
         batch: readBatch(fields, held),
       }
     case 'cancel':
+    case 'replace':
       return { kind, number: fields.uint64() }
+    case 'timer':
+      return { kind, number: fields.uint64(), hash: fields.hex128() }
     case 'key': {
       const hashes = { key: fields.hex128(), payload: fields.hex128() }
       return { kind, hashes, receipt: readReceipt(fields) }

@@ -1,6 +1,6 @@
 // The part of the partition machine that remembers where each delayed record is stored and when it
-// is due. It also remembers cancellations for a while. A record ends with its release or its
-// cancellation, whichever is first in the log. The leader decides when to release it
+// is due. It also remembers cancellations for a while. A record ends with its release, cancellation
+// or replacement, whichever is first in the log. The leader decides when to release it
 // (../held/due-records.ts). The rows are big-endian:
 //
 //   page      = count:uint8 *(number:uint64 due:uint64 place)        ; place: change-codec.ts
@@ -196,12 +196,16 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
       this.counters.lastNumber += 1
       this.counters.size += 1
       this.counters.heldBytes += weightOf(change.batch.bytes)
-    } else if (change.kind === 'cancel') {
+    } else if (change.kind === 'timer') {
+      if (this.get(change.number) === undefined)
+        return `name for delayed record ${change.number}, which is not held`
+    } else if (change.kind === 'cancel' || change.kind === 'replace') {
       const record = this.get(change.number)
       if (record === undefined)
-        return `cancel of delayed record ${change.number}, which is not held`
+        return `${change.kind} of delayed record ${change.number}, which is not held`
       this.#remove(record)
-      this.#cancelled.set(change.number, this.steadyMs(step.appendTimeMs))
+      if (change.kind === 'cancel')
+        this.#cancelled.set(change.number, this.steadyMs(step.appendTimeMs))
     } else if ((change.kind === 'release' || change.kind === 'carry') && change.id === '') {
       const record = this.get(change.number)
       if (record === undefined || !isCopyOf(change.batch, record))

@@ -60,6 +60,10 @@ export type HeldChange =
       readonly batch: ChangeBatch
     }
   | { readonly kind: 'cancel'; readonly number: number }
+  /** Gives a delayed record the name with this `timerHash`. No other record may have that name. */
+  | { readonly kind: 'timer'; readonly hash: string; readonly number: number }
+  /** Removes a named record whose name passes to a newer one. Unlike a cancellation, it is not remembered. */
+  | { readonly kind: 'replace'; readonly number: number }
   /** Remembers the idempotency key of the preceding `records` or `delay`. */
   | {
       readonly kind: 'key'

@@ -11,6 +11,7 @@ import { idempotencyKeys } from './idempotency-keys.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
+import { timers } from './timers.ts'
 
 /** All parts of a partition's state. Invariant: they are sorted by `tag`, and `producers` comes first. */
 export const partKinds: readonly PartKind[] = [
@@ -23,4 +24,5 @@ export const partKinds: readonly PartKind[] = [
   holds,
   commits,
   deadLetters,
+  timers,
 ]

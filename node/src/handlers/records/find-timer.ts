@@ -1,0 +1,49 @@
+// Finds the delayed record that has a given name, at the leader of the name's partition. The leader answers only
+// after it has committed a log entry, so the answer includes every timer whose send was acknowledged before.
+
+import { partitionForKey, QuorateError, type TransactResult } from '@quorate/protocol'
+import { timerHash, timerKey } from '@quorate/protocol/private'
+import { z } from 'zod'
+import type { PeerMethod, Shape } from '../../api/peers.ts'
+import type { Topic } from '../../metadata/machine.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import type { Needs } from '../common/context.ts'
+
+const placeSchema = z.object({ topicId: z.int(), partition: z.int(), hash: z.string().length(32) })
+const stateSchema = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('pending'), number: z.int() }),
+  /** `undecided` means that a transaction may still set the timer, so the caller must ask again. */
+  z.object({ state: z.enum(['cancelled', 'unknown', 'undecided']) }),
+])
+export type TimerPlace = Shape<typeof placeSchema>
+export type TimerState = z.infer<typeof stateSchema>
+
+/** Returns where a topic keeps the timer with this name. Throws QUORATE_INVALID_ARGUMENT if the name is invalid. */
+export function placeOfTimer({ id, partitions }: Topic, name: string): TimerPlace {
+  const partition = partitionForKey(timerKey(name, {}), partitions.length)
+  return { topicId: id, partition, hash: timerHash(name) }
+}
+
+export const findTimerMethod: PeerMethod<TimerPlace, TimerState, Needs<'held'>> = {
+  name: 'find-timer',
+  request: placeSchema,
+  reply: stateSchema,
+  serve: ({ held }, place, done) => {
+    let number = 0
+    const found = (pending: number): void => {
+      number = pending
+    }
+    const answered = (result: TransactResult): void => {
+      if (typeof result !== 'string') done({ error: new QuorateError(result.error, result.detail) })
+      else if (result === 'committed') done({ value: { state: 'pending', number } })
+      else if (result === 'open') done({ value: { state: 'undecided' } })
+      else done({ value: { state: result === 'aborted' ? 'cancelled' : 'unknown' } })
+    }
+    const led = held.led.get(shardKey(place))
+    if (led === undefined) answered({ error: 'QUORATE_NOT_LEADER' })
+    else
+      led.transact([{ kind: 'find-timer', hash: place.hash, found }], ([result]) =>
+        answered(result!),
+      )
+  },
+}

@@ -1,0 +1,73 @@
+// The rules for storing delayed records, and for setting and finding named ones (timers). A timer replaces the
+// pending one of its name in the same log entry, so a name never has two timers, and never none in between.
+// Requests are judged at the end of the log. This file does no IO.
+
+import type { Chunks, TransactResult } from '@quorate/protocol'
+import { topicOptions } from '@quorate/protocol/private'
+import { limits } from '../../limits/limits.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import { changeBatch } from '../parts/change-codec.ts'
+import { delays } from '../parts/delays.ts'
+import { weightOf } from '../parts/held-change.ts'
+import { timers } from '../parts/timers.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
+import type { FindTimer } from './node-holds.ts'
+
+export interface NewDelayed {
+  /** A batch with exactly one record. */
+  readonly batch: Chunks
+  /** The `timerHash` of the record's name, if it has one. */
+  readonly hash?: string | undefined
+}
+
+export function longestDelayMs({ retentionMs }: TopicConfig): number {
+  return retentionMs < 0 ? topicOptions.retentionMs.max : retentionMs
+}
+
+/**
+ * Returns whether the partition's limits allow this record. A timer that replaces one of at least its own size is
+ * always allowed, even if the limits have been lowered below what the partition holds.
+ */
+export function hasRoomFor(
+  draft: CompoundDraft,
+  config: TopicConfig,
+  { batch, hash }: NewDelayed,
+): boolean {
+  const [records, names] = [draft.part(delays), draft.part(timers)]
+  const number = hash === undefined ? undefined : names.numberOf(hash)
+  const replaced = number === undefined ? undefined : records.get(number)
+  if (replaced === undefined) {
+    if (records.size >= limits.delayedRecordsMax) return false
+    if (hash !== undefined && names.size >= limits.timersMax) return false
+  }
+  const addedBytes = weightOf(batch) - (replaced === undefined ? 0 : weightOf(replaced))
+  return addedBytes <= 0 || heldBytesOf(draft) + addedBytes <= heldBytesMax(config)
+}
+
+/** Stores a delayed record in the draft's open entry, and returns its number. It checks no limit. */
+export function addDelayed(
+  draft: CompoundDraft,
+  { batch, dueMs, hash }: NewDelayed & { readonly dueMs: number },
+): number {
+  const number = draft.part(delays).nextNumber
+  draft.add({ kind: 'delay', number, dueMs, batch: changeBatch(batch) })
+  if (hash !== undefined) nameDelayed(draft, hash, number)
+  return number
+}
+
+/** Gives a name to a delayed record that has none, and removes the record that had this name before. */
+export function nameDelayed(draft: CompoundDraft, hash: string, number: number): void {
+  const replaced = draft.part(timers).numberOf(hash)
+  if (replaced !== undefined) draft.add({ kind: 'replace', number: replaced })
+  draft.add({ kind: 'timer', hash, number })
+}
+
+/** Looks up a name for `cancel`, and changes nothing. `FindTimer` explains the verdicts. */
+export function judgeFindTimer({ hash, found }: FindTimer, draft: CompoundDraft): TransactResult {
+  const names = draft.part(timers)
+  const number = names.numberOf(hash)
+  if (number === undefined) return names.wasCancelled(hash) ? 'aborted' : 'unknown'
+  found(number)
+  return 'committed'
+}
