@@ -265,6 +265,8 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: [['function', 'function']],
     options: { timeout: 'number fraction null', signal: 'null' },
   },
+  // This producer has no store. database-producer.test.ts has the invalid arguments for one that has.
+  'Producer.runOnce': { run: method(({ producer }) => producer, 'runOnce') },
   'Producer.close': {
     run: method(({ producer }) => producer, 'close'),
     options: { signal: 'null' },

@@ -73,7 +73,9 @@ export interface ProducerOptions {
 }
 
 /** Runs a producer's transactions. A producer with a store uses `DatabaseTransactions` here. */
-type Transactions = Pick<ProducerTransactions, 'run' | 'flush' | 'close' | 'destroy'>
+type Transactions = Pick<ProducerTransactions, 'run' | 'flush' | 'close' | 'destroy'> & {
+  runOnce?(options: never, work: never): Promise<unknown>
+}
 type Validation = StandardSchemaV1.Result<unknown>
 
 /**
@@ -252,6 +254,17 @@ export class Producer implements AsyncDisposable {
     options: CallSettings = {},
   ): Promise<Result> {
     return this.#transactions.run(collect, options) as Promise<Result>
+  }
+
+  /**
+   * Only a producer with a store supports this call, so create the producer with `client.producer({ store })`.
+   * Any other producer rejects with QUORATE_INVALID_ARGUMENT.
+   */
+  runOnce(options: never, work: never): Promise<unknown> {
+    return (
+      this.#transactions.runOnce?.(options, work) ??
+      Promise.reject(invalid('producer.runOnce needs a store; use client.producer({ store })'))
+    )
   }
 
   /**

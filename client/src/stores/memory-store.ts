@@ -1,52 +1,89 @@
 // An in-memory store for tests. It outlives the simulated processes that share it. When one of them crashes,
 // any key that the process was working on is unlocked immediately.
-import { QuorateError } from '@quorate/protocol'
+import { type Decision, QuorateError } from '@quorate/protocol'
 import { type Caller, unlessAborted } from './caller.ts'
-import { publicOnce } from './public-store.ts'
-import { keptText } from './sql-store.ts'
-import type { Lease, Store, StoreEntry, StoreResult } from './store.ts'
+import { publicStore } from './public-store.ts'
+import { type CalledStore, keptText } from './sql-store.ts'
+import type { DatabaseStore, Lease, StoreEntry, StoreResult } from './store.ts'
 import { afterWork } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
-import { keptResult, type Row, type Steps } from './table.ts'
+import { committedFence, drawId, keptResult, type Row, type Steps } from './table.ts'
 import { Turns } from './turns.ts'
 
 /**
  * Creates a store for tests, which keeps its keys in the memory of this process. Pass it to
- * `client.consume` or `runOnce`. The work gets a `Lease` as its `tx`.
+ * `client.consume`, `client.producer` or `runOnce`. The work gets a `Lease` as its `tx`.
  *
  * The store rolls nothing back, and its keys never expire. Once it has 1,000,000 keys, a call with
  * a new key fails with QUORATE_OVERLOADED.
  */
-export function memoryStore(): Store<Lease> {
-  const rows = new Map<string, Row>()
-  const running = new Map<string, Turns>()
-  let token = 0
+export function memoryStore(): DatabaseStore<Lease> {
+  return publicStore(new MemoryStore())
+}
 
-  async function run(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
-    const { key, signature } = entry
-    const known = rows.get(key)
-    if (known !== undefined) return keptResult(key, known)
-    if (rows.size >= storeLimits.memoryKeys) {
-      throw new QuorateError(
-        'QUORATE_OVERLOADED',
-        `memoryStore has reached its limit of ${rows.size} keys`,
-      )
-    }
-    token += 1
-    const result = await unlessAborted(caller.signal, () => steps.work({ token }))
-    const row = { signature, result: afterWork(() => keptText('the result', result)) }
-    rows.set(key, row)
-    return keptResult(key, row, true)
+class MemoryStore implements CalledStore<Lease> {
+  readonly size = Number.POSITIVE_INFINITY
+  readonly rollsBack = false
+  readonly #rows = new Map<string, Row>()
+  /** A lock for each key that a call is working on or waiting for. */
+  readonly #running = new Map<string, Turns>()
+  /** The `fenceKey` of each running transaction. */
+  readonly #fenceKeys = new Set<string>()
+  #token = 0
+  #id: string | undefined
+
+  /** Nested calls are allowed, because this store has no connections that could run out. */
+  refuseNested(): void {}
+
+  repeats(): boolean {
+    return false
   }
 
-  return publicOnce(async (entry, steps, caller) => {
+  async databaseId(caller: Caller): Promise<string> {
+    this.#id ??= drawId('memory', caller)
+    return this.#id
+  }
+
+  async attempt(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
+    const { fenceKey } = steps
     caller.signal?.throwIfAborted()
-    const turns = running.get(entry.key) ?? new Turns(1)
-    running.set(entry.key, turns)
+    const turns = this.#running.get(entry.key) ?? new Turns(1)
+    this.#running.set(entry.key, turns)
     if (!(await turns.take(caller, entry.waitMs))) return { state: 'in-progress' }
-    return run(entry, steps, caller).finally(() => {
+    if (fenceKey !== undefined) this.#fenceKeys.add(fenceKey)
+    return this.#run(entry, steps, caller).finally(() => {
+      if (fenceKey !== undefined) this.#fenceKeys.delete(fenceKey)
       turns.give()
-      if (turns.idle) running.delete(entry.key)
+      if (turns.idle) this.#running.delete(entry.key)
     })
-  })
+  }
+
+  async decide(key: string): Promise<Decision> {
+    if (this.#running.has(key) || this.#fenceKeys.has(key)) return 'unknown'
+    if (!this.#rows.has(key)) this.#rows.set(key, { signature: '', result: null })
+    return this.#rows.get(key)?.result === null ? 'rollback' : 'commit'
+  }
+
+  async forget(keys: readonly string[]): Promise<void> {
+    for (const key of keys) this.#rows.delete(key)
+  }
+
+  async #run(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
+    const { key, signature } = entry
+    const known = this.#rows.get(key)
+    if (known !== undefined) return keptResult(key, known)
+    if (this.#rows.size >= storeLimits.memoryKeys) {
+      throw new QuorateError(
+        'QUORATE_OVERLOADED',
+        `memoryStore has reached its limit of ${this.#rows.size} keys`,
+      )
+    }
+    this.#token += 1
+    const result = await unlessAborted(caller.signal, () => steps.work({ token: this.#token }))
+    const row = { signature, result: afterWork(() => keptText('the result', result)) }
+    if (steps.beforeCommit !== undefined) await steps.beforeCommit()
+    this.#rows.set(key, row)
+    if (steps.fenceKey !== undefined) this.#rows.set(steps.fenceKey, committedFence)
+    return keptResult(key, row, true)
+  }
 }

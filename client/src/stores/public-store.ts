@@ -55,6 +55,16 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
   return shownStore
 }
 
+/** Whether `store` is one of the library's own database stores. Only those support `Steps.fenceKey`. */
+export function isBuiltIn(store: object): boolean {
+  return ownStores.has(store)
+}
+
+/** Whether `store` undoes work that fails. A custom store is taken to do so if it is a `DatabaseStore`. */
+export function rollsBack(store: object): boolean {
+  return ownStores.get(store)?.rollsBack ?? 'decide' in store
+}
+
 export function calledOnce<Tx>(call: string, store: Store<Tx>): CalledOnce<Tx> {
   if (typeof store?.once !== 'function') {
     // Do not show a string, because it may be a URL with a password.
@@ -105,6 +115,7 @@ export function calledStore<Tx>(store: DatabaseStore<Tx>): CalledStore<Tx> {
     inTime(caller, storeLimits.answerMs, () => store.databaseId())
   return {
     size: Number.POSITIVE_INFINITY,
+    rollsBack: true,
     refuseNested: () => {},
     databaseId,
     attempt: (entry, steps, caller) => attemptAt(store, entry, steps, caller),

@@ -15,6 +15,8 @@ import { Turns } from './turns.ts'
 export interface CalledStore<Tx> {
   /** The maximum number of concurrent transactions. */
   readonly size: number
+  /** Whether the store undoes the work of a transaction that fails. */
+  readonly rollsBack: boolean
   /**
    * Throws if it is called inside another transaction on the same pool, because nested
    * transactions could deadlock.
@@ -65,6 +67,7 @@ const working = new AsyncLocalStorage<readonly Working[]>()
 const ofPools = new WeakMap<object, { readonly turns: Turns; readonly way: RightOfWay }>()
 
 export class SqlStore<Tx> implements CalledStore<Tx> {
+  readonly rollsBack: boolean = true
   readonly #table: Table<Tx>
   /**
    * `#turns` limits the concurrent transactions, and `#way` lets a retried one run alone. All stores on the
@@ -77,6 +80,8 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
    * without taking a connection.
    */
   readonly #keys = new Map<string, Turns>()
+  /** The `fenceKey` of each transaction that this store is working on. */
+  readonly #fenceKeys = new Set<string>()
   /** The cached database id. It is cleared when the database turns out to have changed. */
   #id: string | undefined
 
@@ -113,6 +118,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     caller.signal?.throwIfAborted()
     this.#keys.set(key, ofKey)
     if (!(await ofKey.take(caller, waitMs))) return { state: 'in-progress' }
+    if (steps.fenceKey !== undefined) this.#fenceKeys.add(steps.fenceKey)
     try {
       const left = { ...entry, waitMs: Math.max(0, startMs + waitMs - caller.host.monotonicMs()) }
       const work = (tx: Tx): Promise<string> => this.#work(steps, tx)
@@ -128,6 +134,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
         .catch(this.#noteChange)
         .finally(() => this.#turns.give())
     } finally {
+      if (steps.fenceKey !== undefined) this.#fenceKeys.delete(steps.fenceKey)
       ofKey.give()
       if (ofKey.idle) this.#keys.delete(key)
     }
@@ -138,7 +145,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
   }
 
   async decide(key: string, caller: Caller, databaseId?: string): Promise<Decision> {
-    if (this.#keys.has(key)) return 'unknown'
+    if (this.#keys.has(key) || this.#fenceKeys.has(key)) return 'unknown'
     if (!(await this.#turns.take(caller, storeLimits.decideTurnMs, true))) return 'unknown'
     const row = await this.#table
       .fence(key, caller, databaseId ?? this.#id)

@@ -25,6 +25,9 @@ export interface Row {
   readonly result: string | null
 }
 
+/** The row by which a producer's transaction counts as committed. Every released producer reads it that way. */
+export const committedFence = { signature: '', result: '' } as const
+
 export interface Steps<Tx> {
   /** How long the transaction may wait for a free connection. By default there is no limit. */
   readonly turnMs?: number
@@ -32,6 +35,11 @@ export interface Steps<Tx> {
   readonly alone?: boolean
   /** The work runs only if the database still has this id. */
   readonly databaseId?: string | undefined
+  /**
+   * The key of a producer's transaction, if the entry has a key of its own. When the work has succeeded, the
+   * transaction inserts a second row with this key, before `beforeCommit`. The key must never have been used.
+   */
+  readonly fenceKey?: string | undefined
   work(tx: Tx): Promise<string>
   /** Runs after the work has ended, just before COMMIT. */
   readonly beforeCommit?: (() => Promise<void>) | undefined
@@ -57,6 +65,12 @@ export interface Table<Tx> {
 export function keptResult(key: string, { signature, result }: Row, first = false): StoreResult {
   if (result !== null) return { state: 'done', first, signature, result }
   throw new QuorateError('QUORATE_ROLLED_BACK', `the database has rolled back ${shown(key)}`)
+}
+
+/** Returns a new random database id that starts with `kind`. */
+export function drawId(kind: string, { random }: Caller): string {
+  const draw = (): string => random.integer('store/id', 2 ** 32).toString(16)
+  return `${kind}/${draw()}${draw()}${draw()}`
 }
 
 export function otherTable(name: string, cause: unknown): QuorateError {

@@ -4,7 +4,8 @@
 // automatically. Consumers, group streams and half messages are wrapped method by method.
 //
 // Transactions and half messages return no offsets, so their records cannot be looked up by position. They are
-// only checked to be stored at most once, and not at all if a `producer.transaction` call certainly failed.
+// only checked to be stored at most once, and not at all if their `transaction` or `runOnce` call certainly
+// failed.
 import {
   Admin,
   type AlterTopicOptions,
@@ -95,8 +96,8 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
             const noted = history.send(nameOf(target), nameOfTopic(given[0]))
             return wrapped(observedSend(target, given as SendCall, history, noted), call)
           }
-          if (target instanceof Producer && key === 'transaction') {
-            return wrapped(observedTransaction(target, given, history), call)
+          if (target instanceof Producer && (key === 'transaction' || key === 'runOnce')) {
+            return wrapped(observedTransaction(target, key, given, history), call)
           }
           if (target instanceof Admin) noteChange(history, key, given)
           if (target instanceof Client && key === 'consume') {
@@ -298,15 +299,22 @@ type Noted = ReturnType<ObservedHistory['send']>
 
 function observedTransaction(
   producer: Producer,
-  [collect, options]: readonly unknown[],
+  method: 'transaction' | 'runOnce',
+  given: readonly unknown[],
   history: ObservedHistory,
 ): Promise<unknown> {
+  const position = method === 'runOnce' ? 1 : 0
+  const collect = given[position]
   const sends: Noted[] = []
   const shown = isCallback(collect)
     ? (send: TransactionalSend, ...more: unknown[]) =>
         collect(noting(send, history, sends), ...more)
     : collect
-  const result: Promise<unknown> = Reflect.apply(producer.transaction, producer, [shown, options])
+  const result: Promise<unknown> = Reflect.apply(
+    producer[method],
+    producer,
+    Object.assign([...given], { [position]: shown }),
+  )
   result.catch((error: unknown) => {
     for (const send of sends) history.refused(send, error)
   })

@@ -3,10 +3,14 @@ import {
   type DatabaseProducer,
   type DatabaseStore,
   type Decision,
+  memoryStore,
+  runOnce,
   sqliteStore,
+  TerminalError,
+  type TransactionalSend,
   topic,
 } from '@quorate/client'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type ProcessContext, testCluster } from '../../src/testing/index.ts'
 
 const orders = topic<string>('orders', { key: () => 'order-7' })
@@ -249,4 +253,139 @@ test('another store may repeat the work, lose the answer to COMMIT, or give up d
   )
   await expect(next()).rejects.toThrow('connection reset')
   expect([await delivered(), commits()]).toEqual([['run 2', 'run 3', 'run 4'], 3])
+})
+
+const call = { operation: 'order', caller: 'ada', key: 'k', input: 'tea' }
+const sending =
+  (name: string, then?: () => unknown) =>
+  async (send: TransactionalSend): Promise<string> => {
+    send(orders, name)
+    await then?.()
+    return name
+  }
+
+describe.each([
+  ['sqliteStore', (database: DatabaseSync): DatabaseStore<unknown> => sqliteStore(database)],
+  ['memoryStore', memoryStore],
+])('producer.runOnce with %s', (_name, storeOn) => {
+  // Guarantee 54.
+  test('repeated and concurrent calls get the first result and send nothing', async () => {
+    const { cluster, client, database, delivered } = await shop()
+    const store = storeOn(database)
+    const [one, other] = [client.producer({ store }), client.producer({ store })]
+    const first = one.runOnce(
+      call,
+      sending('first', () => cluster.sleep('12s')),
+    )
+    await cluster.advance(100)
+    for (const producer of [one, other]) {
+      await expect(
+        producer.runOnce({ ...call, wait: 200 }, sending('impatient')),
+      ).rejects.toMatchObject(refusal('IN_PROGRESS'))
+    }
+    const waiting = [one, other].map((each) => each.runOnce({ ...call, wait: '1m' }, sending('b')))
+    await one.close()
+    expect(await Promise.all([first, ...waiting])).toEqual(['first', 'first', 'first'])
+    await expect(one.runOnce(call, sending('c'))).rejects.toMatchObject(refusal('CLOSED'))
+    expect(await other.runOnce(call, sending('d'))).toBe('first')
+    await expect(other.runOnce({ ...call, input: 'coffee' }, sending('e'))).rejects.toMatchObject(
+      refusal('IDEMPOTENCY_MISMATCH'),
+    )
+    // The function `runOnce` and the method share their results.
+    expect(await runOnce(store, call, () => 'f')).toBe('first')
+    await runOnce(store, { ...call, key: 'plain' }, () => 'plain')
+    expect(await other.runOnce({ ...call, key: 'plain' }, sending('g'))).toBe('plain')
+    expect(await delivered()).toEqual(['first'])
+  })
+
+  test('work that fails sends nothing, and only a TerminalError is remembered', async () => {
+    const { client, database, delivered } = await shop()
+    const producer = client.producer({ store: storeOn(database) })
+    const failing = (error: Error) =>
+      producer.runOnce(
+        call,
+        sending('a', () => Promise.reject(error)),
+      )
+    await expect(failing(new Error('declined'))).rejects.toThrow('declined')
+    const dated = producer.runOnce(call, (send) => [send(orders, 'b'), new Date()][1])
+    await expect(dated).rejects.toMatchObject(refusal('INVALID_ARGUMENT', 'Date'))
+    const misspelt = producer.runOnce(call, (send) => send(topic('odrers'), 'c'))
+    await expect(misspelt).rejects.toMatchObject(refusal('UNKNOWN_TOPIC'))
+    await expect(failing(new TerminalError('sold out'))).rejects.toThrow('sold out')
+    await expect(producer.runOnce(call, sending('d'))).rejects.toEqual(
+      new TerminalError('sold out'),
+    )
+    expect(await delivered()).toEqual([])
+  })
+
+  // Guarantees 52 and 54.
+  test('wherever a process is killed, each call that it repeats sends its record once', async () => {
+    const { cluster, client, database, delivered, service } = await shop()
+    const store = storeOn(database)
+    const results: string[] = []
+    let [runs, repeated] = [0, 0]
+    const next = async (producer: DatabaseProducer<unknown>, pause?: () => unknown) => {
+      const before = runs
+      const key = String(results.length)
+      const work = (send: TransactionalSend) => sending(`run ${runs++}`, pause)(send)
+      results.push(await producer.runOnce({ ...call, key }, work))
+      if (runs === before) repeated += 1
+    }
+    service(store, async (producer, { sleep }) => {
+      for (;;) await next(producer, () => sleep(10))
+    })
+    for (let life = 0; life < 12; life += 1) {
+      const before = results.length
+      await cluster.until(() => results.length > before + 1)
+      await cluster.advance(life * 3)
+      await cluster.restart('service')
+    }
+    await cluster.crash('service')
+    await next(client.producer({ store }))
+    expect(await delivered()).toEqual(results)
+    // Some processes were killed before their commit, and some after it.
+    expect(Math.min(runs - results.length, repeated)).toBeGreaterThan(0)
+  })
+})
+
+test('while the cluster is down, runOnce commits only work that sends nothing', async () => {
+  const { cluster, client, store, rows, delivered } = await shop()
+  const producer = client.producer({ store })
+  const insert = (key: string, sends = true) =>
+    producer.runOnce({ ...call, key }, (send, tx) => {
+      tx.prepare('insert into orders values (?)').run(key)
+      if (sends) send(orders, key)
+      return key
+    })
+  await insert('before')
+  await cluster.crash('n1')
+  await expect(insert('during')).rejects.toMatchObject({ outcome: 'not-applied' })
+  expect([await insert('before'), await insert('silent', false)]).toEqual(['before', 'silent'])
+  expect(rows()).toEqual(['before', 'silent'])
+  await cluster.restart('n1')
+  await insert('during')
+  await producer.close()
+  expect(await delivered()).toEqual(['before', 'during'])
+  expect(rows(`select substr(key, 1, 5) from quorate_once where key != ''`)).toEqual(
+    Array(3).fill('once/'),
+  )
+})
+
+test('runOnce refuses a custom store, a missing store, invalid options and nesting', async () => {
+  const { client, store } = await shop()
+  const work = vi.fn()
+  for (const custom of [mapStore().store, { ...store }]) {
+    await expect(
+      client.producer<unknown>({ store: custom }).runOnce(call, work),
+    ).rejects.toMatchObject(refusal('UNSUPPORTED', 'custom store'))
+  }
+  // @ts-expect-error A producer without a store has no usable `runOnce`.
+  await expect(client.producer().runOnce(call, work)).rejects.toThrow('needs a store')
+  const producer = client.producer({ store })
+  await expect(producer.runOnce({ ...call, caller: '' }, work)).rejects.toThrow('caller is')
+  await expect(producer.runOnce(call, 'work' as never)).rejects.toThrow('not a function')
+  await expect(producer.runOnce(call, () => producer.runOnce(call, work))).rejects.toThrow(
+    'inside another',
+  )
+  expect(work).not.toHaveBeenCalled()
 })

@@ -11,7 +11,7 @@ import { type Duration, durationMs } from '../../common/duration.ts'
 import { TerminalError, verdictOf } from '../../common/handler-errors.ts'
 import { checkOptions } from '../../common/options.ts'
 import { type Caller, forProcess, settlesWithin } from '../caller.ts'
-import { type CalledOnce, calledOnce } from '../public-store.ts'
+import { type CalledOnce, calledOnce, rollsBack } from '../public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../store.ts'
 import { afterWork } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
@@ -20,7 +20,7 @@ import { resultJson, signatureOf } from './plain-json.ts'
 /**
  * Runs `work` unless an earlier call with the same key has completed, in this or any other process.
  * Every call resolves with the first result, which must be plain JSON of at most 64 KiB. `runOnce`
- * needs a store, but no cluster.
+ * needs a store, but no cluster. If the work also sends records, use `producer.runOnce`.
  *
  * If `work` throws, the call rejects with that error and the next call runs `work` again. The exception
  * is a `TerminalError`: the store remembers it, and later calls get one with the same message.
@@ -50,27 +50,45 @@ export function runOnce<Tx, Result>(
 ): Promise<Result> {
   return forProcess(async (caller) => {
     const once = calledOnce('runOnce', store)
-    const entry = entryOf(options)
-    if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
-    refuseGenerator('work', work)
-    const { operation, key } = options
-    const rollsBack = 'decide' in store
-    const end = await share(runsOf(caller, store), { once, entry, work, caller, rollsBack })
-    const name = shown(operation) + (isGiven(key) ? ` with the key ${shown(key)}` : '')
-    if (end.state === 'in-progress') {
-      throw new QuorateError('QUORATE_IN_PROGRESS', `waited ${entry.waitMs} ms for ${name}`)
-    }
-    if (end.state === 'other-input' || end.signature !== entry.signature) {
-      throw new QuorateError(
-        'QUORATE_IDEMPOTENCY_MISMATCH',
-        `${name} was first called with a different input`,
-      )
-    }
-    return replay(end.result) as Result
+    const entry = checkOnce(options, work)
+    const call = { once, entry, work, caller, rollsBack: rollsBack(store) }
+    return (await runChecked(runsOf(caller, store), options, call)) as Result
   })
 }
 
-interface Call<Tx> {
+/** Validates the options and the work of a `runOnce` call, and returns its entry in the store. */
+export function checkOnce(options: OnceOptions, work: unknown): StoreEntry {
+  const entry = entryOf(options)
+  if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+  refuseGenerator('work', work)
+  return entry
+}
+
+/**
+ * Runs a call that has passed `checkOnce`, or joins the one in `runs` that has the same key. Resolves with the
+ * first call's result.
+ */
+export async function runChecked<Tx>(
+  runs: OnceRuns,
+  { operation, key }: OnceOptions,
+  call: OnceCall<Tx>,
+): Promise<unknown> {
+  const { entry } = call
+  const end = await share(runs, call)
+  const name = shown(operation) + (isGiven(key) ? ` with the key ${shown(key)}` : '')
+  if (end.state === 'in-progress') {
+    throw new QuorateError('QUORATE_IN_PROGRESS', `waited ${entry.waitMs} ms for ${name}`)
+  }
+  if (end.state === 'other-input' || end.signature !== entry.signature) {
+    throw new QuorateError(
+      'QUORATE_IDEMPOTENCY_MISMATCH',
+      `${name} was first called with a different input`,
+    )
+  }
+  return replay(end.result)
+}
+
+export interface OnceCall<Tx> {
   readonly once: CalledOnce<Tx>
   readonly entry: StoreEntry
   readonly work: (tx: Tx) => unknown
@@ -78,6 +96,9 @@ interface Call<Tx> {
   /** Whether the store has transactions, so that the work is rolled back if its result is invalid. */
   readonly rollsBack: boolean
 }
+
+/** The calls in progress, by their key in the store. */
+export type OnceRuns = Map<string, Run>
 
 interface Run {
   readonly signature: string
@@ -93,18 +114,18 @@ interface Run {
  * The `runOnce` calls in progress, by caller, store and key. Each simulated process is a separate caller,
  * because such processes share a store but crash separately.
  */
-const allRuns = new WeakMap<Caller, WeakMap<object, Map<string, Run>>>()
+const allRuns = new WeakMap<Caller, WeakMap<object, OnceRuns>>()
 
-function runsOf(caller: Caller, store: object): Map<string, Run> {
-  const ofCaller = allRuns.get(caller) ?? new WeakMap<object, Map<string, Run>>()
+function runsOf(caller: Caller, store: object): OnceRuns {
+  const ofCaller = allRuns.get(caller) ?? new WeakMap<object, OnceRuns>()
   const runs = ofCaller.get(store) ?? new Map<string, Run>()
   allRuns.set(caller, ofCaller.set(store, runs))
   return runs
 }
 
 async function share<Tx>(
-  runs: Map<string, Run>,
-  call: Call<Tx>,
+  runs: OnceRuns,
+  call: OnceCall<Tx>,
 ): Promise<StoreResult | { readonly state: 'other-input' }> {
   const { entry, caller } = call
   const { key, signature } = entry
@@ -135,10 +156,10 @@ async function share<Tx>(
   return end
 }
 
-async function runAtStore<Tx>(call: Call<Tx>): Promise<StoreResult> {
-  const { once, entry, work, caller, rollsBack } = call
+async function runAtStore<Tx>(call: OnceCall<Tx>): Promise<StoreResult> {
+  const { once, entry, work, caller } = call
   const keep = (result: unknown): string =>
-    rollsBack ? keptValue(result) : afterWork(() => keptValue(result))
+    call.rollsBack ? keptValue(result) : afterWork(() => keptValue(result))
   const turnMs = Math.max(entry.waitMs, storeLimits.onceTurnMs)
   try {
     return await once(entry, { turnMs, work: async (tx) => keep(await work(tx)) }, caller)

@@ -174,8 +174,9 @@ class PostgresTable implements Table<PoolClient> {
     let result: string
     try {
       result = await new LentClient(connection).run(steps.work)
-      if (result !== '' || keepMs !== null) {
-        writer = await keepResult(connection, table, { ...entry, result, keepMs }, claimed.session)
+      if (result !== '' || keepMs !== null || steps.fenceKey !== undefined) {
+        const row = { ...entry, result, keepMs, fenceKey: steps.fenceKey }
+        writer = await keepResult(connection, table, row, claimed.session)
       }
       connection.throwIfLost()
       await steps.beforeCommit?.()
@@ -309,7 +310,7 @@ function creation(table: string): string {
     create index on ${table} (expires_at) where expires_at is not null`
 }
 
-interface KeptRow extends Pick<StoreEntry, 'key' | 'signature'> {
+interface KeptRow extends Pick<StoreEntry, 'key' | 'signature'>, Pick<Steps<unknown>, 'fenceKey'> {
   readonly result: string
   /** How long to keep the row from now, or null if it does not expire. */
   readonly keepMs: number | null
@@ -319,14 +320,16 @@ interface KeptRow extends Pick<StoreEntry, 'key' | 'signature'> {
  * Writes the result of the work into its row, in the work's transaction. The work may have switched to a role
  * without rights on the store's table, for example for row-level security. The row is therefore written as
  * the role that began the transaction, and the work's role is then restored for the deferred triggers that
- * run at COMMIT. Returns the id of the transaction or savepoint that has written the row.
+ * run at COMMIT. The same statement inserts the row of `fenceKey`, if there is one. Returns the id of the
+ * transaction or savepoint that has written the rows.
  */
 async function keepResult(
   connection: PostgresConnection,
   table: string,
-  { key, signature, result, keepMs }: KeptRow,
+  { key, signature, result, keepMs, fenceKey }: KeptRow,
   { user, role }: SessionState,
 ): Promise<string> {
+  const fence = fenceKey === undefined ? '' : `, (${literal(fenceKey)}, '', '', now(), null)`
   // Use an upsert. An UPDATE would take a predicate lock on the index, so serializable transactions with
   // other keys would conflict.
   const statements = `
@@ -335,7 +338,7 @@ async function keepResult(
       ${become(literal(user), literal(role))};
     insert into ${table} (${columns})
       values (${[key, signature, result].map(literal).join(', ')}, now(),
-        clock_timestamp() + ${keepMs}::float8 * interval '1 millisecond')
+        clock_timestamp() + ${keepMs}::float8 * interval '1 millisecond')${fence}
       on conflict (key) do update set result = excluded.result, expires_at = excluded.expires_at
       returning xmin::text as writer;
     select ${become(`current_setting('quorate.work_user')`, `current_setting('quorate.work_role')`)}`

@@ -1,6 +1,6 @@
-// Manages the `transaction` calls of a producer that has a store. It handles their timeouts and aborts, lets
-// `flush` and `close` wait for them, and answers the cluster's checks. fenced-transaction.ts runs each
-// transaction.
+// Manages the `transaction` and `runOnce` calls of a producer that has a store. It handles their timeouts and
+// aborts, lets `flush` and `close` wait for them, and answers the cluster's checks. fenced-transaction.ts runs
+// each transaction.
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
@@ -17,14 +17,20 @@ import type { Producer } from '../../producer/producer.ts'
 import { abortReason } from '../../producer/send.ts'
 import { checkTransaction } from '../../producer/transactions.ts'
 import { type Caller, processCaller, unlessAborted } from '../caller.ts'
+import { checkOnce, type OnceOptions, type OnceRuns, runChecked } from '../once/run-once.ts'
 import { formerIdOf } from '../postgres/database-id.ts'
-import { calledStore } from '../public-store.ts'
+import { type CalledOnce, calledStore, isBuiltIn } from '../public-store.ts'
 import { type CalledStore, repeating } from '../sql-store.ts'
 import type { DatabaseStore } from '../store.ts'
 import { aborted, DatabaseChanged, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { halfKeyPrefix } from '../table.ts'
-import { type FencedCall, FencedTransaction, type FenceParts } from './fenced-transaction.ts'
+import {
+  type FencedCall,
+  FencedTransaction,
+  type FenceParts,
+  KeyTaken,
+} from './fenced-transaction.ts'
 import { HoldGate } from './hold-gate.ts'
 import { SpentRows } from './spent-rows.ts'
 
@@ -54,7 +60,34 @@ export interface DatabaseProducer<Tx> extends Producer {
     work: (send: TransactionalSend, tx: Tx) => Result | Promise<Result>,
     options?: CallSettings,
   ): Promise<Result>
+  /**
+   * Runs `work` like `transaction`, unless an earlier call with the same key has completed. The database work,
+   * its result and its records are committed together. A repeated or concurrent call, in any process, resolves
+   * with the first result and sends nothing.
+   *
+   * The options, the rules for the result and the errors are those of the function `runOnce`. The call can also
+   * fail like `transaction`, and is safe to repeat after QUORATE_UNDECIDED. While the cluster is down, a first
+   * call that sends a record fails and commits nothing. With a custom store, the call fails with
+   * QUORATE_UNSUPPORTED.
+   *
+   * @example
+   * const call = { operation: 'order', caller: user, key: idempotencyKey, input: { product } }
+   * const order = await producer.runOnce(call, async (send, tx) => {
+   *   const { rows } = await tx.query('insert into orders (product) values ($1) returning id', [product])
+   *   const order = { id: String(rows[0].id) }
+   *   send(placed, order)
+   *   send(timeouts, order, { delay: '30m', timer: order.id })
+   *   return order
+   * })
+   */
+  runOnce<Result>(
+    options: OnceOptions,
+    work: (send: TransactionalSend, tx: Tx) => Result | Promise<Result>,
+  ): Promise<Result>
 }
+
+/** The part of a `FencedCall` by which the producer can end the call. */
+type Supervision = Pick<FencedCall<unknown>, 'caller' | 'watch'>
 
 const { slowCallbackMs, callbackMs } = transactLimits
 
@@ -65,6 +98,8 @@ export class DatabaseTransactions<Tx> {
   readonly #parts: FenceParts<Tx>
   readonly #member: DatabaseMember
   readonly #open = new Map<AbortController, Promise<unknown>>()
+  readonly #onceRuns: OnceRuns = new Map()
+  readonly #isBuiltIn: boolean
   #isClosed = false
   #hasWarned = false
 
@@ -74,6 +109,7 @@ export class DatabaseTransactions<Tx> {
     const { signal } = this.#lifecycle
     // Every running check adds a listener, so Node's warning about many listeners would be a false alarm.
     setMaxListeners(0, signal)
+    this.#isBuiltIn = isBuiltIn(given)
     this.#defaultTimeoutMs = limits.callDeadlineMs
     this.#caller = { host, random, warn, signal }
     const spent = new SpentRows(store, this.#caller)
@@ -84,24 +120,28 @@ export class DatabaseTransactions<Tx> {
 
   async run(work: FencedCall<Tx>['work'], options: CallSettings): Promise<unknown> {
     const timeoutMs = checkTransaction(work, options, this.#defaultTimeoutMs)
-    if (this.#isClosed) throw new QuorateError('QUORATE_CLOSED', 'producer')
-    this.#parts.store.refuseNested()
-    const { signal } = options
-    const end = new AbortController()
-    const onAbort = (): void => end.abort(abortReason(signal!, true))
-    signal?.addEventListener('abort', onAbort, { once: true })
-    const caller = { ...this.#caller, signal: end.signal }
-    const done = this.#run({
-      work,
-      caller,
-      timeoutMs,
-      watch: (running) => this.#watch(running, end),
-    })
-    this.#open.set(end, done)
-    return done.finally(() => {
-      this.#open.delete(end)
-      signal?.removeEventListener('abort', onAbort)
-    })
+    return this.#supervise(options.signal, (supervision) =>
+      this.#run({ ...supervision, work, timeoutMs }),
+    )
+  }
+
+  async runOnce(options: OnceOptions, work: FencedCall<Tx>['work']): Promise<unknown> {
+    const entry = checkOnce(options, work)
+    if (!this.#isBuiltIn) {
+      const reason =
+        'a custom store writes one row in a transaction, and producer.runOnce needs two'
+      const advice = 'pass the result of postgresStore or sqliteStore itself, without a wrapper'
+      throw new QuorateError('QUORATE_UNSUPPORTED', `${reason}; ${advice}`)
+    }
+    return this.#supervise(undefined, (supervision) =>
+      runChecked(this.#onceRuns, options, {
+        once: this.#fencedOnce(supervision),
+        entry,
+        work: (given) => work(...given),
+        caller: supervision.caller,
+        rollsBack: this.#parts.store.rollsBack,
+      }),
+    )
   }
 
   async flush(): Promise<void> {
@@ -120,6 +160,43 @@ export class DatabaseTransactions<Tx> {
     for (const end of this.#open.keys()) end.abort(reason)
     this.#parts.gate.close()
     this.#lifecycle.abort(reason)
+  }
+
+  /** Runs `start` as a call that `flush` and `close` wait for, and that `signal` and `destroy` abort. */
+  #supervise(
+    signal: AbortSignal | undefined,
+    start: (supervision: Supervision) => Promise<unknown>,
+  ): Promise<unknown> {
+    if (this.#isClosed) throw new QuorateError('QUORATE_CLOSED', 'producer')
+    this.#parts.store.refuseNested()
+    const end = new AbortController()
+    const onAbort = (): void => end.abort(abortReason(signal!, true))
+    signal?.addEventListener('abort', onAbort, { once: true })
+    const caller = { ...this.#caller, signal: end.signal }
+    const done = start({ caller, watch: (running) => this.#watch(running, end) })
+    this.#open.set(end, done)
+    return done.finally(() => {
+      this.#open.delete(end)
+      signal?.removeEventListener('abort', onAbort)
+    })
+  }
+
+  /** Returns the `once` of the store, extended so that its work can send records. */
+  #fencedOnce(supervision: Supervision): CalledOnce<[TransactionalSend, Tx]> {
+    return async (entry, { work, turnMs }) => {
+      try {
+        const result = await this.#run({
+          ...supervision,
+          work: (send, tx) => work([send, tx]),
+          timeoutMs: this.#defaultTimeoutMs,
+          once: { entry, turnMs },
+        })
+        return { state: 'done', first: true, signature: entry.signature, result: String(result) }
+      } catch (error) {
+        if (error instanceof KeyTaken) return error.end
+        throw error
+      }
+    }
   }
 
   async #run(call: FencedCall<Tx>): Promise<unknown> {

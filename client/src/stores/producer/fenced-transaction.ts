@@ -3,6 +3,10 @@
 // broker holds the records, any error means rollback. After a later error, the attempt reads the key's row to
 // find out whether the database committed. Each attempt has its own key, so a later attempt never commits the
 // records of an earlier one.
+//
+// For `producer.runOnce`, the attempt first locks the key of the call instead, which also receives the result.
+// It inserts its own key as a second row after the work, and still before the broker holds the records. That row
+// alone says whether this attempt has committed, because another attempt may have written the call's row.
 import { type Compression, QuorateError } from '@quorate/protocol'
 import { abortable } from '../../common/abort.ts'
 import type { Half } from '../../core/half/half.ts'
@@ -12,6 +16,7 @@ import { transactionSpans } from '../../tracing/send-spans.ts'
 import type { Tracing } from '../../tracing/tracing.ts'
 import { type Caller, unlessAborted } from '../caller.ts'
 import type { CalledStore } from '../sql-store.ts'
+import type { StoreEntry, StoreResult } from '../store.ts'
 import { aborted, ended, textOf } from '../store-errors.ts'
 import { halfKeyPrefix } from '../table.ts'
 import type { HoldGate } from './hold-gate.ts'
@@ -32,6 +37,21 @@ export interface FencedCall<Tx> {
   readonly timeoutMs: number
   /** Wraps the promise of the user's work to enforce the work's time limit. */
   watch(running: Promise<void>): Promise<void>
+  /**
+   * Set for `producer.runOnce`. `work` must then resolve with the text to store under `entry.key`. `turnMs`
+   * replaces `timeoutMs` as the limit on waiting for a connection.
+   */
+  readonly once?: { readonly entry: StoreEntry; readonly turnMs: number | undefined }
+}
+
+/** Ends an attempt of `producer.runOnce` whose key another call has locked or completed. Nothing was sent. */
+export class KeyTaken extends Error {
+  readonly end: StoreResult
+
+  constructor(end: StoreResult) {
+    super('another call has the same key')
+    this.end = end
+  }
 }
 
 export class FencedTransaction<Tx> {
@@ -66,9 +86,10 @@ export class FencedTransaction<Tx> {
   }
 
   async #run(alone: boolean): Promise<unknown> {
-    const { caller, timeoutMs } = this.#call
+    const { caller, timeoutMs, once } = this.#call
+    const turnMs = once?.turnMs ?? timeoutMs
     try {
-      await this.#parts.gate.through(caller, timeoutMs, () => this.#commit(alone))
+      await this.#parts.gate.through(caller, turnMs, () => this.#commit(alone, turnMs))
     } catch (error) {
       this.#collector.close('the transaction had failed')
       if (this.#state === 'held') await this.#findOut(error)
@@ -78,17 +99,19 @@ export class FencedTransaction<Tx> {
     return this.#result
   }
 
-  async #commit(alone: boolean): Promise<void> {
-    const { caller, timeoutMs, watch } = this.#call
-    const entry = { key: this.#key, signature: '', waitMs: timeoutMs }
+  async #commit(alone: boolean, turnMs: number): Promise<void> {
+    const { caller, timeoutMs, watch, once } = this.#call
+    const entry = once?.entry ?? { key: this.#key, signature: '', waitMs: timeoutMs }
     const steps = {
-      turnMs: timeoutMs,
+      turnMs,
       alone,
       databaseId: this.#databaseId,
-      work: (tx: Tx) => watch(this.#work(tx)).then(() => ''),
+      fenceKey: once && this.#key,
+      work: (tx: Tx) => watch(this.#work(tx)).then(() => (once ? String(this.#result) : '')),
       beforeCommit: () => this.#hold(),
     }
     const end = await this.#parts.store.attempt(entry, steps, caller)
+    if (once && (end.state === 'in-progress' || !end.first)) throw new KeyTaken(end)
     if (end?.state === 'in-progress') throw aborted(`the database was locked for ${timeoutMs} ms`)
     if (end?.first !== true || this.#state !== 'held')
       throw aborted('the store did not run the work')

@@ -12,6 +12,8 @@ import { aborted, DatabaseChanged, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import {
   columns,
+  committedFence,
+  drawId,
   type Expiry,
   keptResult,
   otherTable,
@@ -94,8 +96,7 @@ class SqliteTable implements Table<DriverDatabase> {
       const signature = file === '' ? '' : String(statSync(file, { bigint: true }).ino)
       const known = this.#row('')
       if (known?.signature === signature) return known.result!
-      const draw = (): string => caller.random.integer('store/id', 2 ** 32).toString(16)
-      const result = `sqlite/${draw()}${draw()}${draw()}`
+      const result = drawId('sqlite', caller)
       this.#delete('')
       this.#insert('', { signature, result }, caller)
       return result
@@ -117,6 +118,7 @@ class SqliteTable implements Table<DriverDatabase> {
       if (row !== undefined) return keptResult(key, row)
       const result = await lendDatabase(this.#connection.database, caller.signal, steps.work)
       this.#insert(key, { signature, result }, caller, this.#expiry.keepMsOf(key))
+      if (steps.fenceKey !== undefined) this.#insert(steps.fenceKey, committedFence, caller)
       await steps.beforeCommit?.()
       return keptResult(key, { signature, result }, true)
     })

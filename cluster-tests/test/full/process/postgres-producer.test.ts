@@ -1,5 +1,11 @@
-import { type Client, postgresStore, type Topic, topic } from '@quorate/client'
-import type { Pool } from 'pg'
+import {
+  type Client,
+  postgresStore,
+  type Topic,
+  type TransactionalSend,
+  topic,
+} from '@quorate/client'
+import type { Pool, PoolClient } from 'pg'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { OrdersRun } from '../../../src/orders/orders-run.ts'
@@ -148,6 +154,77 @@ describe('a producer with postgresStore', needs('postgres'), () => {
     expect(await column('select id from things')).toEqual(ids)
     await producer.close()
   })
+
+  const call = { operation: 'insert', caller: null, input: 1 }
+  const inserting =
+    (id: number, then: (tx: PoolClient) => unknown = () => {}) =>
+    async (send: TransactionalSend, tx: PoolClient) => {
+      await tx.query(insert, [id])
+      send(things, id)
+      await then(tx)
+      return id
+    }
+
+  // Guarantee 54.
+  test.each(['read committed', 'serializable'])(
+    'concurrent calls of runOnce commit one row and one record at the level %s',
+    async (level) => {
+      const options = `-c default_transaction_isolation=${level.replace(' ', '\\ ')}`
+      const producers = Array.from({ length: 4 }, () =>
+        client.producer({ store: postgresStore(server.pool({ options })) }),
+      )
+      const results = await Promise.all(
+        producers.map((producer, id) =>
+          producer.runOnce(
+            call,
+            inserting(id, (tx) => tx.query('select pg_sleep(0.1)')),
+          ),
+        ),
+      )
+      await Promise.all(producers.map((producer) => producer.close()))
+      const [first] = results
+      expect(results).toEqual(Array(4).fill(first))
+      expect([await column('table things'), await delivered()]).toEqual([[first], [first]])
+      expect(await column(`select result from quorate_once where key <> ''`)).toEqual([
+        `{"value":${first}}`,
+      ])
+    },
+  )
+
+  test('the work of runOnce may switch to a role that has no rights on the store', async () => {
+    await pool.query('create role tenant')
+    await using producer = client.producer({ store: postgresStore(pool) })
+    const work = inserting(1, (tx) => tx.query('savepoint open; set local role tenant'))
+    expect(await producer.runOnce(call, work)).toBe(1)
+    expect(await delivered()).toEqual([1])
+  })
+
+  test.each([
+    ['answer', 'broken', 1],
+    ['request', 'broken', 2],
+    ['answer', 'away', 1],
+    ['request', 'away', 2],
+  ] as const)(
+    'runOnce is safe to repeat if the %s of COMMIT is lost and the database is %s',
+    async (lost, after, id) => {
+      const proxy = await statementProxy(server.port)
+      await using producer = client.producer({
+        store: postgresStore(server.pool({ port: proxy.port })),
+      })
+      const lose = () => {
+        proxy.next = { statement: 'commit', lost, after }
+      }
+      const first = await producer.runOnce(call, inserting(1, lose)).catch((error) => error.code)
+      const known = lost === 'answer' ? 1 : 'QUORATE_TRANSACTION_ABORTED'
+      expect(first).toBe(after === 'away' ? 'QUORATE_UNDECIDED' : known)
+      proxy.away = false
+      // The repetition comes before the cluster's check. The check must not mistake its result for a commit of
+      // the first call.
+      expect(await producer.runOnce(call, inserting(2))).toBe(id)
+      await expect.poll(() => delivered(), { timeout: 60_000 }).toEqual([id])
+      expect(await column('table things')).toEqual([id])
+    },
+  )
 
   test('a restored copy is never asked; the original answers later', async () => {
     const { producer, commits } = await undecided('answer')
