@@ -11,6 +11,8 @@ export const heldLimits = {
   partitions: 1024,
   /** The maximum number of batches that one transaction can have in one partition. */
   parts: 255,
+  /** The maximum number of delayed records in one transaction. Each is a batch of its own. */
+  delayedRecords: 100,
   /** The maximum number of ordering-key hashes in one half message. */
   orderedKeys: 4096,
   /** The maximum time between the creation of a transaction id and its deadline. */

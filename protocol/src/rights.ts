@@ -111,6 +111,7 @@ export function transactNeeds(step: TransactOperation, topicId: number): Need[] 
     case 'release':
     case 'drop':
     case 'cancel':
+    case 'check-delay':
       return [produce]
     case 'commit': {
       const others = step.others.map((other) => onTopicId('produce', other.topicId))

@@ -6,6 +6,8 @@
 //   operation        = 1:uint8 part partition(home) | 2:uint8 part owner            ; hold, half
 //                    | 3:uint8 id count:uint16 *partition has:uint8 [ack] length:uint32   ; commit
 //                    | (4 | 5 | 6):uint8 id | 7:uint8 number:uint64 | 8:uint8  ; ask, release, drop; cancel; close
+//                    | 9:uint8 due:uint64                                         ; check-delay
+//                    | 10:uint8 due:uint64 timer:string operation                 ; a delayed hold or half; '' is no name
 //   part             = id part:uint8 parts:uint8 length:uint32                      ; id: 16 bytes
 //   partition        = topic-id:uint64 partition:uint32
 //   owner            = producer-group:string sender:string count:uint16 *key-hash:uint32
@@ -23,6 +25,7 @@ import { invalid, readVersion, takeStated, writeVersion } from './session-head.t
 import type {
   CommitOperation,
   HalfOwner,
+  HeldPart,
   PartitionName,
   TransactionAck,
   TransactOperation,
@@ -41,6 +44,8 @@ const kinds = [
   'drop',
   'cancel',
   'close',
+  'check-delay',
+  'delayed',
 ] as const
 const verdicts = [
   undefined,
@@ -74,9 +79,15 @@ export function encodeTransactRequest(request: TransactRequest): Chunks {
 }
 
 function writeOperation(fields: FieldWriter, operation: TransactOperation): void {
+  if ('part' in operation && operation.delay !== undefined) {
+    fields.uint8(kinds.indexOf('delayed'))
+    fields.uint64(operation.delay.dueMs)
+    fields.string(operation.delay.timer ?? '')
+  }
   fields.uint8(kinds.indexOf(operation.kind))
   if ('id' in operation) fields.hex128(operation.id)
   if (operation.kind === 'cancel') fields.uint64(operation.number)
+  else if (operation.kind === 'check-delay') fields.uint64(operation.dueMs)
   else if (operation.kind === 'commit') writeCommit(fields, operation)
   else if ('part' in operation) {
     fields.uint8(operation.part)
@@ -121,6 +132,13 @@ function readOperation(fields: FieldReader, batches: ChunkCursor): TransactOpera
   const kind = kinds[fields.uint8()]
   if (kind === undefined) throw invalid('unknown kind of operation')
   if (kind === 'close') return { kind }
+  if (kind === 'check-delay') return { kind, dueMs: fields.uint64() }
+  if (kind === 'delayed') {
+    const delay = { dueMs: fields.uint64(), timer: fields.string() || undefined }
+    const held = kinds[fields.uint8()]
+    if (held !== 'hold' && held !== 'half') throw invalid('only a hold or a half can have a delay')
+    return { ...readPart(held, fields.hex128(), fields, batches), delay }
+  }
   if (kind === 'cancel') return { kind, number: fields.uint64() }
   const id = fields.hex128()
   if (kind === 'commit') {
@@ -128,7 +146,15 @@ function readOperation(fields: FieldReader, batches: ChunkCursor): TransactOpera
     const ack = fields.uint8() === 0 ? undefined : readAck(fields)
     return { kind, id, others, ack, batch: takeStated(batches, fields.uint32()) }
   }
-  if (kind !== 'hold' && kind !== 'half') return { kind, id }
+  return kind === 'hold' || kind === 'half' ? readPart(kind, id, fields, batches) : { kind, id }
+}
+
+function readPart(
+  kind: 'hold' | 'half',
+  id: string,
+  fields: FieldReader,
+  batches: ChunkCursor,
+): Extract<TransactOperation, HeldPart> {
   const part = fields.uint8()
   const parts = fields.uint8()
   if (part >= parts) throw invalid(`part ${part} of ${parts}`)

@@ -20,6 +20,19 @@ export interface HeldPart {
   readonly parts: number
   /** The records. The batch has no producer id, because the transaction id already makes it idempotent. */
   readonly batch: Chunks
+  /**
+   * If set, the batch has one record, and the commit turns it into a delayed record instead of making it readable.
+   * A client may send this only to a cluster that has `timersLevel`.
+   */
+  readonly delay?: HeldDelay | undefined
+}
+
+/** The delay of a record in a transaction. */
+export interface HeldDelay {
+  /** The due time, in cluster time. */
+  readonly dueMs: number
+  /** The name of the timer that the record sets, which is also the record's key. */
+  readonly timer?: string | undefined
 }
 
 /** Says which producers are asked to decide a half message. It is the same for all batches of that half message. */
@@ -87,6 +100,11 @@ export type TransactOperation =
    * this partition has been fully released, so its records are readable.
    */
   | { readonly kind: 'close' }
+  /**
+   * Asks whether the topic would accept a record with this due time, and changes nothing. The result is `open` or
+   * QUORATE_DELAY_TOO_LONG. A client may send this only to a cluster that has `timersLevel`.
+   */
+  | { readonly kind: 'check-delay'; readonly dueMs: number }
 
 /**
  * The state of a transaction. It is reported only once the log entry that establishes it is committed.

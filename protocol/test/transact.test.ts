@@ -50,6 +50,9 @@ const request: TransactRequest = {
     { kind: 'drop', id },
     { kind: 'cancel', number: 9 },
     { kind: 'close' },
+    { kind: 'check-delay', dueMs: 2 ** 42 },
+    { kind: 'hold', id, part: 0, parts: 2, batch, home, delay: { dueMs: 9, timer: 'ü' } },
+    { kind: 'hold', id, part: 1, parts: 2, batch, home, delay: { dueMs: 0 } },
   ],
 }
 const bundle = {

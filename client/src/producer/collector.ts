@@ -2,12 +2,13 @@
 // and collects the records until the callback ends. One refused record fails the whole transaction,
 // even if the program catches the error. core/transact/ commits the records.
 import type { Clock } from '@quorate/actors'
-import { QuorateError } from '@quorate/protocol'
+import { heldLimits, QuorateError } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven } from '../common/arguments.ts'
+import type { Duration } from '../common/duration.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
 import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
-import type { TransactionRecord } from '../core/transact/shares.ts'
+import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
 import type { TransactionSpans } from '../tracing/send-spans.ts'
@@ -25,19 +26,33 @@ export type TransactionalSend = <Input>(
   options?: TransactionalSendOptions,
 ) => void
 
-/** Options of a `send` in a transaction. `delay` and `idempotencyKey` are not available there. */
+/** Options of a `send` in a transaction. `idempotencyKey` is not available there. */
 export type TransactionalSendOptions = Pick<
   SendOptions,
   'key' | 'partition' | 'timestamp' | 'headers' | 'ttl'
->
+> & {
+  /**
+   * Hides the record from readers for this long after the end of the callback, or until this `Date` on the
+   * cluster's clock. The record is never delivered before the commit. The delay must not exceed the topic's
+   * retention, and a transaction can have up to 100 delayed records.
+   */
+  readonly delay?: Duration | Date
+  /**
+   * Names a record that has a `delay`, so that you can replace, look up and cancel it by that name. The commit
+   * replaces a pending timer of the same name, and a rollback leaves it in place. The name is also the record's
+   * key, so `timer` cannot be combined with `partition` or a different `key`.
+   */
+  readonly timer?: string
+}
 
-const known: KnownOptions<TransactionalSendOptions> = {
+const known: KnownOptions<Omit<TransactionalSendOptions, 'delay' | 'timer'>> = {
   key: true,
   partition: true,
   timestamp: true,
   headers: true,
   ttl: true,
 }
+const added = ['delay', 'timer']
 const noOptions: TransactionalSendOptions = {}
 
 export class Collector {
@@ -45,6 +60,8 @@ export class Collector {
   readonly spans: TransactionSpans | undefined
   readonly #clock: Clock
   readonly #records: TransactionRecord[] = []
+  /** The delayed records. They join `#records` when the collector is closed, because their delays count from then. */
+  #delayed: TransactionRecord[] | undefined
   #sizeBytes = 0
   /** The pending validations of asynchronous schemas. Invariant: none of them rejects. */
   #checks: PromiseLike<void>[] | undefined
@@ -80,7 +97,11 @@ export class Collector {
    * `close` is called again, the first text is kept.
    */
   close(after = 'the callback returned: is an `await` missing?'): void {
-    this.#ended ??= after
+    if (this.#ended !== undefined) return
+    this.#ended = after
+    if (this.#delayed === undefined) return
+    const delayFromMs = this.#clock.monotonicMs()
+    for (const record of this.#delayed) this.#records.push(Object.assign(record, { delayFromMs }))
   }
 
   /**
@@ -117,8 +138,20 @@ export class Collector {
       const detail = `a transaction can hold at most ${transactLimits.transactionBytes} bytes of records`
       throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
     }
-    this.#records.push(record)
     this.spans?.add(record)
+    if (isDelayed(record)) this.#addDelayed(record)
+    else this.#records.push(record)
+  }
+
+  /** Adds a delayed record. If the transaction has set the same timer before, the new record replaces that one. */
+  #addDelayed(record: TransactionRecord): void {
+    const timer = record.terms?.timer
+    this.#delayed = (this.#delayed ?? []).filter(
+      ({ topic, terms }) => timer === undefined || terms?.timer !== timer || topic !== record.topic,
+    )
+    if (this.#delayed.push(record) <= heldLimits.delayedRecords) return
+    const detail = `a transaction can have at most ${heldLimits.delayedRecords} records with a \`delay\``
+    throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
   }
 
   #checkLater(topic: string, validation: PromiseLike<StandardSchemaV1.Result<unknown>>): void {
@@ -138,18 +171,12 @@ function checkValid(topic: string, result: StandardSchemaV1.Result<unknown> | un
 }
 
 function checkTransactional(options: TransactionalSendOptions): void {
-  const { delay, idempotencyKey } = Object(options) as Record<string, unknown>
-  if (isGiven(delay)) {
-    const way = 'let its handler send the delayed record with `idempotencyKey: message.id`'
-    throw invalid(
-      `a record in a transaction cannot have a \`delay\`: send it without one, and ${way}`,
-    )
-  }
+  const { idempotencyKey } = Object(options) as Record<string, unknown>
   if (isGiven(idempotencyKey)) {
     const way = 'let its handler send a second record with `idempotencyKey: message.id`'
     throw invalid(
       `a record in a transaction cannot have an \`idempotencyKey\`: send it without one, and ${way}`,
     )
   }
-  checkOptions('send', options, known)
+  checkOptions('send', options, known, added)
 }

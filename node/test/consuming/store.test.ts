@@ -104,6 +104,43 @@ test('a crash between COMMIT and ack repeats no work, and loses nothing of what 
   ])
 })
 
+test('a crash between COMMIT and ack restarts no delay, and only such a mark is closed to version 0.2.0', async () => {
+  const { scene, cluster, admin, database, consume, send, rows, afterCommit } = await shopOf()
+  await send(1)
+  let handledMs = 0
+  cluster.process('first', async ({ connect }) => {
+    const delaying = (message: Message<Job>) => {
+      handledMs = cluster.now()
+      message.send(results, 2, { delay: '1h', timer: 'ü', ttl: '1m' })
+    }
+    await consume({ store: afterCommit(never) }, delaying, await connect())
+    await never()
+  })
+  await cluster.until(() => rows().length === 1)
+  await cluster.advance('3s')
+  await cluster.crash('first')
+  await send(3)
+  await consume()
+  await scene.settled()
+  const [pending, ...more] = await admin.listDelayed(results)
+  const dueMs = pending!.deliverAtMs
+  expect([rows(), pending!.timer, more]).toEqual([[1, 3], 'ü', []])
+  expect(Math.abs(dueMs - handledMs - 3_600_000)).toBeLessThan(50)
+  expect(pending!.headers['q-expires-at']).toBe(String(dueMs + 60_000))
+  // Version 0.2.0 reads a mark with `JSON.parse(text).sends.map(…)`, and fails the attempt if that throws.
+  const marks = database.prepare('select result from quorate_once order by key').all()
+  const isOpen = marks.map(({ result }) => Array.isArray(JSON.parse(String(result)).sends))
+  expect(isOpen).toEqual([false, true])
+})
+
+test('a delay that the topic refuses fails the attempt before the database commits', async () => {
+  const { scene, consume, send, rows, sent, errors } = await shopOf()
+  await send(1)
+  await consume(oneAttempt, (message) => message.send(results, 2, { delay: '300d' }))
+  await scene.settled()
+  expect([errors, rows(), await sent()]).toEqual([['QUORATE_DELAY_TOO_LONG'], [], []])
+})
+
 test('a new leader knows the resets of the old one, and its delivery finds the mark', async () => {
   const { cluster, admin, consume, send, rows, afterCommit, expectDone } = await shopOf({
     nodes: 3,
@@ -232,7 +269,7 @@ test('a send that is refused rolls the work back, as does a transaction inside i
   const validate = async () => ({ issues: [{ message: 'no' }] })
   const strict = topic('results', { schema: { '~standard': { version: 1, vendor: '', validate } } })
   const faults: ((message: Message<Job>) => unknown)[] = [
-    (it) => expect(() => it.send(results, 1, { delay: 1 } as never)).toThrow(),
+    (it) => expect(() => it.send(results, 1, { idempotencyKey: 'k' } as never)).toThrow(),
     (it) => it.send(strict, 1 as never),
     (it) => it.send(topic('missing'), 1),
     (it) => it.send(results, 1, { partition: 7 }),

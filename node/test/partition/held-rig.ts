@@ -18,8 +18,9 @@ import { Rig, shard } from './partition-rig.ts'
 
 export const other = { topicId: 10, partition: 0 }
 
-export function batchWith(text: string) {
-  const record = { key: null, value: Buffer.from(text), headers: [], timestampMs: 1 }
+export function batchWith(text: string, name?: string) {
+  const key = name === undefined ? null : Buffer.from(name)
+  const record = { key, value: Buffer.from(text), headers: [], timestampMs: 1 }
   return chunksOf(encodeBatch([record], { producerId: -1, producerEpoch: -1, baseSequence: -1 }))
 }
 

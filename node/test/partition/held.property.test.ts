@@ -1,11 +1,13 @@
 import { chunksOf, emptyChunks, transactionId } from '@quorate/protocol'
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { DueHeap } from '../../src/partition/held/due-records.ts'
 import { heldBytesOf } from '../../src/partition/held/held-bytes.ts'
+import type { HeldService } from '../../src/partition/held/held-service.ts'
 import { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import { changesOf } from '../../src/partition/parts/change-codec.ts'
+import { heldDelays } from '../../src/partition/parts/held-delays.ts'
 import { PassedDeadlines } from '../../src/partition/parts/passed-deadlines.ts'
 import { MachineDisagreement } from '../../src/replication/disagreement.ts'
 import { encodeLogStart } from '../../src/replication/log-start.ts'
@@ -44,6 +46,12 @@ const steps: ((rig: HeldRig, id: string, number: number) => unknown)[] = [
         delay: { afterMs: 50 * at * number },
       })),
     ),
+  (rig, id, number) =>
+    rig.transact({
+      ...hold(id, `${id}/${number % 2}`, number % 2, 2),
+      delay: { dueMs: rig.host.wallMs() + 300 * number, timer: number < 4 ? 'a' : undefined },
+    }),
+  (rig) => rig.bundle([{ batch: batchWith(rig.id(), 'a'), delay: { afterMs: 900 }, timer: 'a' }]),
   (rig) => rig.asked.shift()?.answer('committed'),
   (rig, _id, number) => rig.run(200 * number),
 ]
@@ -71,12 +79,13 @@ test('whatever is asked, nothing is readable twice or stays held, and every chec
     for (const entry of rig.fake.log.entriesFrom(1)) {
       expect(verifyPayload(entry)).toBeUndefined()
       machine.apply(entry)
+      machine.part(heldDelays).checkInvariants()
       const state = stateOf(machine)
       expect(state.byteLength).toBe(machine.freeze({ has: () => true }).byteLength)
       machine = restore(PartitionMachine.reader(rule), state)
     }
     expect(stateOf(machine)).toEqual(stateOf(rig.led.leadership.machine))
-    expect(heldBytesOf(machine)).toBe(0)
+    expect([heldBytesOf(machine), machine.part(heldDelays).byteLength]).toEqual([0, 0])
   })
   fc.assert(property, { numRuns: 60 })
 })
@@ -134,6 +143,25 @@ test.each(['delay', 'half'])(
     expect(changes.filter((change) => change.kind === 'carry')).toHaveLength(1)
   },
 )
+
+test('the log start does not pass a delayed record whose commit overtakes its carry', () => {
+  const rig = new HeldRig([1], { retentionBytes: 65_536 }).lead()
+  const id = rig.id()
+  rig.transact({ ...half(id, 'held'), delay: { dueMs: rig.host.wallMs() + 60_000 } })
+  const { copies } = (rig.led as HeldService).carrier
+  const add = copies.add.bind(copies)
+  vi.spyOn(copies, 'add').mockImplementationOnce((name) => {
+    add(name)
+    rig.led.transact([{ kind: 'release', id }], () => {})
+  })
+  for (let count = 0; count < 8; count += 1) {
+    rig.transact(commit(rig.id(), 'x'.repeat(17_000)))
+    rig.fake.saved()
+    rig.turn()
+  }
+  rig.run(61_000)
+  expect([rig.failures, rig.describe().startOffset, rig.read(8)]).toEqual([[], 4, ['held']])
+})
 
 test('delayed records leave the heap by due time, then by number', () => {
   fc.assert(

@@ -118,7 +118,9 @@ test('a delay, an unknown topic and a transaction inside fail the row too', asyn
       send(orders, 'a')
       send(topic(name), 'b', options)
     })
-  await expect(sending('orders', { delay: '30m' })).rejects.toThrow('cannot have a `delay`')
+  await expect(sending('orders', { delay: '300d' })).rejects.toMatchObject(
+    refusal('DELAY_TOO_LONG'),
+  )
   await expect(sending('odrers', {})).rejects.toMatchObject(refusal('UNKNOWN_TOPIC'))
   await expect(order(producer, 'a', () => order(producer, 'b'))).rejects.toThrow('inside another')
   await producer.transaction((_send, tx) => tx.exec(`insert into orders values ('silent')`))
@@ -149,7 +151,10 @@ test('wherever a process is killed, records are the rows, in order; and runs rep
 })
 
 /** Has committed `created`, and is dead before it could tell the broker. */
-async function killedAfterCommit() {
+async function killedAfterCommit(
+  work: (producer: DatabaseProducer<DatabaseSync>) => Promise<unknown> = (producer) =>
+    order(producer, 'created'),
+) {
   const all = await shop()
   const store = sqliteStore(all.database, { keep: 1 })
   let isCommitted = false
@@ -158,7 +163,7 @@ async function killedAfterCommit() {
     isCommitted = true
     return never()
   }
-  all.service({ ...store, once }, (producer) => order(producer, 'created'))
+  all.service({ ...store, once }, work)
   await all.cluster.until(() => isCommitted)
   await all.cluster.crash('service')
   return { ...all, store }
@@ -170,6 +175,26 @@ test('a later record of the key waits for that of a killed process, whose row ou
   await order(client.producer({ store }), 'paid')
   expect(await delivered()).toEqual(['created', 'paid'])
 })
+
+test.each(['cancel', 'replace'])(
+  'whoever has seen the commit of a killed process can %s its timer',
+  async (action) => {
+    const timer = { delay: '5s', timer: 'order-7' } as const
+    const { cluster, client, store, delivered } = await killedAfterCommit((producer) =>
+      producer.transaction((send) => send(orders, 'timeout', timer)),
+    )
+    const plain = client.producer()
+    const acting =
+      action === 'cancel'
+        ? plain.cancel(orders, { timer: timer.timer })
+        : plain.send(orders, 'newer', timer)
+    await cluster.advance(500)
+    client.producer({ store })
+    if (action === 'cancel') expect(await acting).toBe(true)
+    await cluster.advance('6s')
+    expect(await delivered()).toEqual(action === 'cancel' ? [] : ['newer'])
+  },
+)
 
 test('a producer that sends nothing answers, also when its database comes late', async () => {
   const { cluster, client, store, delivered } = await killedAfterCommit()

@@ -103,18 +103,18 @@ test('in a loop ack() tells how the transaction ended, and leaving waits for it'
   expect(lines).toEqual([expect.stringContaining('attempt 2 of jobs/0/0 failed')])
 })
 
-test('a delay, like each record that is refused, fails the attempt, also when that is caught', async () => {
+test('each record that is refused fails the attempt, also when that is caught', async () => {
   const { scene, cluster, readBoth } = await ledgerOf()
   const slowly = checkedCredits(() => cluster.sleep(5))
   await scene.send(1)
   await scene.member('a', { retry, timeout: '1s' }, ({ attempt, send }) => {
     send(debits, attempt)
-    if (attempt === 1) expect(() => send(credits, 1, { delay: '30m' } as never)).toThrow()
+    if (attempt === 1) expect(() => send(credits, 1, { idempotencyKey: 'k' } as never)).toThrow()
     else send(attempt === 2 ? checkedCredits(never) : slowly, attempt === 3 ? 'a' : attempt)
   })
   await scene.settled()
   expect(scene.errors.map(({ error }) => error)).toMatchObject([
-    refusal('INVALID_ARGUMENT', 'cannot have a `delay`'),
+    refusal('INVALID_ARGUMENT', 'cannot have an `idempotencyKey`'),
     refusal('HANDLER_TIMEOUT', 'a schema did not finish', 'none'),
     refusal('SCHEMA_INVALID', 'no number'),
   ])

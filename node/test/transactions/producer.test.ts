@@ -131,14 +131,19 @@ test('a send after the callback has returned asks for the missing await', async 
   )
 })
 
-test('a delay, like each record that is refused, fails all of it, also when that is caught', async () => {
+test('each record that is refused fails all of it, also when that is caught', async () => {
   const { cluster, producer, readBoth } = await ledgerOf()
   const large = 'x'.repeat(900_000)
   const mistakes: [(send: TransactionalSend) => unknown, string, string][] = [
     [
-      (send) => send(credits, 1, { delay: '30m' } as never),
+      (send) => send(credits, 1, { delay: '30m', timer: 'a', key: 'b' }),
       'INVALID_ARGUMENT',
-      'cannot have a `delay`',
+      'timer',
+    ],
+    [
+      (send) => range(101).map((each) => send(credits, each, { delay: '30m' })),
+      'BATCH_TOO_LARGE',
+      'at most 100 records with a `delay`',
     ],
     [
       (send) => send(credits, 1, { idempotencyKey: 'k' } as never),

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { messageIdOf, resetsOf } from '@quorate/protocol'
 import { invalid, shown } from '../../common/arguments.ts'
 import type { Lease } from '../../core/group/lease.ts'
-import type { TransactionRecord } from '../../core/transact/shares.ts'
+import { isDelayed, type TransactionRecord } from '../../core/transact/shares.ts'
 
 /** Identifies the message whose handler created a mark. */
 interface Maker {
@@ -36,10 +36,23 @@ export interface MarkNames {
 /** A record that the handler sent, in the form in which a mark stores it, with all bytes in base64. */
 interface KeptRecord extends Pick<TransactionRecord, 'topic' | 'partition' | 'timestampMs'> {
   readonly ttlMs: number | undefined
+  /** The due time in cluster time, so that sending the record again does not restart its delay. */
+  readonly dueMs: number | undefined
+  readonly timer: string | undefined
   readonly key: string | null
   readonly value: string | null
   readonly headers: readonly (readonly [string, string | null])[]
 }
+
+/**
+ * The JSON value of a mark. Clients of version 0.2.0 would ignore `dueMs` and send the record early. A mark with a
+ * delayed record therefore has a text in `sends`, which makes them fail the attempt and quote the text in their error.
+ */
+type KeptMark = Maker &
+  (
+    | { readonly sends: readonly KeptRecord[] }
+    | { readonly sends: string; readonly records: readonly KeptRecord[] }
+  )
 
 export function markNames(group: string, lease: Lease, key: string | undefined): MarkNames {
   const { original } = lease
@@ -60,36 +73,49 @@ export function markNames(group: string, lease: Lease, key: string | undefined):
   }
 }
 
-export function encodeMark(mark: Mark): string {
+/** Encodes a mark. Each delayed record must have its `dueMs`. */
+export function encodeMark({ sends, ...maker }: Mark): string {
   const kept = (record: TransactionRecord): KeptRecord => ({
     topic: record.topic,
     partition: record.partition,
     timestampMs: record.timestampMs,
     ttlMs: record.terms?.ttlMs,
+    dueMs: record.dueMs,
+    timer: record.terms?.timer,
     key: base64Of(record.key),
     value: base64Of(record.value),
     headers: record.headers.map(({ key, value }) => [key, base64Of(value)]),
   })
-  return JSON.stringify({ ...mark, sends: mark.sends.map(kept) })
+  const records = sends.map(kept)
+  const mark: KeptMark = sends.some(isDelayed)
+    ? { sends: 'upgrade the client', ...maker, records }
+    : { ...maker, sends: records }
+  return JSON.stringify(mark)
 }
 
 export function decodeMark(text: string): Mark {
-  const sent = ({ ttlMs, ...kept }: KeptRecord): TransactionRecord => ({
+  const sent = ({ ttlMs, timer, ...kept }: KeptRecord): TransactionRecord => ({
     ...kept,
-    terms: ttlMs === undefined ? undefined : { ttlMs },
+    terms: termsOf(ttlMs, kept.dueMs, timer),
     key: bytesOf(kept.key),
     value: bytesOf(kept.value),
     headers: kept.headers.map(([key, value]) => ({ key, value: bytesOf(value) })),
   })
   try {
-    const mark = JSON.parse(text) as Maker & { readonly sends: readonly KeptRecord[] }
-    return { ...mark, sends: mark.sends.map(sent) }
+    const mark = JSON.parse(text) as KeptMark
+    const { id, record, resets } = mark
+    return { id, record, resets, sends: ('records' in mark ? mark.records : mark.sends).map(sent) }
   } catch (error) {
     throw invalid(
       `the store returned ${shown(text)}, not the string that it was given to save`,
       error,
     )
   }
+}
+
+function termsOf(ttlMs?: number, dueMs?: number, timer?: string): TransactionRecord['terms'] {
+  if (dueMs !== undefined) return { ttlMs, delay: { atMs: dueMs }, timer }
+  return ttlMs === undefined ? undefined : { ttlMs }
 }
 
 /** Returns the first 132 bits of the SHA-256 hash. */

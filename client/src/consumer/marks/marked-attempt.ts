@@ -2,12 +2,12 @@
 // store. The same transaction saves a mark, which records the message as handled and holds the records that the
 // handler passed to `send`. After COMMIT, those records go to the cluster with the acknowledgement. If an
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
-import { QuorateError } from '@quorate/protocol'
+import { QuorateError, type Verdict } from '@quorate/protocol'
 import { invalid, shown } from '../../common/arguments.ts'
 import type { ClientCore } from '../../core/client-core.ts'
 import type { ConsumerCore } from '../../core/group/consumer-core.ts'
 import type { Lease } from '../../core/group/lease.ts'
-import type { TransactionRecord } from '../../core/transact/shares.ts'
+import { isDelayed, type Share, type TransactionRecord } from '../../core/transact/shares.ts'
 import type { Attempts } from '../attempts.ts'
 import { GivenMessage, type Message } from '../message.ts'
 import {
@@ -114,8 +114,10 @@ export class MarkedAttempt<Value> {
     const after = `the handler of ${this.#message.id} returned: is an \`await\` missing?`
     this.#call = this.#callHandler(tx).finally(() => collector.close(after))
     await this.#call
-    const sends = await collector.end()
-    if (sends.length > 0 && lease.state === 'started') await this.#checkPlaces(sends)
+    let sends = await collector.end()
+    if (sends.length > 0 && lease.state === 'started') sends = await this.#checked(sends)
+    // An attempt that has ended skips the checks, and so has no due times to save.
+    else if (sends.some(isDelayed)) throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
     return encodeMark({ ...this.#names.maker, sends })
   }
 
@@ -126,17 +128,30 @@ export class MarkedAttempt<Value> {
   }
 
   /**
-   * Checks that every record's topic and partition exist. Otherwise the store would commit a record that can
-   * never be sent.
+   * Checks that every record's topic and partition exist, and that the cluster accepts its delay. Otherwise the
+   * store would commit a record that can never be sent. Returns the records with their due times.
    */
-  #checkPlaces(sends: readonly TransactionRecord[]): Promise<void> {
+  async #checked(sends: readonly TransactionRecord[]): Promise<readonly TransactionRecord[]> {
     const { placement, environment } = this.#marking.client
     const untilMs = environment.host.monotonicMs() + environment.limits.callDeadlineMs
-    return new Promise((resolve, reject) => {
-      placement.place(sends, 'none', untilMs, (shares) =>
-        shares instanceof QuorateError ? reject(shares) : resolve(),
+    const shares = await new Promise<Share[]>((resolve, reject) => {
+      placement.place(sends, 'none', untilMs, (placed) =>
+        placed instanceof QuorateError ? reject(placed) : resolve(placed),
       )
     })
+    if (!sends.some(isDelayed)) return sends
+    const timed = sends.map((record) => placement.withDueTime(record))
+    await Promise.all(shares.map((share) => this.#checkDelays(share, untilMs)))
+    return timed
+  }
+
+  async #checkDelays(share: Share, untilMs: number): Promise<void> {
+    if (share.delayed.length === 0) return
+    const dueMs = Math.max(...share.delayed.map(({ delay }) => delay.dueMs))
+    const result = await new Promise<Verdict | QuorateError>((resolve) => {
+      this.#marking.client.line.submit(share, { kind: 'check-delay', dueMs }, untilMs, resolve)
+    })
+    if (result instanceof QuorateError) throw result
   }
 }
 

@@ -12,7 +12,7 @@ import type { ClusterClock } from '../cluster-clock.ts'
 import type { Environment } from '../environment.ts'
 import type { Placement } from '../transact/placement.ts'
 import type { Submission, Target, TransactSender } from '../transact/sender.ts'
-import { keyHashesOf, type Share, type TransactionRecord } from '../transact/shares.ts'
+import { keyHashesOf, partsOf, type Share, type TransactionRecord } from '../transact/shares.ts'
 
 export interface HoldOptions {
   /**
@@ -171,18 +171,21 @@ export class Half {
     }
     const id = transactionIdOf(Math.floor(clock.nowMs() + untilMs - host.monotonicMs()), this.key)
     this.id = id
-    this.#targets = shares.map(({ topic, topicId, partition, batches }, index) => {
+    this.#targets = shares.map((share, index) => {
+      const { topic, topicId, partition } = share
       // Copy the target without its records, so that they can be garbage-collected while the caller's work
       // runs.
       const target = { topic, topicId, partition }
       const keyHashes = hashes?.[index] ?? unordered
-      for (let part = 0, parts = batches.length; part < parts; part += 1) {
+      const ofShare = partsOf(share)
+      for (const [part, { batch, delay }] of ofShare.entries()) {
         const operation = {
           kind: 'half',
           id,
           part,
-          parts,
-          batch: batches[part]!,
+          parts: ofShare.length,
+          batch,
+          delay,
           producerGroup,
           sender,
           keyHashes,

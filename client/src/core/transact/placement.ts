@@ -2,12 +2,13 @@
 // route of each topic, and then calls shares.ts to assign the records to partitions and encode them. Looking up
 // a route may create the topic automatically.
 import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
+import { timersLevel } from '@quorate/protocol/private'
 import type { CoreParts } from '../client-core.ts'
 import type { ClusterClock } from '../cluster-clock.ts'
 import { withNeededRight } from '../reply.ts'
 import type { TopicRoute } from '../routing.ts'
 import { Waiters } from '../waiters.ts'
-import { type Share, sharesOf, type TransactionRecord } from './shares.ts'
+import { isDelayed, type Share, sharesOf, type TransactionRecord } from './shares.ts'
 
 export type Placed = (result: Share[] | QuorateError) => void
 
@@ -54,10 +55,29 @@ export class Placement {
     untilMs: number,
     done: Placed,
   ): void {
-    this.#clock.whenKnown(untilMs, (error = this.#closed) => {
+    const whenReady = (error = this.#closed): void => {
       if (error !== undefined) done(error)
       else this.#try({ records, compression, untilMs, done, fresh: [], missing: [] })
+    }
+    if (!records.some(isDelayed)) {
+      this.#clock.whenKnown(untilMs, whenReady)
+      return
+    }
+    this.#clock.doubtIfOld()
+    this.#clock.whenLevel(timersLevel, untilMs, (error) => {
+      if (error !== undefined) done(error)
+      else this.#clock.whenKnown(untilMs, whenReady)
     })
+  }
+
+  /** Returns the record with its due time, if it has a delay. Cluster time must be known, as it is after `place`. */
+  withDueTime(record: TransactionRecord): TransactionRecord {
+    const delay = record.terms?.delay
+    if (delay === undefined || record.dueMs !== undefined) return record
+    const monotonicMs = this.#parts.environment.host.monotonicMs()
+    const fromMs = this.#clock.nowMs() - (monotonicMs - (record.delayFromMs ?? monotonicMs))
+    const dueMs = 'atMs' in delay ? Math.max(delay.atMs, fromMs) : fromMs + delay.afterMs
+    return { ...record, dueMs: Math.ceil(dueMs) }
   }
 
   /** Does nothing, because the choice of a partition does not depend on its leader. */
@@ -114,11 +134,12 @@ export class Placement {
     }
   }
 
-  /** Adds the expiry header to a record that has a time to live, which counts from now. */
-  readonly #timed = (record: TransactionRecord): TransactionRecord => {
+  /** Adds the due time and the expiry header. A time to live counts from the due time, or else from now. */
+  readonly #timed = (given: TransactionRecord): TransactionRecord => {
+    const record = this.withDueTime(given)
     const ttlMs = record.terms?.ttlMs
     if (ttlMs === undefined) return record
-    return { ...record, ...withExpiry(record, this.#clock.nowMs() + ttlMs) }
+    return { ...record, ...withExpiry(record, (record.dueMs ?? this.#clock.nowMs()) + ttlMs) }
   }
 
   #ask({ missing }: Waiter): void {

@@ -63,7 +63,8 @@ type Refusal = Pick<QuorateError, 'code' | 'detail'>
 /** Returns an upper bound on the size of an operation in a request. */
 function operationBytes(operation: TransactOperation): number {
   if (!('batch' in operation)) return 17
-  const sizeBytes = 320 + operation.batch.byteLength
+  const delayBytes = 'delay' in operation && operation.delay ? 11 + heldLimits.timerNameBytes : 0
+  const sizeBytes = 320 + delayBytes + operation.batch.byteLength
   if (operation.kind === 'hold') return sizeBytes
   const isHalf = operation.kind === 'half'
   return sizeBytes + (isHalf ? 4 * operation.keyHashes.length : 12 * operation.others.length)
@@ -400,8 +401,8 @@ class TransactLane {
     // A backpressure error fails the operation only if it is certain that no other attempt was applied.
     // Otherwise the operation is retried, to find out its outcome.
     const isTold = isCarried(code) && !submission.uncertain && submission.attempts === 0
-    if (code === 'QUORATE_PERMISSION') {
-      // The node does not name a topic that the user may not describe.
+    if (code === 'QUORATE_PERMISSION' || code === 'QUORATE_DELAY_TOO_LONG') {
+      // The node does not name the topic in these refusals, because the user may not be allowed to describe it.
       this.#listener.end(submission, { code, detail: `${topic}/${partition}: ${refusal.detail}` })
       return
     }

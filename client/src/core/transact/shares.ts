@@ -7,6 +7,7 @@ import {
   type Compression,
   chunksOf,
   encodeBatch,
+  type HeldPart,
   heldLimits,
   maxBatchBytes,
   murmur2,
@@ -22,13 +23,24 @@ import type { Target } from './sender.ts'
 export type TransactionRecord = Pick<
   PendingRecord,
   'topic' | 'key' | 'value' | 'headers' | 'timestampMs' | 'partition' | 'terms'
->
+> & {
+  /** The monotonic time from which `terms.delay` counts, which is when the transaction's callback ended. */
+  readonly delayFromMs?: number | undefined
+  /** The due time in cluster time. `Placement` derives it from `terms.delay`, unless it is set already. */
+  readonly dueMs?: number | undefined
+}
+
+export type SharePart = Pick<HeldPart, 'batch' | 'delay'>
 
 /** The records of a transaction that go to one partition. */
 export interface Share extends Target {
+  /** The records without a delay. */
   readonly records: TransactionRecord[]
-  /** The encoded records, in order. */
+  /** The encoding of `records`, in order. */
   readonly batches: Chunks[]
+  /** The delayed records in order, each encoded as a batch of its own. */
+  readonly delayed: { readonly batch: Chunks; readonly delay: NonNullable<HeldPart['delay']> }[]
+  /** The total size of `batches`. */
   sizeBytes: number
 }
 
@@ -54,11 +66,16 @@ export function sharesOf(
     let share = ofTopic.get(partition)
     if (share === undefined) {
       if (partition >= route.leaders.length) throw invalid(`${topic} has no partition ${partition}`)
-      share = { topic, topicId: route.topicId, partition, records: [], batches: [], sizeBytes: 0 }
+      const { topicId } = route
+      share = { topic, topicId, partition, records: [], batches: [], delayed: [], sizeBytes: 0 }
       byTopic.set(topic, ofTopic.set(partition, share))
       shares.push(share)
     }
-    share.records.push(record)
+    if (record.dueMs === undefined) share.records.push(record)
+    else {
+      const delay = { dueMs: record.dueMs, timer: record.terms?.timer }
+      share.delayed.push({ batch: chunksOf(encodePart([record], compression)), delay })
+    }
   }
   if (shares.length > heldLimits.partitions) {
     throw invalid(
@@ -67,6 +84,15 @@ export function sharesOf(
   }
   for (const share of shares) encode(share, compression)
   return shares
+}
+
+export function isDelayed({ terms }: TransactionRecord): boolean {
+  return terms?.delay !== undefined
+}
+
+/** Returns the batches that the share's partition must hold, in the order of their part numbers. */
+export function partsOf({ batches, delayed }: Share): SharePart[] {
+  return [...batches.map((batch) => ({ batch })), ...delayed]
 }
 
 /** Returns the key hashes by which a partition orders half messages. Throws if there are too many keys. */

@@ -17,7 +17,7 @@ import type { CoreParts } from '../client-core.ts'
 import type { ClusterClock } from '../cluster-clock.ts'
 import type { Placement } from './placement.ts'
 import type { Submission, Submitted, Target, TransactSender } from './sender.ts'
-import type { Share, TransactionRecord } from './shares.ts'
+import { partsOf, type Share, type TransactionRecord } from './shares.ts'
 import { transactLimits } from './transact-limits.ts'
 
 export interface TransactionParts extends CoreParts {
@@ -101,19 +101,21 @@ export class Transaction {
     const own = shares.find(
       (each) => each.topicId === home.topicId && each.partition === home.partition,
     )
-    // The coordinator's first batch travels with the commit. Its other batches are held and released later.
+    // The coordinator's first batch travels with the commit. Its other batches and its delayed records are held
+    // like those of a participant.
     const batch = own?.batches.shift() ?? emptyChunks
     const id = this.#parts.clock.newId(untilMs)
-    const others = shares.filter(({ batches }) => batches.length > 0)
+    const others = shares.filter(({ batches, delayed }) => batches.length + delayed.length > 0)
     const commit: CommitOperation = { kind: 'commit', id, others, ack: message?.ack, batch }
     this.id = id
     this.#step = 'holding'
     this.#participants = others
     let held = 0
     for (const share of others) {
-      const parts = share.batches.length
-      for (const [part, bytes] of share.batches.entries()) {
-        this.#submit(share, { kind: 'hold', id, home, part, parts, batch: bytes }, (result) => {
+      const ofShare = partsOf(share)
+      const parts = ofShare.length
+      for (const [part, content] of ofShare.entries()) {
+        this.#submit(share, { kind: 'hold', id, home, part, parts, ...content }, (result) => {
           held += 1
           if (result !== 'open') this.#abort(share, result)
           else if (held === this.#submissions.length) this.#commit(home, commit, false)

@@ -7,17 +7,20 @@
 
 import {
   type HalfName,
+  type HeldPart,
   type PartitionName,
   QuorateError,
+  readBatchHeader,
   type TransactOperation,
   type TransactResult,
   validateBatch,
 } from '@quorate/protocol'
-import { onTopic, transactNeeds } from '@quorate/protocol/private'
+import { onTopic, timerName, timersLevel, transactNeeds } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
+import { unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
 import { allRefused } from '../../partition/held/transact-queue.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
@@ -60,12 +63,14 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
   const isNodesOwn = request.caller.isTrustedPeer && !request.isForwarded
   const isChecked = context.guard.checks(request.caller)
   const admitted: HeldOperation[] = []
-  const refusals = operations.map((operation): TransactResult | undefined => {
+  /** The results that this handler gives itself, without asking the partition. */
+  const own = operations.map((operation): TransactResult | undefined => {
     try {
       const refusal = isChecked
         ? refusalOf(context, request, transactNeeds(operation, asked.topicId))
         : undefined
       if (refusal !== undefined) throw refusal
+      if (operation.kind === 'check-delay') return checkDelay(context, topicId, operation.dueMs)
       admitted.push(isNodesOwn ? ofPeer(operation) : ofClient(context, shard, operation))
       return undefined
     } catch (error) {
@@ -79,7 +84,7 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
       : { ...result, detail: shownRefusal(context, request, result.detail) }
   transactHere(context, shard, admitted, (answers) => {
     const rest = answers.values()
-    const results = refusals.map((refusal) => refusal ?? shown(rest.next().value!))
+    const results = own.map((result) => result ?? shown(rest.next().value!))
     const leader = context.held.led.has(shardKey(shard)) ? undefined : leaderHint(context, shard)
     request.respond({ results, leader })
   })
@@ -102,6 +107,7 @@ export function transactHere(
 
 /** Converts an operation from a peer. Peers already name the coordinator partition by its internal topic id. */
 function ofPeer(operation: TransactOperation): HeldOperation {
+  if (operation.kind === 'check-delay') throw invalidRequest('only clients send check-delay')
   if (operation.kind === 'hold') validateBatch(operation.batch, true)
   return operation.kind === 'release'
     ? { kind: 'release', id: operation.id, byCoordinator: true }
@@ -111,7 +117,7 @@ function ofPeer(operation: TransactOperation): HeldOperation {
 function ofClient(
   context: TransactContext,
   { topicId, partition }: ShardId,
-  operation: TransactOperation,
+  operation: Exclude<TransactOperation, { kind: 'check-delay' }>,
 ): HeldOperation {
   if (operation.kind === 'close')
     throw new QuorateError(
@@ -123,12 +129,34 @@ function ofClient(
   const refusal = operation.batch.byteLength > 0 ? writeRefusal(context, topicId) : undefined
   if (refusal !== undefined) throw refusal
   if (operation.kind !== 'commit' || operation.batch.byteLength > 0) validateBatch(operation.batch)
+  if (operation.kind !== 'commit') checkDelayed(context, operation)
   if (operation.kind === 'half') return operation
   if (operation.kind === 'hold') return { ...operation, home: shardOf(context, operation.home) }
   const { kind, id, ack, batch } = operation
   const others = operation.others.map((other) => shardOf(context, other))
   const settle = ack && (() => context.groups.sessions.acknowledge({ topicId, partition }, ack))
   return { kind, id, others, batch, settle }
+}
+
+/** Throws if the batch has a delay and must not be held. The batch must be valid. */
+function checkDelayed({ cluster }: TransactContext, { batch, delay }: HeldPart): void {
+  if (delay === undefined) return
+  // The error is retriable, because the client may have seen the feature level a moment before this node.
+  if (!cluster.level.has(timersLevel))
+    throw new QuorateError(
+      'QUORATE_OVERLOADED',
+      `delays in transactions need feature level ${timersLevel}`,
+    )
+  if (readBatchHeader(batch).recordCount !== 1)
+    throw invalidRequest('a batch with a delay must have exactly one record')
+  if (delay.timer !== undefined) timerName(delay.timer)
+}
+
+/** Answers `check-delay` from this node's metadata, so that the question costs no log entry. */
+function checkDelay(context: TransactContext, topicId: number, dueMs: number): TransactResult {
+  const topic = context.metadata().topicById(topicId)
+  if (topic === undefined) return { error: 'QUORATE_UNKNOWN_TOPIC' }
+  return unlessDueInTime(dueMs, topic.config, context.held.clusterTimeMs()) ?? 'open'
 }
 
 /**

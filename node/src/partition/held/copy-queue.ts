@@ -149,7 +149,10 @@ export class CopyQueue {
   }
 }
 
-function placeIn(draft: CompoundDraft, { id, number }: HeldName): BatchPlace | undefined {
+function placeIn(
+  draft: Pick<CompoundDraft, 'part'>,
+  { id, number }: HeldName,
+): BatchPlace | undefined {
   return id === '' ? draft.part(delays).get(number) : draft.part(holds).get(id)?.places[number]
 }
 
@@ -183,9 +186,11 @@ export class Carrier {
     this.#leadership.proposeSoon()
     const before = this.#prepared
     this.#prepared = wanted
-    return this.#leadership.machine.rolls.some(({ index }) => index === before?.index)
-      ? before
-      : undefined
+    const { rolls } = this.#leadership.machine
+    if (before === undefined || !rolls.some(({ index }) => index === before.index)) return undefined
+    // A queued batch misses its copy if a commit turns it into a delayed record, which has another name.
+    const isClear = names.every((name) => placeIn(end, name)!.index > before.index)
+    return isClear ? before : undefined
   }
 }
 

@@ -37,7 +37,7 @@ export interface FindTimer {
 
 /** An operation whose topic ids are the cluster's internal ones and whose batch is validated. */
 export type HeldOperation =
-  | Exclude<TransactOperation, CommitOperation>
+  | Exclude<TransactOperation, CommitOperation | { kind: 'check-delay' }>
   | (CommitOperation & {
       /**
        * Settles the records that the transaction consumes. It is called when nothing else prevents the

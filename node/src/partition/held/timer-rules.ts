@@ -9,6 +9,7 @@ import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import { weightOf } from '../parts/held-change.ts'
+import { heldDelays } from '../parts/held-delays.ts'
 import { timers } from '../parts/timers.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
@@ -38,8 +39,9 @@ export function hasRoomFor(
   const number = hash === undefined ? undefined : names.numberOf(hash)
   const replaced = number === undefined ? undefined : records.get(number)
   if (replaced === undefined) {
-    if (records.size >= limits.delayedRecordsMax) return false
-    if (hash !== undefined && names.size >= limits.timersMax) return false
+    const reserved = draft.part(heldDelays)
+    if (records.size + reserved.size >= limits.delayedRecordsMax) return false
+    if (hash !== undefined && names.size + reserved.nameCount >= limits.timersMax) return false
   }
   const addedBytes = weightOf(batch) - (replaced === undefined ? 0 : weightOf(replaced))
   return addedBytes <= 0 || heldBytesOf(draft) + addedBytes <= heldBytesMax(config)
@@ -56,8 +58,18 @@ export function addDelayed(
   return number
 }
 
-/** Gives a name to a delayed record that has none, and removes the record that had this name before. */
-export function nameDelayed(draft: CompoundDraft, hash: string, number: number): void {
+/**
+ * Gives a name to a delayed record that has none, and removes the record that had this name before. It also replaces
+ * the timers of this name that transactions hold, up to `heldOrder`, which by default includes them all.
+ */
+export function nameDelayed(
+  draft: CompoundDraft,
+  hash: string,
+  number: number,
+  heldOrder: number = draft.part(heldDelays).lastOrder,
+): void {
+  if (draft.part(heldDelays).holdsName(hash))
+    draft.add({ kind: 'supersede', hash, order: heldOrder })
   const replaced = draft.part(timers).numberOf(hash)
   if (replaced !== undefined) draft.add({ kind: 'replace', number: replaced })
   draft.add({ kind: 'timer', hash, number })
@@ -65,6 +77,7 @@ export function nameDelayed(draft: CompoundDraft, hash: string, number: number):
 
 /** Looks up a name for `cancel`, and changes nothing. `FindTimer` explains the verdicts. */
 export function judgeFindTimer({ hash, found }: FindTimer, draft: CompoundDraft): TransactResult {
+  if (draft.part(heldDelays).holdsName(hash)) return 'open'
   const names = draft.part(timers)
   const number = names.numberOf(hash)
   if (number === undefined) return names.wasCancelled(hash) ? 'aborted' : 'unknown'

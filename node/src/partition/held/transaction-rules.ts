@@ -20,6 +20,7 @@ import { holds } from '../parts/holds.ts'
 import { isOutOfReach, type PassedDeadlines } from '../parts/passed-deadlines.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
+import { activateDelays, holdDelay, unlessDelayFits } from './held-delay-rules.ts'
 import type { HeldOperation } from './node-holds.ts'
 
 /** Decides a commit request at the coordinator. For `mayDecide`, see `OtherPartitions.mayDecide`. */
@@ -82,6 +83,8 @@ export function judgeHold(
   if (refusal !== undefined) return refusal
   if (places === undefined && table.size >= limits.openTransactionsMax)
     return fullOf(`it has ${table.size} open transactions`)
+  const ofDelay = held.delay && unlessDelayFits(held.delay, draft, config, table.passed.nowMs)
+  if (ofDelay !== undefined) return ofDelay
   const heldBytes = heldBytesOf(draft) + weightOf(batch)
   // Dead letters may exceed the limit on held bytes if no other transaction is open. They have no sender that
   // could handle the error, and a refusal would block all later dead letters of their partition.
@@ -89,6 +92,7 @@ export function judgeHold(
   if (heldBytes > heldBytesMax(config) && !isOnlyMove)
     return fullOf(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
+  holdDelay(held, draft)
   return 'open'
 }
 
@@ -109,6 +113,7 @@ export function judgeRelease(
     }
   if (!byCoordinator && hold.places.includes(undefined)) return 'open'
   draft.add({ kind: 'decide', id, commits: true })
+  activateDelays(id, draft)
   return 'committed'
 }
 

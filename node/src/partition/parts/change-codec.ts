@@ -12,6 +12,9 @@
 //          | 14 length:uint32 cursor-entry | 15 | 16 window:uint32                ; cursor, close, window
 //          | 17 now:uint64 | 18 id                                                ; time, expire
 //          | 19 number:uint64 | 20 number:uint64 name-hash                        ; replace, timer
+//          | 21 id part:uint8 due:uint64 named:uint8 [name-hash]                  ; hold-delay
+//          | 22 id part:uint8 number:uint64 due:uint64 place                      ; activate
+//          | 23 id part:uint8 | 24 name-hash order:uint64                         ; discard, supersede
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -58,6 +61,10 @@ const kinds = [
   'expire',
   'replace',
   'timer',
+  'hold-delay',
+  'activate',
+  'discard',
+  'supersede',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -78,6 +85,9 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
   } else if (change.kind === 'timer') {
     fields.uint64(change.number)
     fields.hex128(change.hash)
+  } else if (change.kind === 'supersede') {
+    fields.hex128(change.hash)
+    fields.uint64(change.order)
   } else if (change.kind === 'key') {
     fields.hex128(change.hashes.key)
     fields.hex128(change.hashes.payload)
@@ -104,7 +114,8 @@ function writeNamed(fields: FieldWriter, change: Extract<HeldChange, { id: strin
     return
   }
   fields.hex128(change.id)
-  if (change.kind === 'check') writeChecks(fields, change.checks)
+  if ('part' in change) writeHeldDelay(fields, change)
+  else if (change.kind === 'check') writeChecks(fields, change.checks)
   else if (change.kind === 'decide') fields.uint8(change.commits ? 1 : 0)
   else if (change.kind === 'commit') fields.list(change.others, writePartitionName)
   else if (change.kind === 'hold') {
@@ -112,6 +123,41 @@ function writeNamed(fields: FieldWriter, change: Extract<HeldChange, { id: strin
     fields.uint8(change.parts)
     writeOwner(fields, change.owner)
   }
+}
+
+type HeldDelayChange = Extract<HeldChange, { part: number }>
+
+function writeHeldDelay(fields: FieldWriter, change: HeldDelayChange): void {
+  fields.uint8(change.part)
+  if (change.kind === 'hold-delay') {
+    fields.uint64(change.dueMs)
+    fields.uint8(change.hash === undefined ? 0 : 1)
+    if (change.hash !== undefined) fields.hex128(change.hash)
+  } else if (change.kind === 'activate') {
+    fields.uint64(change.number)
+    fields.uint64(change.dueMs)
+    writePlace(fields, change.place)
+  }
+}
+
+/** Reads the changes that concern the delayed records of transactions. It throws for any other kind. */
+function readHeldDelay(kind: HeldChange['kind'] | undefined, fields: FieldReader): HeldChange {
+  if (kind === 'supersede') return { kind, hash: fields.hex128(), order: fields.uint64() }
+  if (kind !== 'hold-delay' && kind !== 'activate' && kind !== 'discard')
+    throw unreadable('unknown kind of change')
+  const [id, part] = [fields.hex128(), fields.uint8()]
+  if (kind === 'discard') return { kind, id, part }
+  if (kind === 'activate')
+    return {
+      kind,
+      id,
+      part,
+      number: fields.uint64(),
+      dueMs: fields.uint64(),
+      place: readPlace(fields),
+    }
+  const dueMs = fields.uint64()
+  return { kind, id, part, dueMs, hash: fields.uint8() === 0 ? undefined : fields.hex128() }
 }
 
 function writeName(fields: FieldWriter, { id, number }: HeldName): void {
@@ -198,7 +244,7 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
     case 'close':
       return { kind }
     default:
-      throw unreadable('unknown kind of change')
+      return readHeldDelay(kind, fields)
   }
 }
 

@@ -189,13 +189,14 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
   }
 
   change(change: HeldChange, step: ChangeStep): string | undefined {
-    if (change.kind === 'delay') {
+    if (change.kind === 'delay' || change.kind === 'activate') {
       if (change.number !== this.nextNumber)
         return `delayed record ${change.number} is out of sequence`
-      this.#put(change.number, change.dueMs, placeOf(change.batch, step))
+      const place = change.kind === 'delay' ? placeOf(change.batch, step) : change.place
+      this.#put(change.number, change.dueMs, place)
       this.counters.lastNumber += 1
       this.counters.size += 1
-      this.counters.heldBytes += weightOf(change.batch.bytes)
+      this.counters.heldBytes += weightOf(place)
     } else if (change.kind === 'timer') {
       if (this.get(change.number) === undefined)
         return `name for delayed record ${change.number}, which is not held`

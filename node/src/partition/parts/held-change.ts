@@ -86,6 +86,27 @@ export type HeldChange =
       readonly owner: Owner
       readonly batch: ChangeBatch
     } & HeldName)
+  /** Marks the batch of the preceding `hold` as a delayed record. `hash` is the `timerHash` of its name. */
+  | {
+      readonly kind: 'hold-delay'
+      readonly id: string
+      readonly part: number
+      readonly dueMs: number
+      readonly hash: string | undefined
+    }
+  /** Turns a delayed record of a committed transaction into the ordinary delayed record `number`, without a copy. */
+  | {
+      readonly kind: 'activate'
+      readonly id: string
+      readonly part: number
+      readonly number: number
+      readonly dueMs: number
+      readonly place: BatchPlace
+    }
+  /** Drops a timer of a committed transaction, because a later set of its name has replaced it. */
+  | { readonly kind: 'discard'; readonly id: string; readonly part: number }
+  /** Marks the timers of this name that transactions hold as replaced, up to this `HeldDelay.order`. */
+  | { readonly kind: 'supersede'; readonly hash: string; readonly order: number }
   | { readonly kind: 'check'; readonly id: string; readonly checks: Checks }
   /**
    * Records a transaction's outcome at a participant. A rollback drops its batches, and after a commit they

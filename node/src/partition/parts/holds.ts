@@ -160,6 +160,13 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
       case 'release':
       case 'carry':
         return change.id === '' ? undefined : this.#copied(change, step)
+      case 'hold-delay':
+        return this.stateOf(change.id) === 'open' && this.get(change.id)?.places[change.part]
+          ? undefined
+          : `delay of part ${change.part} of ${change.id}, which is not held`
+      case 'activate':
+      case 'discard':
+        return this.#handOver(change, step)
       case 'check':
         if (this.stateOf(change.id) !== 'open') return `check of ${change.id}, which is not open`
         this.#held.set(change.id, { ...this.get(change.id)!, checks: change.checks })
@@ -224,10 +231,34 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     if (!hold || !place || !isCopyOf(batch, place)) return `${kind} of ${id} matches no held batch`
     if (kind === 'release' && !hold.committed) return `release of ${id}, which is not committed`
     if (kind === 'release') this.counters.heldBytes -= weightOf(place)
-    const places = hold.places.with(number, kind === 'carry' ? placeOf(batch, step) : undefined)
-    if (places.some(Boolean)) this.#held.set(id, { ...hold, places })
-    else this.#end(id, hold, step)
+    this.#move(hold, number, kind === 'carry' ? placeOf(batch, step) : undefined, step)
     return undefined
+  }
+
+  /** Gives up a delayed record of a committed transaction. After `activate`, delays.ts holds its batch. */
+  #handOver(
+    change: HeldChange & { kind: 'activate' | 'discard' },
+    step: ChangeStep,
+  ): string | undefined {
+    const { kind, id, part } = change
+    const hold = this.get(id)
+    const place = hold?.places[part]
+    if (!hold?.committed || !place) return `${kind} of ${id} matches no committed batch`
+    if (
+      change.kind === 'activate' &&
+      (change.place.index !== place.index || change.place.position !== place.position)
+    )
+      return `activate of ${id} names the wrong place`
+    this.counters.heldBytes -= weightOf(place)
+    this.#move(hold, part, undefined, step)
+    return undefined
+  }
+
+  /** Sets the place of one batch, and ends the hold if it has no batch left. */
+  #move(hold: Hold, part: number, place: BatchPlace | undefined, step: ChangeStep): void {
+    const places = hold.places.with(part, place)
+    if (places.some(Boolean)) this.#held.set(hold.id, { ...hold, places })
+    else this.#end(hold.id, hold, step)
   }
 
   #end(id: string, hold: Hold | undefined, { appendTimeMs }: ChangeStep): void {

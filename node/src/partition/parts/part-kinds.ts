@@ -6,6 +6,7 @@ import { commits } from './commits.ts'
 import { cursors } from './cursors.ts'
 import { deadLetters } from './dead-letters.ts'
 import { delays } from './delays.ts'
+import { heldDelays } from './held-delays.ts'
 import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
 import type { PartKind } from './part.ts'
@@ -25,4 +26,5 @@ export const partKinds: readonly PartKind[] = [
   commits,
   deadLetters,
   timers,
+  heldDelays,
 ]

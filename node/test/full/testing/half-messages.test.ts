@@ -302,7 +302,8 @@ test('bad input is refused with its cause', async () => {
       client.halfMessages(orders, { producerGroup: 'a b', check: never }),
     'check is undefined': () => member(undefined as never),
     'work is a Promise': () => halves.send('a', never() as never),
-    'cannot have a `delay`': () => halves.send('a', never, { delay: '1s' } as never),
+    'cannot have an `idempotencyKey`': () =>
+      halves.send('a', never, { idempotencyKey: 'k' } as never),
     'no partition 1': () => halves.send('a', never, { partition: 1 }),
     'state is "parked"': () => admin.listTransactions({ state: 'parked' as never }),
     'id is ""': () => admin.decideTransaction('', 'commit'),

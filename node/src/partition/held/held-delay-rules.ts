@@ -1,0 +1,80 @@
+// The rules for the delayed records of transactions: whether a partition may hold one, and what its commit does.
+// Every limit is checked at the hold, because a participant cannot refuse a commit. This file does no IO.
+import type { HeldPart, TransactResult } from '@quorate/protocol'
+import { durationText, timerHash } from '@quorate/protocol/private'
+import { limits } from '../../limits/limits.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import { required } from '../../observe/invariants.ts'
+import { delays } from '../parts/delays.ts'
+import { heldDelays } from '../parts/held-delays.ts'
+import { holds } from '../parts/holds.ts'
+import { timers } from '../parts/timers.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { longestDelayMs, nameDelayed } from './timer-rules.ts'
+
+/**
+ * How far a due time may exceed the topic's limit. The client computes it from an estimate of cluster time, and a
+ * delay that equals the limit must not fail because that estimate is slightly ahead.
+ */
+const clockErrorMs = 1000
+
+/** Returns an error if the due time is further ahead than the topic allows. `nowMs` is cluster time. */
+export function unlessDueInTime(
+  dueMs: number,
+  config: TopicConfig,
+  nowMs: number,
+): TransactResult | undefined {
+  const longestMs = longestDelayMs(config)
+  if (dueMs - nowMs <= longestMs + clockErrorMs) return undefined
+  const detail = `the limit is ${durationText(longestMs)}; shorten the delay, or raise the topic's retention`
+  return { error: 'QUORATE_DELAY_TOO_LONG', detail }
+}
+
+/**
+ * Returns an error if the partition may not hold this delayed record. A timer needs room even if it will replace
+ * another, because that one may fire and give its room to a third before the commit.
+ */
+export function unlessDelayFits(
+  { dueMs, timer }: NonNullable<HeldPart['delay']>,
+  draft: CompoundDraft,
+  config: TopicConfig,
+  nowMs: number,
+): TransactResult | undefined {
+  const refusal = unlessDueInTime(dueMs, config, nowMs)
+  if (refusal !== undefined) return refusal
+  const reserved = draft.part(heldDelays)
+  const records = draft.part(delays).size + reserved.size
+  if (records >= limits.delayedRecordsMax)
+    return { error: 'QUORATE_HELD_FULL', detail: `it has ${records} delayed records` }
+  if (timer === undefined || reserved.holdsName(timerHash(timer))) return undefined
+  const names = draft.part(timers).size + reserved.nameCount
+  if (names < limits.timersMax) return undefined
+  return { error: 'QUORATE_HELD_FULL', detail: `it has ${names} timers` }
+}
+
+/** Logs the delay of the batch that the preceding change has held. */
+export function holdDelay({ id, part, delay }: HeldPart, draft: CompoundDraft): void {
+  if (delay === undefined) return
+  const hash = delay.timer === undefined ? undefined : timerHash(delay.timer)
+  draft.add({ kind: 'hold-delay', id, part, dueMs: delay.dueMs, hash })
+}
+
+/**
+ * Turns the delayed records of a transaction into ordinary ones, in the entry that has just logged its commit. A
+ * timer is discarded if a set of its name that arrived later has taken effect. A participant hears of a commit
+ * late, so the sender of that set may already have seen the transaction's other effects.
+ */
+export function activateDelays(id: string, draft: CompoundDraft): void {
+  const held = draft.part(heldDelays)
+  for (const delay of held.of(id).toSorted((one, other) => one.part - other.part)) {
+    const { part, dueMs, hash, order } = delay
+    if (held.isSuperseded(delay)) {
+      draft.add({ kind: 'discard', id, part })
+      continue
+    }
+    const place = required(draft.part(holds).get(id)?.places[part], 'a held delay has a batch')
+    const number = draft.part(delays).nextNumber
+    draft.add({ kind: 'activate', id, part, number, dueMs, place })
+    if (hash !== undefined) nameDelayed(draft, hash, number, order)
+  }
+}

@@ -1,0 +1,119 @@
+// `delay` and `timer` in transactions and half messages, through the client library. The forms with a store are in
+// testing/database-producer.test.ts and consuming/store.test.ts.
+import { TerminalError, topic } from '@quorate/client'
+import { expect, test } from 'vitest'
+import { jobs, never, range } from '../consuming/support/scene.ts'
+import { credits, debits, ledgerOf, refusal } from './support/ledger.ts'
+import { recordOf, senderOf } from './support/sender.ts'
+
+test('a delay counts from the end of the callback, and a ttl from the due time', async () => {
+  const { cluster, client, producer, readBoth } = await ledgerOf()
+  let endedMs = 0
+  await producer.transaction(async (send) => {
+    send(debits, 'own', { delay: '2s', ttl: '1s' })
+    send(debits, 'now')
+    send(credits, 'other', { delay: '2s', timer: 'a' })
+    send(credits, 'overdue', { delay: new Date(0), ttl: '1m' })
+    await cluster.sleep(3000)
+    endedMs = cluster.now()
+  })
+  await cluster.advance(1800 - (cluster.now() - endedMs))
+  expect(await readBoth()).toEqual([['now'], ['overdue']])
+  const [own] = await client.admin.listDelayed(debits)
+  expect(own!.headers['q-expires-at']).toBe(String(own!.deliverAtMs + 1000))
+  await cluster.advance(300)
+  expect(await readBoth()).toEqual([
+    ['now', 'own'],
+    ['overdue', 'other'],
+  ])
+})
+
+test('100 delayed records keep their order, and the last of one name counts', async () => {
+  const { cluster, producer, readBoth } = await ledgerOf()
+  await producer.send(credits, 'before', { delay: '500ms', timer: 'a' })
+  await producer.transaction((send) => {
+    for (const each of range(150)) send(credits, `a${each}`, { delay: '1s', timer: 'a' })
+    send(debits, 'a', { delay: '1s', timer: 'a' })
+    for (const each of range(98)) send(debits, each, { delay: '1s' })
+  })
+  await cluster.advance(1100)
+  expect(await readBoth()).toEqual([['a', ...range(98)], ['a149']])
+})
+
+test('a delay may be as long as the retention, and a longer one aborts everything', async () => {
+  const { client, producer, read } = await ledgerOf()
+  const short = topic<unknown>('short')
+  await client.admin.createTopic(short, { partitions: 1, retention: '1h' })
+  const sending = (delay: '1h' | '61m') =>
+    producer.transaction((send) => {
+      send(debits, delay)
+      send(credits, delay, { delay, timer: 'a' })
+      send(short, delay, { delay })
+    })
+  await sending('1h')
+  const pending = await client.admin.listDelayed(credits)
+  await expect(sending('61m')).rejects.toMatchObject(refusal('DELAY_TOO_LONG', '1h'))
+  expect([await read(debits), await client.admin.listDelayed(credits)]).toEqual([['1h'], pending])
+  expect(await client.admin.listTransactions()).toEqual([])
+})
+
+test.each([
+  ['commit', true],
+  ['rollback', false],
+])('cancel waits for the %s of a half message, and nothing else does', async (_, commits) => {
+  const { cluster, client, producer, read } = await ledgerOf()
+  const half = await client.halfMessages(credits, { producerGroup: 'shop', check: never })
+  const work = async () => {
+    await cluster.sleep(2000)
+    if (!commits) throw new TerminalError('no')
+  }
+  const sent = half.send('timer', work, { delay: '4s', timer: 'a' }).catch(() => {})
+  await cluster.advance(200)
+  let cancelled: boolean | undefined
+  void producer.cancel(credits, { timer: 'a' }).then((result) => {
+    cancelled = result
+  })
+  await expect(producer.cancel(credits, { timer: 'a' }, { timeout: 300 })).rejects.toMatchObject({
+    code: 'QUORATE_TIMEOUT',
+  })
+  await producer.send(credits, 'plain')
+  expect(await producer.cancel(credits, { timer: 'b' })).toBe(false)
+  expect([cancelled, await read(credits)]).toEqual([undefined, ['plain']])
+  await sent
+  await cluster.advance(3000)
+  expect([cancelled, await read(credits)]).toEqual([commits, ['plain']])
+})
+
+test('message.send stores a delayed record once, and only for the attempt that succeeds', async () => {
+  const { scene, cluster, read } = await ledgerOf()
+  await scene.send(1)
+  await scene.member('a', { retry: { backoff: 10 } }, ({ attempt, send }) => {
+    send(credits, attempt, { delay: '1s' })
+    send(jobs, { key: 'later', number: 1 }, { delay: '1h', timer: 'later' })
+    if (attempt === 1) throw new Error('again')
+  })
+  await scene.settled()
+  expect(await read(credits)).toEqual([])
+  await cluster.advance(1100)
+  expect(await read(credits)).toEqual([2])
+  expect(await scene.client.admin.listDelayed(jobs)).toMatchObject([{ timer: 'later' }])
+})
+
+test('nodes that report no feature level are sent no delayed record, and still commit others', () => {
+  const sender = senderOf()
+  sender.answer = ({ verb }, reply) => {
+    if (verb !== 'clock') return reply
+    const { nowMs, nodes } = JSON.parse(Buffer.from(reply.payload).toString())
+    return { ...reply, payload: Buffer.from(JSON.stringify({ nowMs, nodes })) }
+  }
+  const holds = sender.sent('hold').length
+  const delayed = { ...recordOf('delayed', 1), terms: { delay: { afterMs: 1 } } }
+  sender.begin('delayed', 10_000, [recordOf('with it', 0), delayed])
+  expect(sender.end('delayed')).toBe('QUORATE_UNSUPPORTED not-applied')
+  expect(sender.sent('hold')).toHaveLength(holds)
+  sender.commit('plain')
+  expect(sender.readBoth()).toEqual([
+    ['first', 'plain'],
+    ['first', 'plain'],
+  ])
+})
