@@ -131,7 +131,7 @@ export const operations = {
     oneWay: true,
   }),
   send: operation({
-    meaning: 'Stores records, with an optional delay, time to live and idempotency key.',
+    meaning: 'Stores records at once, after a delay or on a schedule.',
     names: ['topic'],
     request: encoded<sends.SendRequest>('raw value'),
     reply: sends.sendReply,

@@ -31,11 +31,15 @@ export const sendHeaders = {
   delay: 'q-delay',
   ttl: 'q-ttl',
   idempotencyKey: 'q-idempotency-key',
+  timer: 'q-timer',
+  cron: 'q-cron',
+  every: 'q-every',
+  timeZone: 'q-time-zone',
   /** JetStream's header. It is the idempotency key unless the request has `q-idempotency-key`. */
   messageId: 'nats-msg-id',
 } as const
 
-/** One record of a `send` request. `delay` and `ttl` are as the client gave them, and the handler validates them. */
+/** One record of a `send` request. Its options are as the client gave them, and the handler validates them. */
 export interface SendRecord {
   readonly key: Uint8Array | undefined
   readonly partition: number | undefined
@@ -75,9 +79,12 @@ const sentFields = {
   ...place,
   /** The record's offset. It is absent for a delayed record. */
   offset: optional(count),
-  /** The time at which a delayed record is due. */
+  /** The time at which a delayed record is due, or the time of a schedule's next tick. */
   deliverAtMs: optional(number),
-  /** True if a record with this idempotency key was already stored. The other fields then describe that record. */
+  /**
+   * True if a record with this idempotency key, or an identical schedule, was already stored. The other fields then
+   * describe that record.
+   */
   duplicate: flag,
 }
 /** Confirms that a quorum has a record on disk. */

@@ -42,6 +42,7 @@ interface Received {
 const servedVerbs: readonly Verb[] = [
   'send',
   'cancel',
+  'delayed',
   'receive',
   'produce',
   'next',

@@ -111,13 +111,24 @@ const id = each('id must be 32 hexadecimal digits', undefined, 7, '7f3a', 'A'.re
 const table: Table = {
   cancel: {
     id: [
-      ...each('id must be', undefined, 7, ''),
+      ...each('id must be', 7, ''),
+      [undefined, 'exactly one of id and timer'],
       ['orders/3/17', 'the id of a message'],
       ['other/0/h1-1', 'belongs to topic other'],
+    ],
+    timer: [...each('timer must be', 7, '', 'a'.repeat(257)), ['a', 'exactly one of id and timer']],
+    dryRun: [
+      ['true', 'dryRun must be'],
+      [true, 'dryRun only together with timer'],
     ],
   },
   delayed: {
     id: [...each('id must be', 7, ''), ['other/0/h1-1', 'belongs to topic other']],
+    timer: [
+      ...each('timer must be', 7, '', 'a'.repeat(257)),
+      ['ä'.repeat(129), 'has 258 bytes'],
+      ['\ud800', 'unpaired surrogate'],
+    ],
     limit: each('limit must be a whole number', 0, 1001, '3'),
     after: [[7, 'after must be'], ...each('after must be the value of next', '', '1-2', '1e3')],
   },

@@ -35,6 +35,10 @@ interface GivenRecord extends Partial<RecordContent> {
   readonly delay?: string | number
   readonly ttl?: string | number
   readonly idempotencyKey?: string
+  readonly timer?: string
+  readonly cron?: string
+  readonly every?: string | number
+  readonly timeZone?: string
 }
 
 const text: JsonSchema = { type: 'string', nullable: true }
@@ -58,6 +62,13 @@ const checkedFields = {
   },
   ttl: { ...duration, nullable: true },
   idempotencyKey: text,
+  timer: {
+    ...text,
+    description: 'the name of the timer or schedule to set or replace; needs delay, cron or every',
+  },
+  cron: { ...text, description: 'a cron expression with five fields, such as "30 2 * * *"' },
+  every: { ...duration, nullable: true },
+  timeZone: { ...text, description: 'the IANA name of the time zone of cron; the default is UTC' },
 } satisfies Record<string, JsonSchema>
 const givenRecord: Schema<GivenRecord> = { type: 'object', properties: checkedFields }
 const valueFields = ['value', 'valueJson', 'valueBase64']
@@ -83,7 +94,7 @@ const newRecord: JsonSchema = {
 const results: JsonSchema = { type: 'array', items: { anyOf: [sent, errorReply] } }
 
 export const sendRecord: Adapter = {
-  summary: 'Stores one record, with an optional delay, time to live and idempotency key.',
+  summary: 'Stores one record at once, after a delay or on a schedule.',
   body: newRecord,
   reply: sent,
   takesIdempotencyKey: true,
@@ -214,6 +225,10 @@ function recordOf(fields: unknown, source: () => string, key: string | undefined
     delay: given.delay,
     ttl: given.ttl,
     idempotencyKey: given.idempotencyKey ?? key,
+    timer: given.timer,
+    cron: given.cron,
+    every: given.every,
+    timeZone: given.timeZone,
   }
 }
 

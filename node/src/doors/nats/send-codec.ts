@@ -16,9 +16,7 @@ import { errorReply, jsonReply, type WireReply, type WireRequest } from './wire.
 const options: readonly string[] = [
   headerNames.key,
   headerNames.partition,
-  sendHeaders.delay,
-  sendHeaders.ttl,
-  sendHeaders.idempotencyKey,
+  ...Object.values(sendHeaders).filter((name) => name !== sendHeaders.messageId),
 ]
 const encoder = new TextEncoder()
 
@@ -45,6 +43,10 @@ export function decodeSend({ headers, payload: value }: WireRequest): SendReques
     delay: numberIfDigits(given.get(sendHeaders.delay)),
     ttl: numberIfDigits(given.get(sendHeaders.ttl)),
     idempotencyKey: given.get(sendHeaders.idempotencyKey) ?? given.get(sendHeaders.messageId),
+    timer: given.get(sendHeaders.timer),
+    cron: given.get(sendHeaders.cron),
+    every: numberIfDigits(given.get(sendHeaders.every)),
+    timeZone: given.get(sendHeaders.timeZone),
   }
   return { records: [record] }
 }

@@ -3,7 +3,7 @@
 // partition has no leader, because a partial list would look complete.
 
 import { QuorateError } from '@quorate/protocol'
-import { invalid, type ReplyOf } from '@quorate/protocol/private'
+import { invalid, type ReplyOf, timerName } from '@quorate/protocol/private'
 import { together } from '../../api/peers.ts'
 import type { ApiRequest, Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -19,6 +19,9 @@ import { unreached } from './retries.ts'
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 type Row = Found['rows'][number]
 
+/** An upper bound on the size of a reply without its records. */
+const envelopeBytes = 128
+
 function handleDelayed(context: Context, request: ApiRequest<'delayed'>): void {
   const { id, timer, limit = 100 } = request.body
   if (id !== undefined && timer !== undefined)
@@ -30,9 +33,12 @@ function handleDelayed(context: Context, request: ApiRequest<'delayed'>): void {
     only: Pick<Search, 'number' | 'hash'> = {},
   ): void => {
     const search = { topic: topic.name, topicId: topic.id, partitions, ...only, after, limit }
-    askLeaders(context, request, search, (answers) => request.respond(pageOf(answers, limit)))
+    askLeaders(context, request, search, (answers) =>
+      request.respond(pageOf(answers, limit, request.caller.replyBytesMax)),
+    )
   }
   if (timer !== undefined) {
+    timerName(timer)
     resolveTopic(context, request, request.topic, {}, (topic) => {
       const { partition, hash } = placeOfTimer(topic, timer)
       list(topic, [partition], { hash })
@@ -86,13 +92,19 @@ function askLeaders(
   )
 }
 
-function pageOf(answers: readonly Found[], limit: number): ReplyOf<'delayed'> {
+function pageOf(
+  answers: readonly Found[],
+  limit: number,
+  replyBytesMax: number | undefined,
+): ReplyOf<'delayed'> {
   const [until] = answers.flatMap(({ rows, isCut }) => (isCut ? rows.slice(-1) : [])).sort(byRank)
   const certain = answers
     .flatMap(({ rows }) => rows)
     .filter((row) => byRank(row, until ?? row) <= 0)
     .sort(byRank)
-  const page = firstWithin(certain.slice(0, limit))
+  // On a fabric, the reply must fit into one NATS message, with a comma for each record.
+  const roomBytes = (replyBytesMax ?? Number.POSITIVE_INFINITY) - envelopeBytes - limit
+  const page = firstWithin(certain.slice(0, limit), Math.min(limits.pageBytesMax, roomBytes))
   const last = page.length < certain.length ? page.at(-1) : until
   return {
     records: page.map(({ record }) => record),

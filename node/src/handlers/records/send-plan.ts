@@ -21,6 +21,8 @@ import {
   noProducer,
   partitionForIdempotency,
   quietDurationMs,
+  type Recurrence,
+  recurrenceOf,
   relativeDelay,
   rfc3339Ms,
   type SendRecord,
@@ -29,6 +31,7 @@ import {
   sizeOf,
   sizeRefusal,
   timedRecord,
+  timerKey,
   ttlMsOf,
 } from '@quorate/protocol/private'
 import type { Topic } from '../../metadata/machine.ts'
@@ -51,11 +54,16 @@ export type Run = readonly CheckedRecord[]
 export function checkRecords(records: readonly SendRecord[], nowMs: number): CheckedRecord[] {
   return records.map((given, at) =>
     naming(at, records.length, () => {
-      const { partition, headers, delay, ttl, idempotencyKey } = given
-      const content = { key: given.key ?? null, value: joinChunks(given.value) }
+      const { partition, headers, delay, ttl, idempotencyKey, timer } = given
+      const recurrence = scheduleOf(given)
+      const key = timer === undefined ? (given.key ?? null) : timerKey(timer, given)
+      const content = { key, value: joinChunks(given.value) }
       const terms = {
+        timer,
+        recurrence,
         delay: delay === undefined ? undefined : delayOf(delay),
-        ttlMs: ttl === undefined ? undefined : ttlMsOf(ttl, quietDurationMs),
+        // The time to live of a schedule is part of its recurrence, because it counts from each tick.
+        ttlMs: ttl === undefined || recurrence ? undefined : ttlMsOf(ttl, quietDurationMs),
         idempotency:
           idempotencyKey === undefined ? undefined : idempotencyHashes(idempotencyKey, content),
       }
@@ -76,6 +84,23 @@ function naming<Result>(at: number, count: number, check: () => Result): Result 
     if (count === 1 || !(error instanceof QuorateError)) throw error
     throw new QuorateError(error.code, `records[${at}]: ${error.detail}`)
   }
+}
+
+/**
+ * Returns the recurrence of a record that sets a schedule. It also refuses a name without a time, which the library
+ * ignores only because its released versions did.
+ */
+function scheduleOf(given: SendRecord): Recurrence | undefined {
+  const { timer, delay, cron, every, timeZone } = given
+  if ((cron ?? every) === undefined) {
+    if (timeZone !== undefined) throw invalid('timeZone needs cron')
+    if (timer === undefined || delay !== undefined) return undefined
+    throw invalid('timer needs delay, or cron or every for a schedule')
+  }
+  const rule = cron === undefined ? 'every' : 'cron'
+  if (timer === undefined) throw invalid(`${rule} needs timer, which names the schedule`)
+  if (delay !== undefined) throw invalid(`delay and ${rule} cannot be combined`)
+  return recurrenceOf(given, quietDurationMs)
 }
 
 function delayOf(delay: string | number): SendTerms['delay'] {
@@ -117,8 +142,12 @@ export function byPartition(
   return partitions
 }
 
-function needsBundle({ terms }: CheckedRecord): boolean {
-  return terms.delay !== undefined || terms.idempotency !== undefined
+function isHeld({ terms }: CheckedRecord): boolean {
+  return terms.delay !== undefined || terms.recurrence !== undefined
+}
+
+function needsBundle(record: CheckedRecord): boolean {
+  return isHeld(record) || record.terms.idempotency !== undefined
 }
 
 /** Splits the records of one partition into runs that each fit into one batch or bundle. */
@@ -130,7 +159,7 @@ export function runsOf(records: readonly CheckedRecord[]): Run[] {
     const alone = {
       sizeBytes: batchHeaderBytes + record.sizeBytes,
       isBundle: needsBundle(record),
-      isDelayed: record.terms.delay !== undefined,
+      isDelayed: isHeld(record),
     }
     const joined = {
       sizeBytes: open.sizeBytes + alone.sizeBytes,
@@ -154,10 +183,9 @@ export function encodeRun(run: Run): { readonly batch: Chunks; readonly bundle?:
   const timed = run.map((record) => timedRecord(record, record.terms, record.timestampMs, 0))
   const batchOf = (records: RecordInput[]): Chunks => chunksOf(encodeBatch(records, noProducer))
   if (!run.some(needsBundle)) return { batch: batchOf(timed.map(({ record }) => record)) }
-  const records = timed.map(({ record, delay }, at) => ({
-    batch: batchOf([record]),
-    delay,
-    idempotency: run[at]!.terms.idempotency,
-  }))
+  const records = timed.map(({ record, delay }, at) => {
+    const { idempotency, timer, recurrence } = run[at]!.terms
+    return { batch: batchOf([record]), delay, idempotency, timer, recurrence }
+  })
   return { batch: encodeBundle({ ...noProducer, records }), bundle: true }
 }

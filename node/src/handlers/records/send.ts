@@ -1,7 +1,7 @@
-// `send` stores records for clients without the quorate library, with the library's delays, times to live and
-// idempotency keys. The node that receives the request encodes the records, and passes them to the leaders with `write`.
-// The partitions proceed independently. Each has one write in flight and stops at its first failure, which keeps the
-// order of its records.
+// `send` stores records for clients without the quorate library, with the library's delays, timers, schedules, times
+// to live and idempotency keys. The node that receives the request encodes the records, and passes them to the leaders
+// with `write`. The partitions proceed independently. Each has one write in flight and stops at its first failure, which
+// keeps the order of its records.
 
 import {
   carriedBy,
@@ -194,7 +194,7 @@ class Send {
     const { offset, number, dueMs, duplicate } = receipt
     const topic = this.#topic.name
     // A duplicate is described by the first send, which may or may not have had a delay.
-    if (number === 0 || (terms.delay === undefined && offset >= 0))
+    if (number === 0 || ((terms.delay ?? terms.timer) === undefined && offset >= 0))
       return storedAt(topic, partition, offset, duplicate)
     const topicId = this.#context.cluster.topicIds.toClient(this.#topic.id)
     const id = delayedId({ topic, topicId, partition, number })
