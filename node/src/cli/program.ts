@@ -29,11 +29,15 @@ const topLevel: readonly TopLevelCommand[] = [
     () => import('./records/produce.ts'),
   ],
   [
-    'cancel <id>',
-    'cancel a delayed record; fails if it has already been delivered',
+    'cancel [id]',
+    'cancel a delayed record, a timer or a schedule; fails if it has already been delivered',
     () => import('./records/cancel.ts'),
   ],
-  ['delayed', 'list the delayed records of a topic', () => import('./records/delayed.ts')],
+  [
+    'delayed',
+    'list the delayed records, timers and schedules of a topic',
+    () => import('./records/delayed.ts'),
+  ],
   [
     'consume <topic>',
     "print the records of a topic, or of all topics that match a pattern such as 'logs.*'",
@@ -139,7 +143,8 @@ function prepare(command: Command, starting: (starting: Starting) => void): void
     })
     .hook('preAction', (_, action) => {
       const topic =
-        action.args[action.registeredArguments.findIndex((each) => each.name() === 'topic')]
+        action.args[action.registeredArguments.findIndex((each) => each.name() === 'topic')] ??
+        action.getOptionValue('topic')
       starting({ command: commandPath(action), topic })
       const mistake = valueMistake(action)
       if (mistake !== undefined) throw new UsageError(mistake)

@@ -301,6 +301,10 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   ],
   'quorate trace --key': [['k', 'name the record by TOPIC PARTITION OFFSET']],
   'quorate trace --idempotency-key': [['k', 'name the record by TOPIC PARTITION OFFSET']],
+  'quorate trace --timer': [
+    ['', '--timer is empty'],
+    ['cart-17', 'or by --timer'],
+  ],
   'quorate cluster degrade off': [['on', 'degrade takes --below normal, --below high, or off']],
   'quorate cluster degrade --below': [
     ['low', 'not low'],
@@ -446,6 +450,36 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     notUtf8('--idempotency-key'),
   ],
   'quorate produce --ttl': [...duration, ['0s', '--ttl is 0']],
+  'quorate produce --timer': [
+    ['', '--timer is empty'],
+    notUtf8('--timer'),
+    ['cart 17/größe', '--timer needs --delay, or --cron or --every'],
+  ],
+  'quorate produce --cron': [
+    ['', '--cron is empty'],
+    ['30 2 * * *', '--cron needs --timer'],
+  ],
+  'quorate produce --every': [
+    ['', '--every is empty'],
+    ['10s', '--every needs --timer'],
+  ],
+  'quorate produce --time-zone': [
+    ['', '--time-zone is empty'],
+    ['Europe/Berlin', '--time-zone needs --cron'],
+  ],
+  'quorate cancel --topic': [
+    ['', '--topic is empty'],
+    ['orders', 'either by its id, or by --topic TOPIC --timer NAME'],
+  ],
+  'quorate cancel --timer': [
+    ['', '--timer is empty'],
+    ['cart-17', 'either by its id, or by --topic TOPIC --timer NAME'],
+  ],
+  'quorate delayed ls --timer': [
+    ['', '--timer is empty'],
+    notUtf8('--timer'),
+    ['cart 17/größe', accepted],
+  ],
   'quorate cancel id': [
     ['', 'the argument <id> is empty'],
     ['orders/0/h1-1', accepted],

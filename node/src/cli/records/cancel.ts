@@ -1,23 +1,60 @@
-// `quorate cancel` cancels a delayed record by the id that `produce --delay` printed. It exits with 1 if the
-// record has already been delivered or does not exist. It does not ask for confirmation, because the record
-// may be due soon and the id names only one record.
+// `quorate cancel` cancels a delayed record by the id that `produce --delay` printed, or a timer or schedule by its
+// name. It exits with 1 if the record has already been delivered or does not exist. It does not ask for
+// confirmation, because the record may be due soon and an id or a name stands for only one record.
 
+import { checkText } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
+import { UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
+import { printable } from '../common/text.ts'
 
-export function define(cancel: CliCommand): void {
-  cancel.clientOptions().example('quorate cancel reminders/2/h8841-1x9k2').action(runCancel)
+interface CancelFlags extends ClientOptions {
+  readonly topic?: string
+  readonly timer?: string
 }
 
-async function runCancel(id: string, options: ClientOptions): Promise<void> {
+export function define(cancel: CliCommand): void {
+  cancel
+    .clientOptions()
+    .option('--topic <topic>', 'with --timer: the topic of the timer or schedule')
+    .option('--timer <name>', 'cancel the timer or schedule with this name, instead of an id')
+    .example('quorate cancel reminders/2/h8841-1x9k2')
+    .action(runCancel)
+}
+
+function runCancel(id: string | undefined, options: CancelFlags): Promise<void> {
+  const { topic, timer } = options
+  if (id !== undefined && topic === undefined && timer === undefined) return cancelId(id, options)
+  if (id === undefined && topic !== undefined && timer !== undefined)
+    return cancelTimer(topic, timer, options)
+  throw new UsageError('name the record either by its id, or by --topic TOPIC --timer NAME')
+}
+
+async function cancelId(id: string, options: ClientOptions): Promise<void> {
   const format = rowFormat(options)
   const cancelled = await withClient(options, (client) => client.producer().cancel(id))
   if (format !== 'table') printResult(format, { id, cancelled })
   else if (cancelled) process.stdout.write(`cancelled ${id}\n`)
-  if (cancelled) return
+  if (!cancelled) reportFailure(id, 'record')
+}
+
+async function cancelTimer(name: string, timer: string, options: ClientOptions): Promise<void> {
+  const format = rowFormat(options)
+  checkText('--timer', timer)
+  const target = (await import('@quorate/client')).topic(name)
+  const cancelled = await withClient(options, (client) =>
+    client.producer().cancel(target, { timer }),
+  )
+  const what = `${printable(timer)} in ${name}`
+  if (format !== 'table') printResult(format, { topic: name, timer, cancelled })
+  else if (cancelled) process.stdout.write(`cancelled ${what}\n`)
+  if (!cancelled) reportFailure(what, 'timer')
+}
+
+function reportFailure(what: string, kind: string): void {
   process.stderr.write(
-    `${id} was not cancelled: it has already been delivered, or there is no such record\n`,
+    `${what} was not cancelled: it has already been delivered, or there is no such ${kind}\n`,
   )
   process.exitCode = 1
 }

@@ -1,6 +1,6 @@
 // `quorate produce` sends one record per line, from a file or standard input. The first line that
 // fails ends the command, which then says what is stored and how to continue. record-line.ts
-// decides what a line means, and sending.ts sends it.
+// decides what a line means, and sending.ts sends it. timer.ts sends the one record of `--timer`.
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
@@ -14,13 +14,12 @@ import { type ClientOptions, interruption, targetFlags, withClient } from '../co
 import { UsageError } from '../common/errors.ts'
 import { failWithoutReader, rowFormat } from '../common/output.ts'
 import { LineNotes, lines } from './lines.ts'
-import { type LineOptions, type LineReader, lineReader } from './record-line.ts'
-import { lineTerms, ProgressLine, type SendFlags, Sending } from './sending.ts'
+import { type LineOptions, type LineReader, type LineRecord, lineReader } from './record-line.ts'
+import { lineTerms, ProgressLine, Sending } from './sending.ts'
+import { printTimer, setTimer, type Timer, type TimerFlags, timerOf } from './timer.ts'
 
-interface ProduceOptions extends ClientOptions, LineOptions, SendFlags {
+interface ProduceOptions extends ClientOptions, LineOptions, TimerFlags {
   readonly file?: string
-  readonly fromLine?: string
-  readonly partition?: string
 }
 
 interface Input {
@@ -61,6 +60,16 @@ export function define(produce: CliCommand): void {
       'deliver after a duration such as 24h, or at a time such as 2026-12-18T09:00:00Z; prints the ids that quorate cancel takes',
     )
     .option(
+      '--timer <name>',
+      'set or replace the timer or schedule with this name; takes one line, and needs --delay, --cron or --every',
+    )
+    .option('--cron <expression>', "with --timer: repeat at these times, such as '30 2 * * *'")
+    .option(
+      '--time-zone <zone>',
+      'with --cron: the time zone of the expression, such as Europe/Berlin (default: UTC)',
+    )
+    .option('--every <duration>', 'with --timer: repeat at this interval, such as 10s')
+    .option(
       '--idempotency-key <key>',
       "identify this input, so that sending it again within the topic's idempotency window stores no line twice",
     )
@@ -69,7 +78,41 @@ export function define(produce: CliCommand): void {
       'time to live: do not deliver a record that has been due for longer than this',
     )
     .example("echo 'hello' | quorate produce orders -o json")
-    .action(runProduce)
+    .action((name: string, options: ProduceOptions) => {
+      const timer = timerOf(options)
+      return timer === undefined ? runProduce(name, options) : runTimer(name, options, timer)
+    })
+}
+
+async function runTimer(name: string, options: ProduceOptions, timer: Timer): Promise<void> {
+  const format = rowFormat(options)
+  const read = lineReader(options)
+  const { topic } = await import('@quorate/client')
+  const target = topic(name, { codec: 'bytes' })
+  const record = await onlyRecord(await openInput(options.file), read, notesFor(options))
+  const stored = await withClient(options, (client) =>
+    setTimer(client.producer(), target, record, timer),
+  )
+  printTimer(format, name, timer, stored)
+}
+
+/** Reads the whole input, which must have exactly one record, because a second one would replace the first. */
+async function onlyRecord(
+  { stream }: Input,
+  read: LineReader,
+  notes: LineNotes | undefined,
+): Promise<LineRecord> {
+  let only: LineRecord | undefined
+  let number = 0
+  for await (const found of lines(withoutMark(stream), maxBatchBytes)) {
+    number += 1
+    const record = read(inspected(found, number, notes), `line ${number}`)
+    if (only !== undefined && record !== undefined)
+      throw new UsageError(`--timer takes one record, but line ${number} has a second one`)
+    only ??= record
+  }
+  if (only === undefined) throw new UsageError('--timer takes one record, but the input has none')
+  return only
 }
 
 async function runProduce(name: string, options: ProduceOptions): Promise<void> {
@@ -88,8 +131,7 @@ async function runProduce(name: string, options: ProduceOptions): Promise<void> 
   signal.addEventListener('abort', () => input.stream.destroy())
   const consumeOptions = printedAsRead(options)
   const startedMs = Date.now()
-  const isJson = options.input === 'jsonl' || options.keyField !== undefined
-  const notes = isJson ? undefined : new LineNotes()
+  const notes = notesFor(options)
   const sent = withClient(
     options,
     async (client) => {
@@ -134,9 +176,7 @@ async function sendLines({ stream }: Input, reading: Reading): Promise<void> {
     if (sending.failure !== undefined) return
     number += 1
     if (number < firstLine) continue
-    // In JSON input, a trailing carriage return can only be part of the line ending, so remove it.
-    const line = notes === undefined ? withoutReturn(found) : found
-    notes?.inspect(line, number)
+    const line = inspected(found, number, notes)
     const record = read(line, `line ${number}`)
     if (record === undefined) sending.skip(number)
     else sending.send(number, line, record)
@@ -148,8 +188,15 @@ async function sendLines({ stream }: Input, reading: Reading): Promise<void> {
   sending.complete()
 }
 
-function withoutReturn(line: Uint8Array): Uint8Array {
-  return line.at(-1) === 13 ? line.subarray(0, -1) : line
+function notesFor({ input, keyField }: LineOptions): LineNotes | undefined {
+  return input === 'jsonl' || keyField !== undefined ? undefined : new LineNotes()
+}
+
+/** Returns the line to parse. A line of text is checked for likely mistakes, and is returned as it is. */
+function inspected(line: Uint8Array, number: number, notes: LineNotes | undefined): Uint8Array {
+  notes?.inspect(line, number)
+  // In JSON input, a trailing carriage return can only be part of the line ending, so remove it.
+  return notes === undefined && line.at(-1) === 13 ? line.subarray(0, -1) : line
 }
 
 function progressOf({ sizeBytes, typed }: Input, perRecord: boolean): ProgressLine {

@@ -1,12 +1,6 @@
 // Sends the records of `quorate produce`. It bounds the number and the bytes of the records in
 // flight, prints results in the order of the lines, shows progress, and prints the summary.
-import type {
-  DelayedSendOptions,
-  DelayedSendResult,
-  Producer,
-  SendResult,
-  Topic,
-} from '@quorate/client'
+import type { DelayedSendResult, Producer, SendResult, Topic } from '@quorate/client'
 import { QuorateError } from '@quorate/protocol'
 import { checkText, durationMs, timeOfText } from '../common/arguments.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
@@ -194,7 +188,11 @@ export interface SendFlags {
   readonly ttl?: string
 }
 
-type LineTerms = Partial<Pick<DelayedSendOptions, 'delay' | 'idempotencyKey' | 'ttl'>>
+interface LineTerms {
+  readonly delay?: number | Date
+  readonly idempotencyKey?: string
+  readonly ttl?: number
+}
 
 /**
  * Returns a function that gives the `delay`, `ttl` and `idempotencyKey` for a line number, or undefined if

@@ -1,5 +1,5 @@
 // `quorate trace` shows when and by whom a record was sent, and what each group has done with it.
-// The record is named by its partition and offset, its id, its key or its idempotency key.
+// The record is named by its partition and offset, its id, its key, its idempotency key or the name of its timer.
 import type { GroupTrace, RecordTrace, TraceOptions } from '@quorate/client'
 import { counted } from '../../text/units.ts'
 import { checkText, checkTopic, givenOnly, optionalWholeNumber } from '../common/arguments.ts'
@@ -13,6 +13,7 @@ interface TraceFlags extends ClientOptions {
   readonly key?: string
   readonly limit?: string
   readonly idempotencyKey?: string
+  readonly timer?: string
 }
 
 type Words = readonly [name: string, partition: string | undefined, offset: string | undefined]
@@ -23,6 +24,7 @@ export function define(trace: CliCommand): void {
     .option('-k, --key <key>', 'trace the latest records with this key')
     .option('--limit <count>', 'with --key: trace at most this many records (default: 10)')
     .option('--idempotency-key <key>', 'trace the record that was sent with this idempotency key')
+    .option('--timer <name>', 'trace the pending timer or the schedule with this name')
     .example('quorate trace orders --key customer-7')
     .action((name, partition, offset, options) => runTrace([name, partition, offset], options))
 }
@@ -41,7 +43,9 @@ async function runTrace(words: Words, options: TraceFlags): Promise<void> {
   process.stderr.write(`${name} ${absenceText(wanted)}\n`)
 }
 
-function absenceText({ id, key }: TraceOptions): string {
+function absenceText({ id, key, timer }: TraceOptions): string {
+  if (timer !== undefined)
+    return 'has no pending timer or schedule with this name; --key finds the records that it has delivered'
   if (id !== undefined)
     return 'has no delayed record with this id; it may have been delivered or cancelled'
   return key === undefined
@@ -52,31 +56,37 @@ function absenceText({ id, key }: TraceOptions): string {
 function wantedOf(
   name: string,
   place: readonly string[],
-  { key, idempotencyKey, limit }: TraceFlags,
+  { key, idempotencyKey, timer, limit }: TraceFlags,
 ): TraceOptions {
   const [partitionText, offset] = place
-  const ways = [offset, key, idempotencyKey].filter((way) => way !== undefined)
-  if (ways.length !== 1 || place.length > 2 || (idempotencyKey !== undefined && place.length > 0))
+  const ways = [offset, key, idempotencyKey, timer].filter((way) => way !== undefined)
+  const placeMax = (idempotencyKey ?? timer) === undefined ? 2 : 0
+  if (ways.length !== 1 || place.length > placeMax)
     throw new UsageError(
-      'name the record by TOPIC PARTITION OFFSET, by its id, by --key or by --idempotency-key',
+      'name the record by TOPIC PARTITION OFFSET, by its id, by --key, by --idempotency-key or by --timer',
     )
   if (limit !== undefined && key === undefined) throw new UsageError('--limit needs --key')
   // The id of a delayed record has an `h` and a number where the id of a message has its offset.
   if (offset !== undefined && /^h\d/.test(offset)) return { id: [name, ...place].join('/') }
   checkText('--key', key)
   checkText('--idempotency-key', idempotencyKey)
+  checkText('--timer', timer)
   return givenOnly({
     partition: optionalWholeNumber('the partition', partitionText, 0, 1023),
     offset: optionalWholeNumber('the offset', offset, 0),
     limit: optionalWholeNumber('--limit', limit, 1, 1000),
     key,
     idempotencyKey,
+    timer,
   })
 }
 
 function traceText(trace: RecordTrace): string {
-  const { id, deliverAtMs, storedTimestampMs, timestampMs, origin, groups } = trace
-  if (deliverAtMs !== undefined) return `${id}: delayed until ${timeText(deliverAtMs)}\n`
+  const { id, deliverAtMs, timer, storedTimestampMs, timestampMs, origin, groups } = trace
+  if (deliverAtMs !== undefined) {
+    const name = timer === undefined ? '' : `, timer ${printable(timer)}`
+    return `${id}${name}: delayed until ${timeText(deliverAtMs)}\n`
+  }
   const key = keyText(trace)
   const own = timestampMs === undefined ? '' : `, timestamp ${timeText(timestampMs)}`
   const lines = [
