@@ -22,6 +22,11 @@ interface SendBody {
   readonly headers?: Readonly<Record<string, string>>
   readonly value: string
   readonly delay?: string
+  readonly ttl?: string
+  readonly timer?: string
+  readonly cron?: string
+  readonly every?: string
+  readonly timeZone?: string
 }
 
 /** The parameters of a route's path together with the other fields of its request. */

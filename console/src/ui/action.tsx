@@ -48,17 +48,20 @@ interface ActionButtonProps {
   readonly disabled?: boolean
   /** Set if the dialog changes nothing, so that every user may open it. */
   readonly onlyReads?: boolean
+  /** The reason why this user may not run the action. If it is set, the button is disabled. */
+  readonly refusal?: string | undefined
   readonly children: ComponentChildren
 }
 
 export function ActionButton(props: ActionButtonProps): VNode {
-  const isForbidden = useStore(session)?.isReadOnly === true && !props.onlyReads
+  const isReadOnly = useStore(session)?.isReadOnly === true && !props.onlyReads
+  const refusal = isReadOnly ? 'You do not have permission to change anything.' : props.refusal
   return (
     <button
       type="button"
       class={`button ${props.class ?? ''}`}
-      disabled={isForbidden || props.disabled}
-      title={isForbidden ? 'You do not have permission to change anything.' : undefined}
+      disabled={refusal !== undefined || props.disabled}
+      title={refusal}
       onClick={() => dialog.set(props.opens)}
     >
       {props.icon && <Icon name={props.icon} />}

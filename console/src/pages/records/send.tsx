@@ -1,32 +1,50 @@
-// Sends one test record to a topic.
+// Sends one record to a topic, or sets a timer or a schedule.
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
 import { command, shellWord } from '../../text/command.ts'
 import { isJson } from '../../text/user-text.ts'
 import { ActionDialog } from '../../ui/action.tsx'
-import { TextField } from '../../ui/fields.tsx'
+import { Segments, TextField } from '../../ui/fields.tsx'
 import { Time } from '../../ui/figures.tsx'
 import { RecordLink } from '../../ui/links.tsx'
+import {
+  isComplete,
+  type Kind,
+  kinds,
+  nothingTyped,
+  TermFields,
+  type Terms,
+  termsOf,
+} from './terms.tsx'
 
-export function SendRecord({ topic }: { topic: string }): VNode {
-  const [key, setKey] = useState('')
+const wording = {
+  record: {
+    title: 'Send a record to',
+    confirm: 'Send',
+    done: 'The record is stored, and is due',
+  },
+  timer: { title: 'Set a timer in', confirm: 'Set', done: 'The timer is set, and is due' },
+  schedule: {
+    title: 'Set a schedule in',
+    confirm: 'Set',
+    done: 'The schedule is set, and its next tick is',
+  },
+}
+
+export function SendRecord({ topic, first = 'record' }: { topic: string; first?: Kind }): VNode {
+  const [kind, setKind] = useState(first)
+  const [typed, setTyped] = useState(nothingTyped)
   const [value, setValue] = useState('{"hello":"world"}')
   const [headerText, setHeaderText] = useState('')
-  const [delay, setDelay] = useState('')
   const { lines, headers, headerProblem } = parseHeaders(headerText)
+  const terms = termsOf(kind, typed)
   const run = async (): Promise<VNode> => {
-    const sent = await call('sendRecord', {
-      topic,
-      key: key || undefined,
-      headers,
-      value,
-      delay: delay.trim() || undefined,
-    })
+    const sent = await call('sendRecord', { topic, headers, value, ...terms })
     if (sent.offset === undefined)
       return (
         <>
-          The record is stored, and is due <Time ms={sent.deliverAtMs} isRelative />.
+          {wording[kind].done} <Time ms={sent.deliverAtMs} isRelative />.
         </>
       )
     return (
@@ -37,10 +55,10 @@ export function SendRecord({ topic }: { topic: string }): VNode {
   }
   return (
     <ActionDialog
-      title={`Send a record to ${topic}`}
-      confirm="Send"
-      command={produceCommand(topic, key, value, lines, delay)}
-      isReady={!headerProblem}
+      title={`${wording[kind].title} ${topic}`}
+      confirm={wording[kind].confirm}
+      command={produceCommand(topic, value, lines, terms)}
+      isReady={!headerProblem && isComplete(kind, terms)}
       run={run}
     >
       <TextField
@@ -54,15 +72,10 @@ export function SendRecord({ topic }: { topic: string }): VNode {
             : 'This is not JSON, so a consumer that expects JSON will fail on it.'
         }
       />
-      <div class="fields">
-        <TextField label="Key" placeholder="No key" value={key} onInput={setKey} />
-        <TextField
-          label="Delay"
-          placeholder="None, or for example 30s"
-          value={delay}
-          onInput={setDelay}
-        />
+      <div>
+        <Segments label="Send as" value={kind} choices={kinds} onInput={setKind} />
       </div>
+      <TermFields kind={kind} typed={typed} onInput={setTyped} />
       <details>
         <summary>Headers</summary>
         <TextField
@@ -80,19 +93,24 @@ export function SendRecord({ topic }: { topic: string }): VNode {
 
 function produceCommand(
   topic: string,
-  key: string,
   value: string,
   lines: readonly string[],
-  delay: string,
+  terms: Terms,
 ): string {
+  const { key } = terms
   // `produce` takes one record per line, so a value with line breaks must be wrapped in JSON.
   const isWrapped = value.includes('\n')
-  const input = isWrapped ? JSON.stringify({ key: key || undefined, value }) : value
-  const options = isWrapped ? { '--input': 'jsonl' } : { '--key': key || undefined }
+  const input = isWrapped ? JSON.stringify({ key, value }) : value
+  const options = isWrapped ? { '--input': 'jsonl' } : { '--key': key }
   const produce = command('produce', [topic], {
     ...options,
     '--header': lines,
-    '--delay': delay.trim() || undefined,
+    '--timer': terms.timer,
+    '--delay': terms.delay,
+    '--cron': terms.cron,
+    '--time-zone': terms.timeZone,
+    '--every': terms.every,
+    '--ttl': terms.ttl,
   })
   return `printf '%s\\n' ${shellWord(input)} | ${produce}`
 }

@@ -1,21 +1,36 @@
-// Lists the records that wait for their due time, and cancels them.
+// Lists the delayed records, timers and schedules of a topic, and cancels them.
+import type { DelayedRecord } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
 import { useUsage } from '../../api/listings.ts'
 import { usePagedLoad } from '../../api/paged.ts'
 import { command } from '../../text/command.ts'
-import { counted } from '../../text/format.ts'
+import { counted, exactAmount } from '../../text/format.ts'
+import { visible } from '../../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
-import { Bytes, Figure, Time } from '../../ui/figures.tsx'
+import { TextField, useQuery } from '../../ui/fields.tsx'
+import { Bytes, Figure, None, Time, UserText } from '../../ui/figures.tsx'
+import { Icon } from '../../ui/icon.tsx'
 import { Card, Page } from '../../ui/layout.tsx'
-import { href } from '../../ui/location.ts'
+import { go, href } from '../../ui/location.ts'
 import { Await, Empty } from '../../ui/states.tsx'
-import { More, Table } from '../../ui/table.tsx'
+import { type Column, More, Table } from '../../ui/table.tsx'
+import { SendRecord } from '../records/send.tsx'
+
+interface TopicProps {
+  readonly topic: string
+  /** The reason why the user may neither set nor cancel anything in this topic. */
+  readonly refusal: string | undefined
+}
 
 function NothingDelayed(): VNode {
   return (
     <Empty icon="clock" title="No records are waiting">
-      <p>A record that is sent with a delay appears here until it is due.</p>
+      <p>
+        A delayed record or a timer appears here until it is due, and a schedule until it is
+        cancelled.
+      </p>
     </Empty>
   )
 }
@@ -24,7 +39,7 @@ export function DelayedPage(): VNode {
   return (
     <Page
       title="Delayed records"
-      description="These topics have records that are stored but not due yet."
+      description="These topics have schedules, or records that are stored but not due yet."
     >
       <Card>
         <Await loaded={useUsage()}>
@@ -63,77 +78,214 @@ export function DelayedPage(): VNode {
   )
 }
 
-export function DelayedRecords({ topic }: { topic: string }): VNode {
-  const { loaded, more } = usePagedLoad(topic, 50, async (after, limit, signal) => {
-    const { records, next } = await call('listDelayed', { topic, after, limit }, signal)
-    return { items: records, next }
-  })
+export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
+  const timer = useQuery('timer') || undefined
+  const { loaded, more } = usePagedLoad(
+    `${topic}/${timer ?? ''}`,
+    50,
+    async (after, limit, signal) => {
+      const { records, next } = await call('listDelayed', { topic, timer, after, limit }, signal)
+      return { items: records, next }
+    },
+  )
   return (
-    <Card>
-      <Await loaded={loaded}>
-        {(records) =>
-          records.length === 0 ? (
-            <NothingDelayed />
-          ) : (
-            <>
-              <Table
-                label="Delayed records"
-                rows={records}
-                keyOf={({ id }) => id}
-                rowsAtOnce={Number.POSITIVE_INFINITY}
-                columns={[
-                  {
-                    title: 'Due',
-                    cell: ({ deliverAtMs }) => (
-                      <>
-                        <Time ms={deliverAtMs} />{' '}
-                        <span class="muted">
-                          (<Time ms={deliverAtMs} isRelative />)
-                        </span>
-                      </>
-                    ),
-                  },
-                  { title: 'Id', cell: ({ id }) => <span class="mono">{id}</span> },
-                  {
-                    title: 'Key',
-                    cell: ({ key, keyBase64 }) => (
-                      <Bytes text={key} base64={keyBase64} length={32} />
-                    ),
-                  },
-                  {
-                    title: 'Value',
-                    kind: 'wide',
-                    cell: ({ value, valueBase64, large }) =>
-                      large ? (
-                        <span class="muted">Too large to list</span>
-                      ) : (
-                        <Bytes text={value} base64={valueBase64} />
-                      ),
-                  },
-                  {
-                    title: 'Actions',
-                    kind: 'controls',
-                    cell: ({ id, deliverAtMs }) => (
-                      <ActionButton
-                        class="small"
-                        opens={<Cancel topic={topic} id={id} dueMs={deliverAtMs} />}
-                      >
-                        Cancel
-                      </ActionButton>
-                    ),
-                  },
-                ]}
-              />
-              <More note={`Showing the next ${counted(records.length, 'record')}`} onClick={more} />
-            </>
-          )
-        }
-      </Await>
-    </Card>
+    <>
+      <TimerForm key={timer} topic={topic} refusal={refusal} found={timer} />
+      <Card>
+        <Await loaded={loaded}>
+          {(records) => {
+            if (records.length === 0 && timer === undefined) return <NothingDelayed />
+            if (records.length === 0)
+              return (
+                <Empty icon="search" title="No pending timer or schedule has this name">
+                  <p>It may have been delivered or cancelled. The whole name must match.</p>
+                </Empty>
+              )
+            return (
+              <>
+                <Table
+                  label="Delayed records"
+                  rows={records}
+                  keyOf={({ id }) => id}
+                  rowsAtOnce={Number.POSITIVE_INFINITY}
+                  columns={columnsFor(records, refusal)}
+                />
+                <More
+                  note={`Showing the next ${counted(records.length, 'record')}`}
+                  onClick={more}
+                />
+              </>
+            )
+          }}
+        </Await>
+      </Card>
+    </>
   )
 }
 
-function Cancel({ topic, id, dueMs }: { topic: string; id: string; dueMs: number }): VNode {
+function TimerForm({ topic, refusal, found }: TopicProps & { found: string | undefined }): VNode {
+  const [timer, setTimer] = useState(found ?? '')
+  const submit = (event: Event): void => {
+    event.preventDefault()
+    go(href(['topics', topic, 'delayed'], { timer }))
+  }
+  return (
+    <form class="search" aria-label="Find a timer" onSubmit={submit}>
+      <TextField
+        label="Timer or schedule"
+        placeholder="Any name"
+        value={timer}
+        onInput={setTimer}
+      />
+      <button type="submit" class="button">
+        <Icon name="search" />
+        Look up
+      </button>
+      {/* A user who may produce but not consume sees no rows, and can cancel only here. */}
+      <ActionButton
+        refusal={refusal}
+        disabled={timer === ''}
+        opens={<CancelTimer topic={topic} timer={timer} />}
+      >
+        Cancel by name
+      </ActionButton>
+      {!topic.startsWith('$dlq.') && (
+        <ActionButton
+          icon="clock"
+          refusal={refusal}
+          opens={<SendRecord topic={topic} first="timer" />}
+        >
+          Set a timer or schedule
+        </ActionButton>
+      )}
+    </form>
+  )
+}
+
+const scheduleColumn: Column<DelayedRecord> = {
+  title: 'Schedule',
+  cell: ({ schedule }) => {
+    if (schedule === undefined) return <None />
+    const { cron = '', timeZone = '', everyMs, ttlMs, lastTickMs } = schedule
+    return (
+      <>
+        {everyMs === undefined ? (
+          <>
+            <Bytes text={cron} base64={undefined} length={60} /> in <UserText text={timeZone} />
+          </>
+        ) : (
+          `Every ${exactAmount('duration', everyMs)}`
+        )}
+        <div class="muted">
+          {lastTickMs === undefined ? (
+            'No tick yet'
+          ) : (
+            <>
+              Last tick <Time ms={lastTickMs} />
+            </>
+          )}
+          {ttlMs !== undefined && `, time to live ${exactAmount('duration', ttlMs)}`}
+        </div>
+      </>
+    )
+  },
+}
+
+function columnsFor(
+  records: readonly DelayedRecord[],
+  refusal: string | undefined,
+): Column<DelayedRecord>[] {
+  return [
+    {
+      title: 'Due',
+      cell: ({ deliverAtMs }) => (
+        <>
+          <Time ms={deliverAtMs} />
+          <div class="muted">
+            <Time ms={deliverAtMs} isRelative />
+          </div>
+        </>
+      ),
+    },
+    { title: 'Id', cell: ({ id }) => <span class="mono">{id}</span> },
+    {
+      // The name of a timer is its key, so one column shows both.
+      title: 'Name or key',
+      cell: ({ timer, schedule, key, keyBase64 }) => (
+        <>
+          {timer !== undefined && <span class="tag">{schedule ? 'schedule' : 'timer'}</span>}{' '}
+          <span title={timer && visible(timer)}>
+            <Bytes text={timer ?? key} base64={keyBase64} length={32} />
+          </span>
+        </>
+      ),
+    },
+    ...(records.some(({ schedule }) => schedule !== undefined) ? [scheduleColumn] : []),
+    {
+      title: 'Value',
+      kind: 'wide',
+      cell: ({ value, valueBase64, large }) =>
+        large ? (
+          <span class="muted">Too large to list</span>
+        ) : (
+          <Bytes text={value} base64={valueBase64} />
+        ),
+    },
+    {
+      title: 'Actions',
+      kind: 'controls',
+      cell: ({ topic, id, timer, deliverAtMs }) => (
+        <ActionButton
+          class="small"
+          refusal={refusal}
+          opens={
+            timer === undefined ? (
+              <CancelRecord topic={topic} id={id} dueMs={deliverAtMs} />
+            ) : (
+              <CancelTimer topic={topic} timer={timer} />
+            )
+          }
+        >
+          Cancel
+        </ActionButton>
+      ),
+    },
+  ]
+}
+
+function CancelTimer({ topic, timer }: { topic: string; timer: string }): VNode {
+  const run = async (): Promise<VNode> => {
+    const { cancelled } = await call('cancelDelayed', { topic, timer })
+    if (!cancelled)
+      throw new Error(
+        'Nothing was cancelled, because the timer has already been delivered or does not exist.',
+      )
+    return (
+      <>
+        Cancelled <UserText text={timer} />.
+      </>
+    )
+  }
+  return (
+    <ActionDialog
+      title="Cancel a timer or schedule"
+      confirm="Cancel it"
+      isFinal
+      command={command('cancel', [], { '--topic': topic, '--timer': timer })}
+      run={run}
+    >
+      <p>
+        If you cancel{' '}
+        <code>
+          <UserText text={timer} />
+        </code>
+        , it will add no further record to {topic}. The records that it has already added stay.
+      </p>
+    </ActionDialog>
+  )
+}
+
+function CancelRecord({ topic, id, dueMs }: { topic: string; id: string; dueMs: number }): VNode {
   const run = async (): Promise<string> => {
     const { cancelled } = await call('cancelDelayed', { topic, id })
     if (!cancelled)

@@ -5,6 +5,7 @@ import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { useGroups, useUsage } from '../../api/listings.ts'
 import { useLoad } from '../../api/load.ts'
+import { useProduceRefusal } from '../../api/rights.ts'
 import { formatBytes, formatRate } from '../../text/format.ts'
 import { optionLabel, optionText } from '../../text/topic-options.ts'
 import { ActionButton } from '../../ui/action.tsx'
@@ -35,10 +36,16 @@ export function TopicPage({ topic, tab }: { topic: string; tab: string }): VNode
     },
     10_000,
   )
+  const refusal = useProduceRefusal(topic)
   // A dead-letter queue is managed through its group.
   const actions = loaded.data && !topic.startsWith('$dlq.') && (
     <>
-      <ActionButton class="primary" icon="send" opens={<SendRecord topic={topic} />}>
+      <ActionButton
+        class="primary"
+        icon="send"
+        refusal={refusal}
+        opens={<SendRecord topic={topic} />}
+      >
         Send a record
       </ActionButton>
       <ActionButton opens={<AlterTopic topic={loaded.data} />}>Change</ActionButton>
@@ -59,7 +66,7 @@ export function TopicPage({ topic, tab }: { topic: string; tab: string }): VNode
           if (tab === 'records') return <RecordBrowser topic={summary} />
           if (tab === 'partitions') return <Partitions topic={topic} />
           return tab === 'delayed' ? (
-            <DelayedRecords topic={topic} />
+            <DelayedRecords topic={topic} refusal={refusal} />
           ) : (
             <TopicOverview summary={summary} />
           )
