@@ -24,7 +24,7 @@ export const partKinds: readonly PartKind[] = [
   receipts,
   holds,
   commits,
-  deadLetters,
   timers,
+  deadLetters,
   heldDelays,
 ]
