@@ -168,6 +168,8 @@ function startMonitors(
   const spaceOptions = {
     ...shared,
     reserveBytes: settings.diskReserveBytes,
+    // Two emptied WAL files are kept for reuse. Any others are deleted, which makes up for their move.
+    dueBytes: () => Math.min(walActor.files.fullBytes.live, 2 * settings.walFileBytes),
     everyMs: settings.diskRetryMs,
     belowReserve: (below: boolean) => owner.diskFull('reserve', below),
     found: (freeBytes: number) => {

@@ -151,6 +151,14 @@ describe('a reserve of free space', () => {
     node.run(1100)
   }
 
+  test('counts the entries of full WAL files as used, because they are about to be copied', () => {
+    const node = reserved('due')
+    while (node.storage.metrics().walFiles < 2) node.append([4000], 1)
+    node.run(100)
+    leave(node, 404 * kib)
+    expect(node.storage.writable()).toBe('QUORATE_DISK_FULL')
+  })
+
   test('refuses records below it, and takes them again with a quarter more', () => {
     const node = reserved('hysteresis')
     leave(node, 400 * kib)

@@ -2,8 +2,9 @@
 // in memory. Mounting one needs root.
 import { rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { type Client, topic } from '@quorate/client'
-import { apiSubject, chunksOf, joinChunks } from '@quorate/protocol'
+import { apiSubject, type ClusterStatus, chunksOf, joinChunks } from '@quorate/protocol'
 import { PlannedCluster, temporaryFolder } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { RawConnection } from '../../../src/process/raw-connection.ts'
@@ -13,6 +14,8 @@ import { smallDisk } from '../../support/small-disk.ts'
 
 const mebibyte = 1024 * 1024
 const valueBytes = 256 * 1024
+/** The node measures its free space once a second, and a disk in memory could take the whole reserve in that time. */
+const produceEveryMs = 8
 
 interface ProduceAnswer {
   readonly offset?: number
@@ -24,7 +27,8 @@ test(
   'on a full disk produce is refused as not applied, reads go on, and with new space everything goes on, nothing acknowledged is lost',
   needs('mount'),
   async () => {
-    await fillAndFree({ diskBytes: 320 * mebibyte, ballastBytes: 64 * mebibyte, reserveBytes: 0 })
+    // A full WAL file is freed only after its 64 MiB have been copied to segments, so the node needs more than that.
+    await fillAndFree({ diskBytes: 328 * mebibyte, ballastBytes: 72 * mebibyte, reserveBytes: 0 })
   },
 )
 
@@ -38,9 +42,9 @@ test(
     const ballastBytes = reserveBytes
     const setting = { diskBytes: 544 * mebibyte, ballastBytes, reserveBytes }
     await fillAndFree(setting, async (disk, client) => {
-      const { bavail, bsize } = statfsSync(disk)
-      expect(bavail * bsize).toBeGreaterThan(reserveBytes / 4)
-      expect(bavail * bsize).toBeLessThan(reserveBytes)
+      const freeBytes = () => statfsSync(disk).bavail * statfsSync(disk).bsize
+      await expect.poll(freeBytes).toBeLessThan(reserveBytes)
+      expect(freeBytes()).toBeGreaterThan(reserveBytes / 4)
       await client.admin.createTopic('invoices', { partitions: 8, replicas: 1 })
     })
   },
@@ -94,11 +98,16 @@ async function fillAndFree(
     return answer
   }
 
-  const refused = await untilRefused(produce, (2 * diskBytes) / valueBytes)
-  expect(refused).toMatchObject({ code: 'QUORATE_DISK_FULL', outcome: 'not-applied' })
-  expect(acknowledged.length).toBeGreaterThan(100)
-  expect(await numbersIn(client)).toEqual([...acknowledged.keys()])
-  const { nodes } = await client.admin.clusterStatus()
+  // A node that finds no room for a new WAL file can go on once it has emptied an old one, so the first refusal need
+  // not be the last. The loop ends because the disk is finite.
+  let nodes: ClusterStatus['nodes']
+  do {
+    const refused = await untilRefused(produce, (2 * diskBytes) / valueBytes)
+    expect(refused).toMatchObject({ code: 'QUORATE_DISK_FULL', outcome: 'not-applied' })
+    expect(acknowledged.length).toBeGreaterThan(100)
+    expect(await numbersIn(client)).toEqual([...acknowledged.keys()])
+    nodes = (await client.admin.clusterStatus()).nodes
+  } while (nodes[0]!.refusing === null)
   expect(nodes).toMatchObject([{ node: 'n1', up: true, refusing: 'QUORATE_DISK_FULL' }])
   await whileRefusing?.(disk, client)
 
@@ -123,7 +132,7 @@ async function untilRefused(
   countMax: number,
 ): Promise<ProduceAnswer['error']> {
   for (let count = 0; count < countMax; count++) {
-    const { error } = await produce()
+    const [{ error }] = await Promise.all([produce(), setTimeout(produceEveryMs)])
     if (error !== undefined) return error
   }
   return undefined

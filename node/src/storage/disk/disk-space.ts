@@ -16,6 +16,8 @@ export interface DiskSpaceOptions {
   readonly folder: string
   /** The free space below which records are refused. 0 turns the check off. */
   readonly reserveBytes: number
+  /** Returns the bytes that storage is about to write for records that it already has. They count as used. */
+  readonly dueBytes: () => number
   readonly everyMs: number
   readonly belowReserve: (below: boolean) => void
   /** Receives the free space after each successful measurement. */
@@ -86,8 +88,8 @@ export class DiskSpaceActor implements Actor<DiskSpaceMessage> {
 
   #found(bytes: number): void {
     this.#options.found(bytes)
-    const { reserveBytes } = this.#options
-    this.#below = bytes < reserveBytes * (this.#below ? resumeFactor : 1)
+    const { reserveBytes, dueBytes } = this.#options
+    this.#below = Math.max(0, bytes - dueBytes()) < reserveBytes * (this.#below ? resumeFactor : 1)
     this.#options.belowReserve(this.#below)
   }
 

@@ -113,6 +113,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
       walBytes: options.walBytes,
       isUrgent: () =>
         options.walFiles.count > pacedWalFilesMax ||
+        this.#needsSpace ||
         this.#repairs.length > 0 ||
         this.#closing !== undefined,
       runAfter: (delayMs, run) => this.#runAfter(delayMs, run),
