@@ -24,11 +24,11 @@ export interface HeldPart {
    * If set, the batch has one record, and the commit turns it into a delayed record instead of making it readable.
    * A client may send this only to a cluster that has `timersLevel`.
    */
-  readonly delay?: HeldDelay | undefined
+  readonly delay?: PartDelay | undefined
 }
 
 /** The delay of a record in a transaction. */
-export interface HeldDelay {
+export interface PartDelay {
   /** The due time, in cluster time. */
   readonly dueMs: number
   /** The name of the timer that the record sets, which is also the record's key. */

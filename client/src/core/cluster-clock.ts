@@ -31,6 +31,8 @@ export class ClusterClock {
    */
   #offsetMs = 0
   #wallOffsetMs = 0
+  /** How long the last reading took. The estimate of cluster time lags by at most this much. */
+  #roundTripMs = 0
   #isDoubted = true
   #isReading = false
 
@@ -67,6 +69,11 @@ export class ClusterClock {
    */
   nowMs(): number {
     return this.#parts.environment.host.monotonicMs() + this.#offsetMs
+  }
+
+  /** Works like `nowMs`, but errs towards a later time, so that a delay that counts from it is never too short. */
+  latestMs(): number {
+    return this.nowMs() + this.#roundTripMs
   }
 
   /**
@@ -108,13 +115,14 @@ export class ClusterClock {
         if (this.#waiters.size > 0) this.#read()
       } else if (!isClockReply(reply)) this.#tell(refusal(error))
       else if (isSlow && !isRepeated) this.#read(true)
-      else this.#set(reply)
+      else this.#set(reply, sentMs)
     })
   }
 
-  #set({ nowMs, nodes }: ClockReply): void {
+  #set({ nowMs, nodes }: ClockReply, sentMs: number): void {
     const { host } = this.#parts.environment
     this.#readMs = host.monotonicMs()
+    this.#roundTripMs = this.#readMs - sentMs
     this.#offsetMs = nowMs - this.#readMs
     this.#wallOffsetMs = host.wallMs() - this.#readMs
     this.#isDoubted = false

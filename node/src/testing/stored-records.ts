@@ -78,7 +78,8 @@ function addDelayed(partition: StoredPartition, entry: LogEntry): void {
   partition.delayed ??= new Map()
   const { delayed } = partition
   for (const change of changesOf(entry)) {
-    if (change.kind === 'delay') delayed.set(change.number, (delayed.get(change.number) ?? 0) + 1)
+    if (change.kind === 'delay' || change.kind === 'activate')
+      delayed.set(change.number, (delayed.get(change.number) ?? 0) + 1)
   }
 }
 

@@ -135,6 +135,12 @@ const steps: Record<TransactOperation['kind'], Cases> = {
   release: [transacts(['produce orders'], () => ({ kind: 'release', id: rig.newId() }))],
   drop: [transacts(['produce orders'], () => ({ kind: 'drop', id: rig.newId() }))],
   cancel: [transacts(['produce orders'], () => ({ kind: 'cancel', number: 1 }))],
+  'check-delay': [
+    {
+      ...transacts(['produce orders'], () => ({ kind: 'check-delay', dueMs: 1 })),
+      elsewhere: 'ok',
+    },
+  ],
   ask: [transacts(['produce|consume orders'], () => ({ kind: 'ask', id: rig.newId() }))],
   commit: [
     transacts(['produce orders'], () => commitOf(rig.newId(), [])),

@@ -125,7 +125,8 @@ test('a crash between COMMIT and ack restarts no delay, and only such a mark is 
   const [pending, ...more] = await admin.listDelayed(results)
   const dueMs = pending!.deliverAtMs
   expect([rows(), pending!.timer, more]).toEqual([[1, 3], 'ü', []])
-  expect(Math.abs(dueMs - handledMs - 3_600_000)).toBeLessThan(50)
+  expect(dueMs - handledMs).toBeGreaterThanOrEqual(3_600_000)
+  expect(dueMs - handledMs).toBeLessThan(3_600_050)
   expect(pending!.headers['q-expires-at']).toBe(String(dueMs + 60_000))
   // Version 0.2.0 reads a mark with `JSON.parse(text).sends.map(…)`, and fails the attempt if that throws.
   const marks = database.prepare('select result from quorate_once order by key').all()

@@ -4,10 +4,13 @@ import { byteLinkOpener, connectWith } from '@quorate/client/testing'
 import {
   chunksOf,
   decodeBatch,
+  decodeTransactReply,
   encodeBundle,
+  encodeTransactRequest,
   encodeWriteRequest,
   partitionForKey,
   splitBatches,
+  transactionId,
 } from '@quorate/protocol'
 import { type DelayedRecord, noProducer, type SendRecord } from '@quorate/protocol/private'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -373,5 +376,13 @@ test('below feature level 6, send refuses a delay and an idempotency key, and se
   const request = encodeWriteRequest([{ topicId, partition: 0, batch, bundle: true }])
   expect(writeResults(by.wait(by.ask('$Q.1.write', request)))).toMatchObject([
     { error: 'QUORATE_OVERLOADED', detail: expect.stringContaining('without a producer') },
+  ])
+  // The same is true of a delayed record in a transaction.
+  const id = transactionId(by.call('clock').nowMs + 1000, () => 1)
+  const part = { id, part: 0, parts: 1, batch: record.batch, delay: { dueMs: 1 } }
+  const home = { topicId, partition: 0 }
+  const held = encodeTransactRequest({ ...home, operations: [{ kind: 'hold', home, ...part }] })
+  expect(decodeTransactReply(by.wait(by.ask('$Q.1.transact', held)).payload).results).toEqual([
+    { error: 'QUORATE_OVERLOADED', detail: 'delays in transactions need feature level 6' },
   ])
 })

@@ -84,6 +84,17 @@ test.each([
   expect([cancelled, await read(credits)]).toEqual([commits, ['plain']])
 })
 
+test('a new leader knows the timer that a half message holds, and the one that it replaces', async () => {
+  const { cluster, client, producer, read } = await ledgerOf(3)
+  const half = await client.halfMessages(credits, { producerGroup: 'shop', check: never })
+  await producer.send(credits, 'old', { delay: '4s', timer: 'a' })
+  const failOver = async () => cluster.crash(await cluster.leader(credits))
+  await half.send('new', failOver, { delay: '4s', timer: 'a' })
+  expect(await read(credits)).toEqual([])
+  await cluster.advance('5s')
+  expect(await read(credits)).toEqual(['new'])
+})
+
 test('message.send stores a delayed record once, and only for the attempt that succeeds', async () => {
   const { scene, cluster, read } = await ledgerOf()
   await scene.send(1)

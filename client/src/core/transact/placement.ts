@@ -75,8 +75,11 @@ export class Placement {
     const delay = record.terms?.delay
     if (delay === undefined || record.dueMs !== undefined) return record
     const monotonicMs = this.#parts.environment.host.monotonicMs()
-    const fromMs = this.#clock.nowMs() - (monotonicMs - (record.delayFromMs ?? monotonicMs))
-    const dueMs = 'atMs' in delay ? Math.max(delay.atMs, fromMs) : fromMs + delay.afterMs
+    const ageMs = monotonicMs - (record.delayFromMs ?? monotonicMs)
+    const dueMs =
+      'atMs' in delay
+        ? Math.max(delay.atMs, this.#clock.nowMs() - ageMs)
+        : this.#clock.latestMs() - ageMs + delay.afterMs
     return { ...record, dueMs: Math.ceil(dueMs) }
   }
 

@@ -22,7 +22,7 @@ export interface HeldDelay {
   readonly hash: string | undefined
 }
 
-interface HeldName {
+interface NameRow {
   /** The number of held records with this name. Invariant: it is at least 1. */
   readonly holders: number
   /** A later set of the name has replaced the held records up to this `order`. */
@@ -52,7 +52,7 @@ const delaysFormat: RowFormat<string, readonly HeldDelay[]> = {
   ],
 }
 
-const nameFormat: RowFormat<string, HeldName> = {
+const nameFormat: RowFormat<string, NameRow> = {
   bytesOf: () => 28,
   write: (fields, hash, { holders, supersededOrder }) => {
     fields.hex128(hash)
