@@ -45,7 +45,10 @@ export type TransactionalSendOptions = Pick<
   readonly timer?: string
 }
 
-const known: KnownOptions<Omit<TransactionalSendOptions, 'delay' | 'timer'>> = {
+/** The options that a misspelt name is compared with. */
+type FirstOptions = Omit<TransactionalSendOptions, 'delay' | 'timer'>
+
+const known: KnownOptions<FirstOptions> = {
   key: true,
   partition: true,
   timestamp: true,
@@ -178,5 +181,5 @@ function checkTransactional(options: TransactionalSendOptions): void {
       `a record in a transaction cannot have an \`idempotencyKey\`: send it without one, and ${way}`,
     )
   }
-  checkOptions('send', options, known, added)
+  checkOptions<FirstOptions>('send', options, known, added)
 }

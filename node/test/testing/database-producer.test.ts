@@ -150,11 +150,11 @@ test('wherever a process is killed, records are the rows, in order; and runs rep
   expect(await run()).toBe(await run())
 })
 
-/** Has committed `created`, and is dead before it could tell the broker. */
-async function killedAfterCommit(
-  work: (producer: DatabaseProducer<DatabaseSync>) => Promise<unknown> = (producer) =>
-    order(producer, 'created'),
-) {
+const create = (producer: DatabaseProducer<DatabaseSync>): Promise<unknown> =>
+  order(producer, 'created')
+
+/** Has committed its work, and is dead before it could tell the broker. */
+async function killedAfterCommit(work = create) {
   const all = await shop()
   const store = sqliteStore(all.database, { keep: 1 })
   let isCommitted = false

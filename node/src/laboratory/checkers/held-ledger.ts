@@ -160,7 +160,7 @@ function judgeVerdict(
   operation: TransactOperation,
   verdict: Verdict,
 ): string | undefined {
-  if (operation.kind === 'close') return undefined
+  if (operation.kind === 'close' || operation.kind === 'check-delay') return undefined
   if (operation.kind === 'cancel') {
     const delayed = log.delayed.get(operation.number)
     const isTrue = verdict === 'aborted' ? delayed?.isCancelled : delayed?.sent.readable
