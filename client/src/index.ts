@@ -89,6 +89,7 @@ export type { TransactionalSend, TransactionalSendOptions } from './producer/col
 export type { HalfMessage, HalfMessageOptions, HalfMessages } from './producer/half-messages.ts'
 export type { ProducerOptions } from './producer/producer.ts'
 export { Producer } from './producer/producer.ts'
+export type { ScheduleOptions } from './producer/schedule.ts'
 export type {
   DelayedSendOptions,
   DelayedSendResult,

@@ -39,6 +39,7 @@ export type BacklogVerdict =
   | 'unknown'
   | 'settings-conflict'
   | 'handlers-fail'
+  | 'schedule-ahead'
   | 'healthy'
 const verdict: Schema<BacklogVerdict> = { type: 'string', description: 'a verdict of doctor' }
 

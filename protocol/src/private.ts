@@ -200,4 +200,5 @@ export type SecretLogin = (
 
 /** The label and length with which both ends of a TLS session compute its exporter value (RFC 9266). */
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
+export { withExpiry } from './expiry.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

@@ -1,6 +1,7 @@
 // Explains why a leader has refused a record of a bundle. A receipt has an error code but no text, so the sender
 // writes the message.
 import type { BundleResult } from './api-codec.ts'
+import { shown } from './arguments.ts'
 import type { BundledRecord } from './bundle-codec.ts'
 import { durationText, looksLikeTimestamp, timestampText } from './duration.ts'
 import type { ErrorCode } from './error.ts'
@@ -18,7 +19,7 @@ interface SentBundle {
 /** Returns the detail for the error of a receipt. `madeMs` is the cluster time at which the bundle was formed. */
 export function refusalText(
   code: ErrorCode,
-  given: BundledRecord['delay'],
+  { delay: given, recurrence }: Pick<BundledRecord, 'delay' | 'recurrence'>,
   { lane, madeMs }: SentBundle,
   { retentionMs, idempotencyWindowMs }: BundleResult,
 ): string {
@@ -42,7 +43,13 @@ export function refusalText(
     }
     case 'QUORATE_IDEMPOTENCY_MISMATCH':
       return `${name} has this key with a different value or record key; use each idempotency key for one event only, because it is kept for ${window}`
+    case 'QUORATE_INVALID_ARGUMENT':
+      // The sender has checked the rest of the recurrence.
+      if (recurrence === undefined || !('cron' in recurrence)) return name
+      return `timeZone is ${shown(recurrence.timeZone)}, which the cluster does not know; use an IANA name like 'Europe/Berlin'`
     case 'QUORATE_HELD_FULL':
+      if (recurrence !== undefined)
+        return `${name} has 10,000 schedules or has reached its limit on delayed records; cancel some, or use more partitions`
       return `${name} will have room again when delayed records fall due or are cancelled`
     default:
       return name

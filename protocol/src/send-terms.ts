@@ -68,7 +68,8 @@ export function timedRecord(
 
 /** Returns the record's size, including the header that will carry its time to live. */
 export function sizeOf(record: RecordInput & { readonly terms?: SendTerms | undefined }): number {
-  return recordByteLength(record) + (record.terms?.ttlMs === undefined ? 0 : expiryHeaderBytes)
+  const ttlMs = record.terms?.ttlMs ?? record.terms?.recurrence?.ttlMs
+  return recordByteLength(record) + (ttlMs === undefined ? 0 : expiryHeaderBytes)
 }
 
 export function sizeRefusal(sizeBytes: number): QuorateError | undefined {

@@ -19,6 +19,7 @@ import { traceRefusal, traceSend } from '../tracing/send-spans.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { cancelDelayed, type TimerSelector, type TopicArgument } from './cancel.ts'
 import type { TransactionalSend } from './collector.ts'
+import { type ScheduleOptions, scheduleTerms } from './schedule.ts'
 import {
   abortReason,
   checkSendOptions,
@@ -170,23 +171,47 @@ export class Producer implements AsyncDisposable {
         if (topic !== this.#checked) checkOneTopic('send', topic)
         this.#checked = topic
         checkSendOptions(options)
-        if (options.signal?.aborted) throw abortReason(options.signal, true)
-        const validation = topic.schema?.['~standard'].validate(value)
-        const later = isLater(validation)
-        if (!later && validation?.issues !== undefined) {
-          throw schemaError(topic.name, validation.issues)
-        }
+        const validation = validate(topic, value, options)
         const nowMs = this.#now()
         const send = new Send(topic, value, options, nowMs, resolve, reject)
         checkSentValue(topic, value, send.value, validation, nowMs)
         if (this.#tracing !== undefined) traceSend(this.#tracing, send)
-        if (later || this.#admission !== undefined) this.#admitLater(send, validation)
-        else send.start(this.#core)
+        this.#admit(send, validation)
       } catch (error) {
         if (this.#tracing !== undefined) traceRefusal(this.#tracing, topic, error)
         throw error
       }
     })
+  }
+
+  /**
+   * Sets a schedule: the cluster appends this record to the topic at each tick, exactly once. A tick's record has the
+   * scheduled time as its timestamp, and the name `timer` as its key. The schedule lasts until you `cancel` it.
+   *
+   * Setting an identical definition changes nothing, so every instance can call this at startup, and the call is safe
+   * to repeat. Another definition replaces the schedule of that name, after any overdue ticks.
+   *
+   * Resolves with the time of the next tick as `deliverAt`, and with `duplicate: true` if nothing has changed. Rejects
+   * with QUORATE_INVALID_ARGUMENT if the expression or the time zone is invalid.
+   *
+   * @example
+   * await producer.schedule(reports, {}, { timer: 'daily', cron: '30 2 * * *', timeZone: 'Europe/Berlin' })
+   * await producer.schedule(polls, {}, { timer: 'poll', every: '10s' })
+   */
+  schedule<Input>(
+    topic: Topic<Input, unknown>,
+    value: NoInfer<Input>,
+    options: ScheduleOptions,
+  ): Promise<DelayedSendResult> {
+    return new Promise<SendResult | DelayedSendResult>((resolve, reject) => {
+      checkOneTopic('schedule', topic)
+      const terms = scheduleTerms(options)
+      const validation = validate(topic, value, options)
+      const nowMs = this.#now()
+      const send = new Send(topic, value, options, nowMs, resolve, reject, terms)
+      checkSentValue(topic, value, send.value, validation, nowMs)
+      this.#admit(send, validation)
+    }) as Promise<DelayedSendResult>
   }
 
   /**
@@ -307,6 +332,11 @@ export class Producer implements AsyncDisposable {
     return this.close()
   }
 
+  #admit(send: Send, validation: Validation | PromiseLike<Validation> | undefined): void {
+    if (isLater(validation) || this.#admission !== undefined) this.#admitLater(send, validation)
+    else send.start(this.#core)
+  }
+
   #admitLater(send: Send, validation: Validation | PromiseLike<Validation> | undefined): void {
     const admission = (this.#admission ?? Promise.resolve())
       .then(() => validation)
@@ -320,6 +350,19 @@ export class Producer implements AsyncDisposable {
       })
     this.#admission = admission
   }
+}
+
+/** Starts to validate a value against the topic's schema. Throws if the call is aborted or the value is known to be invalid. */
+function validate(
+  topic: Topic<never, unknown>,
+  value: unknown,
+  { signal }: Pick<SendOptions, 'signal'>,
+): Validation | PromiseLike<Validation> | undefined {
+  if (signal?.aborted) throw abortReason(signal, true)
+  const validation = topic.schema?.['~standard'].validate(value)
+  if (!isLater(validation) && validation?.issues !== undefined)
+    throw schemaError(topic.name, validation.issues)
+  return validation
 }
 
 function schemaError(topic: string, issues: readonly StandardSchemaV1.Issue[]): QuorateError {

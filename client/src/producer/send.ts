@@ -14,6 +14,7 @@ import {
 import {
   delayedId,
   idempotencyHashes,
+  type Recurrence,
   relativeDelay,
   timerKey,
   ttlMsOf,
@@ -96,13 +97,16 @@ export interface DelayedSendOptions extends SendOptions {
   readonly timer?: string
 }
 
-/** The result of a `producer.send` with a `delay`. The record has no offset until it is due. */
+/** The result of a `producer.send` with a `delay`, or of `producer.schedule`. The record has no offset until it is due. */
 export interface DelayedSendResult {
   /** The id to pass to `producer.cancel`. It has a different format from the `id` of a message. */
   readonly id: string
-  /** The time at which the record becomes visible to readers, on the cluster's clock. */
+  /** The time at which the record becomes visible to readers, on the cluster's clock. For a schedule, its next tick. */
   readonly deliverAt: Date
-  /** True if an earlier send with the same idempotency key had already stored the record. */
+  /**
+   * True if an earlier send with the same idempotency key had already stored the record, or if the schedule already
+   * had this definition.
+   */
   readonly duplicate: boolean
 }
 
@@ -119,6 +123,12 @@ const known: KnownOptions<Omit<DelayedSendOptions, 'timer'>> = {
 const added = ['timer']
 const noHeaders: readonly RecordHeader[] = []
 
+/** The validated name and recurrence of a schedule. */
+export interface ScheduleTerms {
+  readonly timer: string
+  readonly recurrence: Recurrence
+}
+
 export class EncodedRecord {
   readonly topic: string
   readonly key: Uint8Array | null
@@ -129,17 +139,23 @@ export class EncodedRecord {
   readonly partition: number | undefined
   readonly terms: SendTerms | undefined
 
-  constructor(topic: Topic<never, unknown>, value: unknown, options: SendOptions, nowMs: number) {
+  constructor(
+    topic: Topic<never, unknown>,
+    value: unknown,
+    options: SendOptions,
+    nowMs: number,
+    schedule?: ScheduleTerms,
+  ) {
     const { partition, timestamp, headers } = options
     this.topic = topic.name
-    const timer = timerOf(options)
+    const timer = schedule?.timer ?? timerOf(options)
     this.key =
       timer === undefined ? keyBytes(topic, value, options.key) : keyOfTimer(timer, options)
     this.value = valueBytes(topic, value)
     this.headers = isGiven(headers) ? headerList(headers) : noHeaders
     this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
     this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
-    this.terms = sendTerms(options, this, timer)
+    this.terms = schedule ?? sendTerms(options, this, timer)
     if (this.headers.length > 0) warnIfExpired(this, nowMs)
   }
 }
@@ -160,8 +176,9 @@ export class Send extends EncodedRecord implements PendingRecord {
     nowMs: number,
     resolve: (result: SendResult | DelayedSendResult) => void,
     reject: (error: unknown) => void,
+    schedule?: ScheduleTerms,
   ) {
-    super(topic, value, options, nowMs)
+    super(topic, value, options, nowMs, schedule)
     this.#resolve = resolve
     this.#reject = reject
     if (isGiven(options.signal)) this.#unlisten = this.#listen(options.signal)
@@ -211,7 +228,8 @@ export class Send extends EncodedRecord implements PendingRecord {
   ): SendResult | DelayedSendResult {
     if (receipt === undefined) return { partition, offset, duplicate: false }
     const { topicId, number, dueMs, duplicate } = receipt
-    if (this.terms?.delay === undefined) return { partition, offset, duplicate }
+    if ((this.terms?.delay ?? this.terms?.recurrence) === undefined)
+      return { partition, offset, duplicate }
     const id = delayedId({ topic: this.topic, topicId, partition, number })
     return { id, deliverAt: new Date(dueMs), duplicate }
   }

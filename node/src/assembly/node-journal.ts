@@ -23,6 +23,8 @@ const alarming: ReadonlySet<string> = new Set([
   'group.window-full',
   'group.records-lost',
   'transaction.commit-after-rollback',
+  'schedule.ticks-skipped',
+  'schedule.stalled',
   'storage.damaged',
   'storage.repair-failed',
   'transaction.unanswered',
@@ -37,6 +39,8 @@ const workOfEvent: Readonly<Record<string, WorkName>> = {
 export class NodeJournal {
   /** The number of elections that this node's replicas have won since it started. */
   electionsWon = 0
+  /** The number of ticks of schedules that this node's leaders have skipped since it started. */
+  skippedTicks = 0
   readonly #environment: NodeEnvironment
   readonly #count: (work: WorkName) => void
 
@@ -47,6 +51,7 @@ export class NodeJournal {
 
   event(name: string, fields: Readonly<Record<string, unknown>>): void {
     if (name === 'raft.leader-elected') this.electionsWon += 1
+    if (name === 'schedule.ticks-skipped') this.skippedTicks += Number(fields['ticks'])
     const work = workOfEvent[name]
     if (work !== undefined) this.#count(work)
     this.#environment.log[alarming.has(name) ? 'warn' : 'info'](name, fields)

@@ -67,6 +67,11 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
     () => sources.journal.electionsWon,
   )
   metrics.counterRead(
+    'quorate_schedule_skipped_ticks_total',
+    'Overdue ticks of schedules that were not written, because they had expired or were too many.',
+    () => sources.journal.skippedTicks,
+  )
+  metrics.counterRead(
     'quorate_background_failures_total',
     'Failures of background tasks, by task (label `work`). A failed task is retried.',
     () => [...sources.background.counts].map(([work, value]) => ({ value, labels: { work } })),

@@ -3,6 +3,7 @@
 // partition-leader.ts, and goes on to replication/raft-host.ts.
 
 import { type Bundle, type ErrorCode, stampBatch, type WriteResult } from '@quorate/protocol'
+import { overdueTicksDetail } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import type { NodeProbe } from '../observe/probes.ts'
@@ -11,6 +12,7 @@ import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RetentionPins } from './delivery/retention-pins.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
+import { overtakesTicks } from './held/schedule-rules.ts'
 import type { Senders } from './inspection/senders.ts'
 import type { LeaderAddress, LeaderService, Leadership } from './leader/leader-service.ts'
 import type { Admission, Admitted } from './machine/admission.ts'
@@ -128,11 +130,16 @@ export class WriteService implements LeaderService {
       return
     }
     const isResend = decision.kind === 'duplicate'
+    const nowMs = clusterTimeMs()
+    if (!isResend && overtakesTicks(bundle, draft, nowMs)) {
+      this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, overdueTicksDetail)
+      return
+    }
     const index = isResend ? decision.index : draft.index
     const result = {
       receipts: isResend
         ? draft.part(receipts).of(bundle)
-        : admitBundle(bundle, draft, config, clusterTimeMs()),
+        : admitBundle(bundle, draft, config, nowMs),
       retentionMs: config.retentionMs,
       idempotencyWindowMs: idempotencyWindowOf(config),
     }

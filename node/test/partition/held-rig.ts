@@ -76,6 +76,10 @@ export class HeldRig extends Rig {
   }
 
   bundle(records: BundledRecord[], baseSequence = this.#sequence) {
+    return this.writeBundle(records, baseSequence).bundle!.receipts
+  }
+
+  writeBundle(records: BundledRecord[], baseSequence = this.#sequence) {
     const answers: WriteResult[] = []
     const sequence = { producerId: 77, producerEpoch: 0, baseSequence }
     this.#sequence = Math.max(this.#sequence, baseSequence + records.length)
@@ -89,7 +93,7 @@ export class HeldRig extends Rig {
       respond: (result) => answers.push(result),
     })
     this.settle()
-    return answers[0]!.bundle!.receipts
+    return answers[0]!
   }
 
   run(forMs: number) {

@@ -31,12 +31,13 @@ const plainRecordsMax = 8
  */
 const compressedBytesMin = 512
 
-export function needsBundle({ record: { terms } }: Entry): boolean {
-  return terms !== undefined && (terms.delay !== undefined || terms.idempotency !== undefined)
+export function needsBundle(entry: Entry): boolean {
+  const { terms } = entry.record
+  return terms !== undefined && (isDelayed(entry) || terms.idempotency !== undefined)
 }
 
 export function isDelayed({ record }: Entry): boolean {
-  return record.terms?.delay !== undefined
+  return (record.terms?.delay ?? record.terms?.recurrence) !== undefined
 }
 
 export function fitsBundle(open: Gathering, entry: Entry, maxBatchBytes: number): boolean {
@@ -55,8 +56,9 @@ export function bundleBytes(
 ): Uint8Array {
   const records = entries.map((entry): BundledRecord => {
     const { record, delay } = timed(entry, moment)
-    const batch = chunksOf(batchOf(record, compression))
     const { idempotency, timer, recurrence } = entry.record.terms ?? {}
+    // The leader decodes a schedule's record at each tick, and accepts it only uncompressed.
+    const batch = chunksOf(batchOf(record, recurrence ? 'none' : compression))
     return { batch, delay, idempotency, timer, recurrence }
   })
   return joinChunks(encodeBundle({ ...sequence, records }))
@@ -99,7 +101,7 @@ export function settleByReceipts(entries: readonly Entry[], answer: BundleAnswer
     if (error === undefined) {
       entry.record.settled(undefined, partition, offset, { ...receipt, topicId })
     } else {
-      const detail = refusalText(error, entry.record.terms?.delay, answer, result)
+      const detail = refusalText(error, entry.record.terms ?? {}, answer, result)
       const refusal = new QuorateError(error, detail, { outcome: 'not-applied' })
       entry.record.settled(refusal, partition, -1)
     }

@@ -88,12 +88,18 @@ export function factsOf(
       .sort((one, other) => other.commitMs - one.commitMs)[0],
     refusal: all.find(({ refusal }) => refusal !== undefined)?.refusal,
     delayed: sum(all.map(({ delayed }) => delayed)),
+    ahead: aheadOf(all.flatMap(({ ahead }) => ahead ?? [])),
     memberCount: Math.max(members.length, ...all.map(({ memberCount }) => memberCount)),
     handlers: Math.max(...all.map(({ handlers }) => handlers)),
     silent: all.find(({ silent }) => silent !== undefined)?.silent,
     ageMs: oldestMs === null || oldestMs === noOldestMs ? undefined : Math.max(0, nowMs - oldestMs),
     handlerMs: handlerMsOf(members.map(({ handler }) => handler)),
   }
+}
+
+function aheadOf(all: readonly NonNullable<FactsHere['ahead']>[]): FactsHere['ahead'] {
+  const [furthest] = most(all, ({ aheadMs }) => aheadMs)
+  return furthest && { ...furthest, schedules: sum(all.map(({ schedules }) => schedules)) }
 }
 
 function deadLettersOf(all: readonly FactsHere['letters'][]): number | undefined {

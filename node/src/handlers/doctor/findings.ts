@@ -47,7 +47,7 @@ import {
 } from './failures.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import { command, errorClause, finding, inline, replayParked } from './verdicts.ts'
+import { command, errorClause, finding, inline, option, replayParked } from './verdicts.ts'
 
 interface Judgement {
   readonly findings: readonly Finding[]
@@ -67,7 +67,10 @@ export function diagnosisOf(facts: Facts): Diagnosis {
   }: Judgement = group
     ? judge({ ...facts, group })
     : { findings: given(diskSlow(facts), replicationSlow(facts)) }
-  const [first = delayedOnly(facts) ?? healthy(facts), ...also] = findings
+  const [first = delayedOnly(facts) ?? healthy(facts), ...also] = given(
+    ...findings,
+    scheduleAhead(facts),
+  )
   return {
     topic: topic.name,
     ...(group && { group: group.name }),
@@ -215,6 +218,20 @@ function filterNeverMatches(facts: GroupFacts): Finding | undefined {
     cause: `the filter matched none of the last ${everFiltered} records, so no handler has run; this may or may not be intended`,
     advice: filterAdvice(facts),
     look: command('group describe', group.name),
+  })
+}
+
+function scheduleAhead({ topic, ahead }: Facts): Finding | undefined {
+  if (ahead === undefined) return undefined
+  const others =
+    ahead.schedules > 1
+      ? `; in all, ${counted(ahead.schedules, 'schedule')} are ahead of the clock`
+      : ''
+  return finding('schedule-ahead', {
+    cause: `the schedule ${ahead.id} last ticked or was set ${roughDurationText(ahead.aheadMs)} in the future, and writes no tick until then${others}`,
+    advice:
+      "the cluster's clock was ahead; check that it is right now, and then cancel each such schedule and set it again",
+    look: command('delayed ls', topic.name, ...option('--id', ahead.id)),
   })
 }
 

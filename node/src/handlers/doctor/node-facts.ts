@@ -7,20 +7,21 @@ import {
   replayPartition,
   shortKey,
 } from '@quorate/protocol'
-import { memberDescription } from '@quorate/protocol/private'
+import { delayedId, memberDescription } from '@quorate/protocol/private'
 import { z } from 'zod'
 import { conforming, type PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Leadership } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
+import { schedules } from '../../partition/parts/schedules.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
 import { lanesOf } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
-import { stuckAfterMs } from './thresholds.ts'
+import { stuckAfterMs, thresholds } from './thresholds.ts'
 
 type Context = Needs<
   'host' | 'cluster' | 'metadata' | 'health' | 'groups' | 'held' | 'deadLetterIndexes'
@@ -31,6 +32,8 @@ const factsSchema = z.object({
   /** The partitions that this node leads. */
   led: z.array(z.int()),
   delayed: z.number(),
+  /** The schedules that are ahead of the cluster's clock, if any: their number, and the one that is furthest ahead. */
+  ahead: z.object({ schedules: z.int(), id: z.string(), aheadMs: z.number() }).optional(),
   /** The reason why one of these partitions refuses sends, if any does. */
   refusal: z.string().optional(),
   slowest: z.object({ partition: z.int(), commitMs: z.number() }).optional(),
@@ -76,7 +79,12 @@ export const factsMethod: PeerMethod<{ subjects: Subject[] }, NodeFacts, Context
       const byTopic = Map.groupBy(leaders, ({ host }) => host.shard.topicId)
       const nowMs = context.host.monotonicMs()
       const topicIds = [...new Set(subjects.map(({ topicId }) => topicId))]
-      const topics = new Map(topicIds.map((id) => [id, ofTopic(byTopic.get(id) ?? [], nowMs)]))
+      const topics = new Map(
+        topicIds.map((id) => {
+          const own = byTopic.get(id) ?? []
+          return [id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) }]
+        }),
+      )
       const pooledRates = new Map<string, number>()
       const facts = subjects.map(({ topicId, groupId = 0 }, at) => ({
         ...topics.get(topicId)!,
@@ -114,6 +122,24 @@ function ofTopic(
     refusal: leaders.map((each) => each.wouldRefuse()).find(Boolean),
     slowest: times.sort((one, other) => other.commitMs - one.commitMs)[0],
   }
+}
+
+function aheadOf(
+  context: Context,
+  topicId: number,
+  leaders: readonly Leadership[],
+): FactsHere['ahead'] {
+  const nowMs = context.held.clusterTimeMs()
+  const all = leaders.flatMap(({ host, machine }) =>
+    [...machine.part(schedules).all()]
+      .filter(({ throughMs }) => throughMs - nowMs > thresholds.scheduleAheadMs)
+      .map(({ number, throughMs }) => ({ partition: host.shard.partition, number, throughMs })),
+  )
+  const [furthest] = all.sort((one, other) => other.throughMs - one.throughMs)
+  const topic = context.metadata().topicById(topicId)?.name
+  if (furthest === undefined || topic === undefined) return undefined
+  const id = delayedId({ ...furthest, topic, topicId: context.cluster.topicIds.toClient(topicId) })
+  return { schedules: all.length, id, aheadMs: furthest.throughMs - nowMs }
 }
 
 function ofGroup(

@@ -96,6 +96,8 @@ export const thresholds = {
   noiseMs: 5,
   /** `doctor` reports expiring records if at least this fraction of the recently finished records expired. */
   expiredShare: 0.1,
+  /** A schedule is reported if it is this far ahead of the cluster's clock. Nodes' clocks may differ by 10 s. */
+  scheduleAheadMs: 30_000,
 } as const
 
 /**

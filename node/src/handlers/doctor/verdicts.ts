@@ -116,6 +116,11 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
     'Members ask for different `filter`, `rate` or `retry` settings.',
     'Give them the same settings or separate groups, and then run `park replay`.',
   ),
+  'schedule-ahead': row(
+    'D21',
+    `A schedule last ticked, or was set, more than ${from.scheduleAheadMs / 1000} s in the future, because the cluster's clock was ahead.`,
+    'Cancel the schedule and set it again.',
+  ),
   'scheduled-only': row(
     'D15',
     'Records are waiting only for their delay or for a retry.',

@@ -23,7 +23,8 @@ import { jsonBytes } from '../../metadata/group-settings.ts'
 import { readHeld } from '../../partition/held/copy-queue.ts'
 import type { LedHolds } from '../../partition/held/node-holds.ts'
 import { delays } from '../../partition/parts/delays.ts'
-import type { BatchPlace } from '../../partition/parts/held-change.ts'
+import type { BatchPlace, Schedule } from '../../partition/parts/held-change.ts'
+import { schedules } from '../../partition/parts/schedules.ts'
 import { timers } from '../../partition/parts/timers.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
@@ -57,6 +58,7 @@ interface Candidate {
   readonly held: LedHolds
   readonly place: BatchPlace
   readonly isNamed: boolean
+  readonly schedule: Schedule | undefined
 }
 
 /** A listing leaves out a larger value, and also a key and headers that are larger together. */
@@ -114,12 +116,19 @@ function firstDue(led: ReadonlyMap<number, LedHolds>, search: Search): Candidate
   for (const [partition, held] of led) {
     const table = held.leadership.machine.part(delays)
     const names = held.leadership.machine.part(timers)
+    const recurring = held.leadership.machine.part(schedules)
     const offer = (number: number, dueMs: number): boolean => {
       if (after !== undefined && order(dueMs, partition, number, after) <= 0) return true
       if (last !== undefined && order(dueMs, partition, number, last.rank) > 0) return false
       const place = table.get(number)
       if (place !== undefined)
-        kept.push({ rank: [dueMs, partition, number], held, place, isNamed: names.isNamed(number) })
+        kept.push({
+          rank: [dueMs, partition, number],
+          held,
+          place,
+          isNamed: names.isNamed(number),
+          schedule: recurring.get(number),
+        })
       if (kept.length > 2 * limit) trim()
       return true
     }
@@ -179,6 +188,7 @@ function rowsOf(
       partition,
       deliverAtMs,
       ...timer,
+      ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule) }),
       ...contentOf(decoded),
     }
     pageBytes += jsonBytes({ rank, record })
@@ -204,6 +214,11 @@ function decodedOf(batch: Chunks): DecodedRecord | undefined {
 function timerOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'timer'> {
   if (!record?.key) return {}
   return { timer: decoder.decode(record.key.subarray(0, heldLimits.timerNameBytes)) }
+}
+
+function scheduleOf({ recurrence, lastTickMs }: Schedule): NonNullable<DelayedRecord['schedule']> {
+  const { ttlMs, ...when } = recurrence
+  return { ...when, ...(ttlMs !== undefined && { ttlMs }), ...(lastTickMs > 0 && { lastTickMs }) }
 }
 
 function contentOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'headers' | 'large'> {

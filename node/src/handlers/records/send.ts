@@ -14,6 +14,7 @@ import {
 import {
   delayedId,
   invalid,
+  overdueTicksDetail,
   type ReplyOf,
   refusalText,
   type Sent,
@@ -125,10 +126,10 @@ class Send {
         end(this.#resultsOf(run, outcome.value))
         return
       }
-      const { code } = outcome.error
+      const { code, detail } = outcome.error
       isUncertain ||= outcome.error.outcome === 'unknown'
       const mayRetry = isRepeatable || !isUncertain
-      const isPassing = unreached.has(code) || unanswered.has(code)
+      const isPassing = unreached.has(code) || unanswered.has(code) || detail === overdueTicksDetail
       if (mayRetry && isPassing && this.#retries.again(attempt)) return
       const error = this.#shown(outcome.error, partition)
       end(run.map(() => error))
@@ -183,10 +184,7 @@ class Send {
       if (receipt.error === undefined) return this.#sent(partition, record, receipt)
       if (record !== failed) return afterFailure(failed!)
       const sent = { lane: { topic, partition }, madeMs: record.timestampMs }
-      return new QuorateError(
-        receipt.error,
-        refusalText(receipt.error, record.terms.delay, sent, bundle),
-      )
+      return new QuorateError(receipt.error, refusalText(receipt.error, record.terms, sent, bundle))
     })
   }
 

@@ -8,6 +8,7 @@ import { idempotencyWindowOf, type TopicConfig } from '../../metadata/topic-conf
 import { changeBatch } from '../parts/change-codec.ts'
 import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { CompoundDraft } from './compound-draft.ts'
+import { admitSchedule } from './schedule-rules.ts'
 import { addDelayed, hasRoomFor, longestDelayMs } from './timer-rules.ts'
 
 /**
@@ -66,11 +67,15 @@ function admitRecord(
 }
 
 function store(
-  { batch, delay, timer }: BundledRecord,
+  { batch, delay, timer, recurrence }: BundledRecord,
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
 ): Receipt {
+  if (timer !== undefined && recurrence !== undefined) {
+    const result = admitSchedule({ batch, timer, recurrence }, draft, config, nowMs)
+    return typeof result === 'string' ? refused(result) : result
+  }
   if (delay === undefined) {
     const offset = draft.nextOffset
     draft.add({ kind: 'records', batch: changeBatch(batch) })

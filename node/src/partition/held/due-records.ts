@@ -1,11 +1,15 @@
 // Releases a partition's delayed records when they are due, earliest first. A new leader finds them
-// in parts/delays.ts, so no record depends on a timer of the previous leader.
+// in parts/delays.ts, so no record depends on a timer of the previous leader. A schedule that is
+// due goes to ticks.ts instead, and returns with the time of its next tick.
 
 import { required } from '../../observe/invariants.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
 import type { Leadership } from '../leader/leader-service.ts'
 import { type Delays, delays } from '../parts/delays.ts'
+import { schedules } from '../parts/schedules.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { backgroundBatches, CopyQueue, roundBatches } from './copy-queue.ts'
+import { Ticks } from './ticks.ts'
 
 /**
  * A timer is set only for a record that is due within this time. A periodic tick finds later ones,
@@ -23,19 +27,25 @@ export class DueRecords {
   readonly #leadership: Leadership
   readonly #backlogged: Set<Leadership>
   readonly #copies: CopyQueue
+  readonly #ticks: Ticks
   /** The delayed records by due time. Cancelled ones stay until they are the majority, and then the heap is rebuilt. */
   #heap = new DueHeap()
   /** The first record number that has not been added to the heap, or 0 before the first tick. */
   #nextNumber = 0
 
-  constructor(leadership: Leadership, backlogged: Set<Leadership>) {
+  constructor(leadership: Leadership, backlogged: Set<Leadership>, event: TellEvent) {
     this.#backlogged = backlogged
     this.#leadership = leadership
     this.#copies = new CopyQueue(leadership, 'release', backgroundBatches)
+    this.#ticks = new Ticks(leadership, event)
   }
 
   /** Returns whether any delayed records are due now. Sets a timer if the next one is due soon. */
   tick(): boolean {
+    return this.#watchHeap() || this.#ticks.isDue
+  }
+
+  #watchHeap(): boolean {
     const leadership = this.#leadership
     this.#follow(leadership.machine.part(delays))
     if (this.#copies.size > 0) return true
@@ -50,6 +60,7 @@ export class DueRecords {
     const table = this.#leadership.machine.part(delays)
     this.#follow(table)
     const waiting = new Set(this.#copies.names().map(({ number }) => number))
+    for (const number of this.#ticks.taken) waiting.add(number)
     for (const number of waiting) visit(number, table.get(number)?.dueMs ?? 0)
     // A heap that has been rebuilt has the waiting records too.
     this.#heap.visit((number, dueMs) => waiting.has(number) || visit(number, dueMs))
@@ -58,26 +69,35 @@ export class DueRecords {
   #follow(table: Delays): void {
     if (this.#nextNumber === 0 || this.#heap.size > 2 * table.size + roundBatches) {
       this.#heap = new DueHeap()
-      table.each((number, dueMs) => this.#heap.add(number, dueMs))
+      table.each((number, dueMs) => {
+        if (!this.#ticks.taken.has(number)) this.#heap.add(number, dueMs)
+      })
       this.#nextNumber = table.nextNumber
     }
     for (; this.#nextNumber < table.nextNumber; this.#nextNumber += 1) {
       const record = table.get(this.#nextNumber)
       if (record !== undefined) this.#heap.add(record.number, record.dueMs)
     }
+    for (const number of this.#ticks.takeFinished()) {
+      const record = table.get(number)
+      if (record !== undefined) this.#heap.add(number, record.dueMs)
+    }
   }
 
   propose(draft: CompoundDraft): void {
-    if (this.#heap.size + this.#copies.size === 0) return
+    if (this.#heap.size + this.#copies.size === 0 && !this.#ticks.isDue) return
     const nowMs = this.#leadership.clusterTimeMs()
     const share = Math.max(roundBatches, backlogBatches / Math.max(2, this.#backlogged.size))
     while (this.#heap.firstDueMs <= nowMs && this.#copies.size < share) {
-      this.#copies.add({ id: '', number: this.#heap.takeFirst() })
+      const number = this.#heap.takeFirst()
+      if (draft.part(schedules).get(number) === undefined) this.#copies.add({ id: '', number })
+      else this.#ticks.add(number)
     }
+    this.#ticks.propose(draft)
     this.#copies.propose(draft, share)
     if (this.#copies.size > roundBatches) this.#backlogged.add(this.#leadership)
     else this.#backlogged.delete(this.#leadership)
-    if (this.#copies.size === 0 && this.tick()) this.#leadership.proposeSoon()
+    if (this.#copies.size === 0 && this.#watchHeap()) this.#leadership.proposeSoon()
   }
 }
 

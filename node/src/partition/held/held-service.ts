@@ -90,7 +90,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.#cursors = cursors
     this.#event = event
     this.carrier = new Carrier(leadership)
-    this.#due = new DueRecords(leadership, node.backlogged)
+    this.#due = new DueRecords(leadership, node.backlogged, event)
     this.#releases = new CopyQueue(leadership, 'release', roundBatches, limits.fullDiskReleaseBytes)
     // On a full disk, new dead letters may take only half of `fullDiskReleaseBytes`, so that the copies that
     // make them readable always fit.

@@ -1,6 +1,6 @@
 // Encodes the changes of a compound entry (storage/log/compound-entry.ts), and the fields that
-// checkpoints share with them. A change with a batch takes the next batch of its section: `records`
-// and `release` take a readable one, and the others a held one. Numbers are big-endian, and ids and
+// checkpoints share with them. A change with a batch takes the next batch of its section: `records`,
+// `release` and `tick` take a readable one, and the others a held one. Numbers are big-endian, and ids and
 // hashes have 16 bytes. The protocol's bundle-codec.ts and transact-codec.ts define the rest.
 //
 //   change = 1 batch | 2 number:uint64 due:uint64 batch | 3 number:uint64         ; records, delay, cancel
@@ -12,14 +12,17 @@
 //          | 14 length:uint32 cursor-entry | 15 | 16 window:uint32                ; cursor, close, window
 //          | 17 now:uint64 | 18 id                                                ; time, expire
 //          | 19 number:uint64 | 20 number:uint64 name-hash                        ; replace, timer
-//          | 21 id part:uint8 due:uint64 named:uint8 [name-hash]                  ; hold-delay
-//          | 22 id part:uint8 number:uint64 due:uint64 place                      ; activate
-//          | 23 id part:uint8 | 24 name-hash order:uint64                         ; discard, supersede
+//          | 21 schedule | 22 step batch | 23 step                                ; schedule, tick, skip
+//          | 24 id part:uint8 due:uint64 named:uint8 [name-hash]                  ; hold-delay
+//          | 25 id part:uint8 number:uint64 due:uint64 place                      ; activate
+//          | 26 id part:uint8 | 27 name-hash order:uint64                         ; discard, supersede
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
 //   owner  = 0:uint8 partition | 1:uint8 half-owner
 //   checks = count:uint32 time:uint64 unanswered:uint8 last-error:string
+//   step   = number:uint64 through:uint64 next:uint64
+//   schedule = number:uint64 definition-hash last-tick:uint64 through:uint64 recurrence
 
 import {
   ChunkCursor,
@@ -35,9 +38,18 @@ import {
   writePartitionName,
   writeReceipt,
 } from '@quorate/protocol'
+import { readRecurrence, writeRecurrence } from '@quorate/protocol/private'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
-import type { BatchPlace, ChangeBatch, Checks, HeldChange, HeldName, Owner } from './held-change.ts'
+import type {
+  BatchPlace,
+  ChangeBatch,
+  Checks,
+  HeldChange,
+  HeldName,
+  Owner,
+  Schedule,
+} from './held-change.ts'
 
 const kinds = [
   undefined,
@@ -61,6 +73,9 @@ const kinds = [
   'expire',
   'replace',
   'timer',
+  'schedule',
+  'tick',
+  'skip',
   'hold-delay',
   'activate',
   'discard',
@@ -73,7 +88,7 @@ export function changeBatch(bytes: Chunks): ChangeBatch {
 }
 
 export function isReadable({ kind }: HeldChange): boolean {
-  return kind === 'records' || kind === 'release'
+  return kind === 'records' || kind === 'release' || kind === 'tick'
 }
 
 export function writeChange(fields: FieldWriter, change: HeldChange): void {
@@ -88,6 +103,9 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
   } else if (change.kind === 'supersede') {
     fields.hex128(change.hash)
     fields.uint64(change.order)
+  } else if (change.kind === 'schedule') writeSchedule(fields, change.schedule)
+  else if (change.kind === 'tick' || change.kind === 'skip') {
+    for (const value of [change.number, change.throughMs, change.nextMs]) fields.uint64(value)
   } else if (change.kind === 'key') {
     fields.hex128(change.hashes.key)
     fields.hex128(change.hashes.payload)
@@ -243,9 +261,23 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, nowMs: fields.uint64() }
     case 'close':
       return { kind }
+    case 'schedule':
+    case 'tick':
+    case 'skip':
+      return readOfSchedule(kind, fields, readable)
     default:
       return readHeldDelay(kind, fields)
   }
+}
+
+function readOfSchedule(
+  kind: 'schedule' | 'tick' | 'skip',
+  fields: FieldReader,
+  readable: ChunkCursor,
+): HeldChange {
+  if (kind === 'schedule') return { kind, schedule: readSchedule(fields) }
+  const step = { number: fields.uint64(), throughMs: fields.uint64(), nextMs: fields.uint64() }
+  return kind === 'skip' ? { kind, ...step } : { kind, ...step, batch: readBatch(fields, readable) }
 }
 
 function readBatch(fields: FieldReader, batches: ChunkCursor): ChangeBatch {
@@ -310,5 +342,30 @@ export function readChecks(fields: FieldReader): Checks {
     timeMs: fields.uint64(),
     unanswered: fields.uint8() !== 0,
     lastError: fields.string(),
+  }
+}
+
+/** A valid expression and a valid zone name consist of ASCII characters. */
+export function scheduleBytes({ recurrence }: Schedule): number {
+  return (
+    56 + ('everyMs' in recurrence ? 0 : 4 + recurrence.cron.length + recurrence.timeZone.length)
+  )
+}
+
+export function writeSchedule(fields: FieldWriter, schedule: Schedule): void {
+  fields.uint64(schedule.number)
+  fields.hex128(schedule.definition)
+  fields.uint64(schedule.lastTickMs)
+  fields.uint64(schedule.throughMs)
+  writeRecurrence(fields, schedule.recurrence)
+}
+
+export function readSchedule(fields: FieldReader): Schedule {
+  return {
+    number: fields.uint64(),
+    definition: fields.hex128(),
+    lastTickMs: fields.uint64(),
+    throughMs: fields.uint64(),
+    recurrence: readRecurrence(fields),
   }
 }

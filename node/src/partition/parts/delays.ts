@@ -200,6 +200,11 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
     } else if (change.kind === 'timer') {
       if (this.get(change.number) === undefined)
         return `name for delayed record ${change.number}, which is not held`
+    } else if (change.kind === 'tick' || change.kind === 'skip') {
+      const record = this.get(change.number)
+      if (record === undefined || change.throughMs < record.dueMs)
+        return `${change.kind} of delayed record ${change.number}, which is not due`
+      this.#put(record.number, change.nextMs, record)
     } else if (change.kind === 'cancel' || change.kind === 'replace') {
       const record = this.get(change.number)
       if (record === undefined)

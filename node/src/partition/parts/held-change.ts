@@ -9,6 +9,7 @@ import type {
   PartitionName,
   Receipt,
 } from '@quorate/protocol'
+import type { Recurrence } from '@quorate/protocol/private'
 import type { ChangeStep } from './part.ts'
 
 /** The batch of a change, with the checksum that identifies it while it is held. */
@@ -47,6 +48,26 @@ export interface HeldName {
   readonly number: number
 }
 
+/** A delayed record that recurs. It is a row of schedules.ts. */
+export interface Schedule {
+  /** The number of the delayed record. */
+  readonly number: number
+  /** The hash of the value, the headers and the recurrence, by which an identical definition is recognised. */
+  readonly definition: string
+  /** The scheduled time of the last tick that was written under this name, or 0 before the first. */
+  readonly lastTickMs: number
+  /** No tick at or before this time will be written. Invariant: `lastTickMs <= throughMs < dueMs`. */
+  readonly throughMs: number
+  readonly recurrence: Recurrence
+}
+
+/** Moves a schedule past the time `throughMs`, and makes `nextMs` its due time. */
+interface ScheduleStep {
+  readonly number: number
+  readonly throughMs: number
+  readonly nextMs: number
+}
+
 export type HeldChange =
   /**
    * Appends records that are readable immediately: those of an undelayed send, or the coordinator's own share
@@ -64,6 +85,12 @@ export type HeldChange =
   | { readonly kind: 'timer'; readonly hash: string; readonly number: number }
   /** Removes a named record whose name passes to a newer one. Unlike a cancellation, it is not remembered. */
   | { readonly kind: 'replace'; readonly number: number }
+  /** Makes a named delayed record recur. */
+  | { readonly kind: 'schedule'; readonly schedule: Schedule }
+  /** Appends the readable record of the tick that was scheduled for `throughMs`. */
+  | ({ readonly kind: 'tick'; readonly batch: ChangeBatch } & ScheduleStep)
+  /** Passes over the overdue ticks before `nextMs` without writing them. */
+  | ({ readonly kind: 'skip' } & ScheduleStep)
   /** Remembers the idempotency key of the preceding `records` or `delay`. */
   | {
       readonly kind: 'key'

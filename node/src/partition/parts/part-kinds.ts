@@ -12,6 +12,7 @@ import { idempotencyKeys } from './idempotency-keys.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
+import { schedules } from './schedules.ts'
 import { timers } from './timers.ts'
 
 /** All parts of a partition's state. Invariant: they are sorted by `tag`, and `producers` comes first. */
@@ -25,6 +26,7 @@ export const partKinds: readonly PartKind[] = [
   holds,
   commits,
   timers,
+  schedules,
   deadLetters,
   heldDelays,
 ]

@@ -26,8 +26,9 @@ export interface DueTicks {
 export function isValidRecurrence(recurrence: Recurrence, nowMs: number): boolean {
   const options = 'everyMs' in recurrence ? { every: recurrence.everyMs } : recurrence
   try {
-    recurrenceOf<number>(options, (_name, ms) => ms)
-    return nextTickMs(recurrence, nowMs) < lastTimeMs
+    const valid = recurrenceOf<number>(options, (_name, ms) => ms)
+    const isNormalised = !('cron' in valid) || ('cron' in options && options.cron === valid.cron)
+    return isNormalised && nextTickMs(recurrence, nowMs) < lastTimeMs
   } catch {
     return false
   }

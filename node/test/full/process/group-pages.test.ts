@@ -155,6 +155,14 @@ test('a delayed record is cancelled by the id that was printed, and nothing is u
   expect([...lines.left]).toEqual([])
 })
 
+test('a schedule is set, listed and cancelled as its page says', async () => {
+  const { lines, run } = reader('docs/guides/schedules.md')
+  expect(await run('echo ')).toMatch(/^reports\/\d+\/h\S+$/m)
+  expect(await run('quorate delayed ls')).toMatch(/daily-report.*30 2 \* \* \*/)
+  expect(await run('quorate cancel')).toContain('cancelled')
+  expect([...lines.left]).toEqual([])
+})
+
 test('a backlog is diagnosed, looked into, parked, forwarded and limited as its page says', async () => {
   const { lines, run } = reader('docs/guides/backlogs.md')
   await terminal.run('quorate topic create orders --if-not-exists && quorate topic rm orders --yes')

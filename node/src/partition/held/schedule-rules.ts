@@ -1,0 +1,78 @@
+// Decides at a leader what setting a schedule does. An identical definition changes nothing, and any other replaces the
+// timer or schedule of that name. ticks.ts writes the ticks.
+import type { Bundle, Chunks, ErrorCode, Receipt } from '@quorate/protocol'
+import { type Recurrence, schedulesMax, timerHash } from '@quorate/protocol/private'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import { required } from '../../observe/invariants.ts'
+import { delays } from '../parts/delays.ts'
+import type { Schedule } from '../parts/held-change.ts'
+import { schedules } from '../parts/schedules.ts'
+import { timers } from '../parts/timers.ts'
+import { definitionOf, templateOf } from '../schedules/template.ts'
+import { isValidRecurrence, nextTickMs } from '../schedules/tick-times.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { addDelayed, hasRoomFor } from './timer-rules.ts'
+
+interface ScheduleRecord {
+  readonly batch: Chunks
+  readonly timer: string
+  readonly recurrence: Recurrence
+}
+
+/** Sets a schedule, and returns its receipt or the reason for refusing it. `nowMs` must be cluster time. */
+export function admitSchedule(
+  { batch, timer, recurrence }: ScheduleRecord,
+  draft: CompoundDraft,
+  config: TopicConfig,
+  nowMs: number,
+): Receipt | ErrorCode {
+  const template = templateOf(batch, recurrence)
+  if (template === undefined) return 'QUORATE_CORRUPT_BATCH'
+  const hash = timerHash(timer)
+  const definition = definitionOf(template, recurrence)
+  const old = scheduleNamed(draft, hash)
+  if (old?.definition === definition) {
+    return { error: undefined, duplicate: true, offset: -1, number: old.number, dueMs: old.dueMs }
+  }
+  if (!isValidRecurrence(recurrence, nowMs)) return 'QUORATE_INVALID_ARGUMENT'
+  const isFull = old === undefined && draft.part(schedules).size >= schedulesMax
+  if (isFull || !hasRoomFor(draft, config, { batch, hash })) return 'QUORATE_HELD_FULL'
+  // The ticks of a name must increase even across a change of its definition, and even if the clock has gone back.
+  const lastTickMs = old?.lastTickMs ?? 0
+  const throughMs = Math.max(nowMs, lastTickMs)
+  const dueMs = nextTickMs(recurrence, throughMs)
+  const number = addDelayed(draft, { batch, dueMs, hash })
+  draft.add({
+    kind: 'schedule',
+    schedule: { number, definition, lastTickMs, throughMs, recurrence },
+  })
+  return { error: undefined, duplicate: false, offset: -1, number, dueMs }
+}
+
+/**
+ * Returns whether the bundle would change a schedule that has overdue ticks. It must then wait, because those ticks
+ * belong to the old definition.
+ */
+export function overtakesTicks({ records }: Bundle, draft: CompoundDraft, nowMs: number): boolean {
+  return records.some(({ batch, timer, recurrence }) => {
+    if (timer === undefined || recurrence === undefined) return false
+    const old = scheduleNamed(draft, timerHash(timer))
+    if (old === undefined || old.dueMs > nowMs) return false
+    const template = templateOf(batch, recurrence)
+    return template !== undefined && definitionOf(template, recurrence) !== old.definition
+  })
+}
+
+function scheduleNamed(
+  draft: CompoundDraft,
+  hash: string,
+): (Schedule & { readonly dueMs: number }) | undefined {
+  const number = draft.part(timers).numberOf(hash)
+  const schedule = number === undefined ? undefined : draft.part(schedules).get(number)
+  if (schedule === undefined) return undefined
+  const record = required(
+    draft.part(delays).get(schedule.number),
+    'a schedule has a delayed record',
+  )
+  return { ...schedule, dueMs: record.dueMs }
+}

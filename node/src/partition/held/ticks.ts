@@ -1,0 +1,207 @@
+// Writes the ticks of a partition's due schedules at its leader. One change appends a tick's record and stores the next
+// due time, so a new leader continues exactly where the log ends. due-records.ts passes a schedule here when it
+// is due, and gets it back once its ticks are committed.
+//
+// Ticks are new records, so they wait while producers are refused: on a full disk, at the backlog limit, or while the
+// cluster is degraded. They are then overdue, as after an outage.
+
+import type { Chunks, RecordInput } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
+import type { Leadership } from '../leader/leader-service.ts'
+import { changeBatch } from '../parts/change-codec.ts'
+import { delays } from '../parts/delays.ts'
+import type { BatchPlace, Schedule } from '../parts/held-change.ts'
+import { schedules } from '../parts/schedules.ts'
+import { templateOf, tickBatch } from '../schedules/template.ts'
+import { type DueTicks, dueTicks } from '../schedules/tick-times.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { readHeld } from './copy-queue.ts'
+
+/**
+ * The limits on the templates that are read together, and on the ticks that are uncommitted. They keep thousands of
+ * simultaneous ticks from starving live sends.
+ */
+const [roundTicks, roundBytes] = [512, 512 * 1024]
+const retryMs = 200
+
+/** A due schedule whose template has been read. */
+interface Loaded {
+  readonly number: number
+  /** The template, or undefined if the read has failed. */
+  readonly batch: Chunks | undefined
+  /** The ticks that remain to be written. They are computed when the schedule's turn comes. */
+  plan?: { readonly template: RecordInput; readonly ticks: number[]; readonly nextMs: number }
+}
+
+/** What one call of `propose` has added to the log. */
+interface Proposal {
+  /** The log index of its last entry. */
+  index: number
+  /** The number of ticks that were written, or that had to be counted one by one. */
+  ticks: number
+  byteLength: number
+  /** The schedules that have no overdue tick left. */
+  readonly finished: number[]
+  /** The fields of the events that report skipped ticks. They are logged once the skips are committed. */
+  readonly skips: Record<string, unknown>[]
+}
+
+export class Ticks {
+  readonly #leadership: Leadership
+  readonly #event: TellEvent
+  /** The schedules that were added and not yet returned by `takeFinished`. */
+  readonly #taken = new Set<number>()
+  /** The schedules whose templates have not been read yet, oldest first. */
+  readonly #queued: number[] = []
+  #loaded: Loaded[] = []
+  #isReading = false
+  #uncommitted: Proposal | undefined
+  #finished: number[] = []
+  #pausedUntilMs = 0
+
+  constructor(leadership: Leadership, event: TellEvent) {
+    this.#leadership = leadership
+    this.#event = event
+  }
+
+  get taken(): ReadonlySet<number> {
+    return this.#taken
+  }
+  /** Whether `propose` has something to do. */
+  get isDue(): boolean {
+    return this.#queued.length + this.#loaded.length > 0
+  }
+
+  add(number: number): void {
+    this.#taken.add(number)
+    this.#queued.push(number)
+  }
+
+  /** Returns the schedules whose overdue ticks are all committed, or that have ended. Call it after each commit. */
+  takeFinished(): readonly number[] {
+    const proposal = this.#uncommitted
+    if (proposal !== undefined && proposal.index <= this.#leadership.machine.applied.index) {
+      this.#uncommitted = undefined
+      this.#finished.push(...proposal.finished)
+      for (const fields of proposal.skips) this.#event('schedule.ticks-skipped', fields)
+    }
+    if (this.#finished.length === 0) return this.#finished
+    for (const number of this.#finished) this.#taken.delete(number)
+    return this.#finished.splice(0)
+  }
+
+  /** Appends the next overdue ticks. While `isDue`, call it after each commit and wake-up. */
+  propose(draft: CompoundDraft): void {
+    if (!this.isDue || this.#isReading || this.#uncommitted !== undefined || this.#mustWait())
+      return
+    if (this.#loaded.length === 0) this.#read(draft)
+    if (this.#isReading) return
+    const proposal: Proposal = { index: 0, ticks: 0, byteLength: 0, finished: [], skips: [] }
+    while (
+      this.#loaded.length > 0 &&
+      proposal.ticks < roundTicks &&
+      proposal.byteLength < roundBytes
+    ) {
+      if (this.#step(this.#loaded.at(-1)!, draft, proposal)) this.#loaded.pop()
+    }
+    this.#uncommitted = proposal
+    // Without a log entry, no commit would cause the next call.
+    if (proposal.index === 0) this.#leadership.wakeAt(this.#leadership.clock.monotonicMs())
+  }
+
+  #mustWait(): boolean {
+    const leadership = this.#leadership
+    const nowMs = leadership.clock.monotonicMs()
+    const refusal = leadership.storage.writable() ?? leadership.wouldRefuse()
+    if (refusal === undefined && nowMs >= this.#pausedUntilMs) return false
+    // Ticks may expire during the wait, so they are computed again afterwards.
+    delete this.#loaded.at(-1)?.plan
+    leadership.wakeAt(nowMs + retryMs)
+    return true
+  }
+
+  #read(draft: CompoundDraft): void {
+    const records: (BatchPlace & { readonly number: number })[] = []
+    let [count, byteLength] = [0, 0]
+    for (
+      ;
+      count < Math.min(this.#queued.length, roundTicks) && byteLength < roundBytes;
+      count += 1
+    ) {
+      const number = this.#queued[count]!
+      const record = draft.part(delays).get(number)
+      if (record === undefined) this.#finished.push(number)
+      else records.push(record)
+      byteLength += record?.byteLength ?? 0
+    }
+    this.#queued.splice(0, count)
+    this.#isReading = true
+    readHeld(this.#leadership, records, (batches) => {
+      this.#isReading = false
+      // The list is reversed, so that the earliest schedule is removed from its end.
+      this.#loaded = records.map(({ number }, at) => ({ number, batch: batches[at] })).reverse()
+      this.#leadership.proposeSoon()
+    })
+  }
+
+  /** Takes the next step for one schedule. Returns true if that has ended the schedule's turn. */
+  #step(loaded: Loaded, draft: CompoundDraft, proposal: Proposal): boolean {
+    const { number, batch, plan } = loaded
+    const schedule = draft.part(schedules).get(number)
+    if (schedule === undefined || plan?.ticks.length === 0) {
+      proposal.finished.push(number)
+      return true
+    }
+    if (batch === undefined) {
+      // By the next attempt, peers may have repaired the damage, or the template may have a newer copy in the log.
+      this.#queued.push(number)
+      this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
+      return true
+    }
+    if (plan === undefined) return !this.#plan(loaded, batch, schedule, draft, proposal)
+    const throughMs = required(plan.ticks.shift(), 'a tick remains')
+    const bytes = tickBatch(plan.template, schedule.recurrence, throughMs)
+    const nextMs = plan.ticks[0] ?? plan.nextMs
+    draft.reserve(bytes.byteLength)
+    draft.add({ kind: 'tick', number, throughMs, nextMs, batch: changeBatch(bytes) })
+    proposal.index = draft.index
+    proposal.ticks += 1
+    proposal.byteLength += bytes.byteLength
+    return false
+  }
+
+  /**
+   * Computes the schedule's overdue ticks, and logs which of them are skipped. Returns false if this node cannot compute
+   * them. The schedule then stays taken, and waits for another leader.
+   */
+  #plan(
+    loaded: Loaded,
+    batch: Chunks,
+    { number, recurrence }: Schedule,
+    draft: CompoundDraft,
+    proposal: Proposal,
+  ): boolean {
+    const template = required(templateOf(batch, recurrence), 'admission has checked the template')
+    const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
+    const nowMs = this.#leadership.clusterTimeMs()
+    const timer = (): string => new TextDecoder().decode(template.key ?? undefined)
+    let due: DueTicks = { skipped: 0, ticks: [], nextMs: dueMs }
+    try {
+      // The clock may have gone back since the schedule was added.
+      if (dueMs <= nowMs) due = dueTicks(recurrence, dueMs, nowMs)
+    } catch (error) {
+      this.#event('schedule.stalled', { timer: timer(), error })
+      return false
+    }
+    loaded.plan = { template, ticks: [...due.ticks], nextMs: due.nextMs }
+    if (due.skipped === 0) return true
+    const nextMs = due.ticks[0] ?? due.nextMs
+    draft.reserve(0)
+    draft.add({ kind: 'skip', number, throughMs: Math.min(nowMs, nextMs - 1), nextMs })
+    proposal.index = draft.index
+    proposal.ticks += 'cron' in recurrence ? due.skipped : 1
+    proposal.skips.push({ timer: timer(), ticks: due.skipped, fromMs: dueMs, untilMs: nextMs })
+    return true
+  }
+}

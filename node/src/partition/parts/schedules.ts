@@ -1,0 +1,81 @@
+// The part of the partition machine that makes timers recur. A schedule is a named delayed record that is never
+// released. Its batch is the template of the ticks' records, and its due time (delays.ts) is the time of the next tick.
+// The leader computes all times (../schedules/), so applying them needs no clock and no time zone data. The rows are
+// big-endian:
+//
+//   schedule = number:uint64 definition:16 last-tick:uint64 through:uint64 recurrence   ; see change-codec.ts
+
+import { cronLengthMax, timeZoneLengthMax } from '@quorate/protocol/private'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import { readSchedule, scheduleBytes, writeSchedule } from './change-codec.ts'
+import type { HeldChange, Schedule } from './held-change.ts'
+import type { PartKind } from './part.ts'
+import { type RowFormat, TabledPart } from './tabled-part.ts'
+
+export const schedules: PartKind<Schedules> = {
+  tag: 11,
+  entryTypes: [EntryType.compound],
+  rowBytesMax: 64 + cronLengthMax + timeZoneLengthMax,
+  create: () => new Schedules(),
+}
+
+const scheduleFormat: RowFormat<number, Schedule> = {
+  bytesOf: scheduleBytes,
+  write: (fields, _number, schedule) => writeSchedule(fields, schedule),
+  read: (fields) => {
+    const schedule = readSchedule(fields)
+    return [schedule.number, schedule]
+  },
+}
+
+export class Schedules extends TabledPart {
+  readonly #rows = this.table(scheduleFormat)
+
+  constructor(below?: Schedules) {
+    super({}, below)
+  }
+
+  layer(): Schedules {
+    return new Schedules(this)
+  }
+
+  get size(): number {
+    return this.#rows.size
+  }
+
+  /** Returns the schedule whose template is the delayed record with this number. */
+  get(number: number): Schedule | undefined {
+    return this.#rows.get(number)
+  }
+
+  all(): Iterable<Schedule> {
+    return this.#rows.values()
+  }
+
+  change(change: HeldChange): string | undefined {
+    if (change.kind === 'schedule') {
+      const { number } = change.schedule
+      if (this.get(number) !== undefined) return `delayed record ${number} is a schedule already`
+      this.#rows.set(number, change.schedule)
+    } else if (change.kind === 'tick' || change.kind === 'skip') {
+      const { number, throughMs, nextMs } = change
+      const schedule = this.get(number)
+      if (schedule === undefined) return `${change.kind} of ${number}, which is not a schedule`
+      if (throughMs <= schedule.throughMs || nextMs <= throughMs)
+        return `${change.kind} of schedule ${number} goes back in time`
+      const lastTickMs = change.kind === 'tick' ? throughMs : schedule.lastTickMs
+      this.#rows.set(number, { ...schedule, lastTickMs, throughMs })
+    } else if (change.kind === 'cancel' || change.kind === 'replace') {
+      if (this.get(change.number) !== undefined) this.#rows.delete(change.number)
+    } else if (change.kind === 'release' && change.id === '' && this.get(change.number)) {
+      return `release of schedule ${change.number}`
+    }
+    return undefined
+  }
+
+  hasExpired(): boolean {
+    return false
+  }
+
+  protected sweep(): void {}
+}

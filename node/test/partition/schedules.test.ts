@@ -1,0 +1,225 @@
+import {
+  type BundledRecord,
+  chunksOf,
+  decodeBatch,
+  encodeBatch,
+  expiryOf,
+  splitBatches,
+} from '@quorate/protocol'
+import { noProducer, overdueTicksDetail, type Recurrence } from '@quorate/protocol/private'
+import { describe, expect, test, vi } from 'vitest'
+import { delays } from '../../src/partition/parts/delays.ts'
+import { schedules } from '../../src/partition/parts/schedules.ts'
+import { batchWith, HeldRig } from './held-rig.ts'
+
+const second = { everyMs: 1000 }
+
+function schedule(
+  text: string,
+  recurrence: Recurrence = second,
+  timer = 'job',
+  names = 'ab',
+): BundledRecord {
+  const headers = [...names].map((key) => ({ key, value: Buffer.from(key) }))
+  const record = {
+    key: Buffer.from(timer),
+    value: Buffer.from(text),
+    headers,
+    timestampMs: names.charCodeAt(0),
+  }
+  return { batch: chunksOf(encodeBatch([record], noProducer)), timer, recurrence }
+}
+
+/** A leader whose cluster time starts at 100 s, and which a test can shift. */
+class ScheduleRig extends HeldRig {
+  shiftMs = 0
+
+  constructor(...given: ConstructorParameters<typeof HeldRig>) {
+    super(...given)
+    this.lead()
+    this.shiftMs = 100_000 - this.host.wallMs()
+    const clusterTimeMs = () => this.host.wallMs() + this.shiftMs
+    Object.assign(this.led.leadership, { clusterTimeMs })
+  }
+
+  records() {
+    const all = []
+    while (all.length < this.describe().endOffset)
+      all.push(
+        ...splitBatches(this.fetch(all.length)[0]!.batches).flatMap(({ bytes }) =>
+          decodeBatch(bytes),
+        ),
+      )
+    return all
+  }
+
+  /** Returns each record as its value and its timestamp in seconds. */
+  ticks() {
+    return this.records().map(
+      ({ value, timestampMs }) => `${Buffer.from(value!)}@${timestampMs / 1000}`,
+    )
+  }
+}
+
+test('a tick has the scheduled time, the name as its key, the headers and an expiry', () => {
+  const rig = new ScheduleRig()
+  const [receipt] = rig.bundle([schedule('a', { everyMs: 2000, ttlMs: 500 })])
+  expect(receipt).toMatchObject({ error: undefined, duplicate: false, number: 1, dueMs: 102_000 })
+  rig.run(1999)
+  expect(rig.ticks()).toEqual([])
+  rig.run(2001)
+  expect(rig.ticks()).toEqual(['a@102', 'a@104'])
+  const { key, headers } = rig.records()[1]!
+  expect(Buffer.from(key!).toString()).toBe('job')
+  expect(headers.map(({ key }) => key)).toEqual(['a', 'b', 'q-expires-at'])
+  expect(expiryOf(headers)).toBe(104_500)
+})
+
+test('an identical definition changes nothing, and any difference replaces the schedule', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a')])
+  rig.run(1500)
+  expect(rig.bundle([schedule('a', second, 'job', 'ba')])).toMatchObject([
+    { duplicate: true, number: 1, dueMs: 102_000 },
+  ])
+  const changed = [
+    schedule('a', second, 'job', 'a'),
+    schedule('a', { ...second, ttlMs: 9000 }, 'job', 'a'),
+    schedule('a', { cron: '* * * * *', timeZone: 'UTC' }),
+    schedule('a', { cron: '* * * * *', timeZone: 'Asia/Tokyo' }),
+    schedule('a'),
+    schedule('b'),
+  ]
+  expect(rig.bundle(changed).map(({ duplicate, number }) => duplicate || number)).toEqual([
+    2, 3, 4, 5, 6, 7,
+  ])
+  rig.run(1500)
+  expect(rig.ticks()).toEqual(['a@101', 'b@102', 'b@103'])
+})
+
+test('a changed definition waits for the overdue ticks of the old one', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a')])
+  rig.shiftMs += 3000
+  expect(rig.writeBundle([schedule('b')])).toMatchObject({
+    error: 'QUORATE_OVERLOADED',
+    detail: overdueTicksDetail,
+  })
+  rig.run(1000)
+  rig.bundle([schedule('b')], 1)
+  rig.run(1000)
+  expect(rig.ticks()).toEqual(['a@101', 'a@102', 'a@103', 'a@104', 'b@105'])
+})
+
+test('a cancel or a plain timer ends a schedule, even in the middle of catching up', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a'), schedule('b', { everyMs: 3_600_000 }, 'other')])
+  rig.shiftMs += 900_000
+  rig.pass(1000)
+  expect(rig.transact({ kind: 'cancel', number: 1 })).toEqual(['aborted'])
+  rig.bundle([{ batch: batchWith('once'), timer: 'other', delay: { afterMs: 5 } }])
+  rig.shiftMs += 3_600_000
+  rig.run(3000)
+  expect(rig.ticks().slice(510)).toEqual(['a@611', 'a@612', 'once@0.001'])
+  expect(rig.led.leadership.machine.part(schedules).size).toBe(0)
+})
+
+test('a clock that is set back repeats no tick, even if the definition changes', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a')])
+  rig.run(2000)
+  rig.shiftMs -= 5000
+  expect(rig.bundle([schedule('b')])).toMatchObject([{ dueMs: 103_000 }])
+  rig.run(6000)
+  expect(rig.ticks()).toEqual(['a@101', 'a@102', 'b@103'])
+})
+
+describe('missed ticks', () => {
+  test('of a day are written oldest first, except for those that are too many or have expired', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([
+      schedule('a'),
+      schedule('b', { everyMs: 3_600_000, ttlMs: 7_200_000 }, 'b'),
+      schedule('c', { everyMs: 3_600_000, ttlMs: 1000 }, 'c'),
+    ])
+    rig.shiftMs += 86_400_000
+    rig.run(1000)
+    const latest = Array.from({ length: 1000 }, (_, at) => `a@${85_502 + at}`)
+    expect(rig.ticks()).toEqual([...latest, 'b@82800', 'b@86400'])
+    expect(rig.events.filter((name) => name === 'schedule.ticks-skipped')).toHaveLength(3)
+    expect(rig.led.leadership.machine.part(delays).get(3)!.dueMs).toBe(90_000_000)
+  })
+
+  test.each(['disk', 'intake'])('are written once the %s takes records again', (obstacle) => {
+    const rig = new ScheduleRig()
+    const { leadership } = rig.led
+    rig.bundle([schedule('a')])
+    const refusal =
+      obstacle === 'disk'
+        ? vi.spyOn(leadership.storage, 'writable').mockReturnValue('QUORATE_DISK_FULL')
+        : vi.spyOn(leadership, 'wouldRefuse').mockReturnValue('the backlog is full')
+    rig.run(2500)
+    expect(rig.ticks()).toEqual([])
+    refusal.mockRestore()
+    rig.run(600)
+    expect(rig.ticks()).toEqual(['a@101', 'a@102', 'a@103'])
+  })
+})
+
+test('each tick is written once while replaced timers make the leader rebuild its heap', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a')])
+  const timer = { batch: batchWith('x'), timer: 'x', delay: { afterMs: 3_600_000 } }
+  for (let round = 0; round < 10; round += 1) {
+    rig.pass(1000)
+    rig.bundle(new Array(250).fill(timer))
+  }
+  expect(rig.ticks()).toEqual(Array.from({ length: 10 }, (_, at) => `a@${101 + at}`))
+  const listed: number[] = []
+  rig.led.visitDelayed((number) => listed.push(number) > 0)
+  expect(listed.filter((number) => number === 1)).toEqual([1])
+})
+
+test('a refused definition leaves the old one and the rest of its bundle in place', () => {
+  const rig = new ScheduleRig()
+  const record = { key: null, value: Buffer.alloc(600), timestampMs: 1 }
+  const compressed = chunksOf(encodeBatch([record], { ...noProducer, compression: 'gzip' }))
+  const receipts = rig.bundle([
+    schedule('a'),
+    schedule('x', { cron: '0 0 * * *', timeZone: 'Europe/Berln' }),
+    schedule('x', { cron: '0 0 L * *', timeZone: 'UTC' }),
+    schedule('x', { everyMs: 1 }),
+    { ...schedule('x'), batch: compressed },
+    schedule('b', second, 'other'),
+  ])
+  const invalid = 'QUORATE_INVALID_ARGUMENT'
+  expect(receipts.map(({ error }) => error)).toEqual([
+    undefined,
+    invalid,
+    invalid,
+    invalid,
+    'QUORATE_CORRUPT_BATCH',
+    undefined,
+  ])
+  rig.run(1000)
+  expect(rig.ticks()).toEqual(['a@101', 'b@101'])
+})
+
+test('a partition holds 10,000 schedules whatever its retention, and each can still be changed', () => {
+  const rig = new ScheduleRig([1], { retentionMs: 60_000 })
+  const yearly = { cron: '0 0 1 1 *', timeZone: 'UTC' }
+  const { batch } = schedule('a')
+  for (let from = 0; from < 10_000; from += 250)
+    rig.bundle(
+      Array.from({ length: 250 }, (_, at) => ({
+        batch,
+        recurrence: yearly,
+        timer: `s${from + at}`,
+      })),
+    )
+  const receipts = rig.bundle([schedule('a', yearly, 'more'), schedule('b', yearly, 's9999')])
+  expect(receipts).toMatchObject([
+    { error: 'QUORATE_HELD_FULL' },
+    { error: undefined, number: 10_001 },
+  ])
+})
