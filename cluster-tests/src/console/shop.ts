@@ -1,5 +1,5 @@
 // Fills a development cluster with the topics and groups of a small shop, so that every page of the console has
-// something to show: a backlog, a message that keeps failing, dead letters, delayed records and a half message.
+// something to show: a backlog, a message that keeps failing, dead letters, delayed records, schedules and a half message.
 import { type Client, connect, TerminalError, topic } from '@quorate/client'
 import { waitUntil } from 'quorate/laboratory'
 import type { DevCluster } from './dev-cluster.ts'
@@ -81,6 +81,12 @@ export class Shop {
     )
     for (const hours of [1, 5, 24])
       await producer.send(reminders, { cart: `cart-${hours}` }, { delay: `${hours}h` })
+    await producer.send(reminders, { cart: 'cart-17' }, { delay: '30h', timer: 'cart-17' })
+    await producer.schedule(
+      reminders,
+      { cart: 'all' },
+      { timer: 'new-year', cron: '0 9 1 1 *', timeZone: 'Europe/Berlin', ttl: '12h' },
+    )
     await client.consume(
       orders,
       { group: 'billing' },

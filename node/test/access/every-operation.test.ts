@@ -64,6 +64,12 @@ function changes(needs: string[], path: string, body?: object): Case {
   return asks(needs, path, body, { isChange })
 }
 
+function sets(headers: Record<string, string>): Case {
+  const run = ({ client }: Login): string =>
+    client.wait(client.ask(apiSubject('send', 'orders'), emptyChunks, headers)).error ?? 'ok'
+  return { needs: ['produce orders'], run }
+}
+
 function operates(path: string, body: object): Cases {
   return [asks(['operator'], path, body, { isChange, isInvalid: true })]
 }
@@ -166,14 +172,24 @@ const decides = (verb: Verb, body: object = {}): Cases => [
 
 const table: Record<Verb, Cases> = {
   produce: [asks(['produce orders'], 'produce.orders')],
-  send: [asks(['produce orders'], 'send.orders')],
+  send: [
+    asks(['produce orders'], 'send.orders'),
+    sets({ 'q-timer': 'cart', 'q-delay': '1h' }),
+    sets({ 'q-timer': 'report', 'q-cron': '0 0 1 1 *' }),
+  ],
   cancel: [
     {
       needs: ['produce orders'],
       run: (by) => by.code('cancel.orders', { id: `orders/0/h1-${ids.orders.toString(36)}` }),
     },
+    asks(['produce orders'], 'cancel.orders', { timer: 'cart' }),
+    asks(['produce orders'], 'cancel.orders', { timer: 'report', dryRun: true }),
   ],
-  delayed: [asks(['consume orders'], 'delayed.orders'), asks(consumer, 'delayed.$dlq.billing')],
+  delayed: [
+    asks(['consume orders'], 'delayed.orders'),
+    asks(['consume orders'], 'delayed.orders', { timer: 'report' }),
+    asks(consumer, 'delayed.$dlq.billing'),
+  ],
   write: [
     {
       needs: ['produce orders'],

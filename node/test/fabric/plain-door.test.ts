@@ -42,6 +42,16 @@ test('requests have the rights of --fabric-user, for as long as it exists and is
   expect(rig.audit('refused', { name: 'apps', node: 'n1' }, 'produce')).toMatchObject([
     { address: 'fabric', resource: 'produce on topic secret' },
   ])
+  const useTimer = (topic: string): string[] => [
+    plain.ask(`$Q.1.send.${topic}`, 'v', { 'q-timer': 'a', 'q-every': '1h' }).code,
+    ...['delayed', 'cancel'].map(
+      (verb) => plain.ask(`$Q.1.${verb}.${topic}`, '{"timer":"a"}').code,
+    ),
+  ]
+  rig.create('readable')
+  change({ grant: [{ right: 'consume', on: 'readable' }] })
+  expect(useTimer('orders')).toEqual(['ok', 'QUORATE_PERMISSION', 'ok'])
+  expect(useTimer('readable')).toEqual(['QUORATE_PERMISSION', 'ok', 'QUORATE_PERMISSION'])
 
   change({ credential: tokenVerifier('second') })
   change({ finishRotation: true })

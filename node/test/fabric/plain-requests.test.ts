@@ -84,6 +84,35 @@ describe('a cluster named shop', () => {
     expect(receive('sent')).toMatchObject([{ value: 'later' }])
   })
 
+  test('timers and schedules are set, listed and cancelled by name', () => {
+    own.create('timers')
+    const ask = (verb: string, body: object) =>
+      JSON.parse(plain.ask(`${api}.${verb}.timers`, JSON.stringify(body)).text)
+    const timer = 'cart 17/ä'
+    for (const value of ['old', 'new'])
+      plain.ask(`${api}.send.timers`, value, { 'q-timer': timer, 'q-delay': '1h' })
+    plain.ask(`${api}.send.timers`, 'v', { 'q-timer': 'report', 'q-cron': '0 0 1 1 *' })
+    expect(ask('delayed', { timer }).records).toMatchObject([{ timer, value: 'new' }])
+    expect(ask('cancel', { timer })).toEqual({ cancelled: true })
+    expect(ask('delayed', {}).records).toMatchObject([{ schedule: { cron: '0 0 1 1 *' } }])
+  })
+
+  test('delayed splits its list into pages that fit max_payload', () => {
+    own.create('pages')
+    const values = [...'abcdefghijkl'].map((letter) => letter.repeat(600))
+    for (const value of values) plain.ask(`${api}.send.pages`, value, { 'q-delay': '1h' })
+    const listed: string[] = []
+    let after: string | undefined
+    do {
+      const { code, text } = plain.ask(`${api}.delayed.pages`, JSON.stringify({ after }))
+      expect(code).toBe('ok')
+      const page = JSON.parse(text)
+      listed.push(...page.records.map(({ value }: { value: string }) => value))
+      after = page.next
+    } while (after !== undefined)
+    expect(listed).toEqual(values)
+  })
+
   test('receive splits a backlog into replies that fit max_payload, without using up an attempt', () => {
     own.create('batches')
     for (let count = 0; count < 12; count++) own.produce('batches', 'x'.repeat(600))
@@ -108,7 +137,7 @@ describe('a cluster named shop', () => {
   })
 
   test('all other verbs are refused by name', () => {
-    const served = 'send cancel receive produce next ack offsets describe list'.split(' ')
+    const served = 'send cancel delayed receive produce next ack offsets describe list'.split(' ')
     for (const { verb, group, topic } of verbTable.filter(({ verb }) => !served.includes(verb))) {
       const { code, text } = plain.ask(`${api}.${verb}${group ? '.g' : ''}${topic ? '.t' : ''}`)
       expect([code, text]).toEqual(['QUORATE_UNSUPPORTED', expect.stringContaining(`: ${verb} is`)])

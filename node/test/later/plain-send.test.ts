@@ -159,7 +159,24 @@ describe('send', () => {
     const name = create({ retentionMs: 3_600_000 })
     const rows: [Headers, string][] = [
       [{ 'q-dealy': '1s' }, 'did you mean q-delay?'],
-      [{ 'q-timer': 'a' }, 'unknown header "q-timer"'],
+      [{ 'q-timezone': 'UTC' }, 'did you mean q-time-zone?'],
+      [{ 'q-priority': '1' }, 'unknown header "q-priority"'],
+      [{ 'q-timer': 'a' }, 'timer needs delay, or cron or every'],
+      [{ 'q-timer': '', 'q-delay': '1s' }, 'timer is ""'],
+      [{ 'q-timer': 'ä'.repeat(129), 'q-delay': '1s' }, '256'],
+      [{ 'q-timer': 'a', 'q-delay': '1s', 'q-key': 'b' }, 'key'],
+      [{ 'q-timer': 'a', 'q-delay': '1s', 'q-partition': '0' }, 'partition'],
+      [{ 'q-timer': 'a', 'q-every': '1s', 'Nats-Msg-Id': 'b' }, 'idempotencyKey'],
+      [{ 'q-timer': 'a', 'q-delay': '2h' }, `quorate topic alter ${name} --retention 1d`],
+      [{ 'q-timer': 'a', 'q-delay': '1s', 'q-every': '1s' }, 'delay and every cannot be combined'],
+      [{ 'q-timer': 'a', 'q-cron': '* * * * *', 'q-every': '1s' }, 'not both'],
+      [{ 'q-timer': 'a', 'q-cron': '* * * *' }, 'has 4 fields'],
+      [{ 'q-timer': 'a', 'q-cron': '0 0 30 2 *' }, 'never matches'],
+      [{ 'q-timer': 'a', 'q-cron': '0 0 * * *', 'q-time-zone': 'Europe/Bonn' }, 'Europe/Bonn'],
+      [{ 'q-timer': 'a', 'q-every': '10' }, 'every is 10ms'],
+      [{ 'q-timer': 'a', 'q-every': '1s', 'q-ttl': '0' }, 'ttl is 0'],
+      [{ 'q-cron': '* * * * *' }, 'cron needs timer'],
+      [{ 'q-time-zone': 'UTC' }, 'timeZone needs cron'],
       [{ 'q-ttl': '1s', 'Q-TTL': '2s' }, 'Q-TTL is given more than once'],
       [{ 'q-delay': '5 minutes' }, 'delay is "5 minutes"'],
       [{ 'q-delay': '5y' }, 'delay is "5y"'],
@@ -179,6 +196,7 @@ describe('send', () => {
     expect(send(name, 'v'.repeat(1_000_000)).error.code).toBe('QUORATE_RECORD_TOO_LARGE')
     expect(send('$dlq.mail', 'v').error.code).toBe('QUORATE_INVALID_TOPIC')
     expect(values(name)).toEqual([])
+    expect(plain.call('delayed', name)).toEqual({ records: [] })
   })
 
   test('and the library recognize the idempotency keys of each other, with and without a key', async () => {
@@ -287,8 +305,90 @@ describe('send', () => {
 
   test('is named in a warning when produce gets one of its headers', () => {
     const { name } = remote()
-    expect(plain.produce(name, 'v', { 'Nats-Msg-Id': 'a' }).warning).toContain(`$Q.1.send.${name}`)
+    const headers = ['Nats-Msg-Id', 'q-timer', 'q-cron', 'q-every', 'q-time-zone']
+    for (const header of headers)
+      expect(plain.produce(name, 'v', { [header]: 'a' }).warning).toContain(`$Q.1.send.${name}`)
+    expect(stored(name).map((record) => record.headers[0]!.key)).toEqual(headers)
     expect(plain.produce(name, 'v', { other: 'a' })).not.toHaveProperty('warning')
+  })
+})
+
+describe('timers and schedules', () => {
+  const timer = 'Warenkorb 17/größe?'
+
+  test('of send and of the library replace and cancel each other', async () => {
+    const name = create({ partitions: 5 })
+    const [texts, producer] = [topic(name, { codec: 'text' }), library.producer()]
+    const partition = partitionForKey(timer, 5)
+    const set = (value: string, delay = '1h') =>
+      send(name, value, { 'q-timer': timer, 'q-delay': delay })
+    const pending = () => plain.call('delayed', name, { timer }).records
+    await run(producer.send(texts, 'first', { delay: '1h', timer }))
+    const { id } = set('second')
+    expect(plain.call('delayed', name).records).toMatchObject([
+      { id, partition, timer, key: timer, value: 'second' },
+    ])
+    expect(await run(producer.cancel(texts, { timer }))).toBe(true)
+    await run(producer.send(texts, 'third', { delay: '1h', timer }))
+    expect(pending()).toMatchObject([{ value: 'third' }])
+    expect(plain.call('cancel', name, { timer })).toEqual({ cancelled: true })
+    expect(pending()).toEqual([])
+    set('fourth', '100')
+    cluster.pass(200)
+    expect(values(name, partition)).toEqual(['fourth'])
+    expect(plain.call('cancel', name, { timer })).toEqual({ cancelled: false })
+  })
+
+  test('of one request are set in its order, and need only one record for each name', () => {
+    const { name } = remote()
+    const timers = range(600).map((at) => ({ value: `${at}`, timer: `t${at % 3}`, delay: '1h' }))
+    expect(sendAll(name, [...timers, { value: 'now' }]).at(-1)).toMatchObject({ offset: 0 })
+    const { records } = plain.call('delayed', name)
+    expect(records.map(({ value }: Json) => value)).toEqual(['597', '598', '599'])
+  })
+
+  test('tick with their headers and time to live until they are cancelled', () => {
+    const { name } = remote()
+    const headers = { 'q-timer': timer, 'q-every': '1000', 'q-ttl': '1h', trace: 'a' }
+    const { deliverAtMs, offset } = send(name, 'tick', headers)
+    expect([deliverAtMs % 1000, offset]).toEqual([0, undefined])
+    cluster.until('there are two ticks', () => values(name).length === 2)
+    expect(plain.call('delayed', name, { timer }).records).toMatchObject([
+      { schedule: { everyMs: 1000, ttlMs: 3_600_000, lastTickMs: deliverAtMs + 1000 } },
+    ])
+    expect(plain.call('cancel', name, { timer })).toEqual({ cancelled: true })
+    cluster.pass(1500)
+    const ticks = stored(name).map(({ timestampMs, headers: own }) => [
+      timestampMs,
+      own.map(({ key, value }) => `${key}=${Buffer.from(value!)}`),
+    ])
+    expect(ticks).toEqual(
+      [deliverAtMs, deliverAtMs + 1000].map((ms) => [
+        ms,
+        ['trace=a', `q-expires-at=${ms + 3_600_000}`],
+      ]),
+    )
+  })
+
+  test('count as identical whether send or the library has defined them', async () => {
+    const name = create({ partitions: 5 })
+    const rule = { timer, cron: '30 2 * * *', timeZone: 'Europe/Berlin', ttl: '12h' } as const
+    const options = { ...rule, headers: { trace: 'a' } }
+    const first = await run(
+      library.producer().schedule(topic(name, { codec: 'text' }), 'v', options),
+    )
+    const headers = {
+      ...{ 'q-timer': timer, 'q-cron': rule.cron, 'q-time-zone': rule.timeZone },
+      ...{ 'q-ttl': rule.ttl, trace: 'a' },
+    }
+    cluster.pass(10)
+    expect(send(name, 'v', headers)).toMatchObject({
+      id: first.id,
+      deliverAtMs: first.deliverAt.getTime(),
+      duplicate: true,
+    })
+    expect(send(name, 'other', headers).duplicate).toBe(false)
+    expect(plain.call('delayed', name).records).toMatchObject([{ value: 'other' }])
   })
 })
 
@@ -358,13 +458,18 @@ test('on a locked cluster, an id from another topic reaches nothing', () => {
   expect(rig.owner.call('delayed.other').records).toMatchObject([{ id }])
 })
 
-test('below feature level 6, send refuses a delay and an idempotency key, and serves the rest', () => {
+test('below feature level 6, send refuses a delay, a schedule and an idempotency key, and serves the rest', () => {
   const old = TestCluster.ready('old', 1, { level: 5, levelMax: 5, autoCreateTopics: true })
   const by = old.client('n1')
-  for (const headers of [{ 'q-delay': '1s' }, { 'Nats-Msg-Id': 'a' }])
+  for (const headers of [
+    { 'q-delay': '1s' },
+    { 'Nats-Msg-Id': 'a' },
+    { 'q-timer': 'a', 'q-every': '1s' },
+  ])
     expect(send('new', 'v', headers, by).error.code).toBe('QUORATE_UNSUPPORTED')
   expect(send('new', 'v', { 'q-ttl': '1h' }, by).offset).toBe(0)
   expect(by.call('delayed', 'new').error.code).toBe('QUORATE_UNSUPPORTED')
+  expect(by.call('cancel', 'new', { timer: 'a' }).error.code).toBe('QUORATE_UNSUPPORTED')
   // A client can encode the bundle of such a send itself, and must not get it into the log either.
   const { topicId } = by.call('route', 'new')
   const record = {

@@ -341,11 +341,44 @@ describe('the console', needs('chromium'), () => {
     await link('reminders').click()
     await button('Cancel', rows('Delayed records').filter({ hasText: 'cart-5' })).click()
     await confirm('Cancel the record')
-    await shows('Showing the next 2 records')
-    expect((await shop.client.admin.listDelayed('reminders')).map(({ key }) => key)).toEqual([
-      'cart-1',
-      'cart-24',
-    ])
+    await shows('Showing the next 4 records')
+    const left = await shop.client.admin.listDelayed('reminders')
+    expect(left.map(({ key }) => key).sort()).toEqual(['cart-1', 'cart-17', 'cart-24', 'new-year'])
+  })
+
+  test('a user sets a timer, replaces it with a schedule, looks it up and cancels it', async () => {
+    const timer = '<img src=x> a/b?c=d&e#f %20+größe'
+    const pending = () => shop.client.admin.listDelayed('reminders', { timer })
+    await shows('0 9 1 1 * in Europe/Berlin', rows('Delayed records'))
+    await button('Set a timer or schedule').click()
+    await dialog().getByLabel('Name').fill(timer)
+    expect(await button('Set', dialog()).isDisabled()).toBe(true)
+    await dialog().getByLabel('Delay').fill('2h')
+    expect(await confirm('Set')).toContain(`produce reminders --timer '${timer}' --delay 2h`)
+    expect(await pending()).toMatchObject([{ timer, value: '{"hello":"world"}' }])
+
+    await button('Set a timer or schedule').click()
+    await button('Schedule', dialog()).click()
+    await dialog().getByLabel('Name').fill(timer)
+    await dialog().getByLabel('Cron expression').fill('0 0 30 2 *')
+    await button('Set', dialog()).click()
+    await shows('never matches', dialog())
+    await expectAccessible('the dialog for a schedule')
+    await dialog().getByLabel('Repeat').selectOption('every')
+    await dialog().getByLabel('Interval').fill('1s')
+    expect(await confirm('Set')).toMatch(/' --every 1s$/)
+
+    await page.getByLabel('Timer or schedule').fill(timer)
+    await button('Look up').click()
+    await shows('Showing the next 1 record')
+    await page.reload()
+    await shows(/Every 1s\s*Last tick/, rows('Delayed records'))
+    await shows('<img src=x>', rows('Delayed records'))
+    expect(await page.locator('main img').count()).toBe(0)
+    await button('Cancel', rows('Delayed records')).click()
+    expect(await confirm('Cancel it')).toBe(`quorate cancel --topic reminders --timer '${timer}'`)
+    await shows('No pending timer or schedule has this name')
+    expect(await pending()).toEqual([])
   })
 
   test('a user decides an unanswered half message', async () => {
@@ -437,5 +470,32 @@ describe('the console', needs('chromium'), () => {
     await dialog().getByLabel('On', { exact: true }).fill('orders')
     expect(await confirm('Grant')).toBe('quorate user grant mona --consume orders')
     await shows('Yes, because of the grant “consume orders”.')
+  })
+
+  test('a user lists timers only with the right consume, and changes them only with produce', async () => {
+    const asAdmin = ['--credentials', join(dev.folder, 'ada.json')]
+    await dev.run(['user', 'grant', 'mona', '--produce', 'reminders', ...asAdmin])
+    await button('Log out').click()
+    await logIn('mona')
+    const origin = dev.file.nodes[2]!.http
+    const statusOf = (path: string, body: object) => {
+      const headers = { 'content-type': 'application/json' }
+      const request = JSON.stringify({ method: 'POST', headers, body: JSON.stringify(body) })
+      return page.evaluate(
+        `fetch('api/v1/topics/${path}', ${request}).then(({ status }) => status)`,
+      )
+    }
+    await open('#/topics/orders/delayed?timer=cart-17', origin)
+    await shows('No pending timer or schedule has this name')
+    for (const name of ['Send a record', 'Set a timer or schedule', 'Cancel by name'])
+      await until(`${name} is disabled`, () => button(name).isDisabled())
+    expect(await statusOf('orders/records', { value: '1', timer: 'a', every: '1h' })).toBe(403)
+    expect(await statusOf('orders/delayed/cancel', { timer: 'a' })).toBe(403)
+
+    await open('#/topics/reminders/delayed?timer=cart-17', origin)
+    await shows('You do not have permission to see this')
+    await button('Cancel by name').click()
+    await confirm('Cancel it')
+    await shows('Cancelled cart-17.')
   })
 })

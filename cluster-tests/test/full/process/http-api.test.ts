@@ -104,6 +104,22 @@ test(
   },
 )
 
+test('a timer with any name is set, replaced, looked up and cancelled over HTTP', async () => {
+  await api('PUT', 'topics/timers', { partitions: 3 })
+  for (const timer of ['a/b c+d%20&e=f?#', ' größe\n日本語 🛒', '..', '17']) {
+    const query = `topics/timers/delayed?${new URLSearchParams({ timer })}`
+    await api('POST', 'topics/timers/records', { timer, value: 'old', delay: '1h' })
+    expect(await api('GET', query)).toMatchObject({ records: [{ timer, value: 'old' }] })
+    const schedule = { cron: '0 9 1 1 *', timeZone: 'Asia/Tokyo' }
+    const { id } = await api('POST', 'topics/timers/records', { timer, value: 'new', ...schedule })
+    expect(await api('GET', query)).toMatchObject({ records: [{ id, timer, schedule }] })
+    expect(await api('POST', 'topics/timers/delayed/cancel', { timer })).toEqual({
+      cancelled: true,
+    })
+  }
+  expect(await api('GET', 'topics/timers/delayed')).toEqual({ records: [] })
+})
+
 test('an open event stream gets a new record, and does not delay the shutdown of its node', async () => {
   await api('PUT', 'topics/tailed', { partitions: 2 })
   const response = await fetch(`${urlOf('n2')}/api/v1/topics/tailed/tail`)
@@ -140,6 +156,7 @@ test('Schemathesis finds no 500, and no response that breaks the OpenAPI documen
     { records: records.map((each) => ({ ...each, partition: 0 })) },
     'k',
   )
+  await api('POST', 'topics/fuzzed/records', { value: 'tick', timer: 'a', cron: '0 0 1 1 *' })
   const checks =
     'not_500,status_code_conformance,content_type_conformance,response_headers_conformance,response_schema_conformance'
   const { exitCode, stdout, stderr } = await runCommand(

@@ -153,7 +153,14 @@ test('the curl commands of the manual send, receive and acknowledge', needs('cur
   const { exitCode, stdout } = await runCommand('sh', ['-e', '-c', script])
   expect(exitCode).toBe(0)
   expect(stdout).not.toContain('"error"')
-  for (const part of ['"deliverAtMs"', '"attempt":1', '{"ok":true}', '"scanned":2'])
+  for (const part of [
+    '"deliverAtMs"',
+    '"attempt":1',
+    '{"ok":true}',
+    '"scanned":2',
+    '"timer":"cart-17"',
+    '{"cancelled":true}',
+  ])
     expect(stdout).toContain(part)
 })
 

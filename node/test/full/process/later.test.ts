@@ -1,4 +1,4 @@
-// `produce` with a delay, a key or a ttl, and `cancel`, beside one node of `quorate dev`.
+// `produce` with a delay, a timer, a key or a ttl, and `cancel`, beside one node of `quorate dev`.
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Bench, type Dev } from '../../process/command-line.ts'
 
@@ -39,4 +39,47 @@ test('a delay prints ids, and cancel tells by its exit code whether it was in ti
   const late = await quorate(`cancel ${past.id} -o json`)
   expect([late.exitCode, JSON.parse(late.stdout)]).toEqual([1, { id: past.id, cancelled: false }])
   expect(dev.started.stderr).not.toContain('TimeoutOverflowWarning')
+})
+
+test('a timer is set, replaced by a schedule, looked up and cancelled by its name', async () => {
+  const name = '-cart 17/größe'
+  const named = (words: string[], input = '') =>
+    bench.run([...words, `--timer=${name}`], { input, environment: { QUORATE_SERVER: dev.server } })
+  const set = ['produce', 'timers', '--delay', '1h']
+  const [none, two, otherKey, timer] = await Promise.all([
+    named(set),
+    named(set, 'a\nb\n'),
+    named([...set, '--key', 'k'], 'a\n'),
+    named(set, 'once\n'),
+  ])
+  expect(none.stderr).toContain('--timer takes one record, but the input has none')
+  expect(two.stderr).toContain('line 2 has a second one')
+  expect(otherKey.stderr).toContain('give no other key')
+  const id = timer.stdout.trim()
+  expect((await named(['trace', 'timers'])).stdout).toMatch(`${id}, timer ${name}: delayed until`)
+
+  const rule = ['--cron', '0 9 1 1 *', '--time-zone', 'Asia/Tokyo', '--ttl', '12h', '-H', 'a=b']
+  const schedule = JSON.parse((await named(['produce', 'timers', ...rule, '-ojson'], 'v\n')).stdout)
+  expect(schedule).toEqual({
+    topic: 'timers',
+    timer: name,
+    id: expect.any(String),
+    deliverAt: expect.stringMatching(/-01-01T00:00:00.000Z$/),
+  })
+  const [table, json] = await Promise.all([
+    quorate('delayed ls timers'),
+    named(['delayed', 'ls', 'timers', '-ojson']),
+  ])
+  expect(table.stdout.split('\n').slice(1)).toEqual([
+    expect.stringContaining(`${name}  0 9 1 1 * in Asia/Tokyo, ttl 12h`),
+    '',
+  ])
+  expect(JSON.parse(json.stdout)).toMatchObject([{ id: schedule.id, headers: { a: 'b' } }])
+  const [cancelled, unknown] = await Promise.all([
+    named(['cancel', '--topic', 'timers']),
+    quorate('cancel --topic timers --timer other'),
+  ])
+  expect(cancelled).toMatchObject({ exitCode: 0, stdout: `cancelled ${name} in timers\n` })
+  expect(unknown).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('no such timer') })
+  expect((await named(['delayed', 'ls', 'timers'])).stderr).toContain('has no pending timer')
 })

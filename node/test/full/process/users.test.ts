@@ -51,6 +51,24 @@ async function checkRefusals(folder: string): Promise<void> {
   expect(joining.stderr).toContain('quorate user grant billing --group other\n')
 }
 
+/** The user shop may only produce, and billing may only consume. */
+async function checkTimerRights(folder: string): Promise<void> {
+  const as = (user: string, line: string) => `${line} --timer t --credentials ${user}.json`
+  const [set, list] = ['produce orders --every 100d', 'delayed ls orders']
+  const cancel = 'cancel --topic orders'
+  await succeeds(folder, as('shop', set), 'v\n')
+  const refused = await Promise.all(
+    [as('billing', set), as('billing', cancel), as('shop', list), as('shop', 'trace orders')].map(
+      async (line) => (await quorate(folder, line, 'other\n')).stderr,
+    ),
+  )
+  expect(
+    refused.map((text) => /^QUORATE_PERMISSION.* lacks (\w+)/.exec(text)?.[1] ?? text),
+  ).toEqual(['produce', 'produce', 'consume', 'consume'])
+  expect(await succeeds(folder, as('billing', list))).toMatch(/every 100d .* v\n/)
+  await succeeds(folder, as('shop', cancel))
+}
+
 test('a secure cluster is set up, and a lost password is replaced without a restart', async () => {
   const terminal = await Terminal.open(bench, 'machines')
   terminal.server = ''
@@ -91,6 +109,7 @@ test('a secure cluster is set up, and a lost password is replaced without a rest
   expect(locking).toMatch(/billing +- +password +--consume orders --group billing\n/)
 
   await checkRefusals(folder)
+  await checkTimerRights(folder)
   expect(output).not.toContain('warning')
   await trustAndCancel(folder)
 
