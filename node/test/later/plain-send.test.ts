@@ -483,7 +483,7 @@ test('below feature level 6, send refuses a delay, a schedule and an idempotency
     { error: 'QUORATE_OVERLOADED', detail: expect.stringContaining('without a producer') },
   ])
   // The same is true of a delayed record in a transaction.
-  const id = transactionId(by.call('clock').nowMs + 1000, () => 1)
+  const id = transactionId(by.call('clock', undefined).nowMs + 1000, () => 1)
   const part = { id, part: 0, parts: 1, batch: record.batch, delay: { dueMs: 1 } }
   const home = { topicId, partition: 0 }
   const held = encodeTransactRequest({ ...home, operations: [{ kind: 'hold', home, ...part }] })
