@@ -124,6 +124,8 @@ const calls: Readonly<Record<string, Call>> = {
       token: 'digits text null',
       nkeySeed: 'null',
       tls: 'null true object',
+      // Released versions ignore this name, so a wrong value only turns tracing off, with a warning.
+      openTelemetry: Object.keys(values).join(' '),
     },
   },
   topic: {

@@ -21,7 +21,7 @@ import {
   topic,
 } from '@quorate/client'
 import { type TestCluster, testCluster } from 'quorate/testing'
-import { afterAll, afterEach, beforeAll, expect, type Mock, onTestFinished, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 
 const { context, propagation, trace, SpanKind, SpanStatusCode, ROOT_CONTEXT } = openTelemetry
 const quiet = { retry: { backoff: 0 }, onError: () => {} }
@@ -71,7 +71,7 @@ afterAll(async () => {
 
 async function newTopic(): Promise<Topic<string>> {
   topicCount += 1
-  const created = topic<string>(`topic${topicCount}`, { codec: 'text' })
+  const created = topic(`topic${topicCount}`, { codec: 'text' })
   await client.admin.createTopic(created, { partitions: 1 })
   return created
 }
@@ -247,6 +247,32 @@ test.each([
   expect(await headersIn(jobs)).toEqual(contexts)
 })
 
+test('a repeated runOnce sends nothing, and so has no span', async () => {
+  const jobs = await newTopic()
+  await using producer = client.producer({ store: sqliteStore(new DatabaseSync(':memory:')) })
+  const call = { operation: 'order', caller: 'ada', key: 'k', input: 1 }
+  const order = () => inSpan('request', () => producer.runOnce(call, (send) => send(jobs, 'a')))
+  await order()
+  await order()
+  expect(ended.map(({ name }) => name)).toEqual([`send ${jobs.name}`, 'request', 'request'])
+  expect(parentOf(ended[0])).toBe(idOf(ended[1]))
+  expect(await headersIn(jobs)).toEqual([{ traceparent: headerOf(ended[0]) }])
+})
+
+test('a timer carries its context, and a schedule none, not even an inherited one', async () => {
+  const jobs = await newTopic()
+  const producer = client.producer()
+  await producer.transaction((send) => send(jobs, 'a', { delay: 0, timer: 'once' }))
+  const traceparent = headerOf(ended[0])
+  const options = { timer: 'poll', every: '1s', headers: { traceparent, region: 'eu' } } as const
+  await cluster.until(async () => (await headersIn(jobs)).length === 1)
+  await inSpan('start', () => producer.schedule(jobs, 'b', options))
+  await cluster.advance(1100)
+  await producer.cancel(jobs, { timer: 'poll' })
+  expect(ended.map(({ name }) => name)).toEqual([`send ${jobs.name}`, 'start'])
+  expect((await headersIn(jobs)).slice(0, 2)).toEqual([{ traceparent }, { region: 'eu' }])
+})
+
 test('the span of a half message ends with its decision', async () => {
   const jobs = await newTopic()
   await using half = await client.halfMessages(jobs, { producerGroup: 'p', check: () => 'unknown' })
@@ -369,7 +395,7 @@ test.each([
 ])('an error in %s fails no message, and is reported once', async (name, owner) => {
   const [jobs, results] = [await newTopic(), await newTopic()]
   await using own = await cluster.connect({ name, openTelemetry })
-  const broken = vi.spyOn(owner as Record<string, never>, name as never) as Mock
+  const broken = vi.spyOn(owner as unknown as Record<string, () => void>, name)
   broken.mockImplementation(() => {
     throw new Error('the tracer is broken')
   })
@@ -389,6 +415,12 @@ test.each([
   }
   expect(attempts).toEqual([1])
   expect(warningsOf(name)).toEqual([expect.stringContaining('the tracer is broken')])
+})
+
+test('an option whose name only resembles openTelemetry is not refused', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await cluster.connect({ opentelemetry: true } as never)
+  expect(warning.mock.calls[0]![0]).toContain("no option 'opentelemetry' and ignores it")
 })
 
 test('another value for the option turns tracing off, with a warning that says what to pass', async () => {

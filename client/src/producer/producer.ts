@@ -210,6 +210,8 @@ export class Producer implements AsyncDisposable {
       const nowMs = this.#now()
       const send = new Send(topic, value, options, nowMs, resolve, reject, terms)
       checkSentValue(topic, value, send.value, validation, nowMs)
+      // An inherited trace context would put all ticks into one endless trace.
+      if (this.#tracing !== undefined) send.headers = this.#tracing.withoutContext(send.headers)
       this.#admit(send, validation)
     }) as Promise<DelayedSendResult>
   }

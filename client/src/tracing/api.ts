@@ -2,7 +2,11 @@
 // neither the client's code nor its types depend on it. All of these functions exist since version 1.0.
 
 /** An OpenTelemetry `Context`. The client only passes it from one function of the API to another. */
-export type Context = object
+export interface Context {
+  getValue(key: symbol): unknown
+  setValue(key: symbol, value: unknown): Context
+  deleteValue(key: symbol): Context
+}
 
 export type Attributes = Readonly<Record<string, string | number | boolean>>
 

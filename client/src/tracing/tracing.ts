@@ -128,10 +128,13 @@ export class Tracing {
       if (added.length === 0) return undefined
       // Fields that the propagator has not written are removed too. An inherited `tracestate` would otherwise be
       // taken for part of the new context.
-      const names = [...propagation.fields(), ...Object.keys(carrier)]
-      const replaced = new Set(names.map((name) => name.toLowerCase()))
-      return [...headers.filter(({ key }) => !replaced.has(key.toLowerCase())), ...added]
+      return [...without(headers, [...propagation.fields(), ...Object.keys(carrier)]), ...added]
     })
+  }
+
+  /** Returns the headers without those that the propagator uses. */
+  withoutContext(headers: readonly RecordHeader[]): readonly RecordHeader[] {
+    return this.#guarded(({ propagation }) => without(headers, propagation.fields())) ?? headers
   }
 
   /**
@@ -188,6 +191,11 @@ export class Tracing {
     const text = `OpenTelemetry threw an error. ${effect} This client reports only the first one: ${errorText(error)}`
     this.#warn?.('QUORATE_INVALID_ARGUMENT', text)
   }
+}
+
+function without(headers: readonly RecordHeader[], names: readonly string[]): RecordHeader[] {
+  const lowerCase = new Set(names.map((name) => name.toLowerCase()))
+  return headers.filter(({ key }) => !lowerCase.has(key.toLowerCase()))
 }
 
 const decoder = new TextDecoder()

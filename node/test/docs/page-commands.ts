@@ -47,6 +47,7 @@ export const elsewhere: readonly Row[] = [
       'docs/guides/rate-limits.md',
       'docs/guides/retries.md',
       'docs/guides/schedules.md',
+      'docs/guides/tracing.md',
       'docs/guides/transactions.md',
       'docs/questions/no-loss.md',
       'docs/questions/order.md',

@@ -2,7 +2,7 @@
 import { Duplex } from 'node:stream'
 import { createSecureContext, TLSSocket } from 'node:tls'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { connect, type FabricConnection } from '@quorate/client'
+import { connect, type FabricConnection, topic } from '@quorate/client'
 import { NatsBus } from '@quorate/client/private'
 import {
   encodeWho,
@@ -12,7 +12,7 @@ import {
   fabricLimits,
   type WhoAnswer,
 } from '@quorate/protocol/private'
-import { expect, expectTypeOf, onTestFinished, test } from 'vitest'
+import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FakeConnection, FakeNats } from './fake-nats.ts'
 
@@ -109,6 +109,24 @@ test.each([false, true])(
     expect(seen.text).toContain('SUB $Q.1.event.leaders')
   },
 )
+
+test('a client on a fabric traces its sends', async () => {
+  const [nats, connection] = fabric()
+  node(nats)
+  const any = () => ({}) as never
+  const span = { setAttributes: any, setStatus: any, end: any }
+  const startSpan = vi.fn((_name: string) => span)
+  const openTelemetry = {
+    trace: { getTracer: () => ({ startSpan }), getSpanContext: any, setSpan: any, deleteSpan: any },
+    context: { active: any, with: any },
+    propagation: { inject: any, extract: any, fields: () => [] },
+  }
+  const client = await connect(connection, { openTelemetry })
+  const sending = expect(client.producer().send(topic('orders'), 1)).rejects.toThrow('closed')
+  await client.close({ signal: AbortSignal.abort() })
+  await sending
+  expect(startSpan.mock.calls.map(([name]) => name)).toEqual(['send orders'])
+})
 
 test('a login travels inside TLS, so that NATS cannot read it', async () => {
   const [nats, connection] = fabric()

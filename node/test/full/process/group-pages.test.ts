@@ -65,6 +65,19 @@ test('a group with a rate limit gets all records of its page', async () => {
   expect([...lines.left]).toEqual([])
 })
 
+test('the program of the tracing page prints the four spans of one trace', async () => {
+  const { lines, start } = withPrograms('docs/guides/tracing.md')
+  const program = start('node parcels.mjs')
+  await program.printed(/'messaging.quorate.attempt': 2/)
+  program.signal('SIGINT')
+  const printed = (field: string) =>
+    program.stdout.match(new RegExp(`(?<=^ {2}${field}: ').*(?=')`, 'gm'))!
+  const names = ['checkout', 'process parcels', 'process parcels', 'send parcels']
+  expect(printed('name').sort()).toEqual(names)
+  expect(new Set(printed('traceId')).size).toBe(1)
+  expect([...lines.left]).toEqual([])
+})
+
 test('a group consumes, is reset and stops as its page says', async () => {
   const { lines, run, start } = withPrograms('docs/guides/consuming.md')
   const mailer = start('node mailer.mjs')
