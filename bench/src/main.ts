@@ -8,6 +8,8 @@ import { parseArgs } from 'node:util'
 import { consoleAtScale } from './console/console.ts'
 import { coreMessaging } from './core-messaging.ts'
 import { delay } from './delay/delay.ts'
+import { schedules } from './delay/schedules.ts'
+import { timers } from './delay/timers.ts'
 import { failover } from './failover.ts'
 import { manyGroups } from './groups/many.ts'
 import { groupMembers } from './groups/members.ts'
@@ -25,6 +27,7 @@ import { fabric } from './peers/fabric.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { defaultFile, newReport, type Outcome, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
+import { sendCpu } from './send-cpu/send-cpu.ts'
 import { simulation } from './simulation.ts'
 import { steady } from './steady.ts'
 import { throughput } from './throughput.ts'
@@ -33,13 +36,15 @@ import { transactions } from './transactions.ts'
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
-                overload, security, growth, large-cluster, console, peers, fabric or all
+                overload, security, growth, large-cluster, console, peers, fabric, timers, schedules, send-cpu
+                or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1.5 for fabric, 1 for growth,
-                and 16 for console)
+                16 for console, and 30 for schedules)
   --rounds N    of throughput, latency, large-state, groups, overload, simulation, console and fabric (default 3),
-                of partitions and growth (default 1), and of peers (default 5)
+                of partitions and growth (default 1), of peers (default 5), and of send-cpu (default 12)
   --minutes N   of steady (default 10) and security (default 4)
-  --records N   of groups and delay (default 1000000), members (60000), and unsettled and console (10000000)
+  --records N   of groups, delay and timers (default 1000000), members (60000), schedules (10000), and
+                unsettled and console (10000000)
   --partitions N, --groups N
                 of console (default 1000 and 100)
   --nodes N, --partitions N
@@ -55,6 +60,7 @@ const usage = `npm run bench -- WHAT [options]
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
+                send-cpu: the checkout whose client is compared with this one
   --profile     throughput and groups: print where the time of a leader goes
   --out FILE    report, without ending (default bench/results/DATE-WHAT)
 `
@@ -115,6 +121,9 @@ async function main(): Promise<number> {
     members: () => groupMembers(records(60_000)),
     unsettled: () => groupUnsettled(records(10_000_000)),
     delay: () => delay(records(1_000_000), seconds),
+    timers: () => timers(records(1_000_000)),
+    schedules: () => schedules(records(10_000), seconds),
+    'send-cpu': () => sendCpu(rounds, values.checkout),
     'many-groups': manyGroups,
     console: () =>
       consoleAtScale({
@@ -154,10 +163,14 @@ async function main(): Promise<number> {
 
 /** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
 function numbersOf(what: string, values: Values): number[] {
-  const givenRounds = values.rounds ?? ({ partitions: '1', peers: '5', growth: '1' }[what] || '3')
+  const givenRounds =
+    values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', 'send-cpu': '12' }[what] || '3')
   const givenSeconds =
     values.seconds ??
-    ({ security: '0.2', console: '16', peers: '2', fabric: '1.5', growth: '1' }[what] || '5')
+    ({ security: '0.2', console: '16', peers: '2', fabric: '1.5', growth: '1', schedules: '30' }[
+      what
+    ] ||
+      '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,

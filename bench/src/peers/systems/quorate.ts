@@ -1,10 +1,11 @@
 // quorate as a system of the `peers` benchmark, with default settings: this checkout, or another one with its own
 // server and client.
-import { existsSync, readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as ownLibrary from '@quorate/client'
 import { differences, PlannedCluster, waitUntil } from '@quorate/cluster-tests'
+import { parseCheckout } from '../../checkout.ts'
 import { machine } from '../../machine.ts'
 import { pidsOf } from '../../process-usage.ts'
 import { killServers } from '../processes.ts'
@@ -39,15 +40,7 @@ export function ownVersion(): string {
 
 /** Takes the value of `--checkout`, which is `NAME=DIR`. */
 export function quorateCheckout(given: string): System {
-  const [, name, path] = /^([\w-]+)=(.+)$/.exec(given) ?? []
-  if (name === undefined || path === undefined) {
-    throw new Error(`--checkout needs NAME=DIR, as in before=../quorate, but got '${given}'.`)
-  }
-  const root = resolve(path)
-  const script = join(root, 'node/bin/quorate.js')
-  if (!existsSync(script) || !existsSync(join(root, 'node_modules'))) {
-    throw new Error(`${root} is not a checkout of quorate in which \`npm ci\` has run.`)
-  }
+  const { name, root, script } = parseCheckout(given)
   const start = async (folder: string): Promise<Servers> => {
     const library: Library = await import(pathToFileURL(join(root, 'client/src/index.ts')).href)
     const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
