@@ -51,3 +51,25 @@ test('`send` is what it was to types and stand-ins, and gives an id only with a 
     wrapper.send(words, 'a', { delay: '1h' }),
   ).resolves.toEqualTypeOf<DelayedSendResult>()
 })
+
+test('`cancel` is what it was to types and stand-ins, and takes a name only with a topic', () => {
+  expectTypeOf<Parameters<Producer['cancel']>[0]>().toEqualTypeOf<string>()
+  expectTypeOf<ReturnType<Producer['cancel']>>().toEqualTypeOf<Promise<boolean>>()
+  const ids: string[] = []
+  const standIn: Pick<Producer, 'cancel'> = {
+    cancel: async (id, options) => ids.push(id, id.trim()) > 0 && !options?.signal?.aborted,
+  }
+  const typed: Pick<Producer, 'cancel'> = {
+    cancel: (id: string, options?: { signal?: AbortSignal }) => standIn.cancel(id, options),
+  }
+  const wrapper: Pick<Producer, 'cancel'> = { cancel: (id, options) => typed.cancel(id, options) }
+  const never = (words: Topic<string>): unknown[] => [
+    wrapper.cancel(words, { timer: 'a' }, { timeout: '1s' }),
+    wrapper.cancel('words', { timer: 'a' }),
+    // @ts-expect-error A number is not a topic.
+    wrapper.cancel(17, { timer: 'a' }),
+    // @ts-expect-error A topic needs the name of a timer.
+    wrapper.cancel(words),
+  ]
+  expectTypeOf(never).toBeFunction()
+})

@@ -1,5 +1,5 @@
 // A reminder some time after a cart was left, unless it is bought before. It waits in the cluster, so it
-// outlives this process. A shop would write '24h', and keep the id in the row of the cart.
+// outlives this process. A shop would write '24h', and set the timer again whenever the cart changes.
 import { connect, topic } from '@quorate/client'
 import { sendMail } from './services.ts'
 
@@ -11,8 +11,9 @@ await client.consume(reminders, { group: 'mail' }, ({ value }) =>
   sendMail(value.email, 'Your cart is waiting.'),
 )
 
-await producer.send(reminders, { email: 'ada@example.org' }, { delay: '3s' })
-const { id } = await producer.send(reminders, { email: 'bob@example.org' }, { delay: '3s' })
+await producer.send(reminders, { email: 'ada@example.org' }, { delay: '3s', timer: 'cart-1' })
+await producer.send(reminders, { email: 'bob@example.org' }, { delay: '3s', timer: 'cart-2' })
 
 // Bob buys his cart.
-console.log((await producer.cancel(id)) ? 'no reminder for Bob' : 'too late, the reminder is out')
+const isCancelled = await producer.cancel(reminders, { timer: 'cart-2' })
+console.log(isCancelled ? 'no reminder for Bob' : 'too late, the reminder is out')

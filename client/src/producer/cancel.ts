@@ -3,13 +3,13 @@
 import { parseDelayedId, timerName } from '@quorate/protocol/private'
 import { type CallSettings, callSettings } from '../admin/call.ts'
 import { abortable } from '../common/abort.ts'
-import { checkSignal, isGiven } from '../common/arguments.ts'
+import { checkSignal, invalid, isGiven } from '../common/arguments.ts'
 import { durationMs } from '../common/duration.ts'
 import { checkOptions, refuseUnknown } from '../common/options.ts'
 import type { Cancellations, TimerName } from '../core/producer/cancellations.ts'
 import { topicName } from '../records/topic.ts'
 
-/** Names the timer that `producer.cancel` cancels. `timeout` and `signal` belong into the next argument. */
+/** Names the timer that `producer.cancel` cancels. `timeout` and `signal` belong in the next argument. */
 export interface TimerSelector {
   readonly timer: string
   readonly timeout?: never
@@ -33,6 +33,10 @@ export async function cancelDelayed(
   // An id contains slashes, and the name of a topic does not.
   const isId = typeof target === 'string' && target.includes('/')
   const isByName = !isId && typeof second === 'object' && second !== null && 'timer' in second
+  if (!isByName && typeof target === 'object' && target !== null && 'name' in target)
+    throw invalid(
+      "with a topic, cancel needs the name of a timer: cancel(topic, { timer: 'name' })",
+    )
   const name = isByName ? timerOf(target, second) : parseDelayedId(target as string)
   const options = isByName ? third : (second as CallSettings)
   checkOptions('cancel', options, callSettings)

@@ -62,7 +62,7 @@ function rig() {
       return { ...reply, payload: joinChunks(encodeWriteReply(results)) }
     }
   }
-  return { wire, client, send, items, change }
+  return { wire, client, send, items, change, producer }
 }
 
 test('plain sends ask for no clock, and those between keyed ones share their bundles', () => {
@@ -108,6 +108,46 @@ test('a cluster that knows no `clock` is sent nothing new until it does, and pla
   client.answer = (_request, reply) => reply
   wire.run(1000)
   expect(send([keyed(1)])).toEqual([3])
+})
+
+test('a node that ignores the question for the feature level is sent no timer, and other records pass', () => {
+  const { wire, client, send, items, producer } = rig()
+  client.answer = ({ verb }, reply) => {
+    if (verb !== 'clock') return reply
+    const { level: _level, ...released } = JSON.parse(Buffer.from(reply.payload).toString())
+    return { ...reply, payload: Buffer.from(JSON.stringify(released)) }
+  }
+  const named = { ...delayed, timer: 'a' }
+  const refused = { code: 'QUORATE_UNSUPPORTED', outcome: 'not-applied' }
+  expect(send([undefined, named, delayed, keyed(1)])).toMatchObject([0, refused, -1, 1])
+  const records = items().flatMap(({ bundle, batch }) =>
+    bundle ? decodeBundle(batch).records : [],
+  )
+  expect(records.map(({ timer }) => timer)).toEqual([undefined, undefined, undefined])
+  const answers: unknown[] = []
+  producer.cancellations.add({ topic: 'jobs', timer: 'a' }, 1000, (each) => answers.push(each))
+  wire.run(1000)
+  expect(answers).toMatchObject([refused])
+  client.answer = (_request, reply) => reply
+  expect(send([named])).toEqual([-1])
+})
+
+test('a cancel by name that is sent again leaves a timer that was set in the meantime', () => {
+  const { wire, client, send, producer } = rig()
+  const named = { ...delayed, timer: 'a' }
+  const answers: unknown[] = []
+  const cancel = () =>
+    producer.cancellations.add({ topic: 'jobs', timer: 'a' }, 60_000, (each) => answers.push(each))
+  send([named])
+  client.passes = ({ verb }) => verb !== 'transact'
+  cancel()
+  wire.until(() => client.requests.some(({ verb }) => verb === 'transact'))
+  send([named])
+  client.passes = () => true
+  wire.until(() => answers.length === 1)
+  cancel()
+  wire.until(() => answers.length === 2)
+  expect(answers).toEqual([false, true])
 })
 
 test('a send that waits for the clock in vain says so', () => {

@@ -458,6 +458,21 @@ test('on a locked cluster, an id from another topic reaches nothing', () => {
   expect(rig.owner.call('delayed.other').records).toMatchObject([{ id }])
 })
 
+test('cancel takes a name at any node, and a dry run only returns the id', async () => {
+  const { name } = remote()
+  const set = () => run(library.producer().send(topic(name), 1, { delay: '1h', timer: 'a' }))
+  const cancel = (body: object) => plain.call('cancel', name, body)
+  const { id } = await set()
+  expect(cancel({ timer: 'a', dryRun: true })).toEqual({ cancelled: true, id })
+  expect(plain.call('delayed', name, { timer: 'a' }).records).toMatchObject([{ id, timer: 'a' }])
+  const bad = [{}, { id, timer: 'a' }, { id, dryRun: true }, { timer: 'ü'.repeat(129) }]
+  for (const body of bad) expect(cancel(body).error.code).toBe('QUORATE_INVALID_ARGUMENT')
+  for (const body of [{ timer: 'a' }, { timer: 'a' }, { timer: 'a', dryRun: true }, { id }])
+    expect(cancel(body)).toEqual({ cancelled: true })
+  expect(cancel({ timer: 'b' })).toEqual({ cancelled: false })
+  expect(plain.call('delayed', name, { timer: 'a' }).records).toEqual([])
+})
+
 test('below feature level 6, send refuses a delay, a schedule and an idempotency key, and serves the rest', () => {
   const old = TestCluster.ready('old', 1, { level: 5, levelMax: 5, autoCreateTopics: true })
   const by = old.client('n1')
@@ -490,4 +505,13 @@ test('below feature level 6, send refuses a delay, a schedule and an idempotency
   expect(decodeTransactReply(by.wait(by.ask('$Q.1.transact', held)).payload).results).toEqual([
     { error: 'QUORATE_OVERLOADED', detail: 'delays in transactions need feature level 6' },
   ])
+  const sequence = { producerId: 1, producerEpoch: 0, baseSequence: 0 }
+  const named = encodeBundle({ ...sequence, records: [{ ...record, timer: 'a' }] })
+  const write = encodeWriteRequest([{ topicId, partition: 0, batch: named, bundle: true }])
+  expect(writeResults(by.wait(by.ask('$Q.1.write', write)))).toMatchObject([
+    { error: 'QUORATE_OVERLOADED', detail: expect.stringContaining('timers') },
+  ])
+  expect(by.call('cancel', 'new', { timer: 'a' }).error.code).toBe('QUORATE_UNSUPPORTED')
+  expect(by.call('clock', { level: 6 }).error.code).toBe('QUORATE_UNSUPPORTED')
+  expect(by.call('clock', { level: 5 }).level).toBe(5)
 })
