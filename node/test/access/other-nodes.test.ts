@@ -69,7 +69,7 @@ test('a half message at other nodes is listed, checked and decided by the rights
 test('leader events need only a login, name no topic and cannot be forged', () => {
   const [listener, admin] = [rig.as([], 'n2').client, rig.as(['admin'], 'n2').client]
   listener.subscribe(leaderEventSubject)
-  listener.call('clock', {})
+  listener.call('clock', undefined)
   admin.publish(leaderEventSubject, '{"forged":true}')
   const topicId = rig.create('hidden-new')
   rig.cluster.until('an event', () =>

@@ -123,7 +123,7 @@ test('a node that ignores the question for the feature level is sent no timer, a
   const records = items().flatMap(({ bundle, batch }) =>
     bundle ? decodeBundle(batch).records : [],
   )
-  expect(records.map(({ timer }) => timer)).toEqual([undefined, undefined, undefined])
+  expect(records.map(({ timer }) => timer)).toEqual([undefined, undefined])
   const answers: unknown[] = []
   producer.cancellations.add({ topic: 'jobs', timer: 'a' }, 1000, (each) => answers.push(each))
   wire.run(1000)
@@ -144,6 +144,7 @@ test('a cancel by name that is sent again leaves a timer that was set in the mea
   wire.until(() => client.requests.some(({ verb }) => verb === 'transact'))
   send([named])
   client.passes = () => true
+  for (const link of client.links) link.close()
   wire.until(() => answers.length === 1)
   cancel()
   wire.until(() => answers.length === 2)

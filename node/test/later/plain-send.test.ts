@@ -512,6 +512,6 @@ test('below feature level 6, send refuses a delay, a schedule and an idempotency
     { error: 'QUORATE_OVERLOADED', detail: expect.stringContaining('timers') },
   ])
   expect(by.call('cancel', 'new', { timer: 'a' }).error.code).toBe('QUORATE_UNSUPPORTED')
-  expect(by.call('clock', { level: 6 }).error.code).toBe('QUORATE_UNSUPPORTED')
-  expect(by.call('clock', { level: 5 }).level).toBe(5)
+  expect(by.call('clock', undefined, { level: 6 }).error.code).toBe('QUORATE_UNSUPPORTED')
+  expect(by.call('clock', undefined, { level: 5 }).level).toBe(5)
 })

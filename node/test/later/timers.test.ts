@@ -32,8 +32,8 @@ test('a timer is replaced, looked up and cancelled by its name, over a restart',
   await cluster.restart('n1')
   await cluster.advance('3s')
   const read: string[] = []
-  for await (const { key, value } of client.stream(notes, { until: 'end' }))
-    read.push(`${value} ${key}`)
+  for await (const { keyBytes, value } of client.stream(notes, { until: 'end' }))
+    read.push(`${value} ${Buffer.from(keyBytes!)}`)
   expect(read.sort()).toEqual(
     ['unnamed cart-17', ...names.slice(1).map((name) => `new ${name}`)].sort(),
   )

@@ -22,7 +22,7 @@ function withOrders() {
   cluster.pass(4000)
   let count = 0
   const newId = () =>
-    transactionId(Number(client.call('clock', {})['nowMs']) + 60_000, () => ++count)
+    transactionId(Number(client.call('clock', undefined)['nowMs']) + 60_000, () => ++count)
   const transact = (partition: number, ...operations: TransactOperation[]) => {
     const request = encodeTransactRequest({ topicId, partition, operations })
     return decodeTransactReply(client.wait(client.ask(apiSubject('transact'), request)).payload)

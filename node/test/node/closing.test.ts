@@ -42,7 +42,7 @@ function transact(to: Lone, operation: TransactOperation): TransactResult {
 
 /** Gives the commit that is still to be sent. */
 function hold(home: Lone, holder: Lone): () => void {
-  const { nowMs } = cluster.client(home.node).call('clock', {})
+  const { nowMs } = cluster.client(home.node).call('clock', undefined)
   const id = transactionId(Math.floor(nowMs) + timeoutMs, () => home.topicId >>> 0)
   const batch = batchOf({ values: ['held'] })
   expect(transact(holder, { kind: 'hold', id, part: 0, parts: 1, home, batch })).toBe('open')

@@ -223,7 +223,7 @@ test('no client writes to `$dlq`, or a batch of dead letters anywhere', () => {
   const client = rig.any()
   const home = { topicId: shelf().topicId, partition: 0 }
   const records = [{ key: null, value: null, timestampMs: 1 }]
-  const id = transactionId(Math.floor(client.call('clock', {}).nowMs) + 5000, () => 1)
+  const id = transactionId(Math.floor(client.call('clock', undefined).nowMs) + 5000, () => 1)
   const batch = chunksOf(encodeBatch(records, noProducer))
   const operations = [
     { kind: 'hold', id, home, part: 0, parts: 1, batch },

@@ -124,7 +124,7 @@ describe('a cluster', () => {
       const window = { idempotencyWindowMs: 5000 }
       const askAll = () =>
         [
-          client.askJson('clock', {}),
+          client.askJson('clock', undefined),
           client.askJson('create', 'keyed', { partitions: 1, ...window }),
           client.askJson('alter', 'orders', window),
         ].map((pending) => client.wait(pending))

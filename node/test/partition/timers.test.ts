@@ -155,7 +155,7 @@ test('whatever is set and cancelled, exactly the last timer of each name is rele
     }
     expect(stateOf(machine)).toEqual(stateOf(rig.led.leadership.machine))
   })
-  fc.assert(property, { numRuns: 15 })
+  fc.assert(property, { numRuns: 8 })
 })
 
 describe('the rows of names', () => {

@@ -68,7 +68,7 @@ function cancelTimer(context: Context, cancellation: Cancellation, timer: string
     else if (outcome.value.state !== 'undecided')
       request.respond({ cancelled: outcome.value.state === 'cancelled' })
     else if (!retries.again(attempt)) {
-      const detail = `a transaction that sets timer ${shown(timer)} of ${topic.name} is not decided yet; see: quorate transaction ls`
+      const detail = `a transaction that sets timer ${shown(timer)} of ${topic.name} is not decided yet; see: quorate txn ls`
       throw new QuorateError('QUORATE_TIMEOUT', detail, notApplied)
     }
   })
