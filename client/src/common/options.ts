@@ -12,16 +12,11 @@ import { checkSignal, invalid, isGiven, shown } from './arguments.ts'
  */
 export type KnownOptions<Options> = Readonly<Record<keyof Options, true | 'exact'>>
 
-/**
- * Throws unless `options` is an object without misspelt names. `added` lists options that the call gained after its
- * first release. They are accepted, but a similar name does not count as a misspelling, because released versions
- * ignore it.
- */
+/** Throws unless `options` is an object without misspelt names. */
 export function checkOptions<Options extends object>(
   call: string,
   options: Options,
   known: KnownOptions<Options>,
-  added?: readonly string[],
 ): void {
   // Accept a number as `options`, because `names.map(topic)` passes the array index there. `send` still
   // refuses a number, which the caller probably meant as a key.
@@ -30,7 +25,7 @@ export function checkOptions<Options extends object>(
     throw invalid(`${call}: options are ${shown(options)}, not an object`)
   }
   for (const name in options) {
-    if (!Object.hasOwn(known, name) && options[name] !== undefined && !added?.includes(name))
+    if (!Object.hasOwn(known, name) && options[name] !== undefined)
       unknown(call, options, known, name)
   }
 }

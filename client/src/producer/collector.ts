@@ -45,17 +45,15 @@ export type TransactionalSendOptions = Pick<
   readonly timer?: string
 }
 
-/** The options that a misspelt name is compared with. */
-type FirstOptions = Omit<TransactionalSendOptions, 'delay' | 'timer'>
-
-const known: KnownOptions<FirstOptions> = {
+const known: KnownOptions<TransactionalSendOptions> = {
   key: true,
   partition: true,
   timestamp: true,
   headers: true,
   ttl: true,
+  delay: 'exact',
+  timer: 'exact',
 }
-const added = ['delay', 'timer']
 const noOptions: TransactionalSendOptions = {}
 
 export class Collector {
@@ -181,5 +179,5 @@ function checkTransactional(options: TransactionalSendOptions): void {
       `a record in a transaction cannot have an \`idempotencyKey\`: send it without one, and ${way}`,
     )
   }
-  checkOptions<FirstOptions>('send', options, known, added)
+  checkOptions('send', options, known)
 }

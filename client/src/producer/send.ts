@@ -110,7 +110,7 @@ export interface DelayedSendResult {
   readonly duplicate: boolean
 }
 
-const known: KnownOptions<Omit<DelayedSendOptions, 'timer'>> = {
+const known: KnownOptions<DelayedSendOptions> = {
   key: true,
   partition: true,
   timestamp: true,
@@ -119,8 +119,8 @@ const known: KnownOptions<Omit<DelayedSendOptions, 'timer'>> = {
   delay: true,
   idempotencyKey: true,
   ttl: true,
+  timer: 'exact',
 }
-const added = ['timer']
 const noHeaders: readonly RecordHeader[] = []
 
 /** The validated name and recurrence of a schedule. */
@@ -257,7 +257,7 @@ export class Send extends EncodedRecord implements PendingRecord {
 }
 
 export function checkSendOptions(options: SendOptions): void {
-  checkOptions('send', options, known, added)
+  checkOptions('send', options, known)
   checkSignal('send', options.signal)
 }
 

@@ -6,6 +6,7 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   // Nobody asks for metrics under the faults of a plan: node/test/node/background.test.ts does.
   'background.metrics',
   'client.redirected',
+  'held.ended-while-copied',
   'membership.hand-over-left-out',
   'partition.producer-fenced',
   'partition.producer-unknown',

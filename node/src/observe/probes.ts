@@ -25,6 +25,8 @@ export const nodeProbes = {
     'delivery.cut-inherited': 'a new window inherits keys whose records the previous one deferred',
     'delivery.window-full': 'a window has no room for the next record',
     'held.carried': 'held batches are rewritten, so that the start of the log can be deleted',
+    'held.ended-while-copied':
+      'a held batch is cancelled, replaced or dropped after it was read for copying',
     'held.commit-inherited': 'a new leader notifies participants of a commit by an earlier leader',
     'held.dropped-after-asking': 'a held batch is dropped because its coordinator has no commit',
     'metadata.outcome-unknown': 'the metadata leader steps down with a command in its log',

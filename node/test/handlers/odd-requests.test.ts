@@ -30,6 +30,7 @@ type Unchecked =
   | 'ack'
   | 'transact'
   | 'checks'
+  | 'clock'
   | `user-${string}`
   | 'explain'
   | 'lock'

@@ -2,9 +2,12 @@
 import type { PendingRecord } from '@quorate/client/testing'
 import {
   type BundleResult,
+  chunksOf,
   decodeBundle,
+  decodeTransactRequest,
   decodeWriteReply,
   decodeWriteRequest,
+  encodeTransactReply,
   encodeWriteReply,
   joinChunks,
   type QuorateError,
@@ -139,16 +142,23 @@ test('a cancel by name that is sent again leaves a timer that was set in the mea
   const cancel = () =>
     producer.cancellations.add({ topic: 'jobs', timer: 'a' }, 60_000, (each) => answers.push(each))
   send([named])
-  client.passes = ({ verb }) => verb !== 'transact'
+  const cancels = () =>
+    client.requests
+      .filter(({ verb }) => verb === 'transact')
+      .flatMap(({ payload }) => decodeTransactRequest(chunksOf(payload)).operations)
+  const unknown = encodeTransactReply({ results: [{ error: 'QUORATE_UNKNOWN_OUTCOME' }] })
+  client.answer = ({ verb }, reply) =>
+    verb === 'transact' ? { ...reply, payload: joinChunks(unknown) } : reply
   cancel()
-  wire.until(() => client.requests.some(({ verb }) => verb === 'transact'))
+  wire.until(() => cancels().length > 1)
   send([named])
-  client.passes = () => true
-  for (const link of client.links) link.close()
+  client.answer = (_request, reply) => reply
   wire.until(() => answers.length === 1)
+  const attempts = cancels().length
   cancel()
   wire.until(() => answers.length === 2)
-  expect(answers).toEqual([false, true])
+  expect(answers).toEqual([true, true])
+  expect(cancels()).toMatchObject([...range(attempts).map(() => ({ number: 1 })), { number: 2 }])
 })
 
 test('a send that waits for the clock in vain says so', () => {

@@ -58,6 +58,21 @@ describe('a timer', () => {
     expect([machine.part(timers).byteLength, machine.part(delays).byteLength]).toEqual([0, 0])
   })
 
+  test('that has been read for its release is still replaced, unless the release is in the log', () => {
+    const rig = new HeldRig().lead()
+    rig.bundle(Array.from({ length: 200 }, (_, at) => timer(`${at}`, `old ${at}`, 5)))
+    // The first 128 releases are now in the log but not committed, and the others wait for them.
+    rig.pass(5)
+    rig.bundle([timer('0', 'new 0'), timer('199', 'new 199')])
+    rig.run(1000)
+    expect(rig.read()).toHaveLength(201)
+    expect(rig.read().filter((text) => / (0|199)$/.test(text))).toEqual([
+      'old 0',
+      'new 0',
+      'new 199',
+    ])
+  })
+
   test('that is sent again by its producer does not replace a newer one', () => {
     const rig = new HeldRig().lead()
     const receipts = rig.bundle([timer('a', 'old')])

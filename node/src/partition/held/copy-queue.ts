@@ -83,7 +83,10 @@ export class CopyQueue {
     let byteLength = 0
     for (; round.next < names.length && byteLength < this.#uncommittedBytesMax; round.next += 1) {
       const [name, bytes] = [names[round.next]!, batches[round.next]]
-      if (placeIn(draft, name) === undefined) continue
+      if (placeIn(draft, name) === undefined) {
+        this.#leadership.probe.reached('held.ended-while-copied')
+        continue
+      }
       if (bytes === undefined) {
         this.#readAgainLater(round)
         break

@@ -164,6 +164,9 @@ test('a delayed record is cancelled by the id that was printed, and nothing is u
   const { lines, run } = reader('docs/guides/delays.md', 'docs/guides/transactions.md')
   expect(await run('id=')).toContain('cancelled')
   expect(await run("echo 'call Bob'")).toMatch(/^reminders\/\d+\/h\S+ .*call Bob$/m)
+  const timer = (await run(`echo '{"cart"`)).match(/reminders\/\d+\/h\S+/)![0]
+  expect(await run('quorate delayed ls reminders --timer')).toContain(timer)
+  expect(await run('quorate cancel --topic')).toContain('cancelled')
   expect(await run('quorate txn ls')).not.toContain('refunds')
   expect([...lines.left]).toEqual([])
 })
