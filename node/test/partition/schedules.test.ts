@@ -166,6 +166,36 @@ describe('missed ticks', () => {
   })
 })
 
+test('a tick is late but not lost if its template cannot be read at first', () => {
+  const rig = new ScheduleRig()
+  rig.bundle([schedule('a')])
+  const read = vi.spyOn(rig.led.leadership.host.log, 'read')
+  read.mockImplementation((_from, _limit, done) => done(undefined, undefined as never, []))
+  rig.run(2000)
+  expect(rig.describe().endOffset).toBe(0)
+  expect(read.mock.calls.length).toBeLessThan(10)
+  read.mockRestore()
+  rig.run(500)
+  expect(rig.ticks()).toEqual(['a@101', 'a@102'])
+})
+
+test("a leader that does not know a schedule's zone says so once, and serves the others", () => {
+  const rig = new ScheduleRig()
+  rig.bundle([
+    schedule('a', { cron: '* * * * *', timeZone: 'Asia/Seoul' }),
+    schedule('b', { everyMs: 11_000 }, 'b'),
+  ])
+  const format = vi.spyOn(Intl.DateTimeFormat.prototype, 'formatToParts')
+  format.mockImplementation(() => {
+    throw new RangeError('unknown zone')
+  })
+  rig.run(25_000)
+  format.mockRestore()
+  expect(rig.ticks()).toEqual(['b@110', 'b@121'])
+  expect(rig.events.filter((name) => name === 'schedule.stalled')).toHaveLength(1)
+  expect(rig.led.leadership.machine.part(delays).get(1)!.dueMs).toBe(120_000)
+})
+
 test('each tick is written once while replaced timers make the leader rebuild its heap', () => {
   const rig = new ScheduleRig()
   rig.bundle([schedule('a')])
