@@ -150,6 +150,14 @@ describe('missed ticks', () => {
     expect(rig.led.leadership.machine.part(delays).get(3)!.dueMs).toBe(90_000_000)
   })
 
+  test('of a cron schedule are found over several turns of the leader', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a', { cron: '* * * * *', timeZone: 'UTC', ttlMs: 120_000 })])
+    rig.shiftMs += 365 * 86_400_000
+    rig.run(5000)
+    expect(rig.ticks()).toEqual(['a@31536000', 'a@31536060'])
+  })
+
   test.each(['disk', 'intake'])('are written once the %s takes records again', (obstacle) => {
     const rig = new ScheduleRig()
     const { leadership } = rig.led

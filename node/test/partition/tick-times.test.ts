@@ -1,7 +1,7 @@
 import { type Recurrence, recurrenceOf } from '@quorate/protocol/private'
 import { Cron } from 'croner'
 import fc from 'fast-check'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { cronTimes } from '../../src/partition/schedules/croner-node.ts'
 import {
   dueTicks,
@@ -72,8 +72,12 @@ test('an interval is aligned to 1970, and its next tick is strictly later', () =
 })
 
 describe('after an outage', () => {
+  let searches = 0
   function overdue(recurrence: Recurrence, due: string, now: string) {
-    const { skipped, ticks, nextMs } = dueTicks(recurrence, ms(due), ms(now))
+    const work = dueTicks(recurrence, ms(due), ms(now))
+    let step = work.next()
+    for (searches = 0; !step.done; searches += 1) step = work.next()
+    const { skipped, ticks, nextMs } = step.value
     const [first, last] = [ticks[0], ticks.at(-1)].map((tickMs) => tickMs && text(tickMs))
     return [skipped, ticks.length, first, last, text(nextMs)]
   }
@@ -114,7 +118,7 @@ describe('after an outage', () => {
   test('of years, the work stays bounded', () => {
     const year = ['2023-01-01T00:00', '2024-01-01T00:00'] as const
     expect(overdue({ everyMs: 1000 }, ...year).slice(0, 2)).toEqual([365 * 86_400 - 999, 1000])
-    const searches = vi.spyOn(Date, 'UTC')
+    expect(searches).toBe(0)
     expect(overdue({ cron: '* * * 1 *', timeZone: 'UTC' }, year[0], '2123-06-01T00:00')).toEqual([
       2000,
       1000,
@@ -122,8 +126,7 @@ describe('after an outage', () => {
       '2123-01-31T23:59',
       '2124-01-01T00:00',
     ])
-    expect(searches.mock.calls.length).toBeLessThan(50_000)
-    searches.mockRestore()
+    expect(searches).toBe(4000)
   })
 })
 

@@ -14,15 +14,15 @@ import { delays } from '../parts/delays.ts'
 import type { BatchPlace, Schedule } from '../parts/held-change.ts'
 import { schedules } from '../parts/schedules.ts'
 import { templateOf, tickBatch } from '../schedules/template.ts'
-import { type DueTicks, dueTicks } from '../schedules/tick-times.ts'
+import { type DueTicks, dueTicks, type Searches } from '../schedules/tick-times.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { readHeld } from './copy-queue.ts'
 
 /**
- * The limits on the templates that are read together, and on the ticks that are uncommitted. They keep thousands of
+ * The limits on the templates that are read together, and on the work for one commit. They keep thousands of
  * simultaneous ticks from starving live sends.
  */
-const [roundTicks, roundBytes] = [512, 512 * 1024]
+const [roundSteps, roundBytes] = [512, 512 * 1024]
 const retryMs = 200
 
 /** A due schedule whose template has been read. */
@@ -30,16 +30,25 @@ interface Loaded {
   readonly number: number
   /** The template, or undefined if the read has failed. */
   readonly batch: Chunks | undefined
-  /** The ticks that remain to be written. They are computed when the schedule's turn comes. */
-  plan?: { readonly template: RecordInput; readonly ticks: number[]; readonly nextMs: number }
+  turn?: Turn
+}
+
+/** The work for one schedule: first computing its ticks from `dueMs` up to `nowMs`, and then writing them. */
+interface Turn {
+  readonly template: RecordInput
+  readonly dueMs: number
+  readonly nowMs: number
+  readonly searches: Searches<DueTicks>
+  /** The result of the searches. Each tick is removed from it when it is written. */
+  due?: DueTicks
 }
 
 /** What one call of `propose` has added to the log. */
 interface Proposal {
-  /** The log index of its last entry. */
+  /** The log index of its last entry, or 0 if it has none. */
   index: number
-  /** The number of ticks that were written, or that had to be counted one by one. */
-  ticks: number
+  /** The number of changes and of searches for a tick's time. */
+  steps: number
   byteLength: number
   /** The schedules that have no overdue tick left. */
   readonly finished: number[]
@@ -97,10 +106,10 @@ export class Ticks {
       return
     if (this.#loaded.length === 0) this.#read(draft)
     if (this.#isReading) return
-    const proposal: Proposal = { index: 0, ticks: 0, byteLength: 0, finished: [], skips: [] }
+    const proposal: Proposal = { index: 0, steps: 0, byteLength: 0, finished: [], skips: [] }
     while (
       this.#loaded.length > 0 &&
-      proposal.ticks < roundTicks &&
+      proposal.steps < roundSteps &&
       proposal.byteLength < roundBytes
     ) {
       if (this.#step(this.#loaded.at(-1)!, draft, proposal)) this.#loaded.pop()
@@ -116,7 +125,7 @@ export class Ticks {
     const refusal = leadership.storage.writable() ?? leadership.wouldRefuse()
     if (refusal === undefined && nowMs >= this.#pausedUntilMs) return false
     // Ticks may expire during the wait, so they are computed again afterwards.
-    delete this.#loaded.at(-1)?.plan
+    delete this.#loaded.at(-1)?.turn
     leadership.wakeAt(nowMs + retryMs)
     return true
   }
@@ -126,7 +135,7 @@ export class Ticks {
     let [count, byteLength] = [0, 0]
     for (
       ;
-      count < Math.min(this.#queued.length, roundTicks) && byteLength < roundBytes;
+      count < Math.min(this.#queued.length, roundSteps) && byteLength < roundBytes;
       count += 1
     ) {
       const number = this.#queued[count]!
@@ -147,9 +156,9 @@ export class Ticks {
 
   /** Takes the next step for one schedule. Returns true if that has ended the schedule's turn. */
   #step(loaded: Loaded, draft: CompoundDraft, proposal: Proposal): boolean {
-    const { number, batch, plan } = loaded
+    const { number, batch } = loaded
     const schedule = draft.part(schedules).get(number)
-    if (schedule === undefined || plan?.ticks.length === 0) {
+    if (schedule === undefined || loaded.turn?.due?.ticks.length === 0) {
       proposal.finished.push(number)
       return true
     }
@@ -159,49 +168,62 @@ export class Ticks {
       this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
       return true
     }
-    if (plan === undefined) return !this.#plan(loaded, batch, schedule, draft, proposal)
-    const throughMs = required(plan.ticks.shift(), 'a tick remains')
-    const bytes = tickBatch(plan.template, schedule.recurrence, throughMs)
-    const nextMs = plan.ticks[0] ?? plan.nextMs
+    loaded.turn ??= this.#beginTurn(schedule, batch, draft)
+    const { template, due } = loaded.turn
+    if (due === undefined) return !this.#search(number, loaded.turn, draft, proposal)
+    const throughMs = required(due.ticks.shift(), 'a tick remains')
+    const bytes = tickBatch(template, schedule.recurrence, throughMs)
+    const nextMs = due.ticks[0] ?? due.nextMs
     draft.reserve(bytes.byteLength)
     draft.add({ kind: 'tick', number, throughMs, nextMs, batch: changeBatch(bytes) })
     proposal.index = draft.index
-    proposal.ticks += 1
+    proposal.steps += 1
     proposal.byteLength += bytes.byteLength
     return false
   }
 
-  /**
-   * Computes the schedule's overdue ticks, and logs which of them are skipped. Returns false if this node cannot compute
-   * them. The schedule then stays taken, and waits for another leader.
-   */
-  #plan(
-    loaded: Loaded,
-    batch: Chunks,
-    { number, recurrence }: Schedule,
-    draft: CompoundDraft,
-    proposal: Proposal,
-  ): boolean {
+  #beginTurn({ number, recurrence }: Schedule, batch: Chunks, draft: CompoundDraft): Turn {
     const template = required(templateOf(batch, recurrence), 'admission has checked the template')
     const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
+    // If the clock has gone back since the schedule was added, no tick is due.
     const nowMs = this.#leadership.clusterTimeMs()
-    const timer = (): string => new TextDecoder().decode(template.key ?? undefined)
-    let due: DueTicks = { skipped: 0, ticks: [], nextMs: dueMs }
+    return { template, dueMs, nowMs, searches: dueTicks(recurrence, dueMs, nowMs) }
+  }
+
+  /**
+   * Continues to compute the schedule's overdue ticks. When they are known, it logs which of them are skipped. Returns
+   * false if this node cannot compute them. The schedule then stays taken, and waits for another leader.
+   */
+  #search(number: number, turn: Turn, draft: CompoundDraft, proposal: Proposal): boolean {
+    let result: IteratorResult<void, DueTicks>
     try {
-      // The clock may have gone back since the schedule was added.
-      if (dueMs <= nowMs) due = dueTicks(recurrence, dueMs, nowMs)
+      result = turn.searches.next()
     } catch (error) {
-      this.#event('schedule.stalled', { timer: timer(), error })
+      this.#event('schedule.stalled', { timer: nameOf(turn), error })
       return false
     }
-    loaded.plan = { template, ticks: [...due.ticks], nextMs: due.nextMs }
-    if (due.skipped === 0) return true
-    const nextMs = due.ticks[0] ?? due.nextMs
+    if (!result.done) {
+      proposal.steps += 1
+      return true
+    }
+    turn.due = result.value
+    const { skipped, ticks, nextMs: laterMs } = turn.due
+    if (skipped === 0) return true
+    const nextMs = ticks[0] ?? laterMs
     draft.reserve(0)
-    draft.add({ kind: 'skip', number, throughMs: Math.min(nowMs, nextMs - 1), nextMs })
+    draft.add({ kind: 'skip', number, throughMs: Math.min(turn.nowMs, nextMs - 1), nextMs })
     proposal.index = draft.index
-    proposal.ticks += 'cron' in recurrence ? due.skipped : 1
-    proposal.skips.push({ timer: timer(), ticks: due.skipped, fromMs: dueMs, untilMs: nextMs })
+    proposal.steps += 1
+    proposal.skips.push({
+      timer: nameOf(turn),
+      ticks: skipped,
+      fromMs: turn.dueMs,
+      untilMs: nextMs,
+    })
     return true
   }
+}
+
+function nameOf({ template }: Turn): string {
+  return new TextDecoder().decode(template.key ?? undefined)
 }

@@ -1,13 +1,12 @@
 // Computes the times at which a schedule ticks, and which overdue ticks are written or skipped. Only leaders call it, and
 // the log stores the results, so replicas with different time zone data cannot diverge.
 import { lastTimeMs, type Recurrence, recurrenceOf } from '@quorate/protocol/private'
-import { invariant } from '../../observe/invariants.ts'
 import { type CronTimes, cronTimes } from './croner-node.ts'
 
 /** The maximum number of overdue ticks that a schedule writes. Older ones are skipped. */
-export const overdueTicksMax = 1000
+const overdueTicksMax = 1000
 /** The skipped ticks of a cron schedule must be counted one by one, so the count stops here. */
-export const countedTicksMax = 2000
+const countedTicksMax = 2000
 /** The number of expressions that are kept parsed. Each takes about 100 KB, and its remembered results up to 300 KB. */
 const cachedExpressionsMax = 32
 const cachedResultsMax = 4096
@@ -17,7 +16,7 @@ export interface DueTicks {
   /** The number of skipped ticks, all of which precede `ticks`. For `cron`, it is at most `countedTicksMax`. */
   readonly skipped: number
   /** The times of the ticks to write, oldest first. */
-  readonly ticks: readonly number[]
+  readonly ticks: number[]
   /** The time of the first tick that is not due yet. */
   readonly nextMs: number
 }
@@ -46,38 +45,56 @@ export function nextTickMs(recurrence: Recurrence, afterMs: number): number {
 }
 
 /**
- * Returns the ticks from `dueMs`, the schedule's next tick, up to `nowMs`. The work is bounded however long ago `dueMs`
- * is. Throws if this node does not know the time zone.
+ * A computation that yields after each search for a time that a cron expression matches. Thousands of searches in a
+ * time zone would block the event loop for long enough to cause an election, so the caller spreads them out.
  */
-export function dueTicks(recurrence: Recurrence, dueMs: number, nowMs: number): DueTicks {
-  invariant(dueMs <= nowMs, 'the schedule is due')
+export type Searches<Result> = Generator<void, Result, void>
+
+/**
+ * Computes the ticks from `dueMs`, the schedule's next tick, up to `nowMs`. The number of searches is bounded however
+ * long ago `dueMs` is. Throws if this node does not know the time zone.
+ */
+export function* dueTicks(
+  recurrence: Recurrence,
+  dueMs: number,
+  nowMs: number,
+): Searches<DueTicks> {
   const expiredThroughMs = nowMs - (recurrence.ttlMs ?? Number.POSITIVE_INFINITY)
   const liveMs = dueMs > expiredThroughMs ? dueMs : nextTickMs(recurrence, expiredThroughMs)
-  const firstMs = oldestKeptMs(recurrence, liveMs, nowMs)
+  const firstMs = yield* oldestKeptMs(recurrence, liveMs, nowMs)
   const ticks: number[] = []
   let nextMs = firstMs
-  for (; nextMs <= nowMs; nextMs = nextTickMs(recurrence, nextMs)) ticks.push(nextMs)
-  return { skipped: countTicks(recurrence, dueMs, firstMs), ticks, nextMs }
+  while (nextMs <= nowMs) {
+    ticks.push(nextMs)
+    nextMs = nextTickMs(recurrence, nextMs)
+    if ('cron' in recurrence) yield
+  }
+  return { skipped: yield* countTicks(recurrence, dueMs, firstMs), ticks, nextMs }
 }
 
-/** Returns the oldest of the latest `overdueTicksMax` ticks up to `nowMs`, or `fromMs` if that is later. */
-function oldestKeptMs(recurrence: Recurrence, fromMs: number, nowMs: number): number {
+/** Finds the oldest of the latest `overdueTicksMax` ticks up to `nowMs`, or `fromMs` if that is later. */
+function* oldestKeptMs(recurrence: Recurrence, fromMs: number, nowMs: number): Searches<number> {
   if ('everyMs' in recurrence)
     return Math.max(fromMs, nextTickMs(recurrence, nowMs) - overdueTicksMax * recurrence.everyMs)
+  // A cron expression matches at most once a minute.
   if (nowMs - fromMs < overdueTicksMax * 60_000) return fromMs
   const times = cached(recurrence)
   let tickMs = nextTickMs(recurrence, nowMs)
-  for (let left = overdueTicksMax; left > 0 && tickMs > fromMs; left -= 1)
+  for (let left = overdueTicksMax; left > 0 && tickMs > fromMs; left -= 1) {
     tickMs = times.before(tickMs) ?? fromMs
+    yield
+  }
   return Math.max(tickMs, fromMs)
 }
 
 /** Counts the tick at `fromMs` and those after it that precede `untilMs`. */
-function countTicks(recurrence: Recurrence, fromMs: number, untilMs: number): number {
+function* countTicks(recurrence: Recurrence, fromMs: number, untilMs: number): Searches<number> {
   if ('everyMs' in recurrence) return Math.ceil((untilMs - fromMs) / recurrence.everyMs)
   let count = 0
-  for (let tickMs = fromMs; tickMs < untilMs && count < countedTicksMax; count += 1)
+  for (let tickMs = fromMs; tickMs < untilMs && count < countedTicksMax; count += 1) {
     tickMs = nextTickMs(recurrence, tickMs)
+    yield
+  }
   return count
 }
 
