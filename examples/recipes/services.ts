@@ -1,8 +1,7 @@
 // Stand-ins for the services that the examples call: they print what they were asked to do.
-import { once } from 'node:events'
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { json, text } from 'node:stream/consumers'
+import { json } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import { ZodError, type ZodType } from 'zod'
 
@@ -31,18 +30,6 @@ export async function chargeCard(account: string, cents: number, order: string):
   return `card-${order}`
 }
 
-/** Starts a stock service that fails its first request, and returns its address. */
-export async function startStockService(): Promise<string> {
-  let requests = 0
-  const server = createServer(async (request, response) => {
-    if (requests++ === 0) response.statusCode = 503
-    else console.log(`reserved ${await text(request)}`)
-    response.end()
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  return addressOf(server)
-}
-
 export async function readJson<Body>(
   request: IncomingMessage,
   schema: ZodType<Body>,
@@ -61,11 +48,7 @@ export function refuse(response: ServerResponse, error: unknown, advice: string)
 }
 
 export function announce(this: Server): void {
-  console.log(`listening at ${addressOf(this)}`)
-}
-
-function addressOf(server: Server): string {
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  console.log(`listening at http://127.0.0.1:${(this.address() as AddressInfo).port}`)
 }
 
 const refunds = new Map<string, 'done' | 'cancelled'>()

@@ -6,9 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { parseArgs } from 'node:util'
 
-const { values: options } = parseArgs({ options: { 'no-cluster': { type: 'boolean' } } })
 // Each process runs unbuilt sources, and starts sooner when another one has compiled them.
 process.env['NODE_COMPILE_CACHE'] ??= join(import.meta.dirname, '../../node_modules/.cache/compile')
 const interrupted = new Promise<{ signal: NodeJS.Signals }>((end) => {
@@ -22,8 +20,7 @@ async function run(): Promise<number | { signal: NodeJS.Signals }> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-example-'))
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
 
-  const starting = options['no-cluster'] ? '' : startCluster(folder, cleanup)
-  const servers = await Promise.race([starting, interrupted])
+  const servers = await Promise.race([startCluster(folder, cleanup), interrupted])
   if (typeof servers !== 'string') return servers
 
   const env = { ...process.env, QUORATE_SERVER: servers }

@@ -289,10 +289,12 @@ const sending =
     return name
   }
 
-describe.each([
-  ['sqliteStore', (database: DatabaseSync): DatabaseStore<unknown> => sqliteStore(database)],
+const stores: [string, (database: DatabaseSync) => DatabaseStore<unknown>][] = [
+  ['sqliteStore', (database) => sqliteStore(database)],
   ['memoryStore', memoryStore],
-])('producer.runOnce with %s', (_name, storeOn) => {
+]
+
+describe.each(stores)('producer.runOnce with %s', (_name, storeOn) => {
   // Guarantee 54.
   test('repeated and concurrent calls get the first result and send nothing', async () => {
     const { cluster, client, database, delivered } = await shop()
@@ -342,7 +344,9 @@ describe.each([
     )
     expect(await delivered()).toEqual([])
   })
+})
 
+describe.each(stores)('producer.runOnce with %s under faults', (_name, storeOn) => {
   // Guarantees 52 and 54.
   test('wherever a process is killed, each call that it repeats sends its record once', async () => {
     const { cluster, client, database, delivered, service } = await shop()

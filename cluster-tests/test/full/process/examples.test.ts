@@ -51,8 +51,8 @@ function paste(name: string, line: string, environment: Record<string, string> =
 }
 
 /** Demands the last line that its README shows. Gives all that it has told. */
-async function story(name: string): Promise<string> {
-  const { folder, ended } = paste(name, `npm start -w examples/${name}`)
+async function story(name: string, environment: Record<string, string> = {}): Promise<string> {
+  const { folder, ended } = paste(name, `npm start -w examples/${name}`, environment)
   const { stdout, ...end } = await ended
   expect(end, stdout).toEqual({ exitCode: 0, stderr: '' })
   expect(stdout).toContain(/^…\n(.+)/m.exec(readmeOf(name))![1])
@@ -66,9 +66,12 @@ test('signup-async: only the queued sign-up outlives the mail server', async () 
   )
 })
 
-test('order-stock: orders wait for the stock service, which books each once', async () => {
-  const [, waiting] = /(\d+) orders wait/.exec(await story('order-stock'))!
-  expect(Number(waiting)).toBeGreaterThanOrEqual(60)
+test('shop: a repeated order is placed once, the payment cancels its timer, and an unpaid one is cancelled', async () => {
+  const told = await story('shop', { DATABASE_URL: '' })
+  expect(told).toMatch(
+    /status 422.*before the payment: 1.*after the payment: 0.*status 410.*report: 1 cancelled, 1 paid/s,
+  )
+  expect(told).toContain('mail to bob: your order of coffee is cancelled')
 })
 
 test('flash-sale: 400 customers at 100 a second take four seconds', async () => {
@@ -81,12 +84,6 @@ test('chat: a whisper reaches one person, and the history has one room', async (
   expect(told.match(/\[history\]/g)).toHaveLength(2)
 })
 
-test('idempotent-api: 50 calls get one receipt, and other input under a key is refused', async () => {
-  expect(await story('idempotent-api')).toMatch(
-    /charges: 1, different answers: 1\n.*900 cents: 422/s,
-  )
-})
-
 test('payment-half-message: asking back decides in both directions', async () => {
   const states = (await story('payment-half-message')).matchAll(/row: (\w+) +message: (\w+)/g)
   expect([...states].map(([, row, message]) => `${row} ${message}`)).toEqual([
@@ -97,14 +94,16 @@ test('payment-half-message: asking back decides in both directions', async () =>
 })
 
 test('Ctrl-C in the middle leaves no process and no file', async () => {
-  const { folder, printed, interrupt } = paste('order-stock', 'npm start -w examples/order-stock')
-  await printed(/The shop takes orders/)
+  const { folder, printed, interrupt } = paste('shop', 'npm start -w examples/shop', {
+    DATABASE_URL: '',
+  })
+  await printed(/Ada posts the same order/)
   const pids = globSync(join(folder, '*/.quorate/*/pid')).map((file) =>
     Number(readFileSync(file, 'utf8')),
   )
   expect(pids.filter(isRunning)).toHaveLength(3)
   const { stdout, stderr } = await interrupt()
-  expect(stdout).not.toContain('none refused')
+  expect(stdout).not.toContain('the stock adds up')
   expect(stderr).toBe('')
   expect(pids.filter(isRunning)).toEqual([])
   expect(readdirSync(folder)).toEqual([])

@@ -122,9 +122,6 @@ test('the examples do what their first lines say', async () => {
   await run(`echo '{"id":"o1"`)
   await shows(example('invoices'), "invoice { order: 'o1', total: 119 }")
 
-  await run(`echo '{"product"`)
-  await shows(example('stock'), 'the stock service answers 503', 'reserved {"product":"tea"')
-
   const sale = example('flash-sale')
   await sale.printed(/listening at .*\n/)
   const press = async (body: string) =>

@@ -1,0 +1,45 @@
+// The shop's background work. Any number of these processes can run, and they share the messages.
+import { connect } from '@quorate/client'
+import { say, servers } from '../stage/story.ts'
+import { query, store } from './database.ts'
+import { type Order, orders, reports, timeouts } from './topics.ts'
+
+const client = await connect(servers)
+
+// A subtraction must not be repeated, so this handler has a store. A negative stock means back orders.
+await client.consume(orders, { group: 'stock', store }, async ({ value }, tx) => {
+  const change = { placed: -value.quantity, paid: 0, cancelled: value.quantity }[value.status]
+  const update = 'update shop_stock set quantity = quantity + $1 where product = $2'
+  await query(tx, update, [change, value.product])
+})
+
+// A mail cannot be rolled back, so it may be sent twice after a crash. Give a real mail service
+// `message.id` as its idempotency key.
+await client.consume(orders, { group: 'mail' }, ({ value }) => {
+  say(`mail to ${value.customer}: your order of ${value.product} is ${value.status}`)
+})
+
+// A timer can fire just as the payment arrives, so the status in the database decides.
+await client.consume(timeouts, { group: 'cancel', store }, async (message, tx) => {
+  const update = `update shop_orders set status = 'cancelled'
+    where id = $1 and status = 'placed' returning *`
+  const [cancelled] = await query<Order>(tx, update, [message.value.id])
+  if (cancelled) message.send(orders, cancelled)
+})
+
+await client.consume(reports, { group: 'report', store }, async (_message, tx) => {
+  const counts = 'select status, count(*) as count from shop_orders group by status order by status'
+  const rows = await query<{ status: string; count: number | string }>(tx, counts)
+  say(`report: ${rows.map(({ status, count }) => `${count} ${status}`).join(', ')}`)
+})
+
+// Every process sets the same schedule, and the cluster keeps it once. The ttl skips a stale report.
+const nightly = {
+  timer: 'nightly',
+  cron: '30 2 * * *',
+  timeZone: 'Europe/Berlin',
+  ttl: '12h',
+} as const
+await client.producer().schedule(reports, {}, nightly)
+
+process.send?.('ready')
