@@ -207,16 +207,16 @@ function columnsFor(
         </>
       ),
     },
-    { title: 'Id', cell: ({ id }) => <span class="mono">{id}</span> },
     {
       // The name of a timer is its key, so one column shows both.
-      title: 'Name or key',
-      cell: ({ timer, schedule, key, keyBase64 }) => (
+      title: 'Name or key, and id',
+      cell: ({ id, timer, schedule, key, keyBase64 }) => (
         <>
           {timer !== undefined && <span class="tag">{schedule ? 'schedule' : 'timer'}</span>}{' '}
           <span title={timer && visible(timer)}>
             <Bytes text={timer ?? key} base64={keyBase64} length={32} />
           </span>
+          <div class="mono muted">{id}</div>
         </>
       ),
     },
