@@ -70,6 +70,12 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate cluster unlock': changesAccess,
   'quorate topic create': upgrade,
   'quorate topic alter': { ...findTopic, ...upgrade },
+  'quorate produce': {
+    ...upgrade,
+    QUORATE_HELD_FULL: 'try again later; to see what is waiting: quorate delayed ls TOPIC',
+  },
+  'quorate cancel': { ...findTopic, ...upgrade },
+  'quorate delayed ls': { ...findTopic, ...upgrade },
   'quorate consume': upgrade,
   'quorate topic rm': {
     ...findTopic,
