@@ -347,6 +347,18 @@ describe('timers and schedules', () => {
     expect(records.map(({ value }: Json) => value)).toEqual(['597', '598', '599'])
   })
 
+  test('of the largest size are set through another node, and tick', () => {
+    const { name } = remote()
+    const headers = { 'q-timer': 'n'.repeat(256), 'q-every': '1s', 'q-ttl': '1h' }
+    const { message } = send(name, 'v'.repeat(1_000_000), headers).error
+    const [needed, limit] = /needs (\d+) bytes, and the limit is (\d+)/.exec(message)!.slice(1)
+    const largest = 'v'.repeat(1_000_000 - Number(needed) + Number(limit))
+    expect(send(name, largest, headers)).toHaveProperty('deliverAtMs')
+    cluster.pass(1000)
+    expect(plain.call('cancel', name, { timer: headers['q-timer'] })).toEqual({ cancelled: true })
+    expect(values(name)[0]).toHaveLength(largest.length)
+  })
+
   test('tick with their headers and time to live until they are cancelled', () => {
     const { name } = remote()
     const headers = { 'q-timer': timer, 'q-every': '1000', 'q-ttl': '1h', trace: 'a' }
