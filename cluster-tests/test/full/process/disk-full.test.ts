@@ -107,7 +107,7 @@ async function fillAndFree(
     expect(acknowledged.length).toBeGreaterThan(100)
     expect(await numbersIn(client)).toEqual([...acknowledged.keys()])
     nodes = (await client.admin.clusterStatus()).nodes
-  } while (nodes[0]!.refusing === null)
+  } while (nodes.some((each) => each.up && each.refusing === null))
   expect(nodes).toMatchObject([{ node: 'n1', up: true, refusing: 'QUORATE_DISK_FULL' }])
   await whileRefusing?.(disk, client)
 
