@@ -115,6 +115,11 @@ export class BrokerNode {
     return this.#parts
   }
 
+  /** The held records of the partitions that this node leads. A test cluster asks them what is due next. */
+  get held(): PeerContext['held'] {
+    return this.#context.held
+  }
+
   /** What the HTTP API needs from this node. */
   get api(): ApiNode {
     const { nodeId, guard, logins, secrets, options, opened } = this.#parts

@@ -22,9 +22,9 @@ export interface PromisedTopic {
 export interface PromisedSend {
   /**
    * The result of the send. `repeated` means that an earlier send with the same idempotency key had stored
-   * the record.
+   * the record. A `scheduled` value is stored once for each tick.
    */
-  readonly outcome: 'acked' | 'repeated' | 'failed' | 'unknown'
+  readonly outcome: 'acked' | 'repeated' | 'scheduled' | 'failed' | 'unknown'
   /**
    * For a delayed record, its number within the partition, taken from its id. It may or may not have an
    * offset by now.
@@ -119,7 +119,7 @@ function countsOf(sends: readonly PromisedSend[]) {
     if (content === undefined || outcome === 'repeated') continue
     const count = counts.get(content) ?? { allowed: 0, refused: 0 }
     if (outcome === 'failed') count.refused += 1
-    else count.allowed += 1
+    else count.allowed += outcome === 'scheduled' ? Number.POSITIVE_INFINITY : 1
     counts.set(content, count)
   }
   return counts

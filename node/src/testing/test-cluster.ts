@@ -3,12 +3,13 @@
 // cluster or one of its clients.
 
 import type { Host, Random } from '@quorate/actors'
-import { eventClass } from '@quorate/actors/testing'
+import { eventClass, type SimulatedHost } from '@quorate/actors/testing'
 import type { Client, Duration } from '@quorate/client'
 import { checkOptions, durationMs } from '@quorate/client/testing'
 import { QuorateError } from '@quorate/protocol'
 import { fileKinds } from '../laboratory/plan/fault-table.ts'
 import type { RunTimeline } from '../laboratory/report/model.ts'
+import { counted } from '../text/units.ts'
 import { Driver, stuckMs, type TimeMode } from './driver.ts'
 import { type Fault, parseFault } from './fault.ts'
 import { FaultRunner } from './fault-runner.ts'
@@ -68,6 +69,13 @@ export function chartOf(cluster: TestCluster): RunTimeline {
 
 const untilEveryMs = 10
 const untilDefault = '30s'
+/**
+ * The virtual time that `fastForward` simulates before a record is due. It exceeds the 5 s between two periodic checks
+ * of a leader, one of which must notice the record.
+ */
+const beforeDueMs = 6_000
+/** The virtual time that `fastForward` gives handlers after a record was due, before it skips ahead again. */
+const afterDueMs = 5_000
 
 /**
  * A simulated cluster, with methods to add clients and processes, inject faults and advance time.
@@ -78,6 +86,7 @@ export class TestCluster implements AsyncDisposable {
   readonly seed: number
   readonly #world: World
   readonly #waits: TestWaits
+  readonly #machine: SimulatedHost
   readonly #host: Host
   readonly #random: Random
   #clients = 0
@@ -106,7 +115,8 @@ export class TestCluster implements AsyncDisposable {
     this.#world.form()
     const { simulation } = this.#world.cluster
     this.#waits = new TestWaits(this.#world, time, this.now)
-    this.#host = userHost(simulation.host('test'), this.#waits.touch)
+    this.#machine = simulation.host('test')
+    this.#host = userHost(this.#machine, this.#waits.touch)
     const { random } = simulation
     this.#random = { integer: (purpose, bound) => random.integer(`test/${purpose}`, bound) }
   }
@@ -365,11 +375,39 @@ export class TestCluster implements AsyncDisposable {
     )
   }
 
+  /**
+   * Lets hours or days pass quickly, to test delays, timers and schedules. It simulates only the few seconds
+   * around each moment at which a record is due, and moves the wall clocks of all machines over the time in between.
+   * The skipped time does not count for `sleep` or for timeouts.
+   *
+   * @example
+   * ```ts
+   * await c.fastForward('7d')
+   * ```
+   */
+  async fastForward(time: Duration): Promise<void> {
+    const endMs = this.now() + durationMs('time', time)
+    let busyUntilMs = this.now() + afterDueMs
+    do {
+      const dueMs = Math.min(this.now() + this.#world.nextDueInMs(), endMs)
+      const isBusy = this.now() < busyUntilMs
+      const skippedMs = isBusy ? 0 : Math.floor(dueMs - beforeDueMs - this.now())
+      if (skippedMs > 0) {
+        this.#world.skipTime(skippedMs)
+        this.#machine.jumpWall(skippedMs)
+      }
+      const untilMs = isBusy ? Math.min(dueMs, busyUntilMs) : dueMs
+      await this.advance(Math.max(0, Math.ceil(untilMs - this.now())))
+      if (untilMs === dueMs) busyUntilMs = this.now() + afterDueMs
+    } while (this.now() < endMs)
+  }
+
   /** Does the same as `advance`. Pass it to code under test that takes a `sleep` function. */
   readonly sleep = (time: Duration): Promise<void> => this.advance(time)
 
   /**
-   * Returns the virtual time in milliseconds since 1970, unaffected by `skewClock`. Pass it to code that
+   * Returns the virtual time in milliseconds since 1970, including the time that `fastForward` has skipped, and
+   * unaffected by `skewClock`. Pass it to code that
    * takes a `now` function.
    */
   readonly now = (): number => this.#host.wallMs()
@@ -458,6 +496,8 @@ class TestWaits {
   /** A failure that happened while the test was not waiting. The next call rejects with it. */
   #failure: unknown
   #closed = false
+  /** The virtual time at which something that the test waited for last happened. */
+  #settledMs = 0
 
   constructor(world: World, time: TimeMode, wallMs: () => number) {
     const { simulation } = world.cluster
@@ -467,6 +507,7 @@ class TestWaits {
       began: () => this.#driver.wake(),
       settled: () => {
         this.#driver.progress()
+        this.#settledMs = simulation.nowMs
         return true
       },
     })
@@ -560,12 +601,15 @@ class TestWaits {
   }
 
   #stuck(wallMs: number): void {
-    const leftMs = this.#world.history.delayed.firstDueAfter(wallMs - stuckMs) - wallMs
-    if (leftMs <= delayedMsMax) return
+    const world = this.#world
+    if (world.history.delayed.firstDueAfter(wallMs - stuckMs) - wallMs <= delayedMsMax) return
+    // A schedule always has a next tick, so the records that only the cluster knows of excuse just the first hour.
+    const [waitedMs, leftMs] = [world.nowMs - this.#settledMs, world.nextDueInMs()]
+    if (waitedMs + leftMs <= delayedMsMax + stuckMs) return
     const hint = Number.isFinite(leftMs)
-      ? `; a delayed record is due in ${Math.ceil(leftMs / 60_000)} minutes; to get there at once, call skewClock on every node`
+      ? `; a delayed record is due in ${counted(Math.ceil(leftMs / 60_000), 'minute')}; to get there at once, call fastForward`
       : ''
-    const message = `nothing the test waits for (${this.#waits.text}) has happened for ${stuckMs / 60_000} minutes of virtual time`
+    const message = `nothing the test waits for (${this.#waits.text}) has happened for ${Math.round(waitedMs / 60_000)} minutes of virtual time`
     this.fail(new TestClusterError('stuck', message + hint + this.whoWaits()))
   }
 }

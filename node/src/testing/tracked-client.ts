@@ -74,7 +74,9 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
     } else if (part instanceof Admin && key === 'createTopic') {
       ;(result as Promise<TopicSummary>).then(watch.topic, () => {})
     } else if (part instanceof Producer && key === 'cancel') {
-      const note = (isInTime: boolean) => isInTime && history.delayed.cancelled(String(given[0]))
+      const [id] = given
+      const note = (isInTime: boolean) =>
+        isInTime && typeof id === 'string' && history.delayed.cancelled(id)
       ;(result as Promise<boolean>).then(note, () => {})
     } else if (part instanceof RecordStream && key === 'next') {
       const reader = () => (ofOneKey.has(part) ? history.newName(name) : nameOf(part))
@@ -95,6 +97,9 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
           if (target instanceof Producer && key === 'send') {
             const noted = history.send(nameOf(target), nameOfTopic(given[0]))
             return wrapped(observedSend(target, given as SendCall, history, noted), call)
+          }
+          if (target instanceof Producer && key === 'schedule') {
+            return wrapped(observedSchedule(target, given, history), call)
           }
           if (target instanceof Producer && (key === 'transaction' || key === 'runOnce')) {
             return wrapped(observedTransaction(target, key, given, history), call)
@@ -164,6 +169,19 @@ function observedSend(
     (error: unknown) => history.refused(noted, error),
   )
   return result
+}
+
+/** Sets a schedule, and tells the history that its value may be stored any number of times. */
+function observedSchedule(
+  producer: Producer,
+  [topic, ...rest]: readonly unknown[],
+  history: ObservedHistory,
+): Promise<unknown> {
+  const shown = withCodec(topic as Topic<unknown>, (bytes) => {
+    const noted = history.send('schedule', nameOfTopic(topic))
+    Object.assign(noted, { content: contentOf(bytes), outcome: 'scheduled' })
+  })
+  return Reflect.apply(producer.schedule, producer, [shown, ...rest])
 }
 
 type Track = <Result>(what: string, promise: Promise<Result>) => Promise<Result>

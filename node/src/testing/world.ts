@@ -13,6 +13,7 @@ import type { FileKind } from '../laboratory/plan/fault-table.ts'
 import type { Plan } from '../laboratory/plan/plan.ts'
 import { deliveries, usualTiming } from '../laboratory/plan/plan-menu.ts'
 import type { RunTimeline } from '../laboratory/report/model.ts'
+import { delays } from '../partition/parts/delays.ts'
 import type { SimulatedNetwork } from '../simulation/simulated-network.ts'
 import { metadataKey, parseShardKey, shardKey } from '../storage/log/log-entry.ts'
 import { invalid } from './invalid.ts'
@@ -64,6 +65,8 @@ export class World {
   readonly #topicIds = new Map<string, number>()
   /** The keys of all partitions that have ever had a leader, in the order of their first election. */
   readonly #shards = new Set<string>()
+  /** The total time that `skipTime` has skipped. The clock of a new machine starts that far ahead. */
+  #skippedMs = 0
 
   constructor(
     nodes: 1 | 3 | 5,
@@ -138,7 +141,7 @@ export class World {
   /** Adds a machine for one of the test's own clients. */
   addClient(name: string): SimulatedHost {
     this.#refuseTaken(name)
-    const host = this.cluster.simulation.host(name)
+    const host = this.cluster.simulation.host(name, { wallOffsetMs: this.#skippedMs })
     this.#clients.set(name, host)
     this.chart.recorder.lane(name, 'client')
     this.partitions.add(name)
@@ -173,6 +176,7 @@ export class World {
     this.processes.push(added)
     this.chart.recorder.lane(name, 'process')
     this.partitions.add(name)
+    added.jumpClock(this.#skippedMs)
     added.start()
     return added
   }
@@ -312,6 +316,34 @@ export class World {
     this.node(name).disk.capacityBytes = Number.POSITIVE_INFINITY
     this.note(`the disk of ${name} has room`)
     this.chart.end(`full ${name}`)
+  }
+
+  /** Moves the wall clocks of all machines ahead together. Their timers do not move. */
+  skipTime(byMs: number): void {
+    this.#skippedMs += byMs
+    for (const node of this.cluster.nodes) node.skipTime(byMs)
+    for (const each of this.processes) each.jumpClock(byMs)
+    for (const client of this.#clients.values()) client.jumpWall(byMs)
+    this.note(`all clocks skip ${byMs} ms`)
+  }
+
+  /**
+   * Returns the time until the next delayed record or tick is due, or infinity if there is none. It ignores overdue
+   * records, and partitions without a leader.
+   */
+  nextDueInMs(): number {
+    let leastMs = Number.POSITIVE_INFINITY
+    for (const { broker } of this.cluster.nodes) {
+      for (const led of broker?.held.led.values() ?? []) {
+        const nowMs = led.leadership.clusterTimeMs()
+        const pending = led.leadership.machine.part(delays)
+        led.visitDelayed((number, dueMs) => {
+          if (dueMs > nowMs && pending.get(number)) leastMs = Math.min(leastMs, dueMs - nowMs)
+          return dueMs - nowMs < leastMs
+        })
+      }
+    }
+    return leastMs
   }
 
   /** Calls `run` after `ms` milliseconds of virtual time. */

@@ -34,6 +34,7 @@ test('its tests pass under the test runner of Node, chaosTest among them', async
   expect(stdout).toMatch(
     /^ *ok \d - billing goes on after its machine and the leader were killed$/m,
   )
+  expect(stdout).toMatch(/^ *ok \d - an unpaid order is cancelled after 30 minutes/m)
   expect(exitCode).toBe(0)
 }, 120_000)
 

@@ -48,6 +48,8 @@ export class SimulatedNode {
   #host: SimulatedHost | undefined
   #started: BrokerNode | undefined
   #wallOffsetMs = 0
+  /** The total time that `skipTime` has skipped. */
+  #skippedMs = 0
   #isWallFrozen = false
   #driftPpm = 0
   #stopping = false
@@ -162,6 +164,12 @@ export class SimulatedNode {
     this.#host?.jumpWall(byMs)
   }
 
+  /** Moves the wall clock ahead as if that much time had passed, so that the node sees no jump. Timers do not move. */
+  skipTime(byMs: number): void {
+    this.#skippedMs += byMs
+    this.jumpClock(byMs)
+  }
+
   /** Freezes the machine's wall clock, or unfreezes it. */
   freezeClock(frozen: boolean): void {
     this.#isWallFrozen = frozen
@@ -177,7 +185,7 @@ export class SimulatedNode {
 
   /** Ends all clock faults. Time that was gained or lost through drift is not corrected. */
   healClock(): void {
-    this.jumpClock(-this.#wallOffsetMs)
+    this.jumpClock(this.#skippedMs - this.#wallOffsetMs)
     this.freezeClock(false)
     this.driftClock(0)
   }
@@ -186,7 +194,7 @@ export class SimulatedNode {
   get lasting(): string[] {
     const all: Readonly<Record<string, boolean>> = {
       'is paused': this.#host?.paused === true,
-      'has a shifted wall clock': this.#wallOffsetMs !== 0,
+      'has a shifted wall clock': this.#wallOffsetMs !== this.#skippedMs,
       'has a frozen wall clock': this.#isWallFrozen,
       'has clocks that drift': this.#driftPpm !== 0,
     }
@@ -214,13 +222,17 @@ export class SimulatedNode {
   }
 
   #environment(host: SimulatedHost): NodeEnvironment {
+    const { calendar } = host
     const hex = () => {
       const part = this.#random.integer('nonce', 0x1_0000_0000)
       return part.toString(16).padStart(8, '0')
     }
     return {
       disk: this.disk.process(host),
-      calendar: host.calendar,
+      calendar: {
+        monotonicMs: () => calendar.monotonicMs() + this.#skippedMs,
+        wallMs: calendar.wallMs,
+      },
       network: this.#dependencies.network.host(this.name, host),
       tap: this.#dependencies.network.messages.tap(this.name, host),
       host,
