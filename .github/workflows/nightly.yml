@@ -47,6 +47,7 @@ jobs:
           - sim-held
           - sim-combined
           - sim-fabric
+          - sim-timers
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

@@ -41,6 +41,7 @@ test.each(planKinds)(
     expect(result.copiesChecked).toBeGreaterThan(0)
     if (kind === 'sim-groups') expect(result.groups?.started).toBeGreaterThan(0)
     if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
+    if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
     if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
   },
 )

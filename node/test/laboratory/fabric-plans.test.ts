@@ -10,7 +10,7 @@ import { firstCursor, simpler } from '../../src/laboratory/plan/plan-shrink.ts'
 describe('plans of the kind sim-fabric', () => {
   const plans = Array.from({ length: 30 }, (_, at) => planOfSeed(at + 81, 'sim-fabric'))
 
-  test('are the only ones with a fabric, and survive being written to a file', () => {
+  test('are the only ones that add a fabric, and survive being written to a file', () => {
     for (const plan of plans) expect(parsePlan(JSON.parse(JSON.stringify(plan)))).toEqual(plan)
     expect(planKinds.filter((kind) => planOfSeed(1, kind).fabric)).toEqual(['sim-fabric'])
   })

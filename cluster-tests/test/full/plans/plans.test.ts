@@ -7,7 +7,7 @@ import { runPlans, type SampleSize } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  sim: { plansMin: 270, plansMax: 400 },
+  sim: { plansMin: 256, plansMax: 400 },
   'sim-storage': { plansMin: 36, plansMax: 120 },
   'sim-beyond': { plansMin: 36, plansMax: 120 },
   'sim-membership': { plansMin: 36, plansMax: 120 },
@@ -21,6 +21,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-combined': { plansMin: 80, plansMax: 240 },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
+  // These seeds build on every kind but `sim-life`.
+  'sim-timers': { plansMin: 15, plansMax: 40 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -62,6 +64,20 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     ...atLeastOnce('fault', ['deploy', 'add-member', 'add-topic', 'remove-group']),
   }),
   'sim-fabric': (totals) => ({ 'fabric bytes': 100 * totals.of('acked') }),
+  'sim-timers': ({ runs }) => ({
+    'timers fired': 30 * runs,
+    'timers ticks': 10 * runs,
+    'timers cancel true': 10 * runs,
+    'timers cancel false': 10 * runs,
+    'timers cancels after an event': 5 * runs,
+    ...atLeastOnce('timers', [
+      ...['cron ticks', 'schedule unchanged', 'snapshots', 'copies for retention'],
+      ...['timer unknown', 'schedule unknown', 'cancel unknown', 'transaction unknown'],
+      ...['transaction stored', 'transaction refused', 'handler committed'],
+      ...['half message committed', 'half message rolled back', 'half message left to a check'],
+    ]),
+    ...atLeastOnce('fault', ['jump-clock', 'power']),
+  }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

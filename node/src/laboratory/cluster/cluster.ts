@@ -31,6 +31,7 @@ import { HeldWitness } from './held-witness.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
 import type { Aim } from './targets.ts'
+import { TimerWitness } from './timer-witness.ts'
 
 /** Receives every notable event of a run, for people who want to inspect that run. */
 export type Trace = (atMs: number, event: string, fields: object) => void
@@ -100,6 +101,7 @@ export class SimulatedCluster implements Aim {
   readonly groups: GroupWitness = new GroupWitness(this)
   readonly held: HeldWitness
   readonly combined: CombinedWitness
+  readonly timers: TimerWitness = new TimerWitness(this)
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
   /** How many node processes have exited on their own. */
@@ -308,8 +310,9 @@ export class SimulatedCluster implements Aim {
    * tracing if that is on.
    */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
-    const { held, groups, combined } = this.plan
-    const witness = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
+    const { held, groups, combined, timers } = this.plan
+    const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
+    const witness = timers ? this.timers.of(node, first) : first
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)

@@ -101,6 +101,7 @@ export class HeldWitness {
   #transacted(request: WireRequest, reply: WireReply): void {
     const { topicId, partition, operations } = decodeTransactRequest(request.payload)
     const shard = { topicId: topicIndexOf(topicId), partition }
+    if (shard.topicId === this.#cluster.timers.topicId) return
     for (const [at, result] of decodeTransactReply(joinChunks(reply.payload)).results.entries()) {
       if (typeof result === 'string') this.ledger.answered(shard, operations[at]!, result)
     }
@@ -108,6 +109,7 @@ export class HeldWitness {
 
   #polled(reply: WireReply, terms: ReadonlyMap<string, number>): void {
     for (const { shard, id, attempt } of decodeChecksReply(joinChunks(reply.payload))!.checks) {
+      if (parseShardKey(shard).topicId === this.#cluster.timers.topicId) continue
       this.ledger.checked(parseShardKey(shard), id, attempt, terms.get(shard) ?? 0)
     }
   }

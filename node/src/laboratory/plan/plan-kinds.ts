@@ -15,7 +15,8 @@ export const planKindTable = {
   'sim-held': 'transactions, half messages, delays and idempotency keys under all faults',
   'sim-combined':
     'rates, filters, patterns, ttl, parking and deploys together, with every record accounted for',
-  'sim-fabric': 'plans of all other kinds over a simulated NATS cluster, which has faults too',
+  'sim-fabric': 'plans of the kinds before it over a simulated NATS cluster, which has faults too',
+  'sim-timers': 'plans of all other kinds with named timers, schedules and delays in transactions',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

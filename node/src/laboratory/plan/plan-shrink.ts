@@ -29,6 +29,7 @@ import {
   usualTiming,
 } from './plan-menu.ts'
 import { tameHeld } from './plan-senders.ts'
+import { tameTimers } from './plan-timers.ts'
 import { tameUsers } from './plan-users.ts'
 import { type ProvokeSite, provokeSites, sitesOf } from './probe-table.ts'
 import { parseTarget } from './target-grammar.ts'
@@ -191,6 +192,17 @@ const inUsers =
   (plan: Plan): Plan =>
     plan.users === undefined ? plan : { ...plan, users: { ...plan.users, [name]: value } }
 
+const inTimers =
+  ([name, value]: readonly [string, number]) =>
+  (plan: Plan): Plan =>
+    plan.timers === undefined ? plan : { ...plan, timers: { ...plan.timers, [name]: value } }
+
+/** Removes the traffic of the plan to which the timers were added. */
+function onlyTimers(plan: Plan): Plan {
+  const { groups: _, held: __, combined: ___, ...rest } = plan
+  return plan.timers === undefined ? plan : rest
+}
+
 const inFabric =
   ([name, value]: readonly [string, number]) =>
   (plan: Plan): Plan =>
@@ -252,6 +264,8 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...Object.entries(tameUsers).map(inUsers),
   ({ fabric: _, ...plan }) => plan,
   ...Object.entries(tameFabric).map(inFabric),
+  onlyTimers,
+  ...Object.entries(tameTimers).map(inTimers),
 ]
 
 /** The durations to which shrinking tries to shorten a run. Steps after the new end are dropped. */

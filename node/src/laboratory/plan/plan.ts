@@ -26,6 +26,7 @@ import {
 } from './plan-features.ts'
 import { limitNames, limitRanges, type PlanLimits } from './plan-limits.ts'
 import { heldRanges, type PlanHeld } from './plan-senders.ts'
+import { type PlanTimers, timerRanges } from './plan-timers.ts'
 import { type PlanUsers, userRanges } from './plan-users.ts'
 import { isProvoked, type Provoked } from './probe-table.ts'
 import { parseTarget, type TargetKind } from './target-grammar.ts'
@@ -59,6 +60,8 @@ export interface Plan {
   readonly combined?: PlanCombined
   /** Changes of users and of the lock. With them, the other clients log in with the cluster secret. Defaults to none. */
   readonly users?: PlanUsers
+  /** Named timers, schedules and delayed sends in transactions, on a topic of their own. Defaults to none. */
+  readonly timers?: PlanTimers
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
   readonly fabric?: PlanFabric
   /** The value of the topic's `unsettled` option. */
@@ -252,6 +255,7 @@ export function parsePlan(value: unknown): Plan {
     ...heldOf(plan),
     ...combinedOf(plan),
     ...usersOf(plan['users']),
+    ...timersOf(plan),
     ...fabricOf(plan['fabric']),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
   }
@@ -272,6 +276,20 @@ function groupsOf(value: unknown): Pick<Plan, 'groups'> {
 
 function usersOf(value: unknown): Pick<Plan, 'users'> {
   return value === undefined ? {} : { users: numbersOf<PlanUsers>(value, 'users', userRanges) }
+}
+
+function timersOf({
+  timers: given,
+  groups,
+  combined,
+}: Record<string, unknown>): Pick<Plan, 'timers'> {
+  if (given === undefined) return {}
+  const timers = numbersOf<PlanTimers>(given, 'timers', timerRanges)
+  if (timers.relay > 0 && (groups ?? combined) !== undefined)
+    throw new Error(
+      'plan: "timers.relay" cannot be used with "groups" or "combined", because it creates its own group',
+    )
+  return { timers }
 }
 
 function fabricOf(value: unknown): Pick<Plan, 'fabric'> {

@@ -17,6 +17,7 @@ import { CoreTraffic } from '../workloads/core-traffic.ts'
 import { GroupTraffic } from '../workloads/group-traffic.ts'
 import { HeldTraffic } from '../workloads/held-traffic.ts'
 import { RemadeTopics } from '../workloads/remade-topics.ts'
+import { TimerTraffic, timersStartMs } from '../workloads/timer-traffic.ts'
 import { TopicChurn } from '../workloads/topic-churn.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { UserTraffic } from '../workloads/user-traffic.ts'
@@ -55,6 +56,7 @@ class Run {
   readonly #held: HeldTraffic | undefined
   readonly #combined: CombinedTraffic | undefined
   readonly #users: UserTraffic | undefined
+  readonly #timers: TimerTraffic | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -89,6 +91,7 @@ class Run {
     const { leaving } = this.#membership
     const isLost = (node: string) => this.#damages.atlas.out.has(node)
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
+    this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -125,12 +128,13 @@ class Run {
     if (!this.#pass(first)) return
     if (this.#damages.beyond.length > 0) this.#passBeyond()
     else this.#passWithin()
-    this.#violations.push(...this.#cluster.violations)
+    this.#violations.push(...this.#cluster.violations, ...(this.#timers?.check() ?? []))
   }
 
   #passWithin(): void {
     const held = this.#held
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
+    const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
     const phases: readonly Phase[] = [
       [
         'partitions take no writes after healing',
@@ -144,6 +148,7 @@ class Run {
       ...(held
         ? [['held records do not settle after healing', () => held.settleAll()] as const]
         : []),
+      ...(this.#timers ? [ofTimers] : []),
       ['nodes do not agree on the users after healing', () => this.#users?.allAgree() ?? true],
       ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
@@ -165,6 +170,12 @@ class Run {
     const open = this.#combined?.finish() ?? this.#groups.settleAll()
     this.#violations.push(...open)
     return open.length === 0
+  }
+
+  #settleTimers(): boolean {
+    const wrong = this.#timers!.finish()
+    this.#violations.push(...wrong)
+    return wrong.length === 0
   }
 
   /**
@@ -211,6 +222,7 @@ class Run {
 
   #form(): boolean {
     const { partitions } = this.#plan.workload
+    if (this.#timers) this.#cluster.simulation.runUntil(timersStartMs)
     this.#cluster.start()
     this.#workload.connect()
     const { clients, reader } = this.#workload
@@ -227,7 +239,8 @@ class Run {
       this.#cluster.held.haveLevel &&
       this.#held?.sideTopic.idle !== false &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
-    return this.#cluster.waitUntil(led, formMs) && (this.#combined?.createTopics() ?? true)
+    if (!this.#cluster.waitUntil(led, formMs)) return false
+    return (this.#timers?.createTopic() ?? true) && (this.#combined?.createTopics() ?? true)
   }
 
   #underFaults(): boolean {
@@ -238,6 +251,7 @@ class Run {
     this.#held?.start()
     this.#combined?.start()
     this.#users?.start()
+    this.#timers?.start()
     this.#churn.start()
     this.#remade.start()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
@@ -248,6 +262,7 @@ class Run {
     this.#held?.stop()
     this.#combined?.stop()
     this.#users?.stop()
+    this.#timers?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -365,7 +380,7 @@ class Run {
     return {
       violations: violations.slice(0, violationsMax),
       hash: simulation.hash,
-      simulatedMs: simulation.nowMs,
+      simulatedMs: simulation.nowMs - (this.#timers ? timersStartMs : 0),
       events: simulation.events,
       acked: count('acked'),
       unknown: count('unknown'),
@@ -394,6 +409,7 @@ class Run {
       ...(this.#held === undefined ? {} : { held: this.#cluster.held.ledger.counts }),
       ...(this.#combined && { combined: this.#cluster.combined.ledger.tally }),
       ...(this.#users && { users: this.#users.ledger.tally }),
+      ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }

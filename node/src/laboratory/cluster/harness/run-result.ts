@@ -70,6 +70,8 @@ export interface RunResult {
   readonly combined?: Readonly<Record<string, number>>
   /** In a fault plan with users, how many changes of each kind were confirmed, and how many logins were judged. */
   readonly users?: Readonly<Record<string, number>>
+  /** In a fault plan with timers, how many calls of each kind had each outcome, and how many records fired. */
+  readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
   readonly fabric?: Readonly<Record<string, number>>
   readonly history: HistoryRecorder
@@ -146,6 +148,7 @@ export class Totals {
     this.#add('held ', result.held ?? {})
     this.#add('combined ', result.combined ?? {})
     this.#add('users ', result.users ?? {})
+    this.#add('timers ', result.timers ?? {})
     this.#add('fabric ', result.fabric ?? {})
     for (const name of Object.keys(result.coverage)) {
       this.#seeds.set(name, (this.#seeds.get(name) ?? 0) + 1)

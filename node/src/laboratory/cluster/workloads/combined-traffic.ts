@@ -52,7 +52,7 @@ export class CombinedTraffic {
     this.#groups = cluster.combined.groups.map((_, number) => {
       return new CombinedGroupPrograms(cluster, number, (client) => this.#senders.get(client)!)
     })
-    workload.startedAgain = (client) => this.#startIn(client)
+    workload.restartListeners.push((client) => this.#startIn(client))
     workload.crashed = (client) => {
       for (const group of this.#groups) group.crashed(client)
     }

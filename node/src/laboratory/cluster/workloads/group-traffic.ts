@@ -46,9 +46,9 @@ export class GroupTraffic {
       workload.clients.map((client) => new SimulatedMember(cluster, workload, client, work)),
     )
     cluster.groups.ledger.mayExpire = unsettled === 'expire'
-    workload.startedAgain = ({ name }) => {
+    workload.restartListeners.push(({ name }) => {
       for (const member of this.#membersAt(name)) member.startAgain()
-    }
+    })
   }
 
   start(): void {

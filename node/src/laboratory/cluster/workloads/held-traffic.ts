@@ -43,7 +43,7 @@ export class HeldTraffic {
     this.#cluster = cluster
     this.#workload = workload
     this.sideTopic = new SideTopic(workload.reader, cluster.plan.workload.replicas)
-    workload.startedAgain = (client) => this.#startIn(client)
+    workload.restartListeners.push((client) => this.#startIn(client))
   }
 
   start(): void {

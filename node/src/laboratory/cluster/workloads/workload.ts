@@ -63,8 +63,8 @@ export class Workload {
   readonly reader: SimulatedClient
   /** Called at the moment when a record is acknowledged. */
   acked: ((send: Send) => void) | undefined
-  /** Called when a client has a new process. */
-  startedAgain: ((client: SimulatedClient) => void) | undefined
+  /** The listeners that are called when a client has a new process. */
+  readonly restartListeners: ((client: SimulatedClient) => void)[] = []
   /** Called when the process of a client has died. */
   crashed: ((client: SimulatedClient) => void) | undefined
   readonly #cluster: SimulatedCluster
@@ -127,7 +127,7 @@ export class Workload {
     this.#producers[producer] = this.#producerOf(client)
     this.#send(client, producer)
     this.#askPosition(client, producer)
-    this.startedAgain?.(client)
+    for (const listener of this.restartListeners) listener(client)
   }
 
   /** Stops the readers from taking records. They keep fetching until their buffers are full. */

@@ -18,6 +18,7 @@ import { membershipPlans } from './membership-plans.ts'
 import { mixedPlans } from './mixed-plans.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
+import { withTimers } from './timer-plans.ts'
 
 /**
  * The generator for one kind of fault plan. Some are built from the seed, so that consecutive seeds cycle
@@ -25,7 +26,7 @@ import { soakPlans } from './soak-plans.ts'
  */
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
-const drawings: Readonly<Record<Exclude<PlanKind, 'sim-fabric'>, Drawing>> = {
+const drawings: Readonly<Record<Exclude<PlanKind, 'sim-fabric' | 'sim-timers'>, Drawing>> = {
   sim: planArbitrary,
   'sim-storage': damagePlans.within,
   'sim-beyond': damagePlans.beyond,
@@ -53,24 +54,22 @@ const users: fc.Arbitrary<PlanUsers> = fc.noBias(
   }),
 )
 
-/** The seeds of `sim-fabric` take these kinds in turn. A soak test costs far more, so only one seed in `soakEvery` is one. */
-const kindsOverFabric = planKinds.filter((kind) => kind !== 'sim-fabric' && kind !== 'sim-life')
+/** A soak test costs far more than other plans, so only one seed in this many builds on one. */
 const soakEvery = 100
 /** Each kind counts its seeds from a different number, because the same seed gives similar plans in several kinds. */
 const seedsApart = 1_000_003
 
-function fabricPlanOfSeed(seed: number): Plan {
-  const { length } = kindsOverFabric
-  const turn = seed % length
-  const direct =
-    seed % soakEvery === 0
-      ? planOfSeed(seed / soakEvery, 'sim-life')
-      : planOfSeed(Math.floor(seed / length) + turn * seedsApart, kindsOverFabric[turn])
-  return draw(overFabric(direct), seed)
+/** Returns the plan that a seed of `kind` builds on. The seeds take the kinds before `kind` in turn. */
+function basePlanOfSeed(seed: number, kind: PlanKind): Plan {
+  if (seed % soakEvery === 0) return planOfSeed(seed / soakEvery, 'sim-life')
+  const kinds = planKinds.slice(0, planKinds.indexOf(kind)).filter((each) => each !== 'sim-life')
+  const turn = seed % kinds.length
+  return planOfSeed(Math.floor(seed / kinds.length) + turn * seedsApart, kinds[turn])
 }
 
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
-  if (kind === 'sim-fabric') return fabricPlanOfSeed(seed)
+  if (kind === 'sim-fabric') return draw(overFabric(basePlanOfSeed(seed, kind)), seed)
+  if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind)), seed)
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0

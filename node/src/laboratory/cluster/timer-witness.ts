@@ -1,0 +1,76 @@
+// Observes each node of a fault plan with timers, and changes nothing. It adds each record that becomes readable in the
+// timers' topic to the history (checkers/timer-history.ts), at the moment when the first node applies its entry.
+import { simulatedEpochMs } from '@quorate/actors/testing'
+import { decodeBatch } from '@quorate/protocol'
+import type { Witness } from '../../assembly/node-environment.ts'
+import type { NodeContext } from '../../handlers/common/context.ts'
+import { heldLevel } from '../../limits/level.ts'
+import { changesOf } from '../../partition/parts/change-codec.ts'
+import { batchesOf } from '../../storage/log/compound-entry.ts'
+import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
+import { type Setting, TimerHistory } from '../checkers/timer-history.ts'
+import { valueMark } from '../history/values.ts'
+import type { SimulatedCluster } from './cluster.ts'
+
+const decoder = new TextDecoder()
+
+export class TimerWitness {
+  readonly history = new TimerHistory(() => this.trueMs)
+  /** The id of the timers' topic, once it exists. */
+  topicId: number | undefined
+  /** Called when a record has become readable at the position `partition@offset`. */
+  seen: ((setting: Setting, place: string) => void) | undefined
+  readonly #cluster: SimulatedCluster
+  /** The context of each node's latest process. */
+  readonly #nodes = new Map<string, NodeContext>()
+  /** For each partition, the index of the last entry that any node has applied. */
+  readonly #last = new Map<number, number>()
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster
+  }
+
+  /** The time that a wall clock without faults shows. */
+  get trueMs(): number {
+    const { simulation, plan } = this.#cluster
+    return simulatedEpochMs + Math.floor(simulation.nowMs) * (plan.settings.calendarSpeed ?? 1)
+  }
+
+  /** Whether all nodes have the feature level for groups and half messages. The level for timers may come later. */
+  get haveLevel(): boolean {
+    return [...this.#nodes.values()].every(({ cluster }) => cluster.level.has(heldLevel))
+  }
+
+  /** Returns the observer of one node process. It passes the entries of all other topics on to `other`. */
+  of(node: string, other: Witness | undefined): Witness {
+    const indexes = new Map<number, number>()
+    return {
+      serving: (context, handler) => {
+        this.#nodes.set(node, context)
+        return other?.serving(context, handler) ?? handler
+      },
+      applied: (shard, entry) => {
+        if (shard.topicId !== this.topicId) return other?.applied(shard, entry)
+        this.#applied(shard.partition, entry, indexes.get(shard.partition))
+        indexes.set(shard.partition, entry.index)
+      },
+    }
+  }
+
+  #applied(partition: number, entry: LogEntry, indexBefore: number | undefined): void {
+    const { index } = entry
+    if (index > (indexBefore ?? index) + 1) this.history.count('snapshots')
+    if (index <= (this.#last.get(partition) ?? 0)) return
+    this.#last.set(partition, index)
+    for (const { kind } of entry.type === EntryType.compound ? changesOf(entry) : [])
+      if (kind === 'carry') this.history.count('copies for retention')
+    for (const { payload } of batchesOf(entry)) {
+      for (const { offset, value, timestampMs } of decodeBatch(payload)) {
+        const mark = valueMark(decoder.decode(value ?? undefined))
+        this.#cluster.trace('call.fired', { partition, index, mark, timestampMs })
+        const setting = this.history.fired(mark, timestampMs)
+        this.seen?.(setting, `${partition}@${offset}`)
+      }
+    }
+  }
+}
