@@ -23,4 +23,5 @@ export const levelOf = {
   backlogTools: 5,
   unhandledCounts: 6,
   users: 6,
+  timers: 6,
 } as const

@@ -3,6 +3,7 @@
 import type { Release } from '../releases.ts'
 import { cursor, deadLetters, parkedRecords, unhandledRecords } from './group-work.ts'
 import { delayedRecords, halfMessages, idempotencyKeys, transactions } from './producer-work.ts'
+import { schedules, timers } from './timer-work.ts'
 import { administration, alteredTopic, records } from './topic-work.ts'
 import { rotatedUser } from './user-work.ts'
 import type { Work } from './work.ts'
@@ -20,6 +21,8 @@ const table = {
   'half-messages': halfMessages,
   transactions,
   'delayed-records': delayedRecords,
+  timers,
+  schedules,
 }
 
 export type WorkName = keyof typeof table

@@ -1,0 +1,44 @@
+// Work with named timers and schedules, which must still be known by name, and must keep ticking.
+import assert from 'node:assert/strict'
+import { levelOf } from '../releases.ts'
+import { readAll, readAtLeast, type Work } from './work.ts'
+
+const inAnHour = (timer: string) => ({ delay: '1h', timer }) as const
+
+export const timers: Work<void> = {
+  level: levelOf.timers,
+  async begin({ client, topic }) {
+    const producer = client.producer()
+    await producer.send(topic, 'old', inAnHour('replaced'))
+    await producer.transaction((send) => send(topic, 'committed', inAnHour('of-transaction')))
+  },
+  async finish(context) {
+    const { client, topic } = context
+    const producer = client.producer()
+    await producer.send(topic, 'new', { delay: 0, timer: 'replaced' })
+    assert.deepEqual(await readAtLeast(context, 1), ['new'])
+    assert.equal(await producer.cancel(topic, { timer: 'of-transaction' }), true)
+    assert.deepEqual(await client.admin.listDelayed(topic), [])
+  },
+}
+
+const everySecond = { timer: 'poll', every: '1s' } as const
+
+export const schedules: Work<void> = {
+  level: levelOf.timers,
+  async begin({ client, topic }) {
+    await client.producer().schedule(topic, 'tick', everySecond)
+  },
+  async finish(context) {
+    const { client, topic } = context
+    const producer = client.producer()
+    assert.equal((await producer.schedule(topic, 'tick', everySecond)).duplicate, true)
+    await readAtLeast(context, (await readAll(context)).length + 1)
+    assert.equal(await producer.cancel(topic, { timer: everySecond.timer }), true)
+    const timesMs: number[] = []
+    for await (const { timestamp } of client.stream(topic, { until: 'end' }))
+      timesMs.push(timestamp.getTime())
+    const expected = timesMs.map((_, ticks) => timesMs[0]! + 1000 * ticks)
+    assert.deepEqual(timesMs, expected, 'a tick is missing or doubled')
+  },
+}
