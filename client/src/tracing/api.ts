@@ -16,6 +16,12 @@ export interface ApiSpan {
   end(): void
 }
 
+/** Reads the headers of a record for a propagator. */
+interface Getter {
+  keys(carrier: object): string[]
+  get(carrier: object, name: string): string | undefined
+}
+
 /** The module `@opentelemetry/api`, as `import * as openTelemetry from '@opentelemetry/api'` returns it. */
 export interface OpenTelemetryApi {
   readonly trace: {
@@ -32,7 +38,7 @@ export interface OpenTelemetryApi {
   }
   readonly propagation: {
     inject(context: Context, carrier: object): void
-    extract(context: Context, carrier: object, getter: object): Context
+    extract(context: Context, carrier: object, getter: Getter): Context
     fields(): string[]
   }
 }
