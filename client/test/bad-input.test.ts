@@ -237,7 +237,11 @@ const calls: Readonly<Record<string, Call>> = {
   },
   'Client.close': { run: method(({ client }) => client, 'close'), options: { signal: 'null' } },
   'Producer.send': {
-    run: method(({ producer }) => producer, 'send', [orders, bytes]),
+    run: (rig, given, options = {}) =>
+      method(({ producer }) => producer, 'send', [orders, bytes])(rig, given, {
+        ...('timer' in options && { delay: '1h' }),
+        ...options,
+      }),
     arguments: [
       ['topic', ''],
       ['value', 'bytes'],
@@ -249,6 +253,7 @@ const calls: Readonly<Record<string, Call>> = {
       headers: 'null object',
       signal: 'null',
       delay: `${durations} Date`,
+      timer: 'digits text null',
       idempotencyKey: 'digits text null',
       ttl: 'number fraction null',
     },
@@ -431,7 +436,7 @@ const calls: Readonly<Record<string, Call>> = {
   'Admin.listDelayed': {
     run: admin('listDelayed', ['orders']),
     arguments: names,
-    options: { id: 'null', limit: wholes, ...settings },
+    options: { id: 'null', timer: 'digits text null', limit: wholes, ...settings },
     isStrict: true,
   },
   'Admin.trace': {
@@ -439,7 +444,7 @@ const calls: Readonly<Record<string, Call>> = {
       const byKey =
         'key' in options || 'limit' in options ? { key: 'k' } : { partition: 0, offset: 0 }
       return admin('trace', ['orders'])(rig, given, {
-        ...('idempotencyKey' in options || 'id' in options ? {} : byKey),
+        ...(['idempotencyKey', 'id', 'timer'].some((name) => name in options) ? {} : byKey),
         ...options,
       })
     },
@@ -451,6 +456,7 @@ const calls: Readonly<Record<string, Call>> = {
       limit: wholes,
       idempotencyKey: 'digits text',
       id: '',
+      timer: 'digits text',
       ...settings,
     },
     isStrict: true,
