@@ -36,24 +36,31 @@ export function feed(turn: Turn, id: ReplicaId, among: readonly ReplicaId[], hel
     const isUnproven = leadership.progress.some(
       ({ unprovenSession: unprovenBootId }) => unprovenBootId !== 0,
     )
-    const hasMoved = whatFeedingMoves(turn, among) !== before
+    const after = whatFeedingMoves(turn, among)
+    const hasMoved = after.some((value, place) => value !== before[place])
     isMoving = hasMoved || (isUnproven && ++beats < 3)
   }
 }
 
 /** A peer that cannot read all it has is asked again with each heartbeat: that alone moves nothing. */
-function whatFeedingMoves(turn: Turn, among: readonly ReplicaId[]): string {
-  return among
-    .map((id) => {
-      const { log, term, recovery, leadership } = turn.at(id).raft
-      const progress = leadership?.progress.map(
-        ({ state, match, reached, next, session: bootId }) =>
-          [state, match, reached, next, bootId].join(),
-      )
-      const { lastIndex, lastTerm, stable, commit } = log
-      return [term, recovery.tailKnown, lastIndex, lastTerm, stable, commit, progress].join()
-    })
-    .join(' ')
+function whatFeedingMoves(turn: Turn, among: readonly ReplicaId[]): unknown[] {
+  const values: unknown[] = []
+  for (const id of among) {
+    const { log, term, recovery, leadership } = turn.at(id).raft
+    const peers = leadership?.progress ?? []
+    values.push(
+      term,
+      recovery.tailKnown,
+      log.lastIndex,
+      log.lastTerm,
+      log.stable,
+      log.commit,
+      peers.length,
+    )
+    for (const { state, match, reached, next, session } of peers)
+      values.push(state, match, reached, next, session)
+  }
+  return values
 }
 
 /** Up to the first that no disk can fill. */

@@ -6,11 +6,20 @@ import type { TestEntry } from '../../src/testing/index.ts'
 
 type Plain = Record<string, unknown>
 
-const sharedFields = new Set(['options', 'draw', 'membership', 'placed', 'undecided', 'lost'])
+const sharedFields = new Set([
+  'options',
+  'draw',
+  'probe',
+  'membership',
+  'placed',
+  'undecided',
+  'lost',
+])
 /** Of the step that was, or only growing: two states that differ in nothing else are the same. */
 const namelessFields = new Set([
   'options',
   'draw',
+  'probe',
   'effects',
   'reported',
   'scratch',
@@ -19,56 +28,109 @@ const namelessFields = new Set([
 ])
 
 export function copyOf(raft: Raft<TestEntry>): Raft<TestEntry> {
-  return copied(raft, new Map()) as Raft<TestEntry>
+  return copied(raft, []) as Raft<TestEntry>
 }
 
-function copied(value: unknown, seen: Map<object, unknown>): unknown {
-  if (typeof value !== 'object' || value === null) return value
-  const known = seen.get(value)
-  if (known !== undefined) return known
-  if ('chain' in value && !('entries' in value)) return value
+/** `seen` lists each object that has been copied, followed by its copy. It is too short to need a map. */
+function copied(value: object, seen: object[]): unknown {
+  const known = seen.indexOf(value)
+  if (known !== -1) return seen[known + 1]
   if (Array.isArray(value)) {
-    const list: unknown[] = []
-    seen.set(value, list)
-    for (const element of value) list.push(copied(element, seen))
+    const list: unknown[] = value.slice()
+    seen.push(value, list)
+    for (let place = 0; place < list.length; place++) {
+      const element = list[place]
+      if (isObject(element)) list[place] = copied(element, seen)
+    }
     return list
   }
+  if (isEntry(value)) return value
   if (value instanceof Map) return new Map(value)
   const copy = Object.create(Object.getPrototypeOf(value)) as Plain
-  seen.set(value, copy)
+  seen.push(value, copy)
   for (const name in value) {
     const field = (value as Plain)[name]
-    copy[name] = typeof field !== 'object' || sharedFields.has(name) ? field : copied(field, seen)
+    copy[name] = isObject(field) && !sharedFields.has(name) ? copied(field, seen) : field
   }
   return copy
 }
 
-/** Equal names mean equal states. */
-export function nameOf(raft: Raft<TestEntry>): string {
-  return textOf(raft, new Set())
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
 }
 
-function textOf(value: unknown, above: Set<object>): string {
-  if (typeof value !== 'object' || value === null) return String(value)
-  // Progress objects are reached twice: by the list of all and by the quorums.
-  if (above.has(value)) return '^'
-  if ('chain' in value && !('entries' in value)) {
-    const { index, term, missing } = value as TestEntry
-    return `${index}/${term}${missing ? '?' : ''}`
+function isEntry(value: object): value is TestEntry {
+  return 'chain' in value && !('entries' in value)
+}
+
+/** The name that is being written. Bytes are much cheaper than joining hundreds of short strings. */
+const written = Buffer.alloc(64 * 1024)
+let nameBytes = 0
+
+/** Each value in a name starts with one of these bytes, or is a whole number below the first of them. */
+const Mark = {
+  word: 241,
+  again: 242,
+  entry: 243,
+  list: 244,
+  map: 245,
+  object: 246,
+  end: 247,
+} as const
+
+/** Gives a short number to each primitive value that does not fit into one byte. */
+const words = new Map<unknown, number>()
+
+/** Equal names mean equal states. */
+export function nameOf(raft: Raft<TestEntry>): string {
+  nameBytes = 0
+  write(raft, [])
+  if (nameBytes > written.length) throw new Error(`a state needs a name of ${nameBytes} bytes`)
+  return written.toString('latin1', 0, nameBytes)
+}
+
+function write(value: unknown, above: object[]): void {
+  if (typeof value === 'number') writeNumber(value)
+  else if (isObject(value)) writeObject(value, above)
+  else writeWord(value)
+}
+
+function writeObject(value: object, above: object[]): void {
+  if (Array.isArray(value) || value instanceof Set) {
+    written[nameBytes++] = Mark.list
+    for (const element of value) write(element, above)
+  } else if (above.includes(value)) {
+    // Progress objects are reached twice: by the list of all and by the quorums.
+    written[nameBytes++] = Mark.again
+  } else if (isEntry(value)) {
+    written[nameBytes++] = Mark.entry
+    writeNumber(value.index)
+    writeNumber(value.term)
+    writeNumber(value.missing ? 1 : 0)
+  } else if (value instanceof Map) {
+    written[nameBytes++] = Mark.map
+    for (const pair of value) write(pair, above)
+  } else {
+    written[nameBytes++] = Mark.object
+    above.push(value)
+    for (const field in value) {
+      if (!namelessFields.has(field)) write((value as Plain)[field], above)
+    }
   }
-  let text = ''
-  if (Array.isArray(value)) {
-    for (const element of value) text += `${textOf(element, above)},`
-    return `[${text}]`
+  written[nameBytes++] = Mark.end
+}
+
+function writeNumber(value: number): void {
+  if ((value & 0xff) === value && value < Mark.word) written[nameBytes++] = value
+  else writeWord(value)
+}
+
+function writeWord(value: unknown): void {
+  let number = words.get(value)
+  if (number === undefined) {
+    number = words.size
+    words.set(value, number)
   }
-  if (value instanceof Map) {
-    for (const [key, element] of value) text += `${key}:${textOf(element, above)},`
-    return `(${text})`
-  }
-  if (value instanceof Set) return textOf([...value], above)
-  above.add(value)
-  for (const name in value) {
-    if (!namelessFields.has(name)) text += `${textOf((value as Plain)[name], above)} `
-  }
-  return `{${text}}`
+  written[nameBytes++] = Mark.word
+  nameBytes = written.writeUInt16LE(number, nameBytes)
 }

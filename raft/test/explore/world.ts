@@ -72,8 +72,11 @@ function named(id: ReplicaId, raft: Raft<TestEntry>, disk: Disk): Replica {
   const { hardState, entries, qualities, tailKnown, session: bootId } = disk
   const marks = entries.map(({ term, value }, place) => `${term}${value}${qualities[place]}`)
   const text = `${nameOf(raft)} ${hardState.term} ${hardState.votedFor} ${marks} ${tailKnown} ${bootId}`
-  const name = names.get(text) ?? names.size
-  names.set(text, name)
+  let name = names.get(text)
+  if (name === undefined) {
+    name = names.size
+    names.set(text, name)
+  }
   return { id, raft, disk, name }
 }
 
