@@ -2,6 +2,7 @@
 // synced bytes, which survive a power loss. It also tracks the dirty sectors and their older
 // unsynced versions, because a power loss may leave any one version of each sector.
 import type { Random } from '@quorate/actors'
+import { SparseBytes } from './sparse-bytes.ts'
 
 export const sectorBytes = 512
 /** The maximum number of older versions of a dirty sector that a power loss may bring back. */
@@ -20,8 +21,8 @@ interface Dirty {
 }
 
 export class SimulatedContent {
-  #cache = new Uint8Array(0)
-  #synced = new Uint8Array(0)
+  #cache = new SparseBytes()
+  #synced = new SparseBytes()
   #dirty = new Map<number, Dirty>()
   #size = 0
   #syncedSize = 0
@@ -51,18 +52,16 @@ export class SimulatedContent {
   write(bytes: Uint8Array, position: number, sequence: number): void {
     if (bytes.byteLength === 0) return
     const end = position + bytes.byteLength
-    this.#cache = grown(this.#cache, end)
     const last = sectorOf(end - 1)
     for (let sector = sectorOf(position); sector <= last; sector += 1) {
       this.#markDirty(sector, sequence)
     }
-    this.#cache.set(bytes, position)
+    this.#cache.write(bytes, position)
     this.#size = Math.max(this.#size, end)
   }
 
   /** Makes all writes up to `sequence` durable. Later writes stay unsynced. */
   sync(sequence: number): void {
-    this.#synced = grown(this.#synced, this.#size)
     // The sectors of one write are consecutive, so they are collected into a range and copied
     // together.
     let runStart = 0
@@ -87,15 +86,13 @@ export class SimulatedContent {
   writeDurable(bytes: Uint8Array, position: number): void {
     if (bytes.byteLength === 0) return
     const end = position + bytes.byteLength
-    this.#cache = grown(this.#cache, end)
-    this.#cache.set(bytes, position)
+    this.#cache.write(bytes, position)
     this.#size = Math.max(this.#size, end)
     const first = sectorOf(position)
     const last = sectorOf(end - 1)
     if (this.#dirty.size > 0) {
       for (let sector = first; sector <= last; sector += 1) this.#dirty.delete(sector)
     }
-    this.#synced = grown(this.#synced, end)
     this.#settle(first, last + 1)
     this.#syncedSize = Math.max(this.#syncedSize, end)
   }
@@ -110,7 +107,6 @@ export class SimulatedContent {
 
   /** Evicts the clean pages, as under memory pressure, so that reads return the synced bytes. */
   dropCache(): void {
-    this.#synced = grown(this.#synced, this.#size)
     const sectors = Math.ceil(this.#size / sectorBytes)
     for (let sector = 0; sector < sectors; sector += 1) {
       if (!this.#dirty.has(sector)) this.#cacheSynced(sector)
@@ -121,7 +117,7 @@ export class SimulatedContent {
   damage(position: number, byteLength: number, change: (bytes: Uint8Array) => void): void {
     const end = Math.min(position + byteLength, this.#syncedSize)
     if (end <= position) return
-    change(this.#synced.subarray(position, end))
+    change(this.#synced.view(position, end))
     const last = sectorOf(end - 1)
     for (let sector = sectorOf(position); sector <= last; sector += 1) {
       if (!this.#dirty.has(sector)) this.#cacheSynced(sector)
@@ -130,8 +126,8 @@ export class SimulatedContent {
 
   /** Replaces both the cached and the synced contents, and forgets all unsynced writes. */
   replace(bytes: Uint8Array): void {
-    this.#cache = bytes.slice()
-    this.#synced = bytes.slice()
+    this.#cache = new SparseBytes(bytes)
+    this.#synced = new SparseBytes(bytes)
     this.#dirty = new Map()
     this.#size = bytes.byteLength
     this.#syncedSize = bytes.byteLength
@@ -140,7 +136,6 @@ export class SimulatedContent {
   /** Simulates a power loss. Each dirty sector keeps its latest, an older or its synced version. */
   losePower(random: Random, purpose: string, survivePercent: number): void {
     const size = this.#survivingSize(random, purpose, survivePercent)
-    this.#synced = grown(this.#synced, size)
     for (const [sector, dirty] of this.#dirty) {
       if (sector * sectorBytes >= size) continue
       if (random.integer(purpose, 100) >= survivePercent) continue
@@ -149,8 +144,8 @@ export class SimulatedContent {
       this.#setSynced(sector, versions[random.integer(purpose, versions.length)]!)
     }
     this.#syncedSize = size
-    this.#synced.fill(0, size)
-    this.#cache = this.#synced.slice()
+    this.#synced.clearFrom(size)
+    this.#cache = this.#synced.clone()
     this.#size = size
     this.#dirty = new Map()
   }
@@ -189,10 +184,7 @@ export class SimulatedContent {
    * bytes.
    */
   #settle(first: number, end: number): void {
-    const from = first * sectorBytes
-    const bytes = this.#cache.subarray(from, end * sectorBytes)
-    this.#synced = grown(this.#synced, from + bytes.byteLength)
-    this.#synced.set(bytes, from)
+    this.#synced.copyFrom(this.#cache, first * sectorBytes, end * sectorBytes)
   }
 
   #cached(sector: number): Uint8Array {
@@ -202,12 +194,11 @@ export class SimulatedContent {
   #cacheSynced(sector: number): void {
     const from = sector * sectorBytes
     const to = Math.min(from + sectorBytes, this.#size)
-    this.#cache.set(this.#synced.subarray(from, to), from)
+    this.#cache.copyFrom(this.#synced, from, to)
   }
 
   #setSynced(sector: number, bytes: Uint8Array): void {
-    this.#synced = grown(this.#synced, sector * sectorBytes + bytes.byteLength)
-    this.#synced.set(bytes, sector * sectorBytes)
+    this.#synced.write(bytes, sector * sectorBytes)
   }
 }
 
@@ -215,16 +206,8 @@ function sectorOf(position: number): number {
   return Math.floor(position / sectorBytes)
 }
 
-function copyOut(from: Uint8Array, size: number, into: Uint8Array, position: number): number {
+function copyOut(from: SparseBytes, size: number, into: Uint8Array, position: number): number {
   const length = Math.max(Math.min(into.byteLength, size - position), 0)
-  into.set(from.subarray(position, position + length))
+  from.read(into.subarray(0, length), position)
   return length
-}
-
-/** Returns a buffer of at least `length` bytes with the same contents, padded with zeros. */
-function grown(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
-  if (bytes.byteLength >= length) return bytes
-  const larger = new Uint8Array(Math.max(length, bytes.byteLength * 2))
-  larger.set(bytes)
-  return larger
 }
