@@ -12,37 +12,49 @@ import {
 } from 'quorate/laboratory'
 import { rareLine } from './rare-probes.ts'
 
-const firstSeed = 1
-
 const repository = resolve(import.meta.dirname, '../../..')
 const shrinkLimitMs = 60_000
 
 export interface SampleSize {
   /** The number of plans that always run. */
   readonly plansMin: number
-  /** Further plans run until the sample has reached enough, but never more than this many in all. */
+  /** Further plans run until the sample has reached enough, but only up to this seed. */
   readonly plansMax: number
+  /**
+   * The further seeds to try first, because they are likely to reach something rare. Each is above
+   * `plansMin`. If they fall short, the others follow in order.
+   */
+  readonly promisingSeeds?: readonly number[]
 }
 
-/** Runs plans from the first seed on, until `isEnough` accepts their totals. Prints the totals. */
+/** Runs plans from seed 1 on, until `isEnough` accepts their totals. Prints the totals. */
 export async function runPlans(
   workers: readonly WorkerProcess[],
   kind: PlanKind,
-  { plansMin, plansMax }: SampleSize,
+  { plansMin, plansMax, promisingSeeds = [] }: SampleSize,
   isEnough: (totals: Totals) => boolean,
 ): Promise<Totals> {
   const totals = new Totals()
   const enough = new AbortController()
+  const added = new Set<number>()
   let failed: SeedResult | undefined
   const onResult = (result: SeedResult): void => {
     if (result.violations.length > 0) failed = result
     // Plans that were already running are left out, so that the totals do not depend on the number of workers.
-    if (enough.signal.aborted) return
+    if (enough.signal.aborted || added.has(result.seed)) return
+    added.add(result.seed)
     if (result.summary !== undefined) totals.add(result.summary)
     if (totals.runs >= plansMin && isEnough(totals)) enough.abort()
   }
-  await runSeedsOn(workers, { kind, firstSeed, count: plansMax, signal: enough.signal, onResult })
-  if (failed !== undefined) throw await failure(kind, failed)
+  const ranges = [
+    { firstSeed: 1, count: plansMin },
+    ...promisingSeeds.map((firstSeed) => ({ firstSeed, count: 1 })),
+    { firstSeed: plansMin + 1, count: plansMax - plansMin },
+  ]
+  for (const range of ranges) {
+    await runSeedsOn(workers, { kind, ...range, signal: enough.signal, onResult })
+    if (failed !== undefined) throw await failure(kind, failed)
+  }
   process.stdout.write(`${kind}: ${[...totals.lines(), rareLine(totals)].join('\n')}\n`)
   return totals
 }
