@@ -25,7 +25,7 @@ const dayMs = 86_400_000
 /** Together, these records are larger than a node's log cache of 32 MiB. */
 const cacheRecords = 10_000
 const cacheValue = new Uint8Array(4096)
-const memoryReadings = 3
+const memoryReadings = 2
 const readingPauseMs = 1000
 
 export async function timers(count: number): Promise<Outcome> {
@@ -87,7 +87,7 @@ async function measure(
 }
 
 /**
- * Returns the live memory of each node. It is the lowest of a few readings, because a node that is writing a
+ * Returns the live memory of each node. It is the lower of two readings, because a node that is writing a
  * checkpoint holds its buffers for that time. The first reading waits for followers to apply the last entries.
  */
 async function liveBytes(nodes: readonly LocalNode[]): Promise<number[]> {

@@ -10,8 +10,8 @@ import { median, medianInterval, rounded } from '../statistics.ts'
 
 const ownRoot = resolve(import.meta.dirname, '../../..')
 const topicName = 'bench'
-const warmUpTurns = 3
-const measuredTurns = 8
+const warmUpTurns = 8
+const measuredTurns = 28
 
 export async function sendCpu(rounds: number, checkouts: readonly string[] = []): Promise<Outcome> {
   if (checkouts.length !== 1) throw new Error('send-cpu needs exactly one --checkout NAME=DIR.')
