@@ -125,14 +125,7 @@ async function main(): Promise<number> {
     schedules: () => schedules(records(10_000), seconds),
     'send-cpu': () => sendCpu(rounds, values.checkout),
     'many-groups': manyGroups,
-    console: () =>
-      consoleAtScale({
-        ...options,
-        partitions: Number(values.partitions),
-        groups: Number(values.groups),
-        records: records(10_000_000),
-        views: values.views?.split(','),
-      }),
+    console: () => consoleAtScale({ ...options, ...consoleOptionsOf(values, records(10_000_000)) }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
@@ -195,6 +188,11 @@ function peersOptionsOf(
     parts: values.parts?.split(','),
     checkouts: values.checkout,
   }
+}
+
+function consoleOptionsOf(values: Values, records: number) {
+  const [partitions, groups] = [Number(values.partitions), Number(values.groups)]
+  return { partitions, groups, records, views: values.views?.split(',') }
 }
 
 function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'> {
