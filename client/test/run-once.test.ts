@@ -142,6 +142,7 @@ test('an SQLite database that is closed in the work fails by name, and works whe
 
 test.each([
   ['memoryStore', 'unknown', memoryStore()],
+  ['a copy of a memoryStore', 'unknown', { ...memoryStore() }],
   ['a custom store', 'unknown', apart(memoryStore())],
   ['sqliteStore', 'not-applied', sqliteStore(new DatabaseSync(':memory:'))],
 ] as [string, string, Store<unknown>][])(

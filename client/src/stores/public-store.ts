@@ -10,6 +10,8 @@ import { storeLimits } from './store-limits.ts'
 import { halfKeyPrefix, type Steps } from './table.ts'
 
 const ownStores = new WeakMap<object, CalledStore<unknown>>()
+/** The `decide` methods of the stores that undo nothing. A spread copy of such a store has the same method. */
+const withoutRollback = new WeakSet<object>()
 const ownOnces = new WeakMap<object, CalledOnce<unknown>>()
 
 /** The `once` method of any store, extended with a caller that supplies the clock and the abort signal. */
@@ -52,6 +54,7 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
     decide: (key) => forProcess(async (caller) => store.decide(checkedKey(key), caller)),
   }
   ownStores.set(shownStore, store)
+  if (!store.rollsBack) withoutRollback.add(shownStore.decide)
   return shownStore
 }
 
@@ -62,7 +65,7 @@ export function isBuiltIn(store: object): boolean {
 
 /** Whether `store` undoes work that fails. A custom store is taken to do so if it is a `DatabaseStore`. */
 export function rollsBack(store: object): boolean {
-  return ownStores.get(store)?.rollsBack ?? 'decide' in store
+  return 'decide' in store && !withoutRollback.has(store.decide as object)
 }
 
 export function calledOnce<Tx>(call: string, store: Store<Tx>): CalledOnce<Tx> {
