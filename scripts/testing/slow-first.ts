@@ -29,6 +29,7 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/full/process/damage.test.ts',
   'cluster-tests/test/full/process/power-cut.test.ts',
   'cluster-tests/test/full/process/doctor.test.ts',
+  'cluster-tests/test/full/process/shop.test.ts',
 ]
 
 export class SlowFirst extends BaseSequencer {

@@ -295,7 +295,7 @@ const stores: [string, (database: DatabaseSync) => DatabaseStore<unknown>][] = [
 ]
 
 describe.each(stores)('producer.runOnce with %s', (_name, storeOn) => {
-  // Guarantee 54.
+  // Guarantee 71.
   test('repeated and concurrent calls get the first result and send nothing', async () => {
     const { cluster, client, database, delivered } = await shop()
     const store = storeOn(database)
@@ -347,7 +347,7 @@ describe.each(stores)('producer.runOnce with %s', (_name, storeOn) => {
 })
 
 describe.each(stores)('producer.runOnce with %s under faults', (_name, storeOn) => {
-  // Guarantees 52 and 54.
+  // Guarantee 71.
   test('wherever a process is killed, each call that it repeats sends its record once', async () => {
     const { cluster, client, database, delivered, service } = await shop()
     const store = storeOn(database)

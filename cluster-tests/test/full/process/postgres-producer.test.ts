@@ -165,7 +165,7 @@ describe('a producer with postgresStore', needs('postgres'), () => {
       return id
     }
 
-  // Guarantee 54.
+  // Guarantee 71.
   test.each(['read committed', 'serializable'])(
     'concurrent calls of runOnce commit one row and one record at the level %s',
     async (level) => {

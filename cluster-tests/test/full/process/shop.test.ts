@@ -187,10 +187,12 @@ async function isIdle({ admin }: Client): Promise<boolean> {
 
 async function recordsById(client: Client, name: string): Promise<Map<string, Order[]>> {
   const stream = client.stream(topic<Order>(name), { from: 'earliest', until: 'end' })
-  return Map.groupBy(await Array.fromAsync(stream, ({ value }) => value), ({ id }) => id)
+  const values: Order[] = []
+  for await (const { value } of stream) values.push(value)
+  return Map.groupBy(values, ({ id }) => id)
 }
 
-// Guarantees 52, 53 and 54.
+// Guarantees 53 and 71.
 test('while processes are killed, each order has one row and one event, and is paid or cancelled once', {
   ...needs('postgres'),
   timeout: 180_000 + orderCount * 300,
