@@ -13,6 +13,7 @@ import type { Mutant } from './mutant.ts'
 import { nodeMutants } from './node-mutants.ts'
 import { raftMutants } from './raft-mutants.ts'
 import { storageMutants } from './storage-mutants.ts'
+import { timerMutants } from './timer-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
   ...raftMutants,
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...combinedMutants,
   ...accessMutants,
   ...fabricMutants,
+  ...timerMutants,
 ]
 
 export function mutantOf(name: string): Mutant {
