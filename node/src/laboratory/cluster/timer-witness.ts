@@ -2,6 +2,7 @@
 // timers' topic to the history (checkers/timer-history.ts), at the moment when the first node applies its entry.
 import { simulatedEpochMs } from '@quorate/actors/testing'
 import { decodeBatch } from '@quorate/protocol'
+import { timersLevel } from '@quorate/protocol/private'
 import type { Witness } from '../../assembly/node-environment.ts'
 import type { NodeContext } from '../../handlers/common/context.ts'
 import { heldLevel } from '../../limits/level.ts'
@@ -36,9 +37,10 @@ export class TimerWitness {
     return simulatedEpochMs + Math.floor(simulation.nowMs) * (plan.settings.calendarSpeed ?? 1)
   }
 
-  /** Whether all nodes have the feature level for groups and half messages. The level for timers may come later. */
+  /** Whether all nodes have the feature level for timers, or for half messages if the plan upgrades them later. */
   get haveLevel(): boolean {
-    return [...this.#nodes.values()].every(({ cluster }) => cluster.level.has(heldLevel))
+    const level = this.#cluster.plan.combined?.upgradeAtMs ? heldLevel : timersLevel
+    return [...this.#nodes.values()].every(({ cluster }) => cluster.level.has(level))
   }
 
   /** Returns the observer of one node process. It passes the entries of all other topics on to `other`. */
