@@ -1,7 +1,7 @@
 // Run with `node --test`. It lets a timer and a schedule fire without waiting for them.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { topic } from 'quorate'
+import { topic } from '@quorate/client'
 import { testCluster } from 'quorate/testing'
 
 const jobs = topic<string>('jobs')

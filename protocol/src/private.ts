@@ -70,6 +70,7 @@ export {
   timersLevel,
 } from './feature-levels.ts'
 export { groupMember, groupPartition, type JoinBody, unhandledCounts } from './group-bodies.ts'
+export { groupBy } from './group-by.ts'
 export {
   type DemoLoadState,
   type HttpRoute,

@@ -2,6 +2,7 @@
 // nodes describes the cluster. An unknown value has no sample. docs/reference/observability.md lists the names.
 
 import { type GroupPartition, importances, replayPartition } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { Labels, Metrics, ReadSamples } from '../observe/metrics.ts'
@@ -144,7 +145,7 @@ function deadLetterSamples(
     const topic = metadata().topicById(record.topicId)!.name
     return { deadLetters: dead, labels: { group: record.name, topic, partition: `${partition}` } }
   })
-  const byLabels = Map.groupBy([...rows, ...moved], ({ labels }) => JSON.stringify(labels))
+  const byLabels = groupBy([...rows, ...moved], ({ labels }) => JSON.stringify(labels))
   return [...byLabels.values()].map((same) => ({
     value: same.reduce((sum, { deadLetters = 0 }) => sum + deadLetters, 0),
     labels: same[0]!.labels,
@@ -161,7 +162,7 @@ function unhandledSamples(
   tallies: readonly Tally[],
   { metadata }: GroupMetricSources,
 ): ReturnType<ReadSamples> {
-  const byGroup = [...Map.groupBy(tallies, ({ groupId }) => groupId)]
+  const byGroup = [...groupBy(tallies, ({ groupId }) => groupId)]
   const ofLetters = byGroup.slice(0, limits.groupMetricRowsMax).flatMap(([groupId, own]) => {
     const record = metadata().groupById(groupId)
     if (record === undefined) return []

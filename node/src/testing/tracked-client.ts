@@ -74,9 +74,7 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
     } else if (part instanceof Admin && key === 'createTopic') {
       ;(result as Promise<TopicSummary>).then(watch.topic, () => {})
     } else if (part instanceof Producer && key === 'cancel') {
-      const [id] = given
-      const note = (isInTime: boolean) =>
-        isInTime && typeof id === 'string' && history.delayed.cancelled(id)
+      const note = (isInTime: boolean) => isInTime && history.delayed.cancelled(String(given[0]))
       ;(result as Promise<boolean>).then(note, () => {})
     } else if (part instanceof RecordStream && key === 'next') {
       const reader = () => (ofOneKey.has(part) ? history.newName(name) : nameOf(part))
@@ -98,12 +96,8 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
             const noted = history.send(nameOf(target), nameOfTopic(given[0]))
             return wrapped(observedSend(target, given as SendCall, history, noted), call)
           }
-          if (target instanceof Producer && key === 'schedule') {
-            return wrapped(observedSchedule(target, given, history), call)
-          }
-          if (target instanceof Producer && (key === 'transaction' || key === 'runOnce')) {
-            return wrapped(observedTransaction(target, key, given, history), call)
-          }
+          const observed = target instanceof Producer && observedCall(target, key, given, history)
+          if (observed) return wrapped(observed, call)
           if (target instanceof Admin) noteChange(history, key, given)
           if (target instanceof Client && key === 'consume') {
             return trackedConsume(target, given, call, watch)
@@ -169,6 +163,18 @@ function observedSend(
     (error: unknown) => history.refused(noted, error),
   )
   return result
+}
+
+/** Calls a method that stores records without returning their offsets. Returns undefined for any other method. */
+function observedCall(
+  producer: Producer,
+  key: PropertyKey,
+  given: readonly unknown[],
+  history: ObservedHistory,
+): Promise<unknown> | undefined {
+  if (key === 'schedule') return observedSchedule(producer, given, history)
+  if (key !== 'transaction' && key !== 'runOnce') return undefined
+  return observedTransaction(producer, key, given, history)
 }
 
 /** Sets a schedule, and tells the history that its value may be stored any number of times. */

@@ -99,7 +99,8 @@ interface Incarnation {
    * would.
    */
   readonly death: AbortController
-  readonly ended: PromiseWithResolvers<void>
+  /** The callers of `stop` that wait for the end of the incarnation. */
+  readonly stoppers: (() => void)[]
 }
 
 /**
@@ -159,10 +160,15 @@ export class UserProcess {
       began: () => {},
       settled: () => this.#settled(),
     })
-    const ended = Promise.withResolvers<void>()
     const death = new AbortController()
     setMaxListeners(0, death.signal)
-    const incarnation: Incarnation = { host, waits, abort: new AbortController(), death, ended }
+    const incarnation: Incarnation = {
+      host,
+      waits,
+      abort: new AbortController(),
+      death,
+      stoppers: [],
+    }
     this.#incarnation = incarnation
     this.#dependencies.changed('starts')
     const context = this.#context(incarnation, network.host(this.name, host))
@@ -191,7 +197,7 @@ export class UserProcess {
     this.#dependencies.network.crash(this.name, 'process')
     incarnation.death.abort()
     this.#dependencies.touch()
-    incarnation.ended.resolve()
+    for (const resolve of incarnation.stoppers) resolve()
   }
 
   /**
@@ -214,8 +220,9 @@ export class UserProcess {
   stop(): Promise<void> {
     const incarnation = this.#incarnation
     if (incarnation === undefined) return Promise.resolve()
+    const ended = new Promise<void>((resolve) => incarnation.stoppers.push(resolve))
     this.#dependencies.guard(this.name, () => incarnation.abort.abort())
-    return incarnation.ended.promise
+    return ended
   }
 
   pause(): void {

@@ -25,7 +25,7 @@ test('fastForward stops at each tick, and at the timers that handlers set meanwh
     lateMs.push([value, cluster.now() - timestamp.getTime() - delayMs])
     if (value === 'report') send(jobs, 'reminder', { delay: '30m', timer: 'reminder' })
   })
-  const nightly = { timer: 'report', cron: '30 2 * * *', timeZone: 'Europe/Berlin', ttl: '1m' }
+  const nightly = { timer: 'report', cron: '30 2 * * *', timeZone: 'Europe/Berlin', ttl: minuteMs }
   await producer.schedule(jobs, 'report', nightly)
   const startMs = cluster.now()
   await cluster.fastForward('2d')

@@ -3,6 +3,7 @@
 
 import { validTopicName } from '@quorate/protocol'
 import type { TopicUsage } from '@quorate/protocol/private'
+import { groupBy } from '@quorate/protocol/private'
 import { z } from 'zod'
 import type { PeerMethod, Shape } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
@@ -47,7 +48,7 @@ const usageMethod: PeerMethod<Shape<typeof wantedSchema>, Answer, Context> = {
   timeoutMs: liveTimeoutMs,
   serve: ({ history }, { topicIds, lastStep }, done) => {
     const intervals = intervalsOf(lastStep + 1 - rateSteps, lastStep)
-    const meters = Map.groupBy(history.meters(), ({ shard }) => shard.topicId)
+    const meters = groupBy(history.meters(), ({ shard }) => shard.topicId)
     const topics = topicIds.map((topicId) => ({
       replicas: meters.get(topicId)?.flatMap(replicaUsage) ?? [],
       sections: history.ofTopic(topicId, intervals),

@@ -2,6 +2,7 @@
 // partitions that it leads. They are never forwarded. partition/delivery/ keeps the sessions.
 
 import { QuorateError, type SessionMember, type SessionReply } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
@@ -97,7 +98,7 @@ function furtherNodes(
   const wanted = members.flatMap(({ member, groupId, replays }) => {
     return replays === true ? nodesOf(state, groupId).map((node) => ({ node, member })) : []
   })
-  const further = [...Map.groupBy(wanted, ({ node }) => node)].flatMap(([node, all]) => {
+  const further = [...groupBy(wanted, ({ node }) => node)].flatMap(([node, all]) => {
     const address = context.cluster.addressOf(node)
     return address === undefined ? [] : { address, members: all.map(({ member }) => member) }
   })

@@ -2,6 +2,7 @@
 // without reading the log, but testing a key or an error text may require reading the record.
 
 import { type LetterCopy, QuorateError } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { z } from 'zod'
 import type { Shape } from '../../api/peers.ts'
 import type { AnyRequest } from '../../api/request.ts'
@@ -25,7 +26,7 @@ type Content = Pick<LetterCopy, 'record' | 'error'>
 export function originTest(context: Context, { groupIds, ids }: Filter): OriginTest {
   const topics = new Map(groupIds.map((groupId) => [groupId, topicOf(context, groupId)]))
   if (ids === undefined) return (groupId) => topics.has(groupId)
-  const byOffset = Map.groupBy(ids, (id) => Number(id.split('/')[2]))
+  const byOffset = groupBy(ids, (id) => Number(id.split('/')[2]))
   return (groupId, partition, offset) => {
     const named = topics.has(groupId) ? byOffset.get(offset) : undefined
     return named?.some((id) => id.startsWith(`${topics.get(groupId)}/${partition}/`)) === true

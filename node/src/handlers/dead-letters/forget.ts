@@ -3,6 +3,7 @@
 // idempotent.
 
 import { type GroupReset, QuorateError } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { z } from 'zod'
 import type { PeerMethod, Shape } from '../../api/peers.ts'
 import type { AnyRequest, Outcome } from '../../api/request.ts'
@@ -39,7 +40,7 @@ export const forgetMethod: PeerMethod<Shape<typeof forgetSchema>, Forgotten, Con
     withIndex(context, forget, done, (index) => {
       const { given, targets, from, dryRun } = forget
       const [all, next] = lettersBetween(index, from, Number.POSITIVE_INFINITY)
-      const byPartition = Map.groupBy(all, ({ originPartition }) => originPartition)
+      const byPartition = groupBy(all, ({ originPartition }) => originPartition)
       const meant = given.map(([groupId, partition, count]) => {
         const letters = byPartition.get(partition) ?? []
         return letters.filter((letter) => letter.groupId === groupId && letter.serial < count)

@@ -7,7 +7,7 @@ import {
   replayPartition,
   shortKey,
 } from '@quorate/protocol'
-import { delayedId, memberDescription } from '@quorate/protocol/private'
+import { delayedId, groupBy, memberDescription } from '@quorate/protocol/private'
 import { z } from 'zod'
 import { conforming, type PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
@@ -76,7 +76,7 @@ export const factsMethod: PeerMethod<{ subjects: Subject[] }, NodeFacts, Context
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
     readStates(context, lanes.flat(), true, (states) => {
       const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
-      const byTopic = Map.groupBy(leaders, ({ host }) => host.shard.topicId)
+      const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
       const nowMs = context.host.monotonicMs()
       const topicIds = [...new Set(subjects.map(({ topicId }) => topicId))]
       const topics = new Map(

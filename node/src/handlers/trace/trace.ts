@@ -15,6 +15,7 @@ import {
   readBatchHeader,
   shortKey,
 } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { z } from 'zod'
 import type { PeerMethod, Shape } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest, Respond } from '../../api/request.ts'
@@ -327,7 +328,7 @@ function complete(
     wanted,
     request.guard((answers) => {
       const sender = answers.find((answer) => answer.sender !== undefined)?.sender
-      const memories = Map.groupBy(
+      const memories = groupBy(
         answers.flatMap(({ groups }) => groups),
         ({ groupId }) => groupId,
       )

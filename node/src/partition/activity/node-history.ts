@@ -1,6 +1,7 @@
 // Keeps the last hour of rates, lag and commit latency on one node, in bounded memory. The meters of the replicas count
 // as they apply entries, and `tick` samples the lag. handlers/activity/merge.ts combines the histories of all nodes.
 
+import { groupBy } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { Histogram } from '../../observe/histogram.ts'
@@ -166,12 +167,7 @@ export class NodeHistory {
   }
 
   #sampleLags(step: number, nowMs: number): void {
-    // This also runs in users' tests on Node 20, which lacks `Map.groupBy`.
-    const bySection = new Map<Section | undefined, ReplicaMeter[]>()
-    for (const meter of this.#meters) {
-      const section = this.#sectionOf(meter.shard)
-      if (bySection.get(section)?.push(meter) === undefined) bySection.set(section, [meter])
-    }
+    const bySection = groupBy(this.#meters, ({ shard }) => this.#sectionOf(shard))
     for (const [section, meters] of bySection) {
       if (section === undefined) continue
       const machines = meters.map((meter) => meter.beginSample())

@@ -3,6 +3,7 @@
 // page, however many settled records follow it. A change returns a new set that shares the unchanged pages with
 // the old one, which may still be in use, for example by a checkpoint that is being written.
 
+import { groupBy } from '@quorate/protocol/private'
 import { invariant } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 
@@ -126,7 +127,7 @@ export class OffsetSet {
     if (ranges.length === 0) return this
     const whole = new Merger(this.spans)
     whole.add(0, this.floor)
-    const cleared = Map.groupBy(offsetsOf(ranges), pageOf)
+    const cleared = groupBy(offsetsOf(ranges), pageOf)
     const pages = [...cleared.keys()]
     const spans = whole.finish().flatMap((span) => {
       const parts: Span[] = []

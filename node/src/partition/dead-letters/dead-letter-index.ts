@@ -3,6 +3,7 @@
 // handlers/dead-letters/ call it, and ../parts/dead-letters.ts applies its changes on every replica.
 
 import { QuorateError } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import { type ClusterLevel, groupSettingsLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -81,11 +82,11 @@ export class DeadLetterIndex {
       return
     }
     const dead = this.#stillDead(chosen)
-    const byGroup = Map.groupBy(dead, ({ groupId }) => groupId)
+    const byGroup = groupBy(dead, ({ groupId }) => groupId)
     for (const { offset } of dead) this.#leaving.add(offset)
     const counts = kind === 'discard' && this.#level.has(groupSettingsLevel)
     for (const [groupId, all] of byGroup) {
-      for (const [reason, some] of Map.groupBy(all, counts ? reasonOf : () => undefined)) {
+      for (const [reason, some] of groupBy(all, counts ? reasonOf : () => undefined)) {
         const ranges = rangesOf(some.map(({ offset }) => offset))
         this.#writer.add({ kind, groupId, ranges, ...(reason && { reason }) })
       }

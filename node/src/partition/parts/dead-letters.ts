@@ -2,6 +2,7 @@
 // letters. It is empty in all other partitions. A copy is dead from the entry that makes it
 // readable until it is replayed, discarded or deleted by retention. A replayed copy is tracked by a
 // cursor (cursors.ts).
+
 import {
   decodeLetterCopy,
   type FieldReader,
@@ -10,6 +11,7 @@ import {
   type UnhandledReason,
   WalkedBatch,
 } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { noEndings, reopenedAt, withMark } from '../cursors/endings.ts'
 import { offsetsOf, rangesOf } from '../cursors/offset-set.ts'
@@ -143,7 +145,7 @@ export class DeadLetters implements Part<void> {
         isDecodable: copy.cause !== 'undecodable',
       }
     })
-    for (const [number, more] of Map.groupBy(added, ({ offset }) => pageNumberOf(offset))) {
+    for (const [number, more] of groupBy(added, ({ offset }) => pageNumberOf(offset))) {
       this.#pages.set(number, pageOf(this.onPage(number).concat(more)))
     }
   }
@@ -151,7 +153,7 @@ export class DeadLetters implements Part<void> {
   #obey(change: CursorChange): void {
     if (change.kind === 'replay' || change.kind === 'discard') {
       const reason = change.kind === 'discard' ? change.reason : undefined
-      for (const [number, offsets] of Map.groupBy(offsetsOf(change.ranges), pageNumberOf)) {
+      for (const [number, offsets] of groupBy(offsetsOf(change.ranges), pageNumberOf)) {
         this.#remove(number, ({ offset }) => offsets.includes(offset), reason)
       }
     } else if (change.kind === 'lose-letters') this.#removeBelow(change.offset, 'lost')
@@ -168,7 +170,7 @@ export class DeadLetters implements Part<void> {
     goes: (deadLetter: IndexedDeadLetter) => boolean,
     reason?: UnhandledReason,
   ): void {
-    const byFate = Map.groupBy(this.onPage(number), goes)
+    const byFate = groupBy(this.onPage(number), goes)
     const [gone, left] = [byFate.get(true), byFate.get(false)]
     if (gone === undefined) return
     if (left === undefined) this.#pages.delete(number)

@@ -3,6 +3,7 @@
 // unsettled or parked.
 
 import { murmur2, QuorateError, type Selector, type WalkedBatch } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import type { Leadership } from '../leader/leader-service.ts'
@@ -33,7 +34,7 @@ export class Choice {
     this.#offsets = offsets && new Set(offsets)
     this.#attempts = selector.attempts ?? 0
     const keyBytes = keys?.map((key) => encoder.encode(key))
-    this.#keys = keyBytes && Map.groupBy(keyBytes, (key) => murmur2(key) || 1)
+    this.#keys = keyBytes && groupBy(keyBytes, (key) => murmur2(key) || 1)
     this.#hasHeaders = recordTest(headers)
   }
 

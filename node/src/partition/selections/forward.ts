@@ -2,6 +2,7 @@
 // partitions hold the copies, and the commit settles the originals. Nothing takes effect before the commit,
 // so a forward can be abandoned at any earlier point. A coordinator's commits are released in order, which
 // preserves the order of each key.
+
 import {
   batchHeaderBytes,
   chunksOf,
@@ -19,6 +20,7 @@ import {
   type TransactResult,
   transactionId,
 } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { Leadership } from '../leader/leader-service.ts'
@@ -109,7 +111,7 @@ function sharesOf(
   partition: number,
 ): { readonly shard: ShardId; readonly copies: readonly RecordInput[] }[] {
   const { length } = topic.partitions
-  const shares = Map.groupBy(records, ({ key }) =>
+  const shares = groupBy(records, ({ key }) =>
     key === null ? partition % length : partitionForKey(key, length),
   )
   return [...shares].map(([to, all]) => ({
