@@ -98,7 +98,7 @@ function rangeOf(
   const numberOf = (text: string): number => {
     const value = /^\d/.test(text) ? Number(text) : min + (names?.indexOf(text) ?? -1)
     if (value >= min && value <= max) return value
-    const orNames = names ? ` or from ${names[0]} to ${names.at(-1)}` : ''
+    const orNames = names ? ` or one of ${[...new Set(names)].join(', ')}` : ''
     return refuse(`but a value must be from ${min} to ${max}${orNames}`)
   }
   const from = numberOf(first)

@@ -25,7 +25,9 @@ export function parseDelayedId(id: unknown): DelayedName {
     return { topic, topicId, partition: Number(partition), number: Number(number) }
   }
   const kind = /^[^/]+\/\d+\/\d+$/.test(given) ? ', which is the id of a message' : ''
+  const byName =
+    kind === '' ? '. For a named timer or a schedule, give the topic and the option timer' : ''
   throw invalid(
-    `id is ${shown(id)}${kind}; pass the id that a delayed send returned, such as "reminders/2/h8841-1x9k2"`,
+    `id is ${shown(id)}${kind}; pass the id that a delayed send returned, such as "reminders/2/h8841-1x9k2"${byName}`,
   )
 }

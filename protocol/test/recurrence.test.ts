@@ -40,7 +40,7 @@ test.each([
   [{ cron: '60 * * * *' }, '"60" as its minute, but a value must be from 0 to 59'],
   [{ cron: 'H * * * *' }, 'from 0 to 59'],
   [{ cron: '0 0 0 * *' }, 'from 1 to 31'],
-  [{ cron: '0 0 * * monday' }, 'from 0 to 7 or from sun'],
+  [{ cron: '0 0 * * monday' }, 'from 0 to 7 or one of sun, mon, tue, wed, thu, fri, sat'],
   [{ cron: '0 22-2 * * *' }, 'must not run backwards'],
   [{ cron: '*/90 * * * *' }, 'a step must be from 1 to 60'],
   [{ cron: '*/0 * * * *' }, 'a step must be from 1 to 60'],

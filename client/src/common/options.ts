@@ -32,6 +32,8 @@ export function checkOptions<Options extends object>(
 
 /** Throws for any unknown option. Use it for calls in which ignoring an option could do harm. */
 export function refuseUnknown(call: string, options: object, names: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalid(`${call}: options are ${shown(options)}, not an object with ${names.join(', ')}`)
   for (const [name, value] of Object.entries(options)) {
     if (names.includes(name) || !isGiven(value)) continue
     const meant = nearestName(name, names)
@@ -67,6 +69,9 @@ function unknown(call: string, options: object, known: object, name: string): vo
   if (meant !== undefined && !isGiven) {
     throw invalid(`${call} has no option '${name}' (did you mean '${meant}'?); ${takes}`)
   }
-  const text = `${call} has no option '${name}' and ignores it; ${takes}`
+  // The command line and HTTP set a schedule with the call that sends a record, so people try that here too.
+  const isRecurrence = call === 'send' && (name === 'cron' || name === 'every')
+  const advice = isRecurrence ? 'to repeat a record, use producer.schedule' : takes
+  const text = `${call} has no option '${name}' and ignores it; ${advice}`
   warnOnce(text, 'QUORATE_INVALID_ARGUMENT', text)
 }

@@ -1,7 +1,7 @@
 // The options of `producer.schedule`. A schedule travels like a delayed send (send.ts), with a recurrence in place of
 // the delay.
 import { recurrenceOf, timerName } from '@quorate/protocol/private'
-import { checkSignal, invalid, shown } from '../common/arguments.ts'
+import { checkSignal, invalid, isGiven } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { refuseUnknown } from '../common/options.ts'
 import type { ScheduleTerms, SendOptions } from './send.ts'
@@ -30,9 +30,9 @@ const names = ['timer', 'cron', 'timeZone', 'every', 'ttl', 'headers', 'signal']
 
 /** Validates the options of a schedule, or throws QUORATE_INVALID_ARGUMENT. */
 export function scheduleTerms(options: ScheduleOptions): ScheduleTerms {
-  if (typeof options !== 'object' || options === null)
-    throw invalid(`schedule: options are ${shown(options)}, not an object`)
   refuseUnknown('schedule', options, names)
   checkSignal('schedule', options.signal)
+  if (!isGiven(options.timer))
+    throw invalid("schedule needs the option timer, which is its name, such as 'daily-report'")
   return { timer: timerName(options.timer), recurrence: recurrenceOf(options, durationMs) }
 }

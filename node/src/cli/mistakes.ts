@@ -45,9 +45,13 @@ export function mistakeText(
   if (error.code === 'commander.excessArguments' && known.length > 0) {
     return `unknown command '${command.args[0]}'; the commands are ${known.join(', ')}`
   }
-  if (error.code === 'commander.excessArguments') return strayWordText(command) ?? text
+  if (error.code === 'commander.excessArguments')
+    return strayWordText(command) ?? unquotedCronText(command) ?? text
   if (error.code !== 'commander.unknownCommand') return text
   const unknown = /'(.*)'/.exec(text)?.[1] ?? ''
+  if (known.includes('delayed') && /^(?:timers?|schedules?|cron)$/.test(unknown)) {
+    return `unknown command '${unknown}'; set a timer or schedule with quorate produce --timer, list them with quorate delayed ls, and cancel one with quorate cancel`
+  }
   const other = otherWords[unknown]
   const isThere = other !== undefined && known.includes(other.split(' ')[0]!)
   if (isThere) return `unknown command '${unknown}'; use ${words.concat(other).join(' ')}`
@@ -66,6 +70,13 @@ function strayWordText({ options }: Command): string | undefined {
   ]
   if (advice.length === 0) return undefined
   return `too many arguments; give one user name, and ${advice.join('; also ')}`
+}
+
+/** Describes a cron expression without quotes, which the shell has split into words and expanded into file names. */
+function unquotedCronText(command: Command): string | undefined {
+  const cron: unknown = command.getOptionValue('cron')
+  if (typeof cron !== 'string' || cron.includes(' ')) return undefined
+  return "too many arguments; put the expression in quotes, as in --cron '30 2 * * *'"
 }
 
 /** The options whose value may be empty. An empty string is a valid key, and a valid name of a JSON field. */

@@ -93,6 +93,7 @@ describe('a request to the HTTP API', () => {
       [[send, { value: 'a', timestamp: 5 }], 400, 'no record field "timestamp"'],
       [[send, { value: 'a', offset: 1, truncated: true }], 400, 'without its whole value'],
       [[send, { value: 'a', idempotencyKey: 'a' }, { 'idempotency-key': 'b' }], 400, 'either'],
+      [[send, { value: 'a', timer: 17, delay: '1h' }], 400, 'timer must be a string'],
       [[`${send}/batch`, { records: [{ value: 'a' }, 7] }], 400, 'records[1]: a record must be'],
       [['POST leases/null/ack'], 400, '"null" is not a lease'],
       [['POST leases/n1.1/fail', { terminal: true, delay: 5 }], 400, 'cannot have a delay'],

@@ -99,14 +99,19 @@ test('a bad name or combination is refused with the reason, and a name without a
   await refuses(producer.cancel(notes, { timer: undefined as never }), 'timer is undefined')
   await refuses(producer.cancel(notes, { timer: 'a', timeout: '1s' as never }), "'timeout'")
   await refuses(producer.cancel(notes as never), 'needs the name of a timer')
+  await refuses(producer.cancel('cart-17'), 'give the topic and the option timer')
+  await refuses(producer.cancel({ timer: 'a' } as never), 'give the topic and the option timer')
+  await refuses(client.admin.listDelayed(notes, 'a' as never), '"a", not an object with id, timer')
+  await refuses(producer.schedule(notes, 'x', undefined as never), 'not an object with timer, cron')
 
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const { id } = await send({ timers: 'a', timer: null })
   await refuses(client.admin.listDelayed(notes, { id, timer: 'a' }), 'not both')
-  await send({ timer: 'a' })
+  await send({ timer: 'a', cron: '0 2 * * *' })
   await producer.send(notes, 'now', { timer: 'a', partition: 0 } as object)
   expect(warn.mock.calls.map(([warning]) => String(warning))).toEqual([
     expect.stringContaining("no option 'timers' and ignores it"),
+    expect.stringContaining("'cron' and ignores it; to repeat a record, use producer.schedule"),
     expect.stringContaining("ignores the option 'timer' without 'delay'"),
   ])
   expect(await readable()).toEqual(['now'])

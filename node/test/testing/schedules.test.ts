@@ -59,7 +59,7 @@ test('a bad expression, zone, name or option is refused with the reason, and fai
     [{ timeZone: 'Europe/Berln' }, 'timeZone is "Europe/Berln", which the cluster does not know'],
     [{ cron: '0 0 30 2 *' }, 'never matches'],
     [{ timer: '' }, 'timer is "", not a non-empty string'],
-    [{ timer: undefined }, 'timer is undefined'],
+    [{ timer: undefined }, 'needs the option timer, which is its name'],
     [{ timezone: 'UTC' }, "did you mean 'timeZone'?"],
     [{ key: 'k' }, "schedule has no option 'key'"],
   ] as const

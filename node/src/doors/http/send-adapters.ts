@@ -64,7 +64,7 @@ const checkedFields = {
   idempotencyKey: text,
   timer: {
     ...text,
-    description: 'the name of the timer or schedule to set or replace; needs delay, cron or every',
+    description: 'a string that names the timer or schedule to set or replace',
   },
   cron: { ...text, description: 'a cron expression with five fields, such as "30 2 * * *"' },
   every: { ...duration, nullable: true },
