@@ -11,7 +11,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'overdue-tick-missing',
     harm: 'only the latest of several overdue ticks is written',
-    patches: [inTicks('ticks: [...due.ticks]', 'ticks: due.ticks.slice(-1)')],
+    patches: [
+      inTicks(
+        'turn.due = result.value',
+        'turn.due = result.value; turn.due.ticks.splice(0, turn.due.ticks.length - 1)',
+      ),
+    ],
     says: /the tick of .* is missing/,
   },
   {
@@ -19,12 +24,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a new leader writes the last tick of its predecessor again',
     patches: [
       inTicks(
-        '    if (due.skipped === 0) return true\n',
-        `    const { lastTickMs } = draft.part(schedules).get(number)
-    const isInherited = lastTickMs > 0 && !this.planned?.has(number)
+        '    if (skipped === 0) return true\n',
+        `    const { lastTickMs, throughMs } = draft.part(schedules).get(number)
+    const isInherited = lastTickMs === throughMs && !this.planned?.has(number)
     this.planned = (this.planned ?? new Set()).add(number)
-    if (isInherited && due.skipped === 0) loaded.plan.ticks.unshift(lastTickMs)
-    if (due.skipped === 0) return true\n`,
+    if (isInherited && skipped === 0) ticks.unshift(lastTickMs)
+    if (skipped === 0) return true\n`,
       ),
       inPartition('parts/schedules')('throughMs <= schedule.throughMs || ', ''),
       inDelays(' || change.throughMs < record.dueMs', ''),
