@@ -13,6 +13,7 @@ const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-held': 1013,
   'sim-combined': 1005,
   'sim-fabric': 1014,
+  'sim-timers': 1020,
 }
 const usualFirstSeed = 1009
 const seedsTried = 200

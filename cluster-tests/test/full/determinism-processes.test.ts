@@ -14,6 +14,7 @@ const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-storage': 3,
   'sim-life': 2,
   'sim-fabric': 4,
+  'sim-timers': 10,
 }
 const limitMs = 240_000
 

@@ -72,7 +72,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'timers cancel false': 10 * runs,
     'timers cancels after an event': 5 * runs,
     ...atLeastOnce('timers', [
-      ...['cron ticks', 'schedule unchanged', 'snapshots', 'copies for retention'],
+      ...['cron ticks', 'skips', 'schedule unchanged', 'snapshots', 'copies for retention'],
       ...['timer unknown', 'schedule unknown', 'cancel unknown', 'transaction unknown'],
       ...['transaction stored', 'transaction refused', 'handler committed'],
       ...['half message committed', 'half message rolled back', 'half message left to a check'],

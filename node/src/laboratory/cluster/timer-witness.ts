@@ -64,8 +64,10 @@ export class TimerWitness {
     if (index > (indexBefore ?? index) + 1) this.history.count('snapshots')
     if (index <= (this.#last.get(partition) ?? 0)) return
     this.#last.set(partition, index)
-    for (const { kind } of entry.type === EntryType.compound ? changesOf(entry) : [])
+    for (const { kind } of entry.type === EntryType.compound ? changesOf(entry) : []) {
       if (kind === 'carry') this.history.count('copies for retention')
+      if (kind === 'skip') this.history.count('skips')
+    }
     for (const { payload } of batchesOf(entry)) {
       for (const { offset, value, timestampMs } of decodeBatch(payload)) {
         const mark = valueMark(decoder.decode(value ?? undefined))

@@ -69,7 +69,7 @@ function basePlanOfSeed(seed: number, kind: PlanKind): Plan {
 
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-fabric') return draw(overFabric(basePlanOfSeed(seed, kind)), seed)
-  if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind)), seed)
+  if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind), seed), seed)
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0

@@ -22,6 +22,19 @@ const otherSwarms: readonly (readonly FaultName[])[] = [
   ['power', 'kill'],
 ]
 
+/**
+ * A wrong clock at one node is outvoted by the others, so one seed in `jumpsEvery` moves all clocks. Ticks become
+ * overdue or expire when the jump begins, and must not repeat when it ends.
+ */
+const jumpOfAll: Step = {
+  atMs: 2_000,
+  fault: 'jump-clock',
+  target: 'all',
+  forMs: 2_500,
+  detail: '+5000',
+}
+const jumpsEvery = 3
+
 const traffic: fc.Arbitrary<PlanTimers> = fc.record({
   timerEveryMs: fc.constantFrom(150, 400),
   scheduleEveryMs: fc.constantFrom(700, 1_500),
@@ -70,7 +83,7 @@ function lighter(plan: Plan): Plan {
 }
 
 /** Returns the versions of `base` that also have timers. */
-export function withTimers(base: Plan): fc.Arbitrary<Plan> {
+export function withTimers(base: Plan, seed: number): fc.Arbitrary<Plan> {
   const plan = lighter(base)
   if (plan.settings.calendarSpeed !== undefined)
     return fc.noBias(traffic).map((timers) => ({ ...plan, timers: { ...timers, ...ofSoakTest } }))
@@ -85,6 +98,7 @@ export function withTimers(base: Plan): fc.Arbitrary<Plan> {
   })
   return fc.noBias(drawn).map(({ timers, swarm, drafts, hasSnapshots }) => {
     const own = drafts.map((draft) => stepOf(draft, swarm, plan.workload.durationMs, lengthsMs))
+    if (seed % jumpsEvery === 2 && !plan.combined) own.push(jumpOfAll)
     const whole = { ...plan, steps: [...plan.steps, ...own], timers }
     const hasRoom = !hasGroups && plan.held === undefined && plan.nodes > 1
     return hasSnapshots && hasRoom ? withSnapshots(whole, timers) : whole
