@@ -258,6 +258,29 @@ const calls: Readonly<Record<string, Call>> = {
       ttl: 'number fraction null',
     },
   },
+  'Producer.schedule': {
+    run: (rig, given, options = {}) =>
+      method(({ producer }) => producer, 'schedule', [orders, bytes])(rig, given, {
+        timer: 'report',
+        ...('cron' in options || 'timeZone' in options ? { cron: '0 3 * * *' } : { every: '1h' }),
+        ...options,
+      }),
+    arguments: [
+      ['topic', ''],
+      ['value', 'bytes'],
+    ],
+    options: {
+      timer: 'digits text',
+      cron: '',
+      // The leader decides whether it knows a zone.
+      timeZone: 'null text',
+      every: '',
+      ttl: 'number fraction null',
+      headers: 'null object',
+      signal: 'null',
+    },
+    isStrict: true,
+  },
   'Producer.cancel': {
     run: method(({ producer }) => producer, 'cancel', ['orders/0/h1-1']),
     arguments: [['id', '']],
