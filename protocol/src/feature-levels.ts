@@ -10,3 +10,5 @@ export const groupSettingsLevel = 6
 export const accessLevel = 6
 export const sendLevel = 6
 export const timersLevel = 6
+export const backupLevel = 6
+export const zonesLevel = 6

@@ -62,12 +62,14 @@ export { decodeWho, encodeWho, type WhoAnswer } from './fabric/who.ts'
 export {
   accessLevel,
   backlogLevel,
+  backupLevel,
   firstLevel,
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
   sendLevel,
   timersLevel,
+  zonesLevel,
 } from './feature-levels.ts'
 export { groupMember, groupPartition, type JoinBody, unhandledCounts } from './group-bodies.ts'
 export { groupBy } from './group-by.ts'

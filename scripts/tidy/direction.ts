@@ -37,7 +37,7 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
  * below it. Files directly in node/src form the lowest layer, apart from the two that are listed.
  */
 const layers = [
-  ...['index.ts', 'cli', 'testing', 'laboratory', 'simulation', 'main.ts'],
+  ...['index.ts', 'cli', 'testing', 'laboratory', 'simulation', 'backup', 'main.ts'],
   ...['assembly', 'handlers', 'fabric', 'doors', 'partition', 'metadata', 'replication'],
   ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
 ]
