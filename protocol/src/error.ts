@@ -257,6 +257,14 @@ const rows = {
   // Users
   QUORATE_UNKNOWN_USER: [160, 'final', 'none', 'there is no such user'],
   QUORATE_USER_EXISTS: [161, 'final', 'none', 'a user with this name already exists'],
+
+  // Backups
+  QUORATE_BACKUP_NOT_FOUND: [170, 'final', 'none', 'the backup was not found'],
+  QUORATE_BACKUP_DAMAGED: [171, 'final', 'none', 'the backup is damaged'],
+  QUORATE_BACKUP_IN_USE: [172, 'final', 'none', 'another process writes to this backup directory'],
+  QUORATE_BACKUP_FOREIGN: [173, 'final', 'none', 'the directory cannot be used for this backup'],
+  QUORATE_BACKUP_DISK_FULL: [174, 'final', 'none', 'the disk of the backup directory is full'],
+  QUORATE_BACKUP_INCOMPLETE: [175, 'final', 'none', 'the backup could not be completed'],
 } as const
 
 export type ErrorCode = keyof typeof rows

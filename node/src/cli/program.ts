@@ -80,6 +80,7 @@ const topLevel: readonly TopLevelCommand[] = [
     () => import('./access/user.ts'),
   ],
   ['acl', 'check whether a user has a right', () => import('./access/acl.ts')],
+  ['backup', 'create, list and verify backups of a cluster', () => import('./backup/backup.ts')],
   ['storage', 'inspect the data directory of a stopped node', () => import('./server/storage.ts')],
   [
     'chaos',
