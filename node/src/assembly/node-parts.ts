@@ -141,7 +141,8 @@ export class NodeParts {
     this.givenUp = this.#createGivenUp()
     this.level = this.#createLevel()
     this.age = new NodeAge(this)
-    this.topicIds = new TopicIds(plan.clusterId, plan.formatVersion > firstLevel)
+    const origins = plan.restore?.origins
+    this.topicIds = new TopicIds(plan.clusterId, plan.formatVersion > firstLevel, origins)
     this.leadership = new NodeLeadership(this)
     this.health = new NodeHealth(this)
     this.changes = new NodeChanges(this)

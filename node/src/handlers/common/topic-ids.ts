@@ -3,34 +3,65 @@
 // cluster at a known address would then write to the wrong topic. Ids for clients therefore also identify the cluster:
 // they are `tag * 2^32 + index`, where the tag is derived from the cluster id. Clusters that were formed below feature
 // level 2 keep using the bare index. Partitions, replication and storage use only the index.
+//
+// A restored topic keeps the tag of the cluster that created it, because dead letters and the ids of delayed records
+// contain the id that clients see.
 
 import { crc32c } from '@quorate/protocol'
+import type { IdOrigin } from '../../storage/folder/plan-restore.ts'
 
-const indexes = 2 ** 32
+/** The number of metadata indexes that topic ids can represent. */
+export const topicIndexes: number = 2 ** 32
 const encoder = new TextEncoder()
 
-export class TopicIds {
-  readonly #base: number
+interface IdRange {
+  readonly clusterId: string
+  readonly lastIndex: number
+  /** The number that is added to an index to get the topic id for clients. */
+  readonly base: number
+}
 
-  /** `isTagged` is true if the cluster was formed at feature level 2 or above. */
-  constructor(clusterId: string, isTagged: boolean) {
-    this.#base = isTagged ? tagOf(clusterId) * indexes : 0
+export class TopicIds {
+  readonly #restored: readonly IdRange[]
+  readonly #own: IdRange
+
+  /**
+   * `isTagged` is true if the cluster was formed at feature level 2 or above. `origins` are the clusters from which it
+   * was restored, oldest first.
+   */
+  constructor(clusterId: string, isTagged: boolean, origins: readonly IdOrigin[] = []) {
+    this.#restored = origins.map(rangeOf)
+    this.#own = rangeOf({ clusterId, isTagged, lastIndex: topicIndexes - 1 })
   }
 
   toClient(topicId: number): number {
-    return this.#base + topicId
+    return this.#rangeAt(topicId).base + topicId
   }
 
   /** Returns the internal id, or undefined if the id cannot belong to this cluster. */
   fromClient(topicId: number): number | undefined {
-    const index = topicId - this.#base
-    return index >= 0 && index < indexes ? index : undefined
+    const index = topicIndexOf(topicId)
+    return index >= 0 && this.toClient(index) === topicId ? index : undefined
+  }
+
+  /** Returns the id of the cluster that created the topic or group with this internal id. */
+  issuerOf(index: number): string {
+    return this.#rangeAt(index).clusterId
+  }
+
+  #rangeAt(index: number): IdRange {
+    for (const range of this.#restored) if (index <= range.lastIndex) return range
+    return this.#own
   }
 }
 
 /** Returns the internal id, which names the topic in the cluster's files and log events. */
 export function topicIndexOf(topicId: number): number {
-  return topicId % indexes
+  return topicId % topicIndexes
+}
+
+function rangeOf({ clusterId, lastIndex, isTagged }: IdOrigin): IdRange {
+  return { clusterId, lastIndex, base: isTagged ? tagOf(clusterId) * topicIndexes : 0 }
 }
 
 /** Derives the cluster's tag from its id. The tag is never 0, and has 20 bits so that topic ids stay safe integers. */

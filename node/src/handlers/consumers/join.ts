@@ -97,10 +97,11 @@ function hasForgotten(context: Context, name: string, body: JoinBody): boolean {
 /**
  * Returns the string that identifies this group in marks, the rows that record handled messages in the user's database.
  * The cluster id and group id alone are not unique: two clusters that were formatted from the same cluster plan can
- * share both. The string therefore also includes the time at which the group was registered.
+ * share both. The string therefore also includes the time at which the group was registered. A restored group keeps the
+ * id of the cluster that registered it, so that its marks stay valid.
  */
 function markScopeOf(context: Context, { id, registeredAtMs }: GroupRecord): string {
-  return `${context.metadata().clusterId}/${id}/${registeredAtMs}`
+  return `${context.cluster.topicIds.issuerOf(id)}/${id}/${registeredAtMs}`
 }
 
 /** Joins the group that `request` names. Throws for invalid arguments; later errors fail the request. */

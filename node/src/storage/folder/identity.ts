@@ -23,6 +23,7 @@ import {
   parsePlanNodes,
   publicPlanOf,
 } from './plan.ts'
+import { parseRestore } from './plan-restore.ts'
 
 export interface Identity {
   /**
@@ -181,6 +182,7 @@ function parse(bytes: Uint8Array, path: string): Identity | string {
       ...parseJoined(plan['joined']),
       ...parseLeft(plan['left']),
       ...parseLocked(plan['locked']),
+      ...parseRestore(plan['restore']),
     },
   }
 }

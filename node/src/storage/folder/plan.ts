@@ -6,6 +6,7 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, ReplicaId } from '@quorate/raft'
 import { accessLevel, firstLevel, latestLevel, levelIn } from '../../limits/level.ts'
 import { isJsonObject, shownJson } from '../../text/shown-json.ts'
+import { isHex, type PlanRestore, parseRestore } from './plan-restore.ts'
 
 export interface PlanNode {
   readonly id: string
@@ -68,6 +69,8 @@ export interface PublicPlan {
   readonly left?: readonly string[]
   /** Present if the cluster was locked when it was created. Locking or unlocking it later does not change this. */
   readonly locked?: true
+  /** Present if the cluster was created from a backup. */
+  readonly restore?: PlanRestore
 }
 
 export interface ClusterPlan extends PublicPlan {
@@ -155,13 +158,14 @@ export function parsePlan(text: string): ClusterPlan {
     ...parseJoined(fields['joined']),
     ...parseLeft(fields['left']),
     ...parseLocked(locked),
+    ...parseRestore(fields['restore']),
     ...parseAuthority(fields['authority']),
   }
 }
 
 /** Returns only the fields that hold no secret. They are listed, so that a new field is left out by default. */
 export function publicPlanOf(plan: PublicPlan): PublicPlan {
-  const { formatVersion, clusterId, nodes, joined, left, locked } = plan
+  const { formatVersion, clusterId, nodes, joined, left, locked, restore } = plan
   return {
     formatVersion,
     clusterId,
@@ -169,6 +173,7 @@ export function publicPlanOf(plan: PublicPlan): PublicPlan {
     ...(joined !== undefined && { joined }),
     ...(left !== undefined && { left }),
     ...(locked !== undefined && { locked }),
+    ...(restore !== undefined && { restore }),
   }
 }
 
@@ -323,10 +328,6 @@ export function metadataConfiguration(nodes: readonly PlanNode[]): Configuration
 function fieldsOf(found: unknown, what = 'node'): Readonly<Record<string, unknown>> {
   if (isJsonObject(found)) return found
   throw invalid(what, 'a JSON object', typeof found === 'string' ? undefined : found)
-}
-
-function isHex(value: unknown, digits: number): value is string {
-  return typeof value === 'string' && value.length === digits && /^[0-9a-f]+$/.test(value)
 }
 
 function invalid(what: string, expected: string, found?: unknown): QuorateError {

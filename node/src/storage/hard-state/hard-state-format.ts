@@ -218,20 +218,25 @@ export function checkHardStateHeader(
   return view.getUint8(12) === letter.charCodeAt(0) ? undefined : 'letter'
 }
 
-/** Creates hard.A and hard.B, with one pair of slots for the node, followed by one for each initial replica. */
+/**
+ * Creates hard.A and hard.B, with one pair of slots for the node, followed by one for each initial replica.
+ * `executedIndex` is the metadata index up to which `records` has all the replicas that are assigned to the node.
+ */
 export function formatHardStateSync(
   disk: Disk,
   folder: string,
   identity: WalIdentity,
   records: readonly HardStateRecord[],
+  executedIndex = 0,
 ): void {
   const contents: SlotContent[] = [
-    { kind: 'node', executedIndex: 0 },
+    { kind: 'node', executedIndex },
     ...records.map((record) => ({ kind: 'replica' as const, record })),
   ]
+  const extents = Math.ceil(contents.length / pairsPerExtent)
   const letters = ['A', 'B'] as const
   hardStatePaths(folder).forEach((path, position) => {
-    const bytes = new Uint8Array(blockBytes + extentBytes)
+    const bytes = new Uint8Array(blockBytes + extents * extentBytes)
     bytes.set(encodeHeader(letters[position]!, identity))
     contents.forEach((content, pair) => {
       bytes.set(encodeSlot(1, 0, content).bytes, slotPosition(pair, 1))

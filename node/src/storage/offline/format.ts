@@ -2,20 +2,21 @@
 // `<folder>.tmp`, synced and renamed, so the directory is either complete or absent. The node's
 // metadata replica is created here too, because there is no log yet that could commit its creation.
 import { QuorateError } from '@quorate/protocol'
-import { openTable } from '../../access/table.ts'
+import { type AccessTable, openTable } from '../../access/table.ts'
 import { accessLevel } from '../../limits/level.ts'
 import { type Disk, folderOf, quorateErrorOf } from '../disk/disk.ts'
 import { accessPath, encodeAccess } from '../folder/access-file.ts'
 import { writeNewFileSync } from '../folder/checked-text.ts'
 import { type Identity, isFounder, writeIdentitySync } from '../folder/identity.ts'
 import { replicaFolder } from '../folder/layout.ts'
-import { emptyManifest, writeManifestsSync } from '../folder/manifest.ts'
+import { emptyManifest, type ManifestShard, writeManifestsSync } from '../folder/manifest.ts'
 import {
   type ClusterPlan,
   type JoinedNode,
   metadataConfiguration,
   metadataReplicaId,
   type PlanNode,
+  type PublicPlan,
   parsePlan,
   planNode,
   publicPlanOf,
@@ -24,11 +25,39 @@ import { writeSecretsSync } from '../folder/secret.ts'
 import { formatHardStateSync, type HardStateRecord } from '../hard-state/hard-state-format.ts'
 import { metadataKey, metadataShard } from '../log/log-entry.ts'
 
+/** Describes the replicas with which a node starts, and the users that it knows. */
+export interface FirstContents {
+  readonly records: readonly HardStateRecord[]
+  /** The replicas that already have a log. */
+  readonly shards: readonly ManifestShard[]
+  /** The metadata index up to which `records` has all the replicas that are assigned to the node. */
+  readonly executedIndex: number
+  readonly access: AccessTable | undefined
+}
+
+/** Creates the directories of a node's replicas in the unfinished data directory `folder`, and syncs their files. */
+export type WriteReplicas = (folder: string, identity: Identity) => FirstContents
+
 /**
  * Creates a node's data directory from the cluster plan. Throws QUORATE_DATA_EXISTS if the
- * directory is not empty, and QUORATE_INVALID_ARGUMENT if the plan has no such node.
+ * directory is not empty, and QUORATE_INVALID_ARGUMENT if the plan has no such node, or if the node
+ * must be restored from a backup.
  */
 export function formatNode(disk: Disk, plan: ClusterPlan, nodeId: string, folder: string): void {
+  formatNodeWith(disk, plan, nodeId, folder, undefined)
+}
+
+/**
+ * Like `formatNode`, but lets `restore` write the replicas. It must be given for the founding nodes of a plan that
+ * restores a backup, and for no other node.
+ */
+export function formatNodeWith(
+  disk: Disk,
+  plan: ClusterPlan,
+  nodeId: string,
+  folder: string,
+  restore: WriteReplicas | undefined,
+): void {
   const checked = parsePlan(JSON.stringify(plan))
   const node = planNode(checked, nodeId)
   if (node === undefined) {
@@ -38,11 +67,44 @@ export function formatNode(disk: Disk, plan: ClusterPlan, nodeId: string, folder
     const detail = `the cluster has not accepted ${nodeId} yet; repeat the command that adds the node`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
+  const problem = backupProblem(checked, node, restore !== undefined)
+  if (problem !== undefined) throw new QuorateError('QUORATE_INVALID_ARGUMENT', problem)
   if (disk.listSync(folder).length > 0) throw new QuorateError('QUORATE_DATA_EXISTS', folder)
+  const writeEmpty: WriteReplicas = (temporary, identity) =>
+    writeEmptyMetadata(disk, temporary, identity, node)
   try {
-    formatSync(disk, checked, node, folder)
+    formatSync(disk, checked, node, folder, restore ?? writeEmpty)
   } catch (error) {
+    discard(disk, temporaryOf(folder))
     throw quorateErrorOf(error)
+  }
+}
+
+/** An empty founding node would vote as if it had the restored logs, and two of them could elect an empty leader. */
+function backupProblem(
+  { restore }: ClusterPlan,
+  node: PlanNode | JoinedNode,
+  hasBackup: boolean,
+): string | undefined {
+  const needsBackup = restore !== undefined && !('sinceIndex' in node)
+  if (needsBackup === hasBackup) return undefined
+  if (restore === undefined)
+    return 'the cluster plan restores no backup; give --backup with --new-plan too'
+  return needsBackup
+    ? `the cluster plan restores backup ${restore.backupId}, so ${node.id} needs --backup with a copy of it`
+    : `${node.id} was added or replaced after the restore and copies its data from the other nodes, so leave out --backup`
+}
+
+function temporaryOf(folder: string): string {
+  return `${folder}.tmp`
+}
+
+/** Deletes what a failed format has written, because a restore may have filled the disk. */
+function discard(disk: Disk, temporary: string): void {
+  try {
+    removeTreeSync(disk, temporary)
+  } catch {
+    // The caller reports the first error, and the next format deletes the directory.
   }
 }
 
@@ -51,8 +113,11 @@ function formatSync(
   checked: ClusterPlan,
   node: PlanNode | JoinedNode,
   folder: string,
+  writeReplicas: WriteReplicas,
 ): void {
-  const temporary = `${folder}.tmp`
+  const temporary = temporaryOf(folder)
+  // An existing empty directory is replaced. That fails if it is a mount point, so try it before copying a backup.
+  if (disk.existsSync(folder)) replacing(folder, () => disk.removeSync(folder))
   removeTreeSync(disk, temporary)
   for (const name of ['', '/wal', '/groups', '/trash']) disk.makeFolderSync(`${temporary}${name}`)
   const identity: Identity = {
@@ -67,36 +132,45 @@ function formatSync(
   const { secret, nextSecret = secret } = checked
   const next = nextSecret === secret ? {} : { next: { secret: nextSecret, isProven: false } }
   writeSecretsSync(disk, temporary, { secret, ...next })
-  // A node that joins later gets no access table, because the cluster plan does not say what has changed since.
-  if (isFounder(identity) && checked.formatVersion >= accessLevel) {
-    const table = { ...openTable, locked: checked.locked === true }
-    writeNewFileSync(disk, accessPath(temporary), encodeAccess(checked.clusterId, table))
-  }
-  const record = firstRecord(checked, node)
-  disk.makeFolderSync(replicaFolder(temporary, metadataKey, record.replicaId))
-  formatHardStateSync(disk, temporary, identity, [record])
-  writeManifestsSync(disk, temporary, emptyManifest)
+  const { records, shards, executedIndex, access } = writeReplicas(temporary, identity)
+  if (access !== undefined)
+    writeNewFileSync(disk, accessPath(temporary), encodeAccess(checked.clusterId, access))
+  formatHardStateSync(disk, temporary, identity, records, executedIndex)
+  writeManifestsSync(disk, temporary, { ...emptyManifest, shards })
   for (const name of ['/groups', '/wal', '']) disk.syncFolderSync(`${temporary}${name}`)
-  moveIntoPlace(disk, temporary, folder)
+  replacing(folder, () => disk.renameSync(temporary, folder))
+  disk.syncFolderSync(folderOf(folder))
 }
 
-function moveIntoPlace(disk: Disk, temporary: string, folder: string): void {
+function writeEmptyMetadata(
+  disk: Disk,
+  folder: string,
+  identity: Identity,
+  node: PlanNode | JoinedNode,
+): FirstContents {
+  const { plan } = identity
+  const record = firstRecord(plan, node)
+  disk.makeFolderSync(replicaFolder(folder, metadataKey, record.replicaId))
+  // A node that joins later gets no access table, because the cluster plan does not say what has changed since.
+  const hasTable = isFounder(identity) && plan.formatVersion >= accessLevel
+  const access = hasTable ? { ...openTable, locked: plan.locked === true } : undefined
+  return { records: [record], shards: [], executedIndex: 0, access }
+}
+
+function replacing(folder: string, step: () => void): void {
   try {
-    // An existing empty directory is replaced. That fails if it is a mount point.
-    if (disk.existsSync(folder)) disk.removeSync(folder)
-    disk.renameSync(temporary, folder)
+    step()
   } catch (cause) {
     const why = `${folder} cannot be replaced; if it is a mount point, use a subdirectory of it`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', why, { cause })
   }
-  disk.syncFolderSync(folderOf(folder))
 }
 
 /**
  * Returns the initial hard state of the node's metadata replica. A node that joins an existing
  * cluster starts with no voters, and learns the configuration from the leader.
  */
-function firstRecord(plan: ClusterPlan, node: PlanNode | JoinedNode): HardStateRecord {
+function firstRecord(plan: PublicPlan, node: PlanNode | JoinedNode): HardStateRecord {
   const joined = 'metadataReplicaId' in node
   return {
     shard: metadataShard,
