@@ -272,6 +272,7 @@ class ServerProcess {
         return { listen: formatAddress(listen.host, listen.port), advertise }
       },
       peers: config.peers,
+      ...(config.zone !== undefined && { zone: config.zone }),
       autoCreateTopics: config.autoCreateTopics,
       version,
       levelMax,

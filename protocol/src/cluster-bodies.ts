@@ -104,13 +104,22 @@ const nodeFields = {
   timeAhead: optional(object<TimeAhead>(timeAheadFields)),
   /** This is present if the node has a certificate, and therefore accepts TLS. */
   tls: optional(inline(tlsFields)),
+  /** The zone with which the node was started. It is absent if the node has none. */
+  zone: optional(text),
+  /** True if the node uses an external NATS system, and otherwise absent. */
+  fabric: optional(flag),
 }
 /** Describes a node as it reports itself. */
 export interface NodeState extends Shape<typeof nodeFields> {}
 const nodeState = object<NodeState>(nodeFields, 'NodeState')
 
-const unreachableFields = { node: text, up: oneOf(false), incarnation: optional(text) }
-/** Describes a node that does not answer, with the incarnation that the other nodes know. */
+const unreachableFields = {
+  node: text,
+  up: oneOf(false),
+  incarnation: optional(text),
+  zone: optional(text),
+}
+/** Describes a node that does not answer, with the incarnation and the zone that the other nodes know. */
 export interface UnreachableNode extends Shape<typeof unreachableFields> {}
 /** Describes one node. If `up` is false, the node did not answer and has no further details. */
 export type NodeStatus = NodeState | UnreachableNode
@@ -138,6 +147,19 @@ const voterFields = {
   missing: texts,
 }
 export interface UnderReplicated extends ShardName, Shape<typeof voterFields> {}
+
+const zoneRiskFields = {
+  ...shardFields,
+  /** A zone without which the shard has no quorum. It has `inZone` of the shard's `voters`. */
+  zone: text,
+  voters: count,
+  inZone: count,
+  /**
+   * Says what would let the shard survive: rebalancing, giving its topic three replicas, adding nodes in further zones,
+   * or starting the nodes that are down, to which the metadata voters then move.
+   */
+  remedy: oneOf('rebalance', 'three-replicas', 'add-zones', 'start-nodes'),
+}
 
 const statusFields = {
   clusterId: text,
@@ -171,6 +193,12 @@ const statusFields = {
    * answering node does not know yet.
    */
   locked: optional(flag),
+  /**
+   * Lists the shards that are placed so that they would not survive the loss of one zone. It may be truncated, and
+   * `zoneRisksCount` is the total. Both are absent unless the cluster has recorded a zone for some node.
+   */
+  zoneRisks: optional(list(inline(zoneRiskFields))),
+  zoneRisksCount: optional(count),
 }
 /** Describes the cluster: its nodes, its metadata log, and the replicas that are moving or missing. */
 export interface ClusterStatus extends DegradeReply, Shape<typeof statusFields> {}
@@ -201,6 +229,23 @@ const canStopFields = {
 /** Says whether a node can be stopped without any shard losing its quorum. */
 export interface CanStopReply extends Shape<typeof canStopFields> {}
 export const canStopReply = object<CanStopReply>(canStopFields, 'CanStopReply')
+
+export const zoneRequest = request<{ readonly zone: string }>({ zone: text }, 'ZoneRequest')
+
+const canStopZoneFields = {
+  zone: text,
+  /** The nodes in the zone. */
+  nodes: texts,
+  canStop: flag,
+  /** The number of shards that have a replica in the zone. */
+  checked: count,
+  count,
+  /** Lists the shards that make stopping the zone unsafe. The list may be truncated, and `count` is the total. */
+  groups: canStopFields.groups,
+}
+/** Says whether all nodes of a zone can be stopped together without any shard losing its quorum. */
+export interface CanStopZoneReply extends Shape<typeof canStopZoneFields> {}
+export const canStopZoneReply = object<CanStopZoneReply>(canStopZoneFields, 'CanStopZoneReply')
 
 const nodeAddRequestFields = {
   node: text,

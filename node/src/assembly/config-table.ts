@@ -2,6 +2,7 @@
 // so that help and client commands need not load the parser. The table in docs/reference/config.md
 // is generated from it.
 import { firstLevel, latestLevel } from '../limits/level.ts'
+import { zoneRule } from '../text/zone-name.ts'
 
 export const logLevels = ['info', 'warn', 'error', 'silent'] as const
 export type LogLevel = (typeof logLevels)[number]
@@ -69,6 +70,18 @@ export const optionTable: readonly OptionRow[] = [
     range: 'once per node id; the variable takes a comma-separated list',
     relation: 'overrides the address in the cluster plan and in the metadata',
     about: 'reach another node at this address, for example through a proxy',
+  },
+  {
+    name: 'zone',
+    flag: '--zone NAME',
+    variable: 'QUORATE_ZONE',
+    unit: 'name',
+    default: "this node's zone in the cluster plan, or else none",
+    range: zoneRule,
+    relation:
+      'give it at every start; existing partitions move only with quorate cluster rebalance',
+    about:
+      'rack, site or availability zone of this node; the replicas of a partition are placed in different zones',
   },
   {
     name: 'autoCreateTopics',

@@ -13,6 +13,7 @@ import {
   parseAddress,
   parseGivenAddress,
 } from '../text/address.ts'
+import { zonePattern } from '../text/zone-name.ts'
 import { logLevels, optionTable } from './config-table.ts'
 
 export { type LogLevel, logLevels, type OptionRow, optionTable } from './config-table.ts'
@@ -81,6 +82,7 @@ const schema = z.strictObject({
     .default('127.0.0.1:8222')
     .transform((text, context) => (text === 'off' ? undefined : addressFrom(text, context))),
   peer: repeated.transform(peersOf).default(new Map()),
+  zone: z.string().regex(zonePattern, refusal('is not a valid name')).optional(),
   autoCreateTopics: toggle.default(false),
   insecure: toggle.default(false),
   tlsCert: filePath.optional(),

@@ -82,6 +82,8 @@ export interface NodeOptions {
   readonly httpAddress?: string
   /** Peer addresses that override the known ones (`--peer ID=host:port`). */
   readonly peers: ReadonlyMap<string, string>
+  /** The node's zone. The default is its zone in the cluster plan, if it has one. */
+  readonly zone?: string
   readonly autoCreateTopics: boolean
   readonly version: string
   /** The highest feature level that this node accepts (limits/level.ts). The default is the latest one. */

@@ -4,10 +4,12 @@
 import type { NodeDamage } from '@quorate/protocol'
 import type { HealthCheck } from '../doors/http/routes.ts'
 import type { ClusterView, OwnStatus } from '../handlers/common/context.ts'
+import { zonesLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport } from '../storage/storage.ts'
 import type { NodeParts } from './node-parts.ts'
+import { isZoneUnreported, ownZone } from './node-zone.ts'
 
 type HealthSources = Pick<
   NodeParts,
@@ -84,12 +86,25 @@ export class NodeHealth {
       { name: 'metadata-leader-known', ok: this.metadataLeader.node !== undefined },
       { name: 'access-table-known', ok: guard.current.table !== undefined },
       ...(fabric?.ready() ?? []),
+      ...this.#zoneCheck(),
     ]
+  }
+
+  /**
+   * Keeps a node unready until placement knows its zone. A node that started below the feature level of zones skips the
+   * check, or all nodes would become unready together when the cluster reaches that level.
+   */
+  #zoneCheck(): HealthCheck[] {
+    const sources = this.#sources
+    const applies =
+      ownZone(sources) !== undefined && sources.opened.identity.formatVersion >= zonesLevel
+    return applies ? [{ name: 'zone-recorded', ok: !isZoneUnreported(sources) }] : []
   }
 
   status(): OwnStatus {
     const { opened, options, directory, leadership, storage, open } = this.#sources
     const { diskFreeBytes } = storage.metrics()
+    const zone = ownZone(this.#sources)
     return {
       node: opened.identity.nodeId,
       incarnation: opened.identity.incarnation,
@@ -109,6 +124,8 @@ export class NodeHealth {
       peersUp: [...leadership.peersUp].sort(),
       ...this.#timeAhead(),
       ...this.#tls(),
+      ...(zone !== undefined && { zone }),
+      ...(this.#sources.fabric !== undefined && { fabric: true }),
     }
   }
 

@@ -1,6 +1,6 @@
-// Reports changes on this node to the metadata log: its addresses, the replicas that it has removed or lost, and
-// the new replica sets of the shards that it leads. Each report is retried until it is committed or the node stops.
-// metadata/metadata-actor.ts routes the requests to the leader.
+// Reports changes on this node to the metadata log: its addresses and zone, the replicas that it has removed or
+// lost, and the new replica sets of the shards that it leads. Each report is retried until it is committed or the node
+// stops. metadata/metadata-actor.ts routes the requests to the leader.
 
 import type { Respond } from '../api/request.ts'
 import type { MetadataLog } from '../handlers/common/context.ts'
@@ -10,14 +10,20 @@ import type { ProposalResult } from '../metadata/metadata-message.ts'
 import type { ReplicasNow } from '../replication/places.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import type { NodeParts } from './node-parts.ts'
+import { isZoneUnreported, ownZone } from './node-zone.ts'
 
 type RegistrarParts = Pick<
   NodeParts,
-  'nodeId' | 'open' | 'opened' | 'options' | 'environment' | 'health' | 'access'
+  'nodeId' | 'open' | 'opened' | 'options' | 'environment' | 'health' | 'access' | 'machine'
 >
 
 export class Registrar {
   readonly #parts: RegistrarParts
+  /**
+   * The metadata index from which the stored zone can be compared with the node's own. It is infinite until the node
+   * is registered, and while a report of the zone is in flight.
+   */
+  #zoneIndex = Number.POSITIVE_INFINITY
 
   constructor(parts: RegistrarParts) {
     this.#parts = parts
@@ -30,7 +36,27 @@ export class Registrar {
     this.#tell({ kind: 'register-node', ...node, ...addresses }, (at) => {
       health.registered(at)
       access.followMetadata()
+      this.#compareZoneFrom(at)
     })
+  }
+
+  /**
+   * Reports this node's zone if the metadata has another one. Call it whenever metadata entries have been applied,
+   * because the cluster may reach the feature level of zones long after the node has started.
+   */
+  followZone(): void {
+    const parts = this.#parts
+    if (parts.machine.applied.index < this.#zoneIndex || !isZoneUnreported(parts)) return
+    this.#zoneIndex = Number.POSITIVE_INFINITY
+    const { nodeId, incarnation } = parts.opened.identity
+    const zone = ownZone(parts)
+    const node = { nodeId, incarnation, ...(zone !== undefined && { zone }) }
+    this.#tell({ kind: 'set-zone', ...node }, (at) => this.#compareZoneFrom(at))
+  }
+
+  #compareZoneFrom(index: number): void {
+    this.#zoneIndex = index
+    this.followZone()
   }
 
   /** Reports that the files of a replica, or of all replicas of a deleted topic, are gone. */

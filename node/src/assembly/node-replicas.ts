@@ -70,6 +70,7 @@ function sharedByReplicas(
 export function spawnMetadata(
   parts: ReplicaParts,
   rpc: Peers,
+  registrar: Registrar,
   reconcile: () => void,
 ): ActorRef<MetadataMessage> {
   const { system, opened } = parts
@@ -77,7 +78,7 @@ export function spawnMetadata(
   const { plan, nodeId } = opened.identity
   const nodes = new ShardNodes(() => parts.machine.metadataReplicas())
   const history = new ApplyHistory()
-  const events = metadataEvents(parts, reconcile)
+  const events = metadataEvents(parts, registrar, reconcile)
   let lost = lostMetadataReplica(opened)
   const create = () =>
     new MetadataActor({
@@ -110,7 +111,11 @@ function lostMetadataReplica({ shards, amnesiac }: OpenedStorage): number | unde
   return ids.length === 0 ? undefined : Math.max(...ids)
 }
 
-function metadataEvents(parts: ReplicaParts, reconcile: () => void): MetadataEvents {
+function metadataEvents(
+  parts: ReplicaParts,
+  registrar: Registrar,
+  reconcile: () => void,
+): MetadataEvents {
   const { health } = parts
   // When the metadata actor restarts, its state machine briefly goes back to the last checkpoint. Track the highest
   // applied index, so that replicas are not created or dropped based on that older state.
@@ -127,6 +132,7 @@ function metadataEvents(parts: ReplicaParts, reconcile: () => void): MetadataEve
       parts.access.followMetadata()
       parts.shared.groups.follow()
       if (isBehind) return
+      registrar.followZone()
       const nodes = machine.nodes()
       // A new address is saved too, because a command with `--data` finds the nodes in the saved list.
       const hasMoved = nodes.some(

@@ -283,7 +283,7 @@ export class BrokerNode {
     const { level, age, journal } = parts
     const registrar = new Registrar(parts)
     this.#mesh = createNodeMesh(parts, peers)
-    this.#metadataActor = spawnMetadata(parts, peers, () =>
+    this.#metadataActor = spawnMetadata(parts, peers, registrar, () =>
       this.#supervisor?.reply({ type: 'reconcile' }),
     )
     this.#context = {

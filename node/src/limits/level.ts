@@ -26,6 +26,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   and state and in the file `access`; bundles without a producer, and the
  *   listing of delayed records, between nodes; named timers and schedules, and delayed records in
  *   transactions, in bundles, compound entries, their sections and requests between nodes.
+ *   It also has the zones of nodes, in the cluster plan, the metadata command `set-zone` and the metadata state.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.
@@ -39,6 +40,7 @@ export {
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
+  zonesLevel,
 } from '@quorate/protocol/private'
 
 /** Validates a feature level from a file or a handshake. Returns undefined if it is not valid. */

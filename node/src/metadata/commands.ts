@@ -18,6 +18,7 @@ import {
 import { grant, roles, userNamePattern, verifier } from '@quorate/protocol/private'
 import { z } from 'zod'
 import { conforming } from '../api/peers.ts'
+import { zonePattern } from '../text/zone-name.ts'
 import { orderBySchema, settingsShape, startSchema } from './group-settings.ts'
 import { fromReleasedCommand, toReleasedCommand } from './released-forms.ts'
 import { type JoinContext, setStateSchema } from './settings-history.ts'
@@ -95,6 +96,13 @@ const registerNode = withKind('register-node', {
 })
 
 const setAddress = withKind('set-address', { nodeId, address, httpAddress: address })
+
+/** Records a node's zone, or that it has none. Like `register-node`, it checks `incarnation`. Needs feature level 6. */
+export const zoneSchema = withKind('set-zone', {
+  nodeId,
+  incarnation,
+  zone: z.exactOptional(z.string().regex(zonePattern)),
+})
 
 /** Adds a node, which gets replicas from now on. Its replica of the metadata shard starts as a learner. */
 const addNode = withKind('add-node', { nodeId, incarnation, address, metadataReplicaId: count })
@@ -295,6 +303,7 @@ const commandSchema = z.discriminatedUnion('kind', [
   closeTopic,
   registerNode,
   setAddress,
+  zoneSchema,
   addNode,
   replaceNode,
   removeNode,
@@ -324,6 +333,7 @@ export type DeleteTopic = Parsed<typeof deleteTopic>
 export type CloseTopic = Parsed<typeof closeTopic>
 export type RegisterNode = Parsed<typeof registerNode>
 export type SetAddress = Parsed<typeof setAddress>
+export type SetZone = Parsed<typeof zoneSchema>
 export type AddNode = Parsed<typeof addNode>
 export type ReplaceNode = Parsed<typeof replaceNode>
 export type RemoveNode = Parsed<typeof removeNode>

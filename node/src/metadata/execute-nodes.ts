@@ -10,6 +10,7 @@ import type {
   RemoveNode,
   ReplaceNode,
   SetAddress,
+  SetZone,
 } from './commands.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
 import type { MetadataState, NodeRecord, Topic } from './state.ts'
@@ -32,6 +33,18 @@ export function setAddress(state: MetadataState, command: SetAddress): Execution
   const known = state.nodes.get(nodeId)
   if (known === undefined) return refused('QUORATE_WRONG_NODE', `node ${nodeId} is not registered`)
   return putAddress(state, known, address, httpAddress)
+}
+
+export function setZone(state: MetadataState, { nodeId, incarnation, zone }: SetZone): Execution {
+  const known = state.nodes.get(nodeId)
+  if (known?.incarnation !== incarnation) {
+    return refused('QUORATE_WRONG_NODE', `node ${nodeId} has no incarnation ${incarnation}`)
+  }
+  const { zone: before, ...rest } = known
+  if (before === zone) return unchanged
+  const node = zone === undefined ? rest : { ...rest, zone }
+  state.nodes.set(nodeId, node)
+  return { reply: {}, change: { kind: 'node-changed', node } }
 }
 
 function putAddress(

@@ -21,6 +21,7 @@ import {
   removeNode,
   replaceNode,
   setAddress,
+  setZone,
 } from './execute-nodes.ts'
 import {
   changeReplicas,
@@ -60,6 +61,8 @@ export function execute(
       return registerNode(state, command)
     case 'set-address':
       return setAddress(state, command)
+    case 'set-zone':
+      return setZone(state, command)
     case 'allocate-producer-ids':
       return allocateProducerIds(state, command)
     case 'confirm-drop':

@@ -9,7 +9,7 @@ export type MetadataChange =
   | { readonly kind: 'topic-altered'; readonly topic: Topic }
   | { readonly kind: 'topic-closing'; readonly topic: Topic }
   | { readonly kind: 'topic-deleted'; readonly topic: Topic; readonly tombstone: Tombstone }
-  /** The addresses of the node have changed. */
+  /** The addresses or the zone of the node have changed. */
   | { readonly kind: 'node-changed'; readonly node: NodeRecord }
   | { readonly kind: 'node-added'; readonly node: NodeRecord }
   | { readonly kind: 'node-replaced'; readonly node: NodeRecord }

@@ -16,6 +16,7 @@ export interface PlanNodes {
     readonly incarnation: string
     readonly address: string
     readonly voter: boolean
+    readonly zone?: string
   }[]
 }
 
@@ -37,13 +38,14 @@ export function initialMetadata(plan: PlanNodes): MetadataMachine {
         learners: plan.nodes.filter((node) => !isVoter(node)).map(place),
         removing: [],
       },
-      nodes: plan.nodes.map(({ id, incarnation, address }) => ({
+      nodes: plan.nodes.map(({ id, incarnation, address, zone }) => ({
         nodeId: id,
         incarnation,
         address,
         httpAddress: '',
         leaving: false,
         sinceIndex: 0,
+        ...(zone !== undefined && { zone }),
       })),
       topics: [],
       tombstones: [],

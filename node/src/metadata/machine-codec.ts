@@ -125,6 +125,7 @@ const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
       httpAddress: z.string(),
       leaving: z.boolean(),
       sinceIndex: z.int(),
+      zone: z.exactOptional(z.string()),
     }),
   ),
   topics: z.array(

@@ -5,7 +5,14 @@
 import { QuorateError, validTopicName } from '@quorate/protocol'
 import { levelOfOptions } from '@quorate/protocol/private'
 import { z } from 'zod'
-import { accessLevel, backlogLevel, firstLevel, groupsLevel, heldLevel } from '../limits/level.ts'
+import {
+  accessLevel,
+  backlogLevel,
+  firstLevel,
+  groupsLevel,
+  heldLevel,
+  zonesLevel,
+} from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import {
   type AlterTopic,
@@ -22,6 +29,7 @@ import {
   type Parsed,
   rebalancingSchema,
   withKind,
+  zoneSchema,
 } from './commands.ts'
 import { metadataPlaceOf, replicaCountOf, stayingNodes } from './execute-nodes.ts'
 import { changeProblem, placeOn } from './execute-places.ts'
@@ -32,6 +40,7 @@ import { placeReplicas } from './placement.ts'
 import { fromReleasedRequest, toReleasedRequest } from './released-forms.ts'
 import type { MetadataState } from './state.ts'
 import { alteredConfig, topicConfig, topicOptionsSchema } from './topic-config.ts'
+import { Topology } from './topology.ts'
 import { loadByNode } from './views.ts'
 
 const whole = z.int().min(0)
@@ -76,6 +85,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   markSchema,
   degradeSchema,
   rebalancingSchema,
+  zoneSchema,
   createRequest,
   alterRequest,
   deleteRequest,
@@ -133,6 +143,8 @@ export function levelOfRequest(request: MetadataRequest): number {
     case 'remove-user':
     case 'set-lock':
       return accessLevel
+    case 'set-zone':
+      return zonesLevel
     default:
       return isGroupCommand(request) ? groupsLevel : firstLevel
   }
@@ -224,6 +236,7 @@ function createTopic(
     load: loadByNode(state),
     partitions,
     replicas,
+    topology: new Topology(state.nodes.values()),
   })
   let nextReplicaId = state.nextReplicaId
   const placement = placed.map((nodes) =>

@@ -1,7 +1,9 @@
-// Decides where the replicas of a new topic go. The topic's replicas and preferred leaders are spread over
-// the nodes so that their counts differ by at most one. Any remainder goes to the nodes with the lowest load
-// from all topics. The function is pure and deterministic. The metadata leader calls it once and puts the
-// result into the `create-topic` command.
+// Decides where the replicas of a new topic go. Each partition is spread over the zones and machines, if the cluster
+// has zones. As far as that allows, the topic's replicas and preferred leaders are spread over the nodes so that their
+// counts differ by at most one. Any remainder goes to the nodes with the lowest load from all topics. The function is
+// pure and deterministic. The metadata leader calls it once and puts the result into the `create-topic` command.
+import { SwapGraph } from './swap-graph.ts'
+import type { Topology } from './topology.ts'
 
 export interface NodeLoad {
   readonly replicas: number
@@ -16,6 +18,8 @@ export interface PlacementInput {
   readonly load: ReadonlyMap<string, NodeLoad>
   readonly partitions: number
   readonly replicas: number
+  /** The zones and machines of the nodes. By default, there are no zones. */
+  readonly topology?: Topology
 }
 
 interface Candidate {
@@ -37,15 +41,7 @@ export function placeReplicas(input: PlacementInput): string[][] {
   if (candidates.length < input.replicas) {
     throw new Error(`too few nodes for ${input.replicas} replicas: ${candidates.length}`)
   }
-  const sets: Candidate[][] = []
-  for (let partition = 0; partition < input.partitions; partition++) {
-    const chosen = candidates.toSorted(byReplicas).slice(0, input.replicas)
-    for (const candidate of chosen) {
-      candidate.replicas += 1
-      candidate.totalReplicas += 1
-    }
-    sets.push(chosen)
-  }
+  const sets = chooseSets(input, candidates)
   const leaders = sets.map(takeLeader)
   evenLeaders(candidates, sets, leaders)
   return sets.map((set, partition) => {
@@ -55,6 +51,36 @@ export function placeReplicas(input: PlacementInput): string[][] {
     const start = ring.indexOf(leader)
     return [...ring.slice(start), ...ring.slice(0, start)].map(({ nodeId }) => nodeId)
   })
+}
+
+/** Returns the nodes of each partition. */
+function chooseSets(input: PlacementInput, candidates: readonly Candidate[]): Candidate[][] {
+  const { partitions, replicas, topology } = input
+  const byId = new Map(candidates.map((candidate) => [candidate.nodeId, candidate]))
+  const count = (nodeId: string, change: number): void => {
+    byId.get(nodeId)!.replicas += change
+    byId.get(nodeId)!.totalReplicas += change
+  }
+  const emptiestFirst = () => candidates.toSorted(byReplicas).map(({ nodeId }) => nodeId)
+  const sets: string[][] = []
+  for (let partition = 0; partition < partitions; partition++) {
+    const chosen = topology?.hasZones
+      ? topology.pick(replicas, [], emptiestFirst())
+      : emptiestFirst().slice(0, replicas)
+    for (const nodeId of chosen) count(nodeId, 1)
+    sets.push(chosen)
+  }
+  // With zones, choosing for one partition at a time can leave the nodes less even than they could be.
+  const graph = topology?.hasZones ? new SwapGraph(topology, emptiestFirst(), sets) : undefined
+  while (graph !== undefined) {
+    const swap = graph.next(new Map(candidates.map((each) => [each.nodeId, each.replicas])))
+    if (swap === undefined) break
+    const partition = sets.findLastIndex((nodes) => graph.permits(nodes, swap))
+    sets[partition] = graph.move(sets[partition]!, swap)
+    count(swap.from, -1)
+    count(swap.to, 1)
+  }
+  return sets.map((nodes) => nodes.map((nodeId) => byId.get(nodeId)!))
 }
 
 function candidatesOf({ nodes, load }: PlacementInput): Candidate[] {

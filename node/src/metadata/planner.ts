@@ -12,6 +12,7 @@ import type { ChangeReplicasRequest } from './metadata-request.ts'
 import type { NodeLoad } from './placement.ts'
 import { rebalance } from './rebalance.ts'
 import { isAlive, type MetadataState, type TopicPartition, wantedReplicas } from './state.ts'
+import { Topology } from './topology.ts'
 import { loadByNode } from './views.ts'
 
 export type PlannedStep =
@@ -56,12 +57,13 @@ function drainSteps(state: MetadataState, isUp: Up): PlannedStep[] {
   const steps: PlannedStep[] = []
   const load = new Map([...loadByNode(state)].map(([nodeId, each]) => [nodeId, { ...each }]))
   const targets = stayingNodes(state).filter(isUp)
+  const topology = new Topology(state.nodes.values())
   let free = limits.movesInFlightMax - movesInFlight(state)
   for (const topic of [...state.topics.values()].sort((a, b) => a.id - b.id)) {
     for (const places of topic.partitions) {
       const isMoving = isInFlight(places)
       if (free <= 0 && !isMoving) continue
-      const nodes = drained(state, places, targets, load)
+      const nodes = drained(state, topology, places, targets, load)
       if (nodes === undefined) continue
       if (!isMoving) free -= 1
       steps.push({
@@ -83,6 +85,7 @@ type Load = Map<string, { -readonly [Field in keyof NodeLoad]: number }>
  */
 function drained(
   state: MetadataState,
+  topology: Topology,
   { replicas }: TopicPartition,
   targets: readonly string[],
   load: Load,
@@ -90,9 +93,11 @@ function drained(
   const isLeaving = (nodeId: string) => state.nodes.get(nodeId)?.leaving === true
   const before = replicas.map(({ nodeId }) => nodeId)
   if (!before.some(isLeaving)) return undefined
-  const free = targets
+  const emptiestFirst = targets
     .filter((nodeId) => !before.includes(nodeId))
     .sort((a, b) => load.get(a)!.replicas - load.get(b)!.replicas)
+  const kept = before.filter((nodeId) => !isLeaving(nodeId))
+  const free = topology.pick(before.length - kept.length, kept, emptiestFirst)
   if (free.length === 0) return undefined
   const nodes = before.map((nodeId) => (isLeaving(nodeId) ? (free.shift() ?? nodeId) : nodeId))
   for (const nodeId of nodes) if (!before.includes(nodeId)) load.get(nodeId)!.replicas += 1
@@ -131,32 +136,60 @@ function metadataStep(state: MetadataState, isUp: Up): PlannedStep | undefined {
 
 /** Returns the desired voters of the metadata shard, or undefined if too few nodes are up to choose them. */
 function wantedVoters(state: MetadataState, isUp: Up): string[] | undefined {
-  const count = votersAmong(stayingNodes(state).length)
-  const wanted = votersOf(state, isUp, count)
+  const topology = new Topology(state.nodes.values())
+  const count = voterCount(state, topology)
+  const wanted = votersOf(state, topology, isUp, count)
   if (wanted !== undefined || count < 5) return wanted
   // If five voters cannot be found, use three, so that the removal of a leaving voter is not blocked.
   const isLeft = state.metadataPlaces.voters.some(({ nodeId }) => state.nodes.get(nodeId)?.leaving)
-  return isLeft ? votersOf(state, isUp, 3) : undefined
+  return isLeft ? votersOf(state, topology, isUp, 3) : undefined
+}
+
+/**
+ * Returns the number of metadata voters. It is three instead of five if only three can survive the loss of a zone, as
+ * with zones of four, one and one nodes. Nodes without a zone are left out, because a node that was just added has not
+ * reported its zone yet.
+ */
+function voterCount(state: MetadataState, topology: Topology): number {
+  const staying = stayingNodes(state)
+  const zoned = staying.filter((nodeId) => state.nodes.get(nodeId)?.zone !== undefined)
+  const isThreeSafer =
+    zoned.length >= 5 && !topology.canSurvive(5, zoned) && topology.canSurvive(3, zoned)
+  return isThreeSafer ? 3 : votersAmong(staying.length)
 }
 
 /**
  * Chooses `count` voters. Current voters that are not leaving are kept, and those that are up are preferred
- * if there are too many. Learners that are up fill the remaining seats.
+ * if there are too many. Learners that are up fill the remaining seats. A voter then gives its seat to a node that is
+ * up if that improves the spread over zones, so zones never reduce the number of voters that are up.
  */
-function votersOf(state: MetadataState, isUp: Up, count: number): string[] | undefined {
+function votersOf(
+  state: MetadataState,
+  topology: Topology,
+  isUp: Up,
+  count: number,
+): string[] | undefined {
   const staying = new Set(stayingNodes(state))
   const { voters, learners } = state.metadataPlaces
   const remaining = voters.map(({ nodeId }) => nodeId).filter((nodeId) => staying.has(nodeId))
+  const isDown = (nodeId: string) => !isUp(nodeId)
   const kept =
     remaining.length <= count
       ? remaining
-      : [...remaining.filter(isUp), ...remaining.filter((nodeId) => !isUp(nodeId))].slice(0, count)
+      : topology.pick(count, [], remaining.filter(isUp), remaining.filter(isDown))
   const fresh = learners
     .map(({ nodeId }) => nodeId)
     .filter((nodeId) => staying.has(nodeId) && isUp(nodeId))
     .sort()
-  const wanted = [...kept, ...fresh].slice(0, count)
-  return wanted.length === count ? wanted : undefined
+  const wanted = [...kept, ...topology.pick(count - kept.length, kept, fresh)]
+  if (wanted.length < count) return undefined
+  const targets = [...remaining.filter(isUp), ...fresh]
+  for (;;) {
+    const sources = [...wanted.filter(isDown), ...wanted.filter(isUp).reverse()]
+    const swap = topology.bestSwap(wanted, sources, targets)
+    if (swap === undefined) return wanted
+    wanted[wanted.indexOf(swap.from)] = swap.to
+  }
 }
 
 /**
@@ -204,6 +237,7 @@ function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
   const altered = [...state.topics.values()].filter((topic) => topic.altered !== undefined)
   if (altered.length === 0) return []
   const all = loadByNode(state)
+  const topology = new Topology(state.nodes.values())
   const usable = stayingNodes(state).filter(isUp)
   const load: ReplicaCounts = new Map(usable.map((nodeId) => [nodeId, all.get(nodeId)!.replicas]))
   const steps: PlannedStep[] = []
@@ -222,8 +256,8 @@ function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
         .map(({ nodeId }) => nodeId)
       const nodes =
         places.replicas.length < count
-          ? grown(places, holders, count, load)
-          : shrunk(places, count, load)
+          ? grown(topology, places, holders, count, load)
+          : shrunk(topology, places, count, load)
       if (nodes === undefined) continue
       if (!isMoving) free -= 1
       steps.push({
@@ -242,33 +276,43 @@ function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
  * that still have a replica that is being removed. They are chosen first, even if they are down.
  */
 function grown(
+  topology: Topology,
   { replicas }: TopicPartition,
   holders: readonly string[],
   count: number,
   load: ReplicaCounts,
 ): string[] | undefined {
   const before = replicas.map(({ nodeId }) => nodeId)
-  const cost = (node: string): number => (holders.includes(node) ? -1 : load.get(node)!)
   const others = [...new Set([...load.keys(), ...holders])].filter(
     (nodeId) => !before.includes(nodeId),
   )
   if (before.length + others.length < count) return undefined
-  const added = others.sort((a, b) => cost(a) - cost(b)).slice(0, count - before.length)
+  const holding = others.filter((nodeId) => holders.includes(nodeId))
+  const emptiestFirst = others
+    .filter((nodeId) => !holders.includes(nodeId))
+    .sort((a, b) => load.get(a)! - load.get(b)!)
+  const added = topology.pick(count - before.length, before, holding, emptiestFirst)
   for (const nodeId of added) if (load.has(nodeId)) load.set(nodeId, load.get(nodeId)! + 1)
   return [...before, ...added]
 }
 
 /**
- * Returns the partition's nodes, reduced to `count`. Nodes that are down or leaving are dropped first, then those with
- * the most replicas. The preferred leader is kept unless it is down or leaving.
+ * Returns the partition's nodes, reduced to `count`. Nodes that are down or leaving are dropped first, then those that
+ * share a zone or a machine, and then those with the most replicas. The preferred leader is kept unless it is down or
+ * leaving.
  */
-function shrunk({ replicas }: TopicPartition, count: number, load: ReplicaCounts): string[] {
+function shrunk(
+  topology: Topology,
+  { replicas }: TopicPartition,
+  count: number,
+  load: ReplicaCounts,
+): string[] {
   const before = replicas.map(({ nodeId }) => nodeId)
-  const cost = (nodeId: string): number => {
-    if (!load.has(nodeId)) return Number.MAX_SAFE_INTEGER
-    return nodeId === before[0] ? -1 : load.get(nodeId)!
-  }
-  const dropped = before.toSorted((a, b) => cost(a) - cost(b)).slice(count)
+  const cost = (nodeId: string): number => (nodeId === before[0] ? -1 : load.get(nodeId)!)
+  const usable = before.filter((nodeId) => load.has(nodeId)).sort((a, b) => cost(a) - cost(b))
+  const unusable = before.filter((nodeId) => !load.has(nodeId))
+  const kept = topology.pick(count, [], usable, unusable)
+  const dropped = before.filter((nodeId) => !kept.includes(nodeId))
   for (const nodeId of dropped) if (load.has(nodeId)) load.set(nodeId, load.get(nodeId)! - 1)
-  return before.filter((nodeId) => !dropped.includes(nodeId))
+  return before.filter((nodeId) => kept.includes(nodeId))
 }

@@ -1,9 +1,12 @@
 // Computes the replica moves and changes of preferred leaders that balance the cluster, so that any two nodes differ by
 // at most one replica and one preferred leader. Each move takes a replica to a node that has at least two fewer, which
-// keeps the number of moves minimal. The function is pure and deterministic. planner.ts and the dry run of
-// `cluster rebalance` use it.
+// keeps the number of moves minimal. In a cluster with zones, every partition is first spread as well as possible, and
+// the nodes are then balanced only as far as that spread allows. The function is pure and deterministic. planner.ts and
+// the dry run of `cluster rebalance` use it.
 import { isInFlight } from '../replication/places.ts'
 import type { MetadataState, Topic } from './state.ts'
+import { SwapGraph } from './swap-graph.ts'
+import { type Swap, Topology } from './topology.ts'
 
 export interface ReplicaMove {
   readonly topicId: number
@@ -40,8 +43,12 @@ export function rebalance(
     .sort()
   const layouts = layoutsOf(state)
   const targets = staying.filter(isUp)
-  for (let moved = 0; moved < max; moved++) {
-    if (!moveOne(state, layouts, staying, targets)) break
+  const topology = new Topology(state.nodes.values())
+  if (topology.hasZones) moveInZones(state, topology, layouts, { staying, targets, max })
+  else {
+    for (let moved = 0; moved < max; moved++) {
+      if (!moveOne(state, layouts, staying, targets)) break
+    }
   }
   const moves = changed(layouts)
   if (moves.length > 0) return { moves, leaders: [] }
@@ -90,13 +97,51 @@ function moveOne(
   for (const from of descending) {
     for (const to of ascending) {
       if (of(from) - of(to) < 2) break
-      const layout = bestToMove(layouts, from, to)
+      const layout = bestToMove(layouts, { from, to })
       if (layout === undefined) continue
       layout.nodes = layout.nodes.map((nodeId) => (nodeId === from ? to : nodeId))
       return true
     }
   }
   return false
+}
+
+/** Makes at most `max` moves: first those that spread a partition better, and then those that even out the nodes. */
+function moveInZones(
+  state: MetadataState,
+  topology: Topology,
+  layouts: readonly Layout[],
+  { staying, targets, max }: { staying: string[]; targets: string[]; max: number },
+): void {
+  const counts = replicaCounts(state, layouts, staying)
+  const of = (nodeId: string) => counts.get(nodeId)!
+  const sets = layouts.map(({ nodes }) => nodes)
+  const graph = new SwapGraph(topology, targets, sets)
+  let ascending = targets.toSorted((a, b) => of(a) - of(b))
+  let moved = 0
+  const move = (layout: Layout, swap: Swap): void => {
+    layout.nodes = graph.move(layout.nodes, swap)
+    counts.set(swap.from, of(swap.from) - 1).set(swap.to, of(swap.to) + 1)
+    ascending = targets.toSorted((a, b) => of(a) - of(b))
+    moved += 1
+  }
+  for (const layout of layouts) {
+    while (moved < max) {
+      // Between nodes that are equally full, the preferred leader is the last to give up its replica.
+      const sources = layout.nodes.filter((nodeId) => counts.has(nodeId)).reverse()
+      sources.sort((a, b) => of(b) - of(a))
+      const swap = topology.bestSwap(layout.nodes, sources, ascending)
+      if (swap === undefined) break
+      move(layout, swap)
+    }
+  }
+  // The graph lacks the partitions that are moving. Chains that were planned without them could undo each other.
+  const isDirectOnly = layouts.length < state.partitionCount
+  while (moved < max) {
+    const swap = graph.next(counts, isDirectOnly)
+    if (swap === undefined) return
+    move(bestToMove(layouts, swap, graph)!, swap)
+  }
 }
 
 /** Counts the replicas on each node. A replica that is being moved counts at its destination. */
@@ -123,7 +168,8 @@ function replicaCounts(
  * Picks the partition to move. It prefers the topic that is most unevenly spread between the two nodes, and
  * then a partition whose preferred leader is not `from`.
  */
-function bestToMove(layouts: readonly Layout[], from: string, to: string): Layout | undefined {
+function bestToMove(layouts: readonly Layout[], swap: Swap, graph?: SwapGraph): Layout | undefined {
+  const { from, to } = swap
   const surplus = new Map<number, number>()
   for (const { topic, nodes } of layouts) {
     const change = Number(nodes.includes(from)) - Number(nodes.includes(to))
@@ -134,7 +180,7 @@ function bestToMove(layouts: readonly Layout[], from: string, to: string): Layou
   for (const layout of layouts) {
     if (!layout.nodes.includes(from) || layout.nodes.includes(to)) continue
     const score = surplus.get(layout.topic.id)! * 2 + Number(layout.nodes[0] !== from)
-    if (score > bestScore) {
+    if (score > bestScore && graph?.permits(layout.nodes, swap) !== false) {
       best = layout
       bestScore = score
     }

@@ -24,6 +24,8 @@ export interface NodeRecord {
    * replaced.
    */
   readonly sinceIndex: number
+  /** The zone that the node last reported (see topology.ts). Invariant: it is absent below `zonesLevel`. */
+  readonly zone?: string
 }
 
 export interface TopicPartition extends PartitionPlaces {

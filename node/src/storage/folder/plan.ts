@@ -4,8 +4,9 @@
 // in the plan may be outdated.
 import { QuorateError } from '@quorate/protocol'
 import type { Configuration, ReplicaId } from '@quorate/raft'
-import { accessLevel, firstLevel, latestLevel, levelIn } from '../../limits/level.ts'
+import { accessLevel, firstLevel, latestLevel, levelIn, zonesLevel } from '../../limits/level.ts'
 import { isJsonObject, shownJson } from '../../text/shown-json.ts'
+import { zonePattern, zoneRule } from '../../text/zone-name.ts'
 import { isHex, type PlanRestore, parseRestore } from './plan-restore.ts'
 
 export interface PlanNode {
@@ -16,7 +17,11 @@ export interface PlanNode {
   readonly address: string
   /** True if the node is one of the first voters of the metadata shard. */
   readonly voter: boolean
+  /** The node's initial zone, which is also the default of `server start --zone`. */
+  readonly zone?: string
 }
+
+export type NewNode = Pick<PlanNode, 'id' | 'address' | 'zone'>
 
 /** A node that was added later, or a new incarnation that replaces one of the founding nodes. */
 export interface JoinedNode {
@@ -92,7 +97,7 @@ const votersMax = 5
  * number of cryptographically random hex digits.
  */
 export function newPlan(
-  nodes: readonly { readonly id: string; readonly address: string }[],
+  nodes: readonly NewNode[],
   randomHex: (digits: number) => string,
   level: number = latestLevel,
 ): ClusterPlan {
@@ -100,11 +105,12 @@ export function newPlan(
     formatVersion: level,
     clusterId: randomHex(16),
     secret: randomHex(64),
-    nodes: nodes.map(({ id, address }, position) => ({
+    nodes: nodes.map(({ id, address, zone }, position) => ({
       id,
       incarnation: randomHex(16),
       address,
       voter: position < votersAmong(nodes.length),
+      ...(zone !== undefined && { zone }),
     })),
   }
   return parsePlan(JSON.stringify(plan))
@@ -149,12 +155,15 @@ export function parsePlan(text: string): ClusterPlan {
     throw invalid('nextSecret', '64 lowercase hex digits')
   if (locked === true && formatVersion < accessLevel)
     throw invalid('formatVersion', `at least ${accessLevel} for a locked cluster`, formatVersion)
+  const founders = parsePlanNodes(nodes)
+  if (formatVersion < zonesLevel && founders.some(({ zone }) => zone !== undefined))
+    throw invalid('formatVersion', `at least ${zonesLevel} for a plan with zones`, formatVersion)
   return {
     formatVersion,
     clusterId,
     secret,
     ...(nextSecret !== undefined && { nextSecret }),
-    nodes: parsePlanNodes(nodes),
+    nodes: founders,
     ...parseJoined(fields['joined']),
     ...parseLeft(fields['left']),
     ...parseLocked(locked),
@@ -282,13 +291,15 @@ export function parsePlanNodes(found: unknown): PlanNode[] {
 }
 
 function parseNode(found: unknown): PlanNode {
-  const { voter } = fieldsOf(found)
+  const { voter, zone } = fieldsOf(found)
   const node = parseMember(found)
   if (typeof voter !== 'boolean') throw invalid('voter', 'true or false', voter)
-  return { ...node, voter }
+  if (zone === undefined) return { ...node, voter }
+  if (typeof zone !== 'string' || !zonePattern.test(zone)) throw invalid('zone', zoneRule, zone)
+  return { ...node, voter, zone }
 }
 
-function parseMember(found: unknown): Omit<PlanNode, 'voter'> {
+function parseMember(found: unknown): Omit<PlanNode, 'voter' | 'zone'> {
   const { id, incarnation, address } = fieldsOf(found)
   if (!isNodeId(id)) throw invalid('node id', 'a string of 1 to 32 letters, digits and dashes', id)
   if (!isHex(incarnation, 16)) throw invalid('incarnation', '16 lowercase hex digits', incarnation)

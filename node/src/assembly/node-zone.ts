@@ -1,0 +1,20 @@
+// Compares the zone with which this node was started with the zone that the metadata has for it. node-registration.ts
+// reports a difference, and node-health.ts keeps the node unready until then.
+import { zonesLevel } from '../limits/level.ts'
+import { planNode } from '../storage/folder/plan.ts'
+import type { NodeParts } from './node-parts.ts'
+
+type ZoneParts = Pick<NodeParts, 'opened' | 'options' | 'machine'>
+
+export function ownZone({ opened: { identity }, options }: ZoneParts): string | undefined {
+  const planned = planNode(identity.plan, identity.nodeId)
+  return options.zone ?? (planned !== undefined && 'zone' in planned ? planned.zone : undefined)
+}
+
+/** Returns true if the metadata can store this node's zone, but has another one or none. */
+export function isZoneUnreported(parts: ZoneParts): boolean {
+  const { nodeId, incarnation } = parts.opened.identity
+  const { nodes, level } = parts.machine.state
+  const node = nodes.get(nodeId)
+  return level >= zonesLevel && node?.incarnation === incarnation && node.zone !== ownZone(parts)
+}
