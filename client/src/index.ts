@@ -4,6 +4,7 @@
 export type {
   BacklogVerdict,
   CanStopReply,
+  CanStopZoneReply,
   ClusterMember,
   ClusterStatus,
   Compression,

@@ -350,6 +350,11 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: nodes,
     options: { ...settings, incarnation: 'digits text null' },
   },
+  'Admin.canStopZone': {
+    run: admin('canStopZone', ['a']),
+    arguments: [['zone', 'digits text']],
+    options: settings,
+  },
   'Admin.canStop': { run: admin('canStop', ['n1']), arguments: nodes, options: settings },
   'Admin.movePartition': {
     run: admin('movePartition', ['a', 0, ['n1']]),

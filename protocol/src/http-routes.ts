@@ -108,6 +108,7 @@ export const httpRoutes = {
   readChanges: { method: 'GET', path: '/cluster/changes', verb: 'changes' },
   streamChanges: { method: 'GET', path: '/cluster/changes/stream', verb: 'changes', stream: true },
   canStopNode: { method: 'GET', path: '/cluster/nodes/{node}/can-stop', verb: 'can-stop' },
+  canStopZone: { method: 'GET', path: '/cluster/zones/{zone}/can-stop', verb: 'can-stop-zone' },
   rebalance: { method: 'POST', path: '/cluster/rebalance', verb: 'rebalance' },
   degrade: { method: 'POST', path: '/cluster/degrade', verb: 'degrade' },
 

@@ -38,6 +38,7 @@ export type { Chunks } from './chunks.ts'
 export { chunksOf, emptyChunks, joinChunks, sliceChunks } from './chunks.ts'
 export type {
   CanStopReply,
+  CanStopZoneReply,
   ClusterMember,
   ClusterStatus,
   CriticalShard as CriticalGroup,

@@ -28,6 +28,7 @@ import {
   heldLevel,
   sendLevel,
   timersLevel,
+  zonesLevel,
 } from './feature-levels.ts'
 import * as groups from './group-bodies.ts'
 import * as members from './member-bodies.ts'
@@ -605,6 +606,17 @@ export const operations = {
     reply: cluster.canStopReply,
     needs: monitor,
     changes: nothing,
+    retry: 'safe',
+    servedBy: 'all',
+    withoutQuorum: true,
+  }),
+  'can-stop-zone': operation({
+    meaning: 'Lists the shards that would lose their quorum without all nodes of a zone.',
+    request: cluster.zoneRequest,
+    reply: cluster.canStopZoneReply,
+    needs: monitor,
+    changes: nothing,
+    level: zonesLevel,
     retry: 'safe',
     servedBy: 'all',
     withoutQuorum: true,

@@ -4,6 +4,7 @@
 import type {
   AlterRequest,
   CanStopReply,
+  CanStopZoneReply,
   ClusterStatus,
   DeadLetter,
   DeadLetterFilter,
@@ -371,6 +372,16 @@ export class Admin {
   async canStop(node: string, options: CallSettings = {}): Promise<CanStopReply> {
     checkOptions('canStop', options, callSettings)
     return adminCall(this.#core, { verb: 'can-stop', body: { node: text('node', node) } }, options)
+  }
+
+  /**
+   * Checks whether all nodes of a zone can be stopped together. The reply's `groups` lists the shards that would have
+   * no quorum without them. Fails with QUORATE_INVALID_ARGUMENT if no node is in that zone.
+   */
+  async canStopZone(zone: string, options: CallSettings = {}): Promise<CanStopZoneReply> {
+    checkOptions('canStopZone', options, callSettings)
+    const body = { zone: text('zone', zone) }
+    return adminCall(this.#core, { verb: 'can-stop-zone', body }, options)
   }
 
   /**

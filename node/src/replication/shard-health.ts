@@ -61,10 +61,10 @@ export function withoutNodesDown(
   return { voters: voters.map(here), outgoing: outgoing.map(here) }
 }
 
-/** Returns true if, without this node, too few voters would be up and caught up to form a quorum. */
-export function losesQuorum({ voters, outgoing }: ShardHealth, nodeId: string): boolean {
+/** Returns true if, without these nodes, too few voters would be up and caught up to form a quorum. */
+export function losesQuorum({ voters, outgoing }: ShardHealth, ...nodeIds: string[]): boolean {
   return [voters, outgoing].some((half) => {
-    const left = half.filter((voter) => voter.current && voter.nodeId !== nodeId)
+    const left = half.filter((voter) => voter.current && !nodeIds.includes(voter.nodeId ?? ''))
     return half.length > 0 && left.length <= half.length / 2
   })
 }

@@ -344,6 +344,7 @@ const table: Record<Verb, Cases> = {
     asks(['describe-group billing'], 'rates', { topic: '$dlq.billing' }),
   ],
   changes: [asks(['monitor'], 'changes')],
+  'can-stop-zone': [asks(['monitor'], 'can-stop-zone', { zone: 'a' }, { isInvalid: true })],
   'can-stop': [asks(['monitor'], 'can-stop', { node: 'n1' })],
   'node-add': operates('node-add', { node: 'n9', incarnation: 'wrong' }),
   'node-replace': operates('node-replace', { node: 'n9', incarnation: 'wrong' }),

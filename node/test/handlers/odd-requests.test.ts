@@ -277,6 +277,12 @@ const table: Table = {
     ],
   },
   'can-stop': { node },
+  'can-stop-zone': {
+    zone: [
+      [2, 'zone must be a string'],
+      [undefined, 'zone must be a string'],
+    ],
+  },
   'node-add': {
     node: [
       ['n 4', 'node must have 1 to 32 characters from A-Z a-z 0-9 -'],
@@ -337,6 +343,7 @@ const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   move: { partition: 0, replicas: ['n1', 'n2', 'n3'] },
   rebalance: { dryRun: true },
   'can-stop': { node: 'n2' },
+  'can-stop-zone': { zone: 'a' },
   'node-add': { node: 'n4', incarnation: 'a'.repeat(16), address: 'host:1' },
   'node-replace': { node: 'n2', incarnation: 'a'.repeat(16) },
   'node-remove': { node: 'n2' },

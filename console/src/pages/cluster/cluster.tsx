@@ -16,6 +16,7 @@ import { ChangeLog } from './change-log.tsx'
 import { PartitionGrid, usePartitions } from './grid.tsx'
 import { NodeCard } from './node-card.tsx'
 import { clusterProblems, ProblemList } from './problems.tsx'
+import { Zones } from './zones.tsx'
 
 export function ClusterPage(): VNode {
   const status = useStatus()
@@ -41,6 +42,7 @@ export function ClusterPage(): VNode {
             </div>
             {data.movesCount > 0 && <Moves status={data} partitions={current(partitions) ?? []} />}
             <Repairs status={data} />
+            <Zones status={data} />
             <PartitionGrid
               partitions={partitions}
               nodes={data.nodes.map(({ node }) => node)}
@@ -170,8 +172,8 @@ function Rebalance(): VNode {
       run={run}
     >
       <p>
-        Rebalancing spreads replicas and preferred leaders evenly over the nodes. Clients keep
-        working meanwhile.
+        Rebalancing spreads each partition over the zones, if there are any, and replicas and
+        preferred leaders evenly over the nodes. Clients keep working meanwhile.
       </p>
     </ActionDialog>
   )

@@ -12,6 +12,7 @@ import { type OutputRow, printResult, printRows, rowFormat } from '../common/out
 import { missingQuorum } from '../common/quorum.ts'
 import { printable } from '../common/text.ts'
 import { tlsWarnings } from '../common/tls-warnings.ts'
+import { zoneLines } from '../common/zone-lines.ts'
 import { addMoves, shardText } from './moves.ts'
 import { addNodes } from './nodes.ts'
 import { addRotateSecret } from './rotate-secret.ts'
@@ -54,16 +55,22 @@ async function runStatus(options: CheckOptions): Promise<void> {
 
 /**
  * Whether the cluster has no metadata leader, or a status line reports a problem (`!`). Lines that begin with
- * `~` describe planned changes, and do not count.
+ * `~` describe planned changes or an operator's own choices, and do not count.
  */
 export function needsAttention(status: ClusterStatus): boolean {
   return status.metadataLeader === null || statusLines(status).some((line) => line.startsWith('!'))
 }
 
-/** Returns the rows of the table. It has the columns about TLS only if a node has a certificate. */
+/** Returns the rows of the table. The columns about zones and TLS appear only if some node uses them. */
 export function nodeRows(nodes: readonly NodeStatus[]): OutputRow[] {
   const hasTls = nodes.some((node) => node.up && node.tls !== undefined)
-  return nodes.map((node) => ({ ...nodeRow(node), ...(hasTls && tlsColumns(node)) }))
+  const hasZones = nodes.some(({ zone }) => zone !== undefined)
+  return nodes.map((node) => ({
+    node: node.node,
+    ...(hasZones && { zone: node.zone }),
+    ...nodeRow(node),
+    ...(hasTls && tlsColumns(node)),
+  }))
 }
 
 function tlsColumns(node: NodeStatus): OutputRow {
@@ -76,7 +83,6 @@ function tlsColumns(node: NodeStatus): OutputRow {
 function nodeRow(node: NodeStatus): OutputRow {
   const state: Partial<Extract<NodeStatus, { up: true }>> = node.up ? node : {}
   return {
-    node: node.node,
     up: node.up,
     ready: state.ready,
     nats: state.address,
@@ -94,7 +100,8 @@ export function statusLines(status: ClusterStatus): string[] {
     metadataLeader === null ? 'no metadata leader' : `metadata leader ${metadataLeader}`
   const count = topics === 1 ? '1 topic' : `${topics} topics`
   const lock = locked === undefined ? '' : `, ${locked ? 'locked' : 'not locked'}`
-  const summary = `cluster ${clusterId}: ${count}, ${leader} in term ${metadataTerm}, level ${level}${lock}`
+  const fabric = nodes.some((node) => node.up && node.fabric) ? ', over a fabric' : ''
+  const summary = `cluster ${clusterId}: ${count}, ${leader} in term ${metadataTerm}, level ${level}${lock}${fabric}`
   const missing = missingQuorum(status)
   if (missing !== undefined) {
     // Without a quorum, report on reachable nodes only, because the status of the others may be out of date.
@@ -116,6 +123,7 @@ export function statusLines(status: ClusterStatus): string[] {
     ...mixedIssuers(nodes),
     ...movement(status),
     ...underReplicated(status),
+    ...zoneLines(status),
   ]
 }
 

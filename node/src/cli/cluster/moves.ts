@@ -1,9 +1,14 @@
 // `quorate cluster move-partition` and `rebalance` move replicas between nodes. `can-stop` checks
-// whether a node can be stopped safely.
-import type { CanStopReply, PartitionMove, TopicDescription } from '@quorate/client'
+// whether a node or a zone can be stopped safely.
+import type {
+  CanStopReply,
+  CanStopZoneReply,
+  PartitionMove,
+  TopicDescription,
+} from '@quorate/client'
 import { isNodeId } from '../../storage/folder/plan.ts'
 import { counted } from '../../text/units.ts'
-import { checkTopic, wholeNumber } from '../common/arguments.ts'
+import { checkTopic, checkZone, wholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
@@ -24,16 +29,19 @@ export function addMoves(cluster: CliCommand): void {
     .example('quorate cluster move-partition orders 0 --replicas n2,n3,n4')
     .action(runMove)
   waiting(cluster.command('rebalance').clientOptions())
-    .description('spread replicas and preferred leaders evenly over the nodes')
+    .description(
+      'spread replicas over the zones, and replicas and preferred leaders evenly over the nodes',
+    )
     .option('--dry-run', 'print the moves and change nothing')
     .example('quorate cluster rebalance --dry-run')
     .action(runRebalance)
   cluster
-    .command('can-stop <node>')
+    .command('can-stop [node]')
     .clientOptions()
     .description(
-      'check whether a node can be stopped safely; exits with 1 if a partition or the metadata log would lose its quorum',
+      'check whether a node or a zone can be stopped safely; exits with 1 if a partition or the metadata log would lose its quorum',
     )
+    .option('--zone <name>', 'check all nodes of this zone together, instead of one node')
     .example('quorate cluster can-stop n2')
     .action(runCanStop)
 }
@@ -139,9 +147,19 @@ function moveRow({ topic, partition, from, to }: PartitionMove): OutputRow {
   return { topic, partition, from, to }
 }
 
-async function runCanStop(node: string, options: ClientOptions): Promise<void> {
+async function runCanStop(
+  node: string | undefined,
+  options: ClientOptions & { readonly zone?: string },
+): Promise<void> {
   const format = rowFormat(options)
-  const reply = await withClient(options, (client) => client.admin.canStop(node))
+  const { zone } = options
+  const name = node ?? zone
+  if (name === undefined || (node !== undefined && zone !== undefined))
+    throw new UsageError('give either a node, such as n2, or --zone with the name of a zone')
+  if (zone !== undefined) checkZone('--zone', zone)
+  const reply = await withClient<CanStopReply | CanStopZoneReply>(options, ({ admin }) =>
+    zone === undefined ? admin.canStop(name) : admin.canStopZone(name),
+  )
   const rows = reply.groups.map(({ topic, partition, reason }) => ({
     group: shardText({ topic, partition }),
     reason,
@@ -157,7 +175,9 @@ export function shardText({ topic, partition }: Shard): string {
   return topic === null ? 'metadata' : `${topic}/${partition}`
 }
 
-export function stopText({ node, canStop, checked, count }: CanStopReply): string {
-  if (canStop) return `${node} can be stopped: its ${counted(checked, 'shard')} would keep a quorum`
-  return `${node} cannot be stopped: ${count} of its ${counted(checked, 'shard')} would have no quorum`
+export function stopText(reply: CanStopReply | CanStopZoneReply): string {
+  const { canStop, checked, count } = reply
+  const name = 'zone' in reply ? `zone ${reply.zone} (${reply.nodes.join(', ')})` : reply.node
+  if (canStop) return `${name} can be stopped: its ${counted(checked, 'shard')} would keep a quorum`
+  return `${name} cannot be stopped: ${count} of its ${counted(checked, 'shard')} would have no quorum`
 }

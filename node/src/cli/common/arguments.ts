@@ -4,6 +4,7 @@
 
 import { groupNameRule, validGroupName } from '@quorate/protocol'
 import { durationUnits, sizeUnits, type Units } from '../../text/units.ts'
+import { zonePattern, zoneRule } from '../../text/zone-name.ts'
 import { UsageError } from './errors.ts'
 
 export function wholeNumber(
@@ -134,4 +135,10 @@ export async function checkTopic(name: string): Promise<void> {
 /** Returns a copy of `options` without the fields that are undefined. */
 export function givenOnly(options: object): object {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+}
+
+/** Checks the name of a zone of nodes, which was given with `flag`. */
+export function checkZone(flag: string, name: string): void {
+  if (!zonePattern.test(name))
+    throw new UsageError(`${flag}: the name of a zone has ${zoneRule}, not ${JSON.stringify(name)}`)
 }

@@ -1,6 +1,6 @@
 // `quorate doctor` shows why a backlog builds up, and the command that fixes it. The nodes make the
 // diagnosis. This file prints it and adds `--server` and the login to the suggested commands.
-// It also warns about certificates and the lock. Problems set the exit code only with `--check`.
+// It also warns about certificates, the lock and zones. Problems set the exit code only with `--check`.
 import type { Diagnosis, Evidence, Finding, Scale } from '@quorate/client'
 import { counted } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
@@ -9,6 +9,7 @@ import { printRows, rowFormat, table } from '../common/output.ts'
 import { statusSource } from '../common/quorum.ts'
 import { printable, spanText } from '../common/text.ts'
 import { tlsWarnings } from '../common/tls-warnings.ts'
+import { zoneLines } from '../common/zone-lines.ts'
 
 const unknown = '?'
 const membersShown = 8
@@ -31,7 +32,7 @@ async function runDoctor(name: string | undefined, options: CheckOptions): Promi
         client,
         target,
       )({ timeout: '5s' }).then(
-        (status) => (status ? tlsWarnings(status) : []),
+        (status) => (status ? [...tlsWarnings(status), ...zoneLines(status)] : []),
         () => [],
       ),
     ]),
@@ -50,7 +51,8 @@ async function runDoctor(name: string | undefined, options: CheckOptions): Promi
   if (all.length === 0) process.stderr.write(`${name ?? 'the cluster'} has no topics\n`)
   for (const line of warnings)
     (format === 'table' ? process.stdout : process.stderr).write(`${line}\n`)
-  if (options.check && (warnings.length > 0 || all.some(needsAttention))) process.exitCode = 1
+  const hasProblem = warnings.some((line) => line.startsWith('!'))
+  if (options.check && (hasProblem || all.some(needsAttention))) process.exitCode = 1
 }
 
 /**

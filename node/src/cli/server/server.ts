@@ -6,9 +6,11 @@ import { dirname, resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { optionTable } from '../../assembly/config-table.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
-import { type ClusterPlan, planNode } from '../../storage/folder/plan.ts'
+import { type ClusterPlan, type NewNode, planNode } from '../../storage/folder/plan.ts'
 import { formatNode } from '../../storage/offline/format.ts'
 import { parseGivenAddress } from '../../text/address.ts'
+import { counted } from '../../text/units.ts'
+import { checkZone } from '../common/arguments.ts'
 import { newAuthority } from '../common/authority.ts'
 import {
   authorityPath,
@@ -30,6 +32,7 @@ import { authorityOf, certificateReport } from './cert.ts'
 interface FormatOptions {
   readonly newPlan?: string
   readonly nodes?: string
+  readonly zones?: string
   readonly secure?: boolean
   readonly plan?: string
   readonly node?: string
@@ -51,6 +54,10 @@ export function define(server: CliCommand): void {
     .option(
       '--nodes <addresses>',
       'with --new-plan: the HOST:PORT addresses of 1, 3 or 5 nodes, separated by commas',
+    )
+    .option(
+      '--zones <names>',
+      'with --new-plan: the zone of each node, in the order of --nodes and separated by commas',
     )
     .option(
       '--secure',
@@ -87,7 +94,7 @@ export async function runFormat(options: FormatOptions): Promise<void> {
   if (newFile !== undefined && nodes !== undefined && (file ?? node ?? data) === undefined) {
     if (tlsName !== undefined)
       throw new UsageError('give --tls-name with --plan, when you format a node')
-    await writePlan(newFile, addressList(nodes), secure)
+    await writePlan(newFile, foundingNodes(addressList(nodes), options.zones), secure)
   } else if (
     file !== undefined &&
     node !== undefined &&
@@ -96,6 +103,8 @@ export async function runFormat(options: FormatOptions): Promise<void> {
   ) {
     if (secure)
       throw new UsageError('give --secure with --new-plan; a node is secure if its plan is')
+    if (options.zones !== undefined)
+      throw new UsageError('give --zones with --new-plan, or --zone when you start the node')
     await formatFrom(file, node, resolve(data), tlsNames(tlsName))
   } else {
     throw new UsageError('give --new-plan with --nodes, or --plan with --node and --data')
@@ -118,12 +127,26 @@ export function addressList(text: string): string[] {
   return addresses
 }
 
+/** Names the nodes of a new cluster. `zones` is the value of `--zones`. */
+export function foundingNodes(addresses: readonly string[], zones: string | undefined): NewNode[] {
+  const names = zones?.split(',').map((name) => name.trim())
+  if (names !== undefined && names.length !== addresses.length) {
+    const wanted = counted(addresses.length, 'name')
+    throw new UsageError(`--zones takes ${wanted}, one for each node, not ${names.length}`)
+  }
+  for (const name of names ?? []) checkZone('--zones', name)
+  return addresses.map((address, at) => ({
+    id: `n${at + 1}`,
+    address,
+    ...(names && { zone: names[at]! }),
+  }))
+}
+
 async function writePlan(
   file: string,
-  addresses: readonly string[],
+  nodes: readonly NewNode[],
   isSecure: boolean,
 ): Promise<void> {
-  const nodes = addresses.map((address, index) => ({ id: `n${index + 1}`, address }))
   let plan: ClusterPlan = randomPlan(nodes)
   if (isSecure) {
     // Check for another cluster's ca.pem before anything is written. If the plan exists too, that is the error.

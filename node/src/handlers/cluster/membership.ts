@@ -1,6 +1,6 @@
-// `node-add`, `node-replace`, `node-remove`, `move`, `rebalance` and `can-stop` manage the cluster's nodes and the
-// placement of replicas. A request that changes the cluster is answered once the change is committed. Carrying it out
-// takes longer, and `status` and `describe` show the progress.
+// `node-add`, `node-replace`, `node-remove`, `move`, `rebalance`, `can-stop` and `can-stop-zone` manage the cluster's
+// nodes and the placement of replicas. A request that changes the cluster is answered once the change is committed.
+// Carrying it out takes longer, and `status` and `describe` show the progress.
 
 import {
   type CanStopReply,
@@ -22,10 +22,11 @@ import {
   type ShardKey,
   shardKey,
 } from '../../storage/log/log-entry.ts'
+import { shownJson } from '../../text/shown-json.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { afterChange, synchronized } from '../common/metadata.ts'
 import { missingTopic, resolveTopic } from '../common/topic-lookup.ts'
-import { gatherShards } from './shards.ts'
+import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 type Context = Needs<
   'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'givenUp'
@@ -132,26 +133,44 @@ function handleCanStop(context: Context, request: ApiRequest<'can-stop'>): void 
   synchronized(context, request, () => {
     const machine = context.metadata()
     if (machine.nodeById(node) === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', node)
-    const done = request.guard((answer: Parameters<typeof stopReply>[2]) =>
-      request.respond(stopReply(machine, node, answer)),
+    const done = request.guard((answer: ShardsAnswer) =>
+      request.respond({ node, ...stopVerdict(machine, [node], answer) }),
     )
-    gatherShards(context, node, done)
+    gatherShards(context, [node], done)
   })
 }
 
-function stopReply(
+function handleCanStopZone(context: Context, request: ApiRequest<'can-stop-zone'>): void {
+  const { zone } = request.body
+  synchronized(context, request, () => {
+    const machine = context.metadata()
+    const all = machine.nodes()
+    const nodes = all.filter((node) => node.zone === zone).map(({ nodeId }) => nodeId)
+    if (nodes.length === 0) {
+      const zones = [...new Set(all.flatMap((node) => node.zone ?? []))].sort()
+      const known = zones.length === 0 ? 'no node has one' : `the zones are ${zones.join(', ')}`
+      const detail = `there is no zone ${shownJson(zone)}; ${known}`
+      throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+    }
+    const done = request.guard((answer: ShardsAnswer) =>
+      request.respond({ zone, nodes, ...stopVerdict(machine, nodes, answer) }),
+    )
+    gatherShards(context, nodes, done)
+  })
+}
+
+function stopVerdict(
   machine: MetadataMachine,
-  node: string,
-  { led, critical }: { readonly led: readonly ShardKey[]; readonly critical: readonly ShardKey[] },
-): CanStopReply {
+  nodes: readonly string[],
+  { led, critical }: ShardsAnswer,
+): Omit<CanStopReply, 'node'> {
   const answered = new Set(led)
-  const own = keysOn(machine, node)
+  const own = [...new Set(nodes.flatMap((node) => keysOn(machine, node)))]
   const reasons = new Map<ShardKey, 'no-leader' | 'quorum'>()
   for (const key of own) if (!answered.has(key)) reasons.set(key, 'no-leader')
   for (const key of critical) reasons.set(key, 'quorum')
   const shards = [...reasons].map(([key, reason]) => ({ ...shardName(machine, key), reason }))
   return {
-    node,
     canStop: shards.length === 0,
     checked: own.length,
     count: shards.length,
@@ -193,4 +212,5 @@ export const membershipModule = handlerModule({
   move: handleMove,
   rebalance: handleRebalance,
   'can-stop': handleCanStop,
+  'can-stop-zone': handleCanStopZone,
 })

@@ -1,5 +1,5 @@
 // Asks every node about the shards that it leads: which voters are missing, and which shards would lose their
-// quorum if one node stopped. A shard that no node answers for has no reachable leader.
+// quorum if some nodes stopped. A shard that no node answers for has no reachable leader.
 
 import { z } from 'zod'
 import { type PeerMethod, type Shape, together } from '../../api/peers.ts'
@@ -24,16 +24,20 @@ const answerSchema = z.object({
   /** The shards with voters that are down or lagging. The list has at most `limits.listedGroupsMax` entries. */
   missing: z.array(z.object({ key: z.string(), voters: z.number(), nodes: z.array(z.string()) })),
   missingCount: z.int(),
-  /** The shards that would lose their quorum if the node named in the request (`without`) were stopped. */
+  /** The shards that would lose their quorum if the nodes named in the request were stopped. */
   critical: keys,
 })
 export type ShardsAnswer = Shape<typeof answerSchema>
 
 /**
- * Reports the health of the shards that this node leads. `without` is the id of a node that an operator wants to
- * stop, or empty if there is none.
+ * Reports the health of the shards that this node leads. `stopped` has the ids of the nodes that an operator wants
+ * to stop.
  */
-function shardsHere(context: Context, without: string, done: (answer: ShardsAnswer) => void): void {
+function shardsHere(
+  context: Context,
+  stopped: readonly string[],
+  done: (answer: ShardsAnswer) => void,
+): void {
   context.replicas.led((found) => {
     const shards = found.map(({ shard, health }) => ({
       shard,
@@ -49,28 +53,39 @@ function shardsHere(context: Context, without: string, done: (answer: ShardsAnsw
       })),
       missingCount: missing.length,
       critical: shards
-        .filter(({ health }) => hasVoter(health, without) && losesQuorum(health, without))
+        .filter(({ health }) => stopped.some((node) => hasVoter(health, node)))
+        .filter(({ health }) => losesQuorum(health, ...stopped))
         .map(({ shard }) => shardKey(shard)),
     })
   })
 }
 
-export const shardsMethod: PeerMethod<{ without: string }, ShardsAnswer, Context> = {
+const requestSchema = z.object({
+  /** A node to be stopped, or empty if there is none. */
+  without: z.string(),
+  /** Further nodes to be stopped. Older versions ignore the field, so it needs the feature level of zones. */
+  others: z.array(z.string()).max(limits.nodesMax).optional(),
+})
+
+export const shardsMethod: PeerMethod<Shape<typeof requestSchema>, ShardsAnswer, Context> = {
   name: 'groups',
-  request: z.object({ without: z.string() }),
+  request: requestSchema,
   reply: answerSchema,
-  serve: (context, { without }, done) => shardsHere(context, without, (value) => done({ value })),
+  serve: (context, { without, others = [] }, done) =>
+    shardsHere(context, [without, ...others], (value) => done({ value })),
 }
 
 /** Asks every node about the shards that it leads, and combines the answers. Nodes that do not answer are ignored. */
 export function gatherShards(
   context: Context,
-  without: string,
+  stopped: readonly string[],
   done: (answer: ShardsAnswer) => void,
 ): void {
+  const [without = '', ...others] = stopped
+  const request = others.length === 0 ? { without } : { without, others }
   together<string, Outcome<ShardsAnswer>>(
     context.cluster.nodeIds(),
-    (node, answered) => callUnlessSilent(context, node, shardsMethod, { without }, answered),
+    (node, answered) => callUnlessSilent(context, node, shardsMethod, request, answered),
     (outcomes) => {
       const answers = outcomes.flatMap((outcome) => ('value' in outcome ? outcome.value : []))
       done({

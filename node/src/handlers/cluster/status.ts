@@ -7,6 +7,7 @@ import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { zoneRisks } from '../../metadata/zone-risks.ts'
 import { isInFlight } from '../../replication/places.ts'
 import { handlerModule, type Needs, type OwnStatus } from '../common/context.ts'
 import { afterChange, catchUpMethod } from '../common/metadata.ts'
@@ -55,7 +56,7 @@ function handleStatus(context: Context, request: ApiRequest<'status'>): void {
       finish()
     },
   )
-  gatherShards(context, '', (answer) => {
+  gatherShards(context, [], (answer) => {
     shards = answer
     finish()
   })
@@ -63,7 +64,13 @@ function handleStatus(context: Context, request: ApiRequest<'status'>): void {
 
 function unreachable(context: Context, node: string): NodeStatus {
   const known = context.cluster.members().nodes.find(({ nodeId }) => nodeId === node)
-  return { node, up: false, ...(known && { incarnation: known.incarnation }) }
+  const zone = context.metadata().nodeById(node)?.zone
+  return {
+    node,
+    up: false,
+    ...(known && { incarnation: known.incarnation }),
+    ...(zone !== undefined && { zone }),
+  }
 }
 
 function statusOf(
@@ -74,6 +81,7 @@ function statusOf(
   const machine = context.metadata()
   const leader = context.cluster.metadataLeader()
   const moves = movesOf(machine)
+  const risks = zoneRisks(machine.state)
   const locked = context.guard.current.table?.locked
   const hasTls = nodes.some((node) => node.up && node.tls !== undefined)
   return {
@@ -100,6 +108,10 @@ function statusOf(
     level: machine.state.level,
     levelHeldBy: context.health.levelHeldBy(),
     ...(locked !== undefined && (locked || hasTls) && { locked }),
+    ...(risks && {
+      zoneRisks: risks.slice(0, limits.listedGroupsMax),
+      zoneRisksCount: risks.length,
+    }),
     ...degradedNow(context),
   }
 }
