@@ -28,6 +28,7 @@ import {
   type Shape,
   text,
 } from './schema.ts'
+import { offsetGaps } from './topic-bodies.ts'
 
 const recordFields = {
   /** The id of the message. */
@@ -177,6 +178,8 @@ const selectionFields = {
    * leader would otherwise include records that arrived later.
    */
   endOffset: integer,
+  /** The offsets that restores have skipped, each range without its `to`. It is absent if there are none. */
+  gaps: optional(offsetGaps),
   ended: flag,
   /** The parked records that this `park-list` request found. */
   records: optional(

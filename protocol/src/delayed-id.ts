@@ -11,7 +11,7 @@ export interface DelayedName {
   readonly number: number
 }
 
-const form = /^([\w-]+(?:\.[\w-]+)*)\/(\d{1,4})\/h(\d{1,15})-([0-9a-z]{1,11})$/
+const form = /^([\w-]+(?:\.[\w-]+)*)\/(\d{1,4})\/h(\d{1,16})-([0-9a-z]{1,11})$/
 
 export function delayedId({ topic, topicId, partition, number }: DelayedName): string {
   return `${topic}/${partition}/h${number}-${topicId.toString(36)}`
@@ -21,7 +21,7 @@ export function parseDelayedId(id: unknown): DelayedName {
   const given = typeof id === 'string' ? id : ''
   const [, topic, partition, number, digits = ''] = form.exec(given) ?? []
   const topicId = Number.parseInt(digits, 36)
-  if (topic !== undefined && Number.isSafeInteger(topicId)) {
+  if (topic !== undefined && [topicId, Number(number)].every(Number.isSafeInteger)) {
     return { topic, topicId, partition: Number(partition), number: Number(number) }
   }
   const kind = /^[^/]+\/\d+\/\d+$/.test(given) ? ', which is the id of a message' : ''

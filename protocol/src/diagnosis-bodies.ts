@@ -40,6 +40,7 @@ export type BacklogVerdict =
   | 'settings-conflict'
   | 'handlers-fail'
   | 'schedule-ahead'
+  | 'restored-half-messages'
   | 'healthy'
 const verdict: Schema<BacklogVerdict> = { type: 'string', description: 'a verdict of doctor' }
 

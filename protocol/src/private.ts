@@ -85,6 +85,7 @@ export {
 } from './http-routes.ts'
 export { inFlightRecord, memberDescription } from './member-bodies.ts'
 export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './nkey.ts'
+export { gapText, type OffsetGap, OffsetGaps } from './offset-gaps.ts'
 export type { BodySchema, Operation } from './operation.ts'
 export {
   operationOf,

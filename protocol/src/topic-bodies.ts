@@ -52,7 +52,16 @@ const offsetsRequestFields = {
 export interface OffsetsRequest extends Shape<typeof offsetsRequestFields> {}
 export const offsetsRequest = request<OffsetsRequest>(offsetsRequestFields, 'OffsetsRequest')
 
-const offsetsFields = { partition: count, offset: count, timestampMs: optional(number) }
+/** The ranges of offsets that restores have skipped, each from `from` up to, but not including, `to`. */
+export const offsetGaps = list(inline({ from: count, to: count }))
+
+const offsetsFields = {
+  partition: count,
+  offset: count,
+  timestampMs: optional(number),
+  /** The offsets that restores have skipped, each range without its `to`. It is absent if there are none. */
+  gaps: optional(offsetGaps),
+}
 export interface OffsetsReply extends Shape<typeof offsetsFields> {}
 export const offsetsReply = object<OffsetsReply>(offsetsFields, 'OffsetsReply')
 
@@ -190,8 +199,10 @@ const replicaFields = {
   chainAtCommit: text,
   /** The offset of the oldest record that retention has not deleted. */
   startOffset: integer,
-  /** The offset after the last committed record. */
+  /** The offset after the last committed record, or after a gap that follows it. */
   endOffset: integer,
+  /** The offsets that restores have skipped, each range without its `to`. It is absent if there are none. */
+  gaps: optional(offsetGaps),
   sizeBytes: count,
   /** Says why this replica has halted. It is absent unless `role` is `halted`. */
   halted: optional(text),

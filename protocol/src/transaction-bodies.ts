@@ -64,6 +64,8 @@ const summaryFields = {
   checks: optional(integer),
   /** Says why the last check gave no decision. */
   lastError: optional(text),
+  /** The half message was restored from a backup. A check can commit it, but only an operator can roll it back. */
+  restored: optional(oneOf(true)),
 }
 /** Describes an undecided transaction in one of the partitions that hold its records. */
 export interface TransactionSummary extends Shape<typeof summaryFields> {}

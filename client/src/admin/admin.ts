@@ -143,6 +143,11 @@ export interface PartitionOffset {
   readonly partition: number
   /** The offset at the requested position. */
   readonly offset: number
+  /**
+   * The ranges of offsets that restores from a backup have skipped, each from `from` up to, but not including, `to`.
+   * Subtract them when you count the records between two offsets. It is absent if there are none.
+   */
+  readonly gaps?: readonly { readonly from: number; readonly to: number }[]
 }
 
 const creation: KnownOptions<CreateTopicOptions> = {
@@ -270,7 +275,11 @@ export class Admin {
     const replies = partitions.map((partition) =>
       adminCall(this.#core, { verb: 'offsets', topic: name, body: { partition, at } }, options),
     )
-    return (await Promise.all(replies)).map(({ partition, offset }) => ({ partition, offset }))
+    return (await Promise.all(replies)).map(({ partition, offset, gaps }) => ({
+      partition,
+      offset,
+      ...(gaps && { gaps }),
+    }))
   }
 
   /** Returns the state of the cluster's nodes and leaders, as the node that answers sees it. */

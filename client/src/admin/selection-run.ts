@@ -7,6 +7,7 @@ import {
   type SelectionReply,
   type SelectionRequest,
 } from '@quorate/protocol'
+import { OffsetGaps } from '@quorate/protocol/private'
 import { pause } from '../common/abort.ts'
 import { flag, invalid, isGiven, shown } from '../common/arguments.ts'
 import type { ClientCore } from '../core/client-core.ts'
@@ -189,9 +190,9 @@ class SelectionRun {
     const shares = this.#all.map(({ first, last }) => {
       if (first === undefined || last === undefined) return 0
       const { startOffset, endOffset } = first
-      return last.ended
-        ? 1
-        : Math.max(0, last.offset - startOffset) / (endOffset - startOffset || 1)
+      const gaps = new OffsetGaps(last.gaps)
+      const records = gaps.recordsBetween(startOffset, endOffset)
+      return last.ended ? 1 : gaps.recordsBetween(startOffset, last.offset) / (records || 1)
     })
     return shares.reduce((sum, share) => sum + share, 0) / shares.length
   }

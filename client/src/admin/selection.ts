@@ -164,8 +164,9 @@ function testsOf({ key, headers, attempts }: ParkOptions): Selector {
 }
 
 function parseMessageId(name: string, id: unknown): MessagePosition {
-  const found = typeof id === 'string' ? /^([^/]+)\/(\d{1,9})\/(\d{1,15})$/.exec(id) : null
-  if (found === null) throw invalid(`${name} is ${shown(id)}, not an id like 'orders/3/17'`)
+  const found = typeof id === 'string' ? /^([^/]+)\/(\d{1,9})\/(\d{1,16})$/.exec(id) : null
+  if (found === null || !Number.isSafeInteger(Number(found[3])))
+    throw invalid(`${name} is ${shown(id)}, not an id like 'orders/3/17'`)
   return { topic: found[1]!, partition: Number(found[2]), offset: Number(found[3]) }
 }
 

@@ -7,7 +7,7 @@ import {
   type TraceRequest,
   type Verb,
 } from '@quorate/protocol'
-import { delayedId, idempotencyKeyHash, type ReplyOf } from '@quorate/protocol/private'
+import { delayedId, idempotencyKeyHash, OffsetGaps, type ReplyOf } from '@quorate/protocol/private'
 import { invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
 import { refuseUnknown } from '../common/options.ts'
 import type { ApiRequest } from '../core/calls.ts'
@@ -118,13 +118,13 @@ class KeySearch {
       'partition',
       this.#options.partition ?? partitionForKey(this.#key, partitions.length),
     )
-    const offsetAt = async (at: 'earliest' | 'latest'): Promise<number> =>
-      (await this.#call({ verb: 'offsets', body: { partition, at } })).offset
-    const start = await offsetAt('earliest')
+    const offsetAt = (at: 'earliest' | 'latest'): Promise<ReplyOf<'offsets'>> =>
+      this.#call({ verb: 'offsets', body: { partition, at } })
+    const { offset: start, gaps } = await offsetAt('earliest')
     const found: number[] = []
-    let to = await offsetAt('latest')
+    let { offset: to } = await offsetAt('latest')
     for (let length = firstStretch; to > start && found.length < limit; length *= 4) {
-      const from = Math.max(start, to - length)
+      const from = Math.max(start, new OffsetGaps(gaps).back(to, length))
       found.push(...(await this.#between(partition, from, to, limit)).reverse())
       to = from
     }

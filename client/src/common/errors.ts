@@ -26,8 +26,8 @@ export class DecodeFailedError extends QuorateError {
 }
 
 /**
- * A stream asked for an offset that the partition does not hold, because retention has deleted it or it
- * never existed. The code is QUORATE_OFFSET_OUT_OF_RANGE.
+ * A stream asked for an offset that the partition does not hold, because retention has deleted it, it never
+ * existed, or a restore from a backup has skipped it. The code is QUORATE_OFFSET_OUT_OF_RANGE.
  */
 export class OffsetOutOfRangeError extends QuorateError {
   override readonly name: string = 'OffsetOutOfRangeError'
@@ -37,7 +37,10 @@ export class OffsetOutOfRangeError extends QuorateError {
   readonly partition: number
   /** The offset that the stream asked for. */
   readonly offset: number
-  /** The offset of the oldest record that the partition still holds. */
+  /**
+   * The offset of the oldest record that the partition still holds. If a restore has skipped `offset`, this is the
+   * offset at which the partition continues after that gap.
+   */
   readonly startOffset: number
   /** The offset that the partition's next record will get. */
   readonly endOffset: number
@@ -47,11 +50,15 @@ export class OffsetOutOfRangeError extends QuorateError {
     partition: number,
     offset: number,
     range: { readonly startOffset: number; readonly endOffset: number },
+    reason?: string,
   ) {
     const { startOffset, endOffset } = range
     const where = `${topic}/${partition} offset ${offset}; the partition holds offsets ${startOffset} to ${endOffset - 1}`
     const empty = `${topic}/${partition} offset ${offset}; the partition is empty and starts at ${startOffset}`
-    super('QUORATE_OFFSET_OUT_OF_RANGE', startOffset < endOffset ? where : empty)
+    const usual = startOffset < endOffset ? where : empty
+    const detail =
+      reason === undefined ? usual : `${topic}/${partition} offset ${offset}; ${reason}`
+    super('QUORATE_OFFSET_OUT_OF_RANGE', detail)
     this.topic = topic
     this.partition = partition
     this.offset = offset

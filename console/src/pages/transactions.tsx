@@ -34,12 +34,21 @@ const columns: readonly Column<TransactionSummary>[] = [
   },
   {
     title: 'State',
-    cell: ({ state }) =>
-      state === 'open' ? (
-        <Badge tone="neutral">Open</Badge>
-      ) : (
-        <Badge tone="warning">Unanswered</Badge>
-      ),
+    cell: ({ state, restored }) => (
+      <>
+        {state === 'open' ? (
+          <Badge tone="neutral">Open</Badge>
+        ) : (
+          <Badge tone="warning">Unanswered</Badge>
+        )}
+        {restored && (
+          <span class="wrap muted">
+            <br />
+            Restored from a backup, so a check cannot roll it back.
+          </span>
+        )}
+      </>
+    ),
   },
   {
     title: 'Started',

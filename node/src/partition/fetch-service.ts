@@ -3,6 +3,7 @@
 // decoding them.
 
 import type { Chunks, ErrorCode, FetchReply, FetchRequest } from '@quorate/protocol'
+import { gapText } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { batchesOf, readableOf } from '../storage/log/compound-entry.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
@@ -31,6 +32,19 @@ export class FetchService implements LeaderService {
       return
     }
     const { offset, waitMs } = command.request
+    const gap = machine.gaps.around(offset)
+    if (gap !== undefined) {
+      // Clients report `logStartOffset` as the place where reading can continue, or skip to it.
+      const logStartOffset = Math.max(machine.gaps.after(offset), machine.logStart.offset)
+      const refusal = this.#emptyReply('QUORATE_OFFSET_OUT_OF_RANGE', gapText(gap))
+      command.respond({ ...refusal, logStartOffset })
+      return
+    }
+    const next = machine.gaps.after(offset)
+    if (next !== offset) {
+      this.fetch({ ...command, request: { ...command.request, offset: next } })
+      return
+    }
     const decision = decideFetch({
       offset,
       logStartOffset: machine.logStart.offset,

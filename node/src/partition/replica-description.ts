@@ -37,6 +37,7 @@ export function describeReplica(replica: DescribedReplica): ReplicaDescription {
     // A checkpoint may be older than what retention has removed since.
     startOffset: Math.max(machine?.logStart.offset ?? 0, host?.log.start.endOffset ?? 0),
     endOffset: machine?.nextOffset ?? 0,
+    ...machine?.gaps.asField(),
     sizeBytes: host?.log.sizeBytes ?? 0,
     ...(halted === undefined ? {} : { halted }),
     ...(heldBy === undefined ? {} : { retentionHeldBy: heldBy }),

@@ -56,6 +56,16 @@ export class EntryRun {
     )
   }
 
+  /** Adds a restore entry, after which the log continues at `offset`. */
+  addRestore(payload: Chunks, offset: number): LogEntry {
+    const { term, appendTimeMs } = this
+    const recordsHeader = { baseOffset: offset, lastOffsetDelta: -1 }
+    const type = EntryType.restore
+    return this.#push(
+      makeEntry(this.#previous, { term, type, appendTimeMs, payload, recordsHeader }),
+    )
+  }
+
   /** Adds a configuration entry. Throws unless `nodeOf` knows the node of every replica in it. */
   addConfiguration(configuration: Configuration, nodeOf: NodeOf): LogEntry {
     return this.add(EntryType.configuration, encodeConfiguration(configuration, nodeOf))

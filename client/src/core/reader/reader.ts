@@ -13,11 +13,13 @@ import {
   errorByCode,
   type FetchReply,
   joinChunks,
+  type OffsetsReply,
   type OffsetsRequest,
   partitionForKey,
   QuorateError,
   splitBatches,
 } from '@quorate/protocol'
+import { OffsetGaps } from '@quorate/protocol/private'
 import { OffsetOutOfRangeError } from '../../common/errors.ts'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import { Backoff } from '../backoff.ts'
@@ -428,7 +430,9 @@ export class ReaderCore {
       }
     }
     const range = { startOffset, endOffset }
-    this.#fail(new OffsetOutOfRangeError(this.#settings.topic, reader.partition, offset, range))
+    this.#fail(
+      new OffsetOutOfRangeError(reader.topic, reader.partition, offset, range, reply.detail),
+    )
   }
 
   #pause(reader: PartitionReader): void {
@@ -614,8 +618,8 @@ class StartFinder {
     const check = () => {
       if (reader.position !== undefined && reader.endOffset !== undefined) done()
     }
-    const ask = (at: OffsetsRequest['at'], found: (offset: number) => void) => {
-      this.#ask(reader, at, deadlineMs, (error, offset) => {
+    const ask = (at: OffsetsRequest['at'], found: (offset: number, gaps: OffsetGaps) => void) => {
+      this.#ask(reader, at, deadlineMs, (error, offset, gaps) => {
         if (failed) return
         if (error !== undefined) {
           failed = true
@@ -623,7 +627,7 @@ class StartFinder {
           return
         }
         reader.confirmed = true
-        found(offset)
+        found(offset, new OffsetGaps(gaps))
         check()
       })
     }
@@ -633,8 +637,11 @@ class StartFinder {
       })
     }
     if (reader.endOffset === undefined) {
-      ask('latest', (endOffset) => {
-        if (given === undefined || given <= endOffset) reader.endOffset = endOffset
+      ask('latest', (endOffset, gaps) => {
+        // `latest` is the start of a gap that ends the log. For an offset inside that gap, the fetch gives the error.
+        if (given !== undefined && gaps.around(given) !== undefined)
+          reader.endOffset = Math.max(endOffset, given + 1)
+        else if (given === undefined || given <= gaps.after(endOffset)) reader.endOffset = endOffset
         // The requested offset is beyond the end. Ask for the earliest offset too, so that the error can
         // state the valid range.
         else {
@@ -677,14 +684,15 @@ class StartFinder {
     { partition, topicId }: PartitionReader,
     at: OffsetsRequest['at'],
     deadlineMs: number,
-    done: (error: QuorateError | undefined, offset: number) => void,
+    done: (error: QuorateError | undefined, offset: number, gaps?: OffsetsReply['gaps']) => void,
   ): void {
     const { topic } = this.#settings
     const request = { verb: 'offsets', topic, body: { partition, at, topicId } } as const
     const cancel = callApi(this.#calls, request, deadlineMs, (error, reply) => {
       this.#cancels.delete(cancel)
       const offset = reply?.offset
-      if (error !== undefined || Number.isSafeInteger(offset)) done(error, Number(offset))
+      if (error !== undefined || Number.isSafeInteger(offset))
+        done(error, Number(offset), reply?.gaps)
       else {
         const detail = `${apiSubject('offsets', topic)}: reply without an offset`
         done(new QuorateError('QUORATE_INTERNAL', detail), -1)

@@ -13,7 +13,7 @@ import type {
   Topic,
 } from '@quorate/client'
 import { QuorateError, subjectMatches } from '@quorate/protocol'
-import { hasWildcard, keepSettings } from '@quorate/protocol/private'
+import { hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
 import { utf8Text } from '../../text/encoding.ts'
 import { counted } from '../../text/units.ts'
 import {
@@ -241,9 +241,9 @@ async function withLastRecords(
     client.admin.offsets(topic, { at: 'latest', ...of }),
   ])
   const offsets = new Map(
-    latest.map(({ partition, offset }, index) => [
+    latest.map(({ partition, offset, gaps }, index) => [
       partition,
-      Math.max(earliest[index]!.offset, offset - last),
+      Math.max(earliest[index]!.offset, new OffsetGaps(gaps).back(offset, last)),
     ]),
   )
   return { ...options, from: { offsets } }

@@ -9,7 +9,7 @@ import type {
   ReplicaDescription,
   TopicSummary,
 } from '@quorate/client'
-import { type TopicOption, topicOptionList, unlimited } from '@quorate/protocol/private'
+import { OffsetGaps, type TopicOption, topicOptionList, unlimited } from '@quorate/protocol/private'
 import { topicIndexOf } from '../../handlers/common/topic-ids.ts'
 import { counted, roughSizeText, topicOptionText } from '../../text/units.ts'
 import {
@@ -365,7 +365,7 @@ export function sizeOf(partitions: readonly PartitionDescription[]): TopicSize |
   for (const { replicas } of partitions) {
     const leader = replicas.find(({ role }) => role === 'leader')
     if (leader === undefined || leader.role === 'unreachable') return undefined
-    records += leader.endOffset - leader.startOffset
+    records += new OffsetGaps(leader.gaps).recordsBetween(leader.startOffset, leader.endOffset)
     bytes += leader.sizeBytes
   }
   return { records, bytes }

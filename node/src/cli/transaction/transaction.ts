@@ -56,6 +56,11 @@ async function runList(options: ClientOptions & { readonly unanswered?: boolean 
       `ask again with: quorate txn check ${waiting.id}; or decide with txn commit or txn rollback\n`,
     )
   }
+  if (format === 'table' && found.some(({ restored }) => restored)) {
+    process.stderr.write(
+      'a restored half message may have been committed after the backup, so a check cannot roll it back; compare it with your database, then use txn commit or txn rollback\n',
+    )
+  }
 }
 
 async function runCheck(id: string, options: ClientOptions): Promise<void> {
@@ -117,7 +122,7 @@ function rowOf(summary: TransactionSummary): OutputRow {
     kind,
     topic,
     partition,
-    state,
+    state: summary.restored ? `${state} (restored)` : state,
     started: timeText(summary.startedTimestampMs),
     producerGroup: shortened(producerGroup, 40),
     checks,

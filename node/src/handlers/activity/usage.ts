@@ -67,7 +67,7 @@ function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {
   return {
     partition: shard.partition,
     applied: machine.applied.index,
-    records: Math.max(0, machine.nextOffset - startOffset),
+    records: machine.gaps.recordsBetween(startOffset, machine.nextOffset),
     sizeBytes: host.log.sizeBytes,
     delayed: machine.part(delays).size,
   }

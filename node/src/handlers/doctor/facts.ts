@@ -88,6 +88,7 @@ export function factsOf(
       .sort((one, other) => other.commitMs - one.commitMs)[0],
     refusal: all.find(({ refusal }) => refusal !== undefined)?.refusal,
     delayed: sum(all.map(({ delayed }) => delayed)),
+    restoredHalves: sum(all.map(({ restoredHalves = 0 }) => restoredHalves)),
     ahead: aheadOf(all.flatMap(({ ahead }) => ahead ?? [])),
     memberCount: Math.max(members.length, ...all.map(({ memberCount }) => memberCount)),
     handlers: Math.max(...all.map(({ handlers }) => handlers)),

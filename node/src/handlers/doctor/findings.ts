@@ -70,6 +70,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
   const [first = delayedOnly(facts) ?? healthy(facts), ...also] = given(
     ...findings,
     scheduleAhead(facts),
+    restoredHalfMessages(facts),
   )
   return {
     topic: topic.name,
@@ -232,6 +233,16 @@ function scheduleAhead({ topic, ahead }: Facts): Finding | undefined {
     advice:
       "the cluster's clock was ahead; check that it is right now, and then cancel each such schedule and set it again",
     look: command('delayed ls', topic.name, ...option('--id', ahead.id)),
+  })
+}
+
+function restoredHalfMessages({ restoredHalves = 0 }: Facts): Finding | undefined {
+  if (restoredHalves === 0) return undefined
+  return finding('restored-half-messages', {
+    cause: `${counted(restoredHalves, 'half message')} from a restored backup ${restoredHalves === 1 ? 'is' : 'are'} undecided`,
+    advice:
+      'a check can commit a restored half message, but only an operator can roll it back; compare each with your database, and then use txn commit or txn rollback',
+    look: ['txn', 'ls'],
   })
 }
 

@@ -14,6 +14,7 @@ import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Leadership } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
+import { holds } from '../../partition/parts/holds.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
@@ -32,6 +33,8 @@ const factsSchema = z.object({
   /** The partitions that this node leads. */
   led: z.array(z.int()),
   delayed: z.number(),
+  /** The number of undecided half messages that were restored from a backup. Older nodes omit this field. */
+  restoredHalves: z.int().optional(),
   /** The schedules that are ahead of the cluster's clock, if any: their number, and the one that is furthest ahead. */
   ahead: z.object({ schedules: z.int(), id: z.string(), aheadMs: z.number() }).optional(),
   /** The reason why one of these partitions refuses sends, if any does. */
@@ -111,12 +114,17 @@ export const factsMethod: PeerMethod<{ subjects: Subject[] }, NodeFacts, Context
 function ofTopic(
   leaders: readonly Leadership[],
   nowMs: number,
-): Pick<FactsHere, 'led' | 'delayed' | 'refusal' | 'slowest'> {
+): Pick<FactsHere, 'led' | 'delayed' | 'restoredHalves' | 'refusal' | 'slowest'> {
   const times = leaders.flatMap(({ host, commitTimes }) => {
     const commitMs = commitTimes.typicalMs(nowMs)
     return commitMs === undefined ? [] : { partition: host.shard.partition, commitMs }
   })
+  const held = leaders.flatMap(({ machine }) =>
+    machine.gaps.all.length > 0 ? [...machine.part(holds).all()] : [],
+  )
+  const restoredHalves = held.filter(({ restored, committed }) => restored && !committed).length
   return {
+    ...(restoredHalves > 0 && { restoredHalves }),
     led: leaders.map(({ host }) => host.shard.partition),
     delayed: sum(leaders.map(({ machine }) => machine.part(delays).size)),
     refusal: leaders.map((each) => each.wouldRefuse()).find(Boolean),

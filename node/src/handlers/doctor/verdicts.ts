@@ -121,6 +121,11 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
     `A schedule last ticked, or was set, more than ${from.scheduleAheadMs / 1000} s in the future, because the cluster's clock was ahead.`,
     'Cancel the schedule and set it again.',
   ),
+  'restored-half-messages': row(
+    'D22',
+    'Half messages from a restored backup are undecided. A check can commit them, but cannot roll them back.',
+    'Compare them with your database, and run `txn commit` or `txn rollback`.',
+  ),
   'scheduled-only': row(
     'D15',
     'Records are waiting only for their delay or for a retry.',

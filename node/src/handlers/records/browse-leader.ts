@@ -9,6 +9,7 @@ import { conforming, type PeerMethod, type Shape, together } from '../../api/pee
 import type { Outcome, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import { inGap } from '../../partition/leader/log-reads.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
@@ -96,6 +97,13 @@ function open(context: Context, wanted: PageWanted, at: number, done: Respond<Op
   const partition = wanted.partitions[at]!
   withLog(context, { topicId, partition }, done, (log) => {
     const found = (position: number): void => {
+      const gap = log.gaps.around(position)
+      // A backward read is positioned after the offset that the caller gave, and a gap's start is a valid offset.
+      const given = backwards ? position - 1 : position
+      if (gap !== undefined && given > gap.from) {
+        done({ error: inGap(partition, given, gap) })
+        return
+      }
       if (position <= log.endOffset || backwards) {
         done({ value: { log, position: Math.min(position, log.endOffset) } })
         return
@@ -152,7 +160,7 @@ class Merge {
     }
     this.#partitions = opened.map(({ log, position }, at) => {
       const first = Math.max(position, log.startOffset)
-      if (!backwards) this.#skipped += first - position
+      if (!backwards) this.#skipped += log.gaps.recordsBetween(position, first)
       return new PartitionWalk(log, partitions[at]!, first, this.#walk)
     })
   }

@@ -70,6 +70,7 @@ export class PartitionWalk {
     this.#walk = walk
     this.#span = walk.firstSpan
     this.#end = walk.backwards ? log.startOffset : log.endOffset
+    this.#skipGaps()
     this.#estimate()
   }
 
@@ -90,7 +91,9 @@ export class PartitionWalk {
   load(done: (error: QuorateError | undefined) => void): void {
     const walk = this.#walk
     const { position } = this
-    const from = walk.backwards ? Math.max(this.#end, position - this.#span) : position
+    const { gaps } = this.#log
+    const first = walk.backwards ? Math.max(this.#end, gaps.back(position, this.#span)) : position
+    const from = gaps.after(first)
     this.#log.read(from, walk.readBytes, (error, read) => {
       walk.workBytes += Math.max(bytesOf(read), walk.readBytes)
       if (error === undefined && walk.backwards) this.#keepBefore(position, read)
@@ -100,13 +103,14 @@ export class PartitionWalk {
   }
 
   #keepBefore(position: number, read: readonly StoredBatch[]): void {
+    const { gaps } = this.#log
     const reached = read.at(-1)?.nextOffset ?? 0
     if (reached < position) {
-      this.#span = Math.min(position - reached, Math.ceil(this.#span / 2))
+      this.#span = Math.min(gaps.recordsBetween(reached, position), Math.ceil(this.#span / 2))
       return
     }
     this.#batches = read.filter(({ baseOffset }) => baseOffset < position)
-    const covered = position - this.#batches[0]!.baseOffset
+    const covered = gaps.recordsBetween(this.#batches[0]!.baseOffset, position)
     if (2 * bytesOf(this.#batches) < this.#walk.readBytes) this.#span = 2 * covered
     else this.#span = this.#batches.length === 1 ? 1 : covered
   }
@@ -171,7 +175,13 @@ export class PartitionWalk {
     if (this.#isIn(this.#batches.at(-1)!)) return
     this.#batches.pop()
     this.#records = undefined
+    this.#skipGaps()
     this.#estimate()
+  }
+
+  #skipGaps(): void {
+    const { gaps } = this.#log
+    this.position = this.#walk.backwards ? gaps.before(this.position) : gaps.after(this.position)
   }
 
   #estimate(): void {

@@ -149,6 +149,7 @@ function summaryOf(id: string, hold: Hold, topic: string, partition: number): Tr
     ...common,
     producerGroup: owner.producerGroup,
     checks: checks.count,
+    ...(hold.restored && { restored: true }),
     ...(checks.lastError === '' ? {} : { lastError: checks.lastError }),
   }
 }

@@ -40,6 +40,8 @@ interface Asking {
 }
 
 const nobody = 'no member of the producer group can be asked'
+const rollbackRefused =
+  "check answered 'rollback', but only an operator can roll back a half message that was restored from a backup"
 const noBytes = chunksOf(new Uint8Array(0))
 const showPauseMs = 5000
 
@@ -158,7 +160,12 @@ export class WatchedHalf implements Askable {
       return
     }
     this.#endAsking()
-    if (this.#undecided() === undefined) return
+    const hold = this.#undecided()
+    if (hold === undefined) return
+    if (decision === 'rollback' && hold.restored) {
+      this.#giveUp({ ...hold.checks, lastError: rollbackRefused }, false)
+      return
+    }
     this.#writes += 1
     held.transact([{ kind: decision === 'commit' ? 'release' : 'drop', id }], ([result]) => {
       this.#writes -= 1
@@ -264,9 +271,9 @@ function nextStep({ count, unanswered }: Checks, sinceMs: number, hasMember: boo
 }
 
 /**
- * Returns whether all checks are used up. The half message then stays unanswered, and only members that join
- * later are asked, because they may include a bug fix.
+ * Returns whether all checks are used up, or have given an answer that only an operator may act on. The half message
+ * then stays unanswered, and only members that join later are asked, because they may include a bug fix.
  */
-function isExhausted({ count, unanswered }: Checks): boolean {
-  return unanswered && count >= limits.checksMax
+function isExhausted({ count, unanswered, lastError }: Checks): boolean {
+  return unanswered && (count >= limits.checksMax || lastError === rollbackRefused)
 }

@@ -9,10 +9,12 @@
 //          | 8:uint8 floor:uint64                 ; the preceding spans are `unparked`; omitted if none is parked
 //          | 9:uint8 floor:uint64                 ; the same for `undisplaced`
 //          | 10:uint8 floor:uint64                ; the same for `unreplayed`
+//          | 13:uint8 from:uint64 to:uint64       ; a gap in the partition's offsets
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 //
-// Kinds 9 to 12 are written from feature level 6 on.
+// Kinds 9 to 13 are written from feature level 6 on.
 import type { FieldReader } from '@quorate/protocol'
+import { type OffsetGap, OffsetGaps } from '@quorate/protocol/private'
 import { type Cursor, type Cut, everyOffset, noResets, type Resets } from './cursor.ts'
 import {
   cutBytes,
@@ -44,8 +46,10 @@ const Kind = {
   unparked: 8,
   undisplaced: 9,
   unreplayed: 10,
+  gap: 13,
 } as const
 const [cursorBytes, errorBytes, movedBytes, resetsBytes, floorBytes] = [32, 2, 8, 16, 8]
+const gapBytes = 16
 export const cursorRowBytesMax = 1024
 
 /** The offset sets of a cursor that usually contain every offset. A checkpoint omits such a set while it is full. */
@@ -58,7 +62,7 @@ function storedSetsOf(cursor: Cursor): InverseSet[] {
 
 export function rowCountOf(cursor: Cursor): number {
   const { passed, failures, cuts, moved, resets, endings } = cursor
-  const own = 1 + (moved > 0 ? 1 : 0) + (resets.count > 0 ? 1 : 0)
+  const own = 1 + (moved > 0 ? 1 : 0) + (resets.count > 0 ? 1 : 0) + cursor.gaps.all.length
   let ofSets = passed.spans.length + endingsSizeOf(endings).count
   for (const name of storedSetsOf(cursor)) ofSets += 1 + cursor[name].spans.length
   return own + ofSets + failures.errors.length + failures.all.length + cuts.length
@@ -73,7 +77,8 @@ export function byteLengthOf(cursor: Cursor): number {
   const ofOthers = failures.all.length * failureBytes + cuts.length * cutBytes
   const own =
     cursorBytes + (cursor.moved > 0 ? movedBytes : 0) + (cursor.resets.count > 0 ? resetsBytes : 0)
-  return rowCountOf(cursor) + own + ofSets + ofTexts + ofOthers
+  const ofGaps = cursor.gaps.all.length * gapBytes
+  return rowCountOf(cursor) + own + ofSets + ofTexts + ofOthers + ofGaps
 }
 
 export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
@@ -100,6 +105,12 @@ export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
       writer.uint64(cursor.resets.endOffset)
     })
   }
+  for (const { from, to } of cursor.gaps.all) {
+    yield row(Kind.gap, gapBytes, (writer) => {
+      writer.uint64(from)
+      writer.uint64(to)
+    })
+  }
   yield row(Kind.cursor, cursorBytes, (writer) => {
     for (const field of [cursor.groupId, passed.floor, cursor.seenMs, cursor.lost])
       writer.uint64(field)
@@ -111,6 +122,7 @@ export class CursorReader {
   readonly #errors: ErrorText[] = []
   readonly #failures: Failure[] = []
   readonly #cuts: Cut[] = []
+  readonly #gaps: OffsetGap[] = []
   #moved = 0
   #resets: Resets = noResets
   #inverse: Partial<Record<InverseSet, OffsetSet>> = {}
@@ -124,6 +136,7 @@ export class CursorReader {
     else if (kind === Kind.error) this.#errors.push(errorText(reader.string()))
     else if (kind === Kind.failure) this.#failures.push(readFailure(reader, this.#errors))
     else if (kind === Kind.cut) this.#cuts.push(readCut(reader))
+    else if (kind === Kind.gap) this.#gaps.push({ from: reader.uint64(), to: reader.uint64() })
     else if (kind === Kind.moved) this.#moved = reader.uint64()
     else if (kind === Kind.resets)
       this.#resets = { count: reader.uint64(), endOffset: reader.uint64() }
@@ -140,6 +153,7 @@ export class CursorReader {
     return {
       groupId: reader.uint64(),
       passed: this.#sets.takeSet(reader.uint64()),
+      gaps: this.#gaps.length === 0 ? OffsetGaps.none : new OffsetGaps(this.#gaps.splice(0)),
       unparked: inverse.unparked ?? everyOffset,
       undisplaced: inverse.undisplaced ?? everyOffset,
       unreplayed: inverse.unreplayed ?? everyOffset,

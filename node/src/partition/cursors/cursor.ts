@@ -1,6 +1,7 @@
 // A cursor is a group's replicated progress in one partition. This file defines it, and the pure functions
 // that return a new cursor for each kind of change. Cursors know nothing of members or leases. The state
 // machine stores them in ../parts/cursors.ts.
+import { OffsetGaps } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { type Endings, noEndings, reopenedFrom, withMark } from './endings.ts'
@@ -11,9 +12,11 @@ export interface Cursor {
   readonly groupId: number
   /**
    * The offsets of the records that are settled, dead letters or parked, and of the unsettled records that
-   * `cuts` tracks.
+   * `cuts` tracks. Invariant: it includes the offsets of `gaps`, so that they count as settled.
    */
   readonly passed: OffsetSet
+  /** The partition's ranges of offsets that restores have skipped. */
+  readonly gaps: OffsetGaps
   /**
    * Contains every offset except those that an operator has parked, so its `floor` is the first parked
    * offset. Invariant: no parked record is also tracked by `cuts`.
@@ -53,6 +56,12 @@ export interface Resets {
   /** The end of the log at the last such reset. No record at or after this offset was repeated. */
   readonly endOffset: number
 }
+
+/**
+ * The first reset after a restore advances the count by this much. Consumers' stores may still have the counts of
+ * resets that were lost with the history after the backup, and would skip the records that this reset repeats.
+ */
+const resetsSkipped = 1000
 
 export const noResets: Resets = { count: 0, endOffset: 0 }
 
@@ -119,24 +128,47 @@ const beyondOffsets = 2 ** 52
 
 export const everyOffset: OffsetSet = new OffsetSet(beyondOffsets)
 
-export function cursorAt(groupId: number, offset: number, seenMs: number): Cursor {
-  const passed = new OffsetSet(offset)
+export function cursorAt(
+  groupId: number,
+  offset: number,
+  seenMs: number,
+  gaps: OffsetGaps = OffsetGaps.none,
+): Cursor {
+  const passed = withGaps(new OffsetSet(offset), gaps)
   const failures = Failures.none
   const sets = { unparked: everyOffset, undisplaced: everyOffset, unreplayed: everyOffset }
   const nothingYet = { cuts: [], lost: 0, moved: 0, resets: noResets, endings: undefined }
-  return { groupId, passed, failures, seenMs, ...sets, ...nothingYet }
+  return { groupId, passed, gaps, failures, seenMs, ...sets, ...nothingYet }
+}
+
+function withGaps(passed: OffsetSet, gaps: OffsetGaps): OffsetSet {
+  return gaps.all.reduce((set, { from, to }) => set.with([from, to]), passed)
+}
+
+/** Returns the cursor after a restore has added a gap to the partition. */
+export function afterRestore(cursor: Cursor, gaps: OffsetGaps): Cursor {
+  return { ...cursor, gaps, passed: withGaps(cursor.passed, gaps) }
+}
+
+/** Returns one past the last record in `passed`. Unlike `passed.end`, it ignores the gaps that follow that record. */
+export function passedEnd({ passed, gaps }: Cursor): number {
+  return gaps.all.reduceRight(
+    (end, { from, to }) => (end === to ? passed.endBelow(from) : end),
+    passed.end,
+  )
 }
 
 /**
  * Returns the cursor's `endings`, which say why records were not handled. If it has none yet, returns new ones
  * in which the outcomes of earlier records are unknown.
  */
-export function endingsOf({ endings, passed, lost }: Cursor, startOffset = 0): Endings {
+export function endingsOf(cursor: Cursor, startOffset = 0): Endings {
+  const { endings, lost } = cursor
   return (
     endings ?? {
       ...noEndings,
       counts: { ...noEndings.counts, lost },
-      knownFrom: passed.end,
+      knownFrom: passedEnd(cursor),
       startOffset,
     }
   )
@@ -146,7 +178,7 @@ export function endingsOf({ endings, passed, lost }: Cursor, startOffset = 0): E
 export function afterReset(cursor: Cursor, offset: number, endOffset: number): Cursor {
   const endings = endingsBelow(cursor, offset, 'skipped', neededBelow(cursor, offset))
   return {
-    ...cursorAt(cursor.groupId, offset, cursor.seenMs),
+    ...cursorAt(cursor.groupId, offset, cursor.seenMs, cursor.gaps),
     moved: cursor.moved,
     resets: resetsAfter(cursor, offset, endOffset),
     endings: endings && reopenedFrom(endings, offset),
@@ -163,7 +195,7 @@ export function afterStart(cursor: Cursor, offset: number): Cursor {
   const undisplaced = cursor.undisplaced.with([offset, beyondOffsets])
   const kept = { moved, resets, unparked, undisplaced, unreplayed }
   return {
-    ...cursorAt(groupId, offset, seenMs),
+    ...cursorAt(groupId, offset, seenMs, cursor.gaps),
     ...kept,
     endings: endings && reopenedFrom(endings, offset),
   }
@@ -199,9 +231,12 @@ function endingsBelow(
  * Returns `resets`, incremented if this reset repeats settled records. A reset that only skips is not counted:
  * it redelivers the records in flight, and a consumer's store must still recognise those as duplicates.
  */
-function resetsAfter({ passed, resets }: Cursor, offset: number, endOffset: number): Resets {
-  const repeats = passed.size > offset - passed.missingBelow(offset)
-  return repeats ? { count: resets.count + 1, endOffset } : resets
+function resetsAfter(cursor: Cursor, offset: number, endOffset: number): Resets {
+  const { resets, gaps } = cursor
+  const repeats = gaps.recordsBetween(offset, passedEnd(cursor)) > 0
+  const isFirstSinceRestore = resets.endOffset < (gaps.all.at(-1)?.to ?? 0)
+  const count = resets.count + (isFirstSinceRestore ? resetsSkipped : 1)
+  return repeats ? { count, endOffset } : resets
 }
 
 export function resetsAt({ resets }: Cursor, offset: number): number {
@@ -323,7 +358,11 @@ export function overtaken(cursor: Cursor, offset: number, lost: number): Cursor 
   const cuts = cursor.cuts
     .filter(({ to }) => to > offset)
     .map((cut) => {
-      return { ...cut, from: Math.max(cut.from, offset), count: cut.count - cutBelow(cut, offset) }
+      return {
+        ...cut,
+        from: Math.max(cut.from, offset),
+        count: cut.count - cutBelow(cut, offset, cursor.gaps),
+      }
     })
   const passed = cursor.passed.with([0, offset])
   const failures = cursor.failures.without([0, offset])
@@ -352,14 +391,16 @@ export function checkCursor(cursor: Cursor): void {
     invariant(passed.has(first), 'a parked record is not open')
     invariant(unparked.has(first) || undisplaced.has(first), 'no record is parked in both ways')
   }
+  for (const { from, to } of cursor.gaps.all)
+    invariant(passed.nextMissing(from) >= to, 'a gap counts as settled')
   for (const { from, to } of cuts) invariant(from < to, 'a cut is not empty')
   const keys = new Set(cuts.map(({ keyHash }) => keyHash))
   invariant(keys.size === cuts.length, 'a key has at most one cut')
 }
 
 /** Returns the lowest offset that may still have to be delivered. */
-export function firstOpen({ passed, cuts }: Cursor): number {
-  return cuts.reduce((first, { from }) => Math.min(first, from), passed.floor)
+export function firstOpen({ passed, cuts, gaps }: Cursor): number {
+  return cuts.reduce((first, { from }) => Math.min(first, gaps.after(from)), passed.floor)
 }
 
 /** Returns the lowest offset that may still be delivered, or whose dead letter has not moved to `$dlq.<group>` yet. */
@@ -381,9 +422,9 @@ export function firstAtRisk(cursor: Cursor): number {
 }
 
 /** Counts the records below `offset` that still have to be delivered or acknowledged. */
-export function openBelow({ passed, cuts }: Cursor, offset: number): number {
+export function openBelow({ passed, cuts, gaps }: Cursor, offset: number): number {
   const missing = offset >= passed.end ? offset - passed.size : passed.missingBelow(offset)
-  return cuts.reduce((sum, cut) => sum + cutBelow(cut, offset), missing)
+  return cuts.reduce((sum, cut) => sum + cutBelow(cut, offset, gaps), missing)
 }
 
 /** Counts the records below `offset` that are unsettled, parked, or dead letters not yet moved to `$dlq.<group>`. */
@@ -393,6 +434,7 @@ export function neededBelow(cursor: Cursor, offset: number): number {
   return openBelow(cursor, offset) + dead.length + parked
 }
 
-function cutBelow({ from, to, count }: Cut, offset: number): number {
-  return offset >= to ? count : Math.floor((count * Math.max(0, offset - from)) / (to - from))
+function cutBelow({ from, to, count }: Cut, offset: number, gaps: OffsetGaps): number {
+  if (offset >= to) return count
+  return Math.floor((count * gaps.recordsBetween(from, offset)) / gaps.recordsBetween(from, to))
 }

@@ -53,6 +53,17 @@ export class OffsetSet {
     return last.from + 32 * word + 32 - Math.clz32(last.bits[word]!)
   }
 
+  /** Returns one past the set's highest offset below `offset`, or 0 if it has none. */
+  endBelow(offset: number): number {
+    for (let at = firstThat(this.spans, ({ from }) => from >= offset) - 1; at >= 0; at -= 1) {
+      const { from, to, bits } = this.spans[at]!
+      let end = Math.min(to, offset)
+      while (bits !== undefined && end > from && !this.has(end - 1)) end -= 1
+      if (end > from) return end
+    }
+    return Math.min(this.floor, offset)
+  }
+
   has(offset: number): boolean {
     if (offset < this.floor) return true
     const span = this.spans[firstThat(this.spans, ({ to }) => to > offset)]

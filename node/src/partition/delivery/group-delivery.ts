@@ -31,7 +31,7 @@ import type { Failure } from '../cursors/failures.ts'
 import { Inspection } from '../inspection/inspection.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type Leadership } from '../leader/leader-service.ts'
-import { findPosition, readRecord } from '../leader/log-reads.ts'
+import { findPosition, inGap, readRecord } from '../leader/log-reads.ts'
 import { Flow } from '../leases/flow.ts'
 import type { GroupContext, NodeCounts } from '../leases/group-context.ts'
 import { HandOut } from '../leases/hand-out.ts'
@@ -492,7 +492,11 @@ function planReset(
   }
   const { offset } = target
   const { startOffset } = admissionOf(leadership)
-  if (offset >= startOffset && offset <= group.endOffset) done({ value: resetTo(group, offset) })
+  const { gaps } = leadership.machine
+  const gap = gaps.around(offset)
+  if (gap !== undefined) done({ error: inGap(group.partition, offset, gap) })
+  else if (gaps.after(offset) >= startOffset && offset <= group.endOffset)
+    done({ value: resetTo(group, Math.max(offset, startOffset)) })
   else {
     const detail = `cannot reset partition ${group.partition} to offset ${offset}; choose an offset from ${startOffset} to ${group.endOffset}`
     done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
@@ -500,6 +504,7 @@ function planReset(
 }
 
 function resetTo({ partition, cursor, endOffset }: GroupContext, to: number): PartitionReset {
-  const repeated = endOffset - to - (openBelow(cursor, endOffset) - openBelow(cursor, to))
+  const open = openBelow(cursor, endOffset) - openBelow(cursor, to)
+  const repeated = cursor.gaps.recordsBetween(to, endOffset) - open
   return { partition, from: firstOpen(cursor), to, repeated, skipped: neededBelow(cursor, to) }
 }

@@ -137,9 +137,9 @@ export class GroupReport {
   }
 
   #meanBytesFrom(offset: number): number {
-    const { rolls, logStart, logBytes, nextOffset } = this.#led.leadership.machine
+    const { rolls, logStart, logBytes, nextOffset, gaps } = this.#led.leadership.machine
     const from = rolls.findLast((roll) => roll.offset <= offset) ?? logStart
-    return (logBytes - from.logBytes) / (nextOffset - from.offset)
+    return (logBytes - from.logBytes) / gaps.recordsBetween(from.offset, nextOffset)
   }
 
   #isFull(): boolean {

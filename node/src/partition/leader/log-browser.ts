@@ -2,6 +2,7 @@
 // then compare the partitions by what is in memory, and read only those that have the records that it wants.
 
 import type { QuorateError } from '@quorate/protocol'
+import type { OffsetGaps } from '@quorate/protocol/private'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { TimeRange } from '../../storage/log/log-view.ts'
 import type { Leadership } from './leader-service.ts'
@@ -26,6 +27,10 @@ export class LogBrowser {
   /** The offset after the last committed record. */
   get endOffset(): number {
     return this.#leadership.machine.nextOffset
+  }
+
+  get gaps(): OffsetGaps {
+    return this.#leadership.machine.gaps
   }
 
   /** Returns the times between which a record was stored, without reading it. */

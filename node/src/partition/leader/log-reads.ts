@@ -11,6 +11,7 @@ import {
   QuorateError,
   WalkedBatch,
 } from '@quorate/protocol'
+import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -20,7 +21,7 @@ import type { Leadership } from './leader-service.ts'
 export type OffsetPosition = 'earliest' | 'latest' | { readonly timeMs: number }
 
 export type OffsetsAnswer =
-  | { readonly offset: number; readonly timestampMs?: number }
+  | { readonly offset: number; readonly timestampMs?: number; readonly gaps?: readonly OffsetGap[] }
   /** The error is also `QUORATE_NOT_LEADER` if Raft could not confirm the read, or if part of the log is damaged. */
   | { readonly error: ErrorCode }
 
@@ -57,11 +58,16 @@ function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableB
  * inside the partition actor, and gets either an error or the entries.
  */
 export function readEntries(
-  { host, runLater }: Leadership,
+  { host, machine, runLater }: Leadership,
   offset: number,
   bytes: number,
   done: (error: QuorateError | undefined, entries: readonly LogEntry[]) => void,
 ): void {
+  const gap = machine.gaps.at(offset)
+  if (gap !== undefined) {
+    runLater(() => done(inGap(host.shard.partition, offset, gap), []))
+    return
+  }
   host.log.read({ offset }, { index: host.applied, bytes }, (error, _previous, entries) => {
     runLater(() => {
       if (error !== undefined) done(new QuorateError(readFailure(error, host), error.message), [])
@@ -72,6 +78,12 @@ export function readEntries(
 
 function outOfRange(offset: number): QuorateError {
   return new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', `offset ${offset}`)
+}
+
+/** Returns the error for an offset that a restore has skipped. */
+export function inGap(partition: number, offset: number, gap: OffsetGap): QuorateError {
+  const detail = `offset ${offset} of partition ${partition}; ${gapText(gap)}`
+  return new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
 }
 
 /** Reads one record. If `done` gets neither a record nor an error, the batch cannot be decoded. */
@@ -86,26 +98,34 @@ export function readRecord(
   })
 }
 
-/** Resolves `earliest`, `latest` or a time to an offset, according to the applied state. */
+/**
+ * Resolves `earliest`, `latest` or a time to an offset, according to the applied state. The result is the offset of a
+ * record, or else the position directly after the last one. If a gap ends the log, that is the gap's start: a reader
+ * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
+ */
 export function findPosition(
   { host, machine, runLater }: Leadership,
   at: OffsetPosition,
   done: (answer: OffsetsAnswer) => void,
 ): void {
-  if (at === 'earliest') {
-    done({ offset: machine.logStart.offset })
-  } else if (at === 'latest') {
-    done({ offset: machine.nextOffset })
-  } else {
+  const answerFrom = (offset: number, timestampMs?: number): void => {
+    const { gaps, logStart, nextOffset } = machine
+    // Storage may still have records that are below the log start.
+    const first = gaps.after(Math.max(offset, logStart.offset))
+    const position = first < nextOffset ? first : gaps.before(nextOffset)
+    const time = timestampMs === undefined ? {} : { timestampMs }
+    done({ offset: position, ...time, ...gaps.asField() })
+  }
+  if (at === 'earliest') answerFrom(0)
+  else if (at === 'latest') answerFrom(machine.nextOffset)
+  else {
     host.log.offsetAtTime(at.timeMs, host.applied, (error, found) => {
       runLater(() => {
+        const offset = machine.gaps.after(found?.offset ?? machine.nextOffset)
         if (error !== undefined) done({ error: readFailure(error, host) })
-        else if (found === undefined) done({ offset: machine.nextOffset })
-        else {
-          // Storage may still have records that are below the log start.
-          const offset = Math.max(found.offset, machine.logStart.offset)
-          done({ offset, timestampMs: found.appendTimeMs })
-        }
+        else if (found === undefined || offset >= machine.nextOffset) answerFrom(offset)
+        else if (offset === found.offset) answerFrom(offset, found.appendTimeMs)
+        else answerFrom(offset, host.log.storedBetween(offset).earliestMs)
       })
     })
   }

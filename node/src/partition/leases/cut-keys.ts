@@ -11,7 +11,10 @@ export interface CutKey extends Cut {
   from: number
   to: number
   count: number
-  /** The next offset of the range to read. The key's records from here up to `to` are not in the window yet. */
+  /**
+   * The next offset of the range to read. The key's records from here up to `to` are not in the window yet.
+   * Invariant: it is not in a gap that a restore has left.
+   */
   walked: number
   /** How many of the key's records in this range are in the window. */
   placed: number
@@ -39,7 +42,8 @@ export class CutKeys {
     this.#context = context
     for (const cut of context.cursor.cuts) {
       context.probe.reached('delivery.cut-inherited')
-      this.#byHash.set(cut.keyHash, { ...cut, walked: cut.from, placed: 0, unwanted: [] })
+      const walked = context.cursor.gaps.after(cut.from)
+      this.#byHash.set(cut.keyHash, { ...cut, walked, placed: 0, unwanted: [] })
     }
   }
 

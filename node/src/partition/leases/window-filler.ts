@@ -5,7 +5,7 @@
 
 import { maxBatchBytes, type WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { type Cursor, everyOffset } from '../cursors/cursor.ts'
+import { type Cursor, everyOffset, passedEnd } from '../cursors/cursor.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import type { ReadyBatch } from '../leader/log-reads.ts'
@@ -79,7 +79,7 @@ export class WindowFiller {
     this.#cuts = cuts
     this.#bounds = bounds
     this.#reader = { group: context.group }
-    this.#cutsFrom = context.cursor.passed.end
+    this.#cutsFrom = passedEnd(context.cursor)
   }
 
   /** The limit on records of one key in the window. It is lower if the window cannot grow. */
@@ -143,7 +143,7 @@ export class WindowFiller {
     const { passed, failures } = cursor
     // A full cursor must not grow, so scan only the offsets that it already covers. A new leader needs that
     // scan to find and deliver the records that fill the cursor.
-    const known = Math.max(passed.end, (failures.all.at(-1)?.offset ?? -1) + 1)
+    const known = Math.max(passedEnd(cursor), (failures.all.at(-1)?.offset ?? -1) + 1)
     const limit = isCursorFull(cursor) ? known : endOffset
     const batch = this.#position < limit ? batches.at(this.#position, this.#reader) : undefined
     if (batch === undefined) return 'later'
@@ -272,6 +272,7 @@ export class WindowFiller {
     for (const cut of [wanting, ...this.#cuts.all()]) {
       if (cut.walked < batch.from || cut.walked >= end || !this.#mayFetch(cut)) continue
       this.#fetchOf(cut, batch.records, Math.min(end, cut.to))
+      cut.walked = this.#context.cursor.gaps.after(cut.walked)
       this.#cuts.endIfEmpty(cut)
     }
     return 'walked'

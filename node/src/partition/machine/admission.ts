@@ -33,11 +33,15 @@ export type Admitted =
 
 export class Admission {
   readonly #end: PartitionMachine
-  readonly #level: ClusterLevel
+  readonly #level: Pick<ClusterLevel, 'has'>
   #committed: number
 
   /** `suffix` must hold all entries of the log after the machine's applied index, in order. */
-  constructor(machine: PartitionMachine, suffix: Iterable<LogEntry>, level: ClusterLevel) {
+  constructor(
+    machine: PartitionMachine,
+    suffix: Iterable<LogEntry>,
+    level: Pick<ClusterLevel, 'has'>,
+  ) {
     this.#level = level
     this.#end = machine.layer()
     this.#committed = machine.applied.index

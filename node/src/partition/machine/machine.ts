@@ -4,7 +4,7 @@
 // Raft. Applying a write here is the last step before its reply.
 
 import { type BatchHeader, QuorateError, readBatchHeader } from '@quorate/protocol'
-import { topicOptions } from '@quorate/protocol/private'
+import { OffsetGaps, topicOptions } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -17,9 +17,11 @@ import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { FrozenState } from '../../storage/storage.ts'
 import { type Alteration, alteration } from '../parts/alteration.ts'
 import { changesOf, isReadable } from '../parts/change-codec.ts'
+import { type GapsPart, gaps } from '../parts/gaps.ts'
 import type { ChangeBatch, HeldChange } from '../parts/held-change.ts'
 import type { ChangeStep, Part, PartKind, PartStep } from '../parts/part.ts'
 import { partKinds } from '../parts/part-kinds.ts'
+import { decodeRestore, type Restore } from '../parts/restore-entry.ts'
 import { encodeMachine, MachineDecoder, type MachineState } from './machine-codec.ts'
 
 export interface ApplyResult {
@@ -51,6 +53,8 @@ export class PartitionMachine {
   readonly #log: LogProgress
   /** One part of each kind, in the order of `#kinds`. */
   readonly #parts: readonly Part[]
+  /** The element of `#parts` that has the gaps, if `#kinds` includes it. */
+  readonly #gaps: GapsPart | undefined
   /** The compound entry whose changes a leader is adding one by one. */
   #compound: CompoundStep | undefined
 
@@ -60,6 +64,7 @@ export class PartitionMachine {
     this.#kinds = kinds
     this.#log = new LogProgress(rule, state?.log)
     this.#parts = state?.parts ?? kinds.map((kind) => kind.create())
+    this.#gaps = this.#placeOf(gaps) === -1 ? undefined : this.part(gaps)
     this.#log.rule = this.altered ?? rule
   }
 
@@ -112,6 +117,10 @@ export class PartitionMachine {
   get nextOffset(): number {
     return this.#compound?.offset ?? this.#log.nextOffset
   }
+  /** The ranges of offsets that restores have skipped. No record has such an offset. */
+  get gaps(): OffsetGaps {
+    return this.#gaps?.gaps ?? OffsetGaps.none
+  }
   /** The append time of the last applied entry, which is the partition's log time. */
   get lastAppendTimeMs(): number {
     return this.#log.lastAppendTimeMs
@@ -145,7 +154,7 @@ export class PartitionMachine {
 
   /** Applies one change of the compound entry that a leader is building. Throws like `apply`. */
   change(change: HeldChange, appendTimeMs: number): void {
-    this.#compound ??= new CompoundStep(this.#log, this.#parts, appendTimeMs)
+    this.#compound ??= this.#beginCompound(appendTimeMs)
     this.#compound.obey(change)
   }
 
@@ -159,10 +168,13 @@ export class PartitionMachine {
     const header = entry.type === EntryType.records ? headerOf(entry) : undefined
     const logStart = entry.type === EntryType.logStart ? logStartOf(entry) : undefined
     if (logStart !== undefined) log.checkLogStart(entry, logStart)
+    const restore = entry.type === EntryType.restore ? restoreOf(entry) : undefined
     const step = {
       entry,
       header,
-      clockJumpMs: logStart?.calendarJumpMs ?? 0,
+      restore,
+      gaps: restore === undefined ? this.gaps : this.#gapsUpTo(restore.offset),
+      clockJumpMs: (logStart ?? restore)?.calendarJumpMs ?? 0,
       startOffset: Math.max(log.logStart.offset, logStart?.offset ?? 0),
       endOffset: log.nextOffset,
       retiredIndex: logStart && logStart.index > log.logStart.index ? logStart.index : undefined,
@@ -175,15 +187,24 @@ export class PartitionMachine {
     const moved = logStart !== undefined && log.begin(logStart)
     const ofParts = this.#parts.map((part) => part.apply(step))
     if (entry.type === EntryType.alteration) log.rule = this.altered ?? this.#rule
+    // A gap is skipped before `advance`, which would take it for new records and make the segment look newer.
+    if (restore !== undefined) log.nextOffset = restore.offset
     const nextOffset = Math.max(log.nextOffset, entry.nextOffset)
     const roll = log.advance(entry, nextOffset, logStart?.roll === true, this.#segmentBytesMin())
     const { index, baseOffset } = entry
     return { index, baseOffset, nextOffset, roll, logStart: moved ? logStart : undefined, ofParts }
   }
 
+  #gapsUpTo(offset: number): OffsetGaps {
+    return new OffsetGaps([...this.gaps.all, { from: this.#log.nextOffset, to: offset }])
+  }
+
+  #beginCompound(appendTimeMs: number): CompoundStep {
+    return new CompoundStep(this.#log, this.#parts, this.gaps, appendTimeMs)
+  }
+
   #applyChanges(entry: LogEntry): void {
-    const compound =
-      this.#compound ?? new CompoundStep(this.#log, this.#parts, entry.appendTimeMs).obeyAll(entry)
+    const compound = this.#compound ?? this.#beginCompound(entry.appendTimeMs).obeyAll(entry)
     this.#compound = undefined
     // Held batches also update the segment's age. Otherwise a segment with only such batches would expire
     // immediately, and they would be copied to the end of the log again and again.
@@ -217,6 +238,14 @@ function logStartOf(entry: LogEntry): LogStart {
     return decodeLogStart(entry.payload)
   } catch (cause) {
     throw new MachineDisagreement(entry.index, 'unreadable log start', cause)
+  }
+}
+
+function restoreOf(entry: LogEntry): Restore {
+  try {
+    return decodeRestore(entry.payload)
+  } catch (cause) {
+    throw new MachineDisagreement(entry.index, 'unreadable restore entry', cause)
   }
 }
 
@@ -254,11 +283,13 @@ class CompoundStep implements ChangeStep {
   readonly appendTimeMs: number
   readonly startOffset: number
   readonly endOffset: number
+  readonly gaps: OffsetGaps
   offset: number
   position = 0
   readonly #parts: readonly Part[]
 
-  constructor(log: LogProgress, parts: readonly Part[], appendTimeMs: number) {
+  constructor(log: LogProgress, parts: readonly Part[], gaps: OffsetGaps, appendTimeMs: number) {
+    this.gaps = gaps
     this.index = log.applied.index + 1
     this.appendTimeMs = appendTimeMs
     this.startOffset = log.logStart.offset

@@ -18,7 +18,7 @@ import { EntryType } from '../../storage/log/log-entry.ts'
 import { partitionNameBytes } from './change-codec.ts'
 import { Decisions, decisionFormat } from './decisions.ts'
 import type { HeldChange } from './held-change.ts'
-import type { ChangeStep, PartKind } from './part.ts'
+import type { ChangeStep, PartKind, PartStep } from './part.ts'
 import { type PassedDeadlines, passedFormat } from './passed-deadlines.ts'
 import { type RowFormat, TabledPart } from './tabled-part.ts'
 
@@ -102,6 +102,12 @@ export class Commits extends TabledPart<'closed'> {
       invariant(others.length > 0, 'an unreleased commit has a participant')
       invariant(this.#finished.get(id) === undefined, 'a finished commit is not unreleased')
     }
+  }
+
+  override apply(step: PartStep): void {
+    super.apply(step)
+    // The restored metadata may not know of the deletion that closed this partition. If it does, it closes it again.
+    if (step.restore !== undefined) this.counters.closed = 0
   }
 
   change(change: HeldChange, { appendTimeMs }: ChangeStep): string | undefined {

@@ -9,6 +9,7 @@ import {
   afterMove,
   afterRemoval,
   afterReset,
+  afterRestore,
   afterStart,
   afterUnparking,
   type Cursor,
@@ -34,6 +35,7 @@ import { TableLayer } from '../tables/table-layer.ts'
 import { type CursorChange, decodeCursorEntry } from './cursor-entry.ts'
 import type { HeldChange } from './held-change.ts'
 import type { ChangeStep, Part, PartKind, PartStep, Section } from './part.ts'
+import type { Restore } from './restore-entry.ts'
 
 export const cursors: PartKind<Cursors> = {
   tag: 2,
@@ -105,7 +107,7 @@ export class Cursors implements Part<void> {
     if (change.kind !== 'cursor') return undefined
     const changes = decodeCursorEntry(chunksOf(change.payload))
     const objection = this.#objectionTo(changes, step)
-    if (objection === undefined) this.#obey(changes, step.appendTimeMs, step.endOffset)
+    if (objection === undefined) this.#obey(changes, step.appendTimeMs, step)
     return objection
   }
 
@@ -128,29 +130,39 @@ export class Cursors implements Part<void> {
     return undefined
   }
 
-  apply({ entry, clockJumpMs, endOffset }: PartStep): void {
+  apply(step: PartStep): void {
+    const { entry, clockJumpMs, restore } = step
     if (clockJumpMs !== 0) {
       for (const cursor of this.all()) {
         this.#rows.set(cursor.groupId, { ...cursor, seenMs: cursor.seenMs + clockJumpMs })
       }
     }
+    if (restore !== undefined) this.#restored(restore, step)
     if (entry.type !== EntryType.cursor) return
-    this.#obey(this.#changesOf(entry), entry.appendTimeMs, endOffset)
+    this.#obey(this.#changesOf(entry), entry.appendTimeMs, step)
     this.#read = undefined
   }
 
-  #obey(changes: readonly CursorChange[], nowMs: number, endOffset: number): void {
+  #restored({ moved }: Restore, { entry, gaps }: PartStep): void {
+    for (const { groupId, count, startOffset } of moved) {
+      const cursor = this.get(groupId) ?? cursorAt(groupId, startOffset, entry.appendTimeMs)
+      this.#rows.set(groupId, { ...cursor, moved: count })
+    }
+    for (const cursor of this.all()) this.#rows.set(cursor.groupId, afterRestore(cursor, gaps))
+  }
+
+  #obey(changes: readonly CursorChange[], nowMs: number, step: PartStep | ChangeStep): void {
     for (const change of changes) {
       if (ofDeadLettersOnly.includes(change.kind)) continue
       if (change.kind === 'progress') this.onProgress?.(change.groupId, change)
       if (change.kind === 'drop') this.#rows.delete(change.groupId)
-      else this.#rows.set(change.groupId, this.#after(change, nowMs, endOffset))
+      else this.#rows.set(change.groupId, this.#after(change, nowMs, step))
     }
   }
 
-  #after(change: CursorChange, nowMs: number, endOffset: number): Cursor {
+  #after(change: CursorChange, nowMs: number, { endOffset, gaps }: PartStep | ChangeStep): Cursor {
     const { groupId } = change
-    const cursor = this.get(groupId) ?? cursorAt(groupId, replaysStart, nowMs)
+    const cursor = this.get(groupId) ?? cursorAt(groupId, replaysStart, nowMs, gaps)
     if (change.kind === 'start') return { ...afterStart(cursor, change.offset), seenMs: nowMs }
     if (change.kind === 'reset')
       return { ...afterReset(cursor, change.offset, endOffset), seenMs: nowMs }

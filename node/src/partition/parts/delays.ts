@@ -183,7 +183,14 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
     invariant(size === this.size && heldBytes === this.heldBytes, 'the delayed records add up')
   }
 
-  override objection({ retiredIndex }: PartStep): string | undefined {
+  override apply(step: PartStep): void {
+    super.apply(step)
+    if (step.restore !== undefined) this.counters.lastNumber = step.restore.delayedNumber - 1
+  }
+
+  override objection({ retiredIndex, restore }: PartStep): string | undefined {
+    if (restore !== undefined && restore.delayedNumber < this.nextNumber)
+      return `the restore would reuse the number of delayed record ${restore.delayedNumber}`
     const passed = retiredIndex === undefined ? undefined : this.heldThrough(retiredIndex)[0]
     return passed && `log start ${retiredIndex} would delete delayed record ${passed.number}`
   }

@@ -179,6 +179,11 @@ export interface Hold {
   readonly places: readonly (BatchPlace | undefined)[]
   /** True if the hold is committed, and its batches are waiting to be made readable. */
   readonly committed: boolean
+  /**
+   * True for a half message that was undecided in a restored backup. It may have been committed after the backup, and
+   * its producer may have forgotten that since, so only an operator may roll it back.
+   */
+  readonly restored: boolean
   readonly checks: Checks
 }
 

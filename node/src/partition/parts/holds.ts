@@ -4,7 +4,8 @@
 // ../held/transaction-rules.ts. The rows are those of decisions.ts and this one, whose fields
 // change-codec.ts defines:
 //
-//   hold = id owner started:uint64 order:uint64 count:uint16 *(0:uint8 | 1:uint8 place) committed:uint8 checks
+//   hold = id owner started:uint64 order:uint64 count:uint16 *(0:uint8 | 1:uint8 place)
+//          flags:uint8(1 committed, 2 restored) checks
 
 import { heldLimits } from '@quorate/protocol'
 import { invariant } from '../../observe/invariants.ts'
@@ -56,7 +57,7 @@ const holdFormat: RowFormat<string, Hold> = {
       into.uint8(place ? 1 : 0)
       if (place) writePlace(into, place)
     })
-    fields.uint8(hold.committed ? 1 : 0)
+    fields.uint8((hold.committed ? 1 : 0) | (hold.restored ? 2 : 0))
     writeChecks(fields, hold.checks)
   },
   read: (fields) => {
@@ -66,11 +67,15 @@ const holdFormat: RowFormat<string, Hold> = {
       startedMs: fields.uint64(),
       order: fields.uint64(),
       places: fields.list((from) => (from.uint8() === 0 ? undefined : readPlace(from))),
-      committed: fields.uint8() !== 0,
+      ...flagsOf(fields.uint8()),
       checks: readChecks(fields),
     }
     return [hold.id, hold]
   },
+}
+
+function flagsOf(flags: number): Pick<Hold, 'committed' | 'restored'> {
+  return { committed: (flags & 1) !== 0, restored: (flags & 2) !== 0 }
 }
 
 export const holds: PartKind<Holds> = {
@@ -150,6 +155,14 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     return passed && `log start ${retiredIndex} would delete a batch of transaction ${passed.id}`
   }
 
+  override apply(step: PartStep): void {
+    super.apply(step)
+    if (step.restore === undefined) return
+    const halves = [...this.all()].filter(({ owner, committed }) => 'sender' in owner && !committed)
+    for (const hold of halves.sort((one, other) => one.order - other.order))
+      this.#held.set(hold.id, { ...hold, restored: true })
+  }
+
   change(change: HeldChange, step: ChangeStep): string | undefined {
     this.#decisions.follow(change)
     switch (change.kind) {
@@ -196,6 +209,7 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
       order,
       places,
       committed: false,
+      restored: before?.restored ?? false,
       checks,
     })
     this.counters.heldBytes += weightOf(batch.bytes)

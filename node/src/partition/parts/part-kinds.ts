@@ -6,6 +6,7 @@ import { commits } from './commits.ts'
 import { cursors } from './cursors.ts'
 import { deadLetters } from './dead-letters.ts'
 import { delays } from './delays.ts'
+import { gaps } from './gaps.ts'
 import { heldDelays } from './held-delays.ts'
 import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
@@ -27,6 +28,7 @@ export const partKinds: readonly PartKind[] = [
   commits,
   timers,
   schedules,
-  deadLetters,
   heldDelays,
+  gaps,
+  deadLetters,
 ]

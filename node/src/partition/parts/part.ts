@@ -4,8 +4,10 @@
 // machine-codec.ts frames their sections.
 
 import type { BatchHeader, FieldReader, FieldWriter } from '@quorate/protocol'
+import type { OffsetGaps } from '@quorate/protocol/private'
 import type { EntryType, LogEntry } from '../../storage/log/log-entry.ts'
 import type { HeldChange } from './held-change.ts'
+import type { Restore } from './restore-entry.ts'
 
 /** A log entry, with the values that the machine has derived from it. */
 export interface PartStep {
@@ -18,12 +20,16 @@ export interface PartStep {
   readonly startOffset: number
   /** The end offset of the log before this entry. */
   readonly endOffset: number
+  /** The offsets that restores have skipped, once the entry is applied. */
+  readonly gaps: OffsetGaps
+  /** The payload, if this is a `restore` entry. */
+  readonly restore?: Restore | undefined
   /** If the entry moves the log start, this is the last index that it deletes. */
   readonly retiredIndex?: number | undefined
 }
 
 /** The position of a change within its compound entry. It is valid only during the call. */
-export interface ChangeStep extends Pick<PartStep, 'startOffset' | 'endOffset'> {
+export interface ChangeStep extends Pick<PartStep, 'startOffset' | 'endOffset' | 'gaps'> {
   readonly index: number
   readonly appendTimeMs: number
   /** The first offset of the change's batch. It applies only to a readable batch. */

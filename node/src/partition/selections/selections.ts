@@ -130,7 +130,8 @@ export class Selections {
   #reply(request: Request, call: Call, listed: readonly DecodedRecord[] = []): void {
     const { count, startOffset, offset, endOffset, hasEnded: ended } = call.pass
     const { action, topic } = request.order
-    const value = { pass: call.name, count, startOffset, offset, endOffset, ended }
+    const gaps = this.#group.cursor.gaps.asField()
+    const value = { pass: call.name, count, startOffset, offset, endOffset, ...gaps, ended }
     this.#rest(call, !ended)
     const records = listed.map((record) => this.#listed(topic, record))
     this.#answer(request, { value: action === 'list' ? { ...value, records } : value })

@@ -128,7 +128,7 @@ export class OpenWalk implements Walk {
     const { cursor } = this.#group
     const from = Math.max(this.#position, firstOpen(cursor))
     const cuts = cursor.cuts.filter(({ to }) => to > from).map((cut) => Math.max(cut.from, from))
-    return Math.min(cursor.passed.nextMissing(from), ...cuts)
+    return cursor.gaps.after(Math.min(cursor.passed.nextMissing(from), ...cuts))
   }
   get end(): number {
     return this.#choice.endIn(this.#group.cursor)

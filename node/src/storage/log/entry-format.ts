@@ -75,10 +75,8 @@ export interface EntryFields {
  */
 export function makeEntry(previous: LogPoint, fields: EntryFields): LogEntry {
   const { term, type, appendTimeMs, payload, recordsHeader } = fields
-  if (
-    type !== EntryType.compound &&
-    (type === EntryType.records) !== (recordsHeader !== undefined)
-  ) {
+  const hasOffsets = type === EntryType.records || type === EntryType.restore
+  if (type !== EntryType.compound && hasOffsets !== (recordsHeader !== undefined)) {
     throw new Error('a records header belongs to records and to nothing else')
   }
   const index = previous.index + 1
@@ -129,12 +127,10 @@ export function verifyPayload(entry: LogEntry): string | undefined {
     return `configuration at index ${entry.index}`
   }
   if (type === EntryType.compound) return verifyCompound(entry)
-  if (type !== EntryType.records) {
-    return entry.baseOffset === -1 && entry.nextOffset === -1
-      ? undefined
-      : `offsets at index ${entry.index}`
-  }
-  return verifyRecords(entry)
+  if (type === EntryType.records) return verifyRecords(entry)
+  const { baseOffset, nextOffset } = entry
+  const isValid = type === EntryType.restore ? baseOffset > 0 : baseOffset === -1
+  return isValid && nextOffset === baseOffset ? undefined : `offsets at index ${entry.index}`
 }
 
 /** Verifies a compound entry. Its offsets are compared with its batches only when it is applied. */

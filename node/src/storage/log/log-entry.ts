@@ -24,6 +24,11 @@ export const EntryType = {
   alteration: 7,
   /** Combines readable batches, held batches and changes to held batches (compound-entry.ts). Needs feature level 4. */
   compound: 8,
+  /**
+   * Ends the part of a partition's log that comes from a backup, and skips a range of offsets (restore-entry.ts). Needs
+   * feature level 6.
+   */
+  restore: 9,
 } as const
 export type EntryType = (typeof EntryType)[keyof typeof EntryType]
 
@@ -42,7 +47,10 @@ export interface LogEntry extends RaftEntry {
    * include the batch's own CRC of the rest, so that the payload is hashed only once.
    */
   readonly payloadCrc: number
-  /** The offset of the entry's first readable record, or -1 if it has none. */
+  /**
+   * The offset of the entry's first readable record, or -1 if it has none. A restore entry has no records, but both
+   * this and `nextOffset` are the offset at which the log continues.
+   */
   readonly baseOffset: number
   /** The offset after the entry's last readable record, or -1 if it has none. */
   readonly nextOffset: number

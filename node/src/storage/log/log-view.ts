@@ -92,7 +92,10 @@ export interface ShardLog {
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void
   /** Returns the times between which the record with this offset was appended. It reads nothing from disk. */
   storedBetween(offset: number): TimeRange
-  /** Finds the first record batch appended at or after `timeMs`, searching up to `limitIndex`. */
+  /**
+   * Finds the first record batch appended at or after `timeMs`, searching up to `limitIndex`. If a gap precedes that
+   * batch, the result may be the gap's start.
+   */
   offsetAtTime(
     timeMs: number,
     limitIndex: number,

@@ -170,7 +170,7 @@ export class LogReader {
       return
     }
     const scan = scanOf(segment, row, { index: limitIndex, bytes: 1 }, (entry) => {
-      return entry.appendTimeMs >= timeMs && entry.nextOffset >= 0
+      return entry.appendTimeMs >= timeMs && entry.nextOffset > entry.baseOffset
     })
     this.#scan(log, segment, scan, (error, _previous, entries) => {
       const entry = entries[0]

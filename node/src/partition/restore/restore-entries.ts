@@ -1,0 +1,99 @@
+// Builds the entries that a restore appends to a partition's log after those of the backup. They move the offsets, the
+// numbers of delayed records and the term past everything that the lost history may have used. The result depends only
+// on the arguments, so every machine of the new cluster derives the same log.
+
+import { QuorateError } from '@quorate/protocol'
+import type { Topic } from '../../metadata/machine.ts'
+import { EntryRun } from '../../replication/entry-run.ts'
+import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { CompoundDraft } from '../held/compound-draft.ts'
+import { judgeRelease } from '../held/transaction-rules.ts'
+import { Admission } from '../machine/admission.ts'
+import type { PartitionMachine } from '../machine/machine.ts'
+import { delays } from '../parts/delays.ts'
+import { holds } from '../parts/holds.ts'
+import { encodeRestore, type MovedCount } from '../parts/restore-entry.ts'
+import type { SalvageFacts } from './survey.ts'
+
+export interface PartitionRestore {
+  /** The topic, as the backup's metadata has it. */
+  readonly topic: Pick<Topic, 'id' | 'name' | 'createdAtMs'>
+  readonly partition: number
+  readonly restoreTimeMs: number
+  /** The time of the backup's cut. For a salvaged backup, it is the latest append time in any of its logs. */
+  readonly cutTimeMs: number
+  /** What the other partitions of a salvaged backup know. A backup with a cut is consistent and needs none. */
+  readonly salvage?: SalvageFacts | undefined
+}
+
+const termsSkipped = 100_000
+/** The lost history is assumed to have used fewer offsets than this for each millisecond of the topic's age. */
+const offsetsPerMs = 1000
+/** The offsets of one more hour are skipped, which allows for a young topic and for small errors of clocks. */
+const offsetsSpare = 3_600_000_000
+/** Cursors can store offsets below 2^52. A topic reaches this limit at an age of 126 years. */
+const offsetMax = 4e15
+
+/**
+ * Returns the entries that follow the last one that `machine` has applied. They all have the same term and append
+ * time. The machine is not changed. Throws QUORATE_INVALID_ARGUMENT if the restore time gives no usable offset.
+ */
+export function restoreEntries(machine: PartitionMachine, restore: PartitionRestore): LogEntry[] {
+  const { applied, lastAppendTimeMs } = machine
+  const used = Math.max(machine.nextOffset, machine.part(delays).nextNumber)
+  const offset = restoredOffset(restore, used)
+  const delayedNumber = offset
+  const term = applied.term + termsSkipped
+  const appendTimeMs = Math.max(restore.restoreTimeMs, lastAppendTimeMs)
+  const calendarJumpMs = Math.max(0, appendTimeMs - Math.max(restore.cutTimeMs, lastAppendTimeMs))
+  const moved = movedCounts(machine, restore)
+  const run = new EntryRun(applied, term, appendTimeMs)
+  const admission = new Admission(machine, [], { has: () => true })
+  const payload = encodeRestore({ offset, delayedNumber, calendarJumpMs, moved })
+  admission.appended(run.addRestore(payload, offset))
+  releaseCommitted(new CompoundDraft(run, admission), restore.salvage?.committed ?? [])
+  return run.entries
+}
+
+/**
+ * Returns the offset at which a partition continues after a restore. Throws QUORATE_INVALID_ARGUMENT unless it is above
+ * `used`, the highest offset or number of a delayed record that the partition has reached.
+ */
+export function restoredOffset(
+  restore: Pick<PartitionRestore, 'topic' | 'partition' | 'restoreTimeMs'>,
+  used: number,
+): number {
+  const { topic, partition, restoreTimeMs } = restore
+  const offset = (restoreTimeMs - topic.createdAtMs) * offsetsPerMs + offsetsSpare
+  if (offset > used && offset <= offsetMax) return offset
+  const fault = offset <= used ? `is not above ${used}, which it has reached` : 'is too large'
+  throw new QuorateError(
+    'QUORATE_INVALID_ARGUMENT',
+    `cannot restore partition ${topic.name}/${partition}: by the time of the restore it would continue at offset ${offset}, which ${fault}; check the clock of the machine that wrote the cluster plan, and create a new plan`,
+  )
+}
+
+/** Makes each cursor's count of moved dead letters equal to what its dead-letter queue will have received. */
+function movedCounts(machine: PartitionMachine, restore: PartitionRestore): MovedCount[] {
+  const { topic, partition, salvage } = restore
+  return (salvage?.deadLetters ?? [])
+    .filter((each) => each.topicId === topic.id && each.partition === partition)
+    .map(({ groupId, arrived, startsAtEnd }) => {
+      const startOffset = startsAtEnd ? machine.nextOffset : machine.logStart.offset
+      return { groupId, count: arrived, startOffset }
+    })
+}
+
+/**
+ * Commits the transactions that are undecided here although their commit survived elsewhere, in the order in which
+ * they arrived. Their coordinator may have lost or forgotten the commit, and would then have them aborted.
+ */
+function releaseCommitted(draft: CompoundDraft, ids: readonly string[]): void {
+  const found = ids.flatMap((id) => draft.part(holds).get(id) ?? [])
+  const open = found.filter(({ committed, owner }) => !committed && 'topicId' in owner)
+  for (const { id } of open.sort((one, other) => one.order - other.order)) {
+    draft.reserve(0)
+    judgeRelease(id, true, draft)
+  }
+  draft.seal()
+}
