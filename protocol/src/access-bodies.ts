@@ -32,8 +32,12 @@ export const grantRights = [
   'manage-group',
   'publish',
   'subscribe',
+  'backup',
 ] as const
 export type GrantRight = (typeof grantRights)[number]
+
+/** The grant that allows taking backups. A backup is always of the whole cluster, so there is no other. */
+export const backupGrant = { right: 'backup', on: 'cluster' } as const
 
 /** The administrator that logs in with the cluster secret. No stored user can have this name. */
 export const ownerName = '$owner'
@@ -45,7 +49,7 @@ const role = oneOf(...roles)
 
 const grantFields = {
   right: oneOf(...grantRights),
-  /** The name, pattern or prefix of the topics, groups or subjects that the right is granted on. */
+  /** The name, pattern or prefix of the topics, groups or subjects that the right is granted on, or `cluster` for `backup`. */
   on: refined(text, { minLength: 1, maxLength: 256 }),
 }
 /** Allows one right on a set of topics, groups or subjects. */
@@ -128,7 +132,7 @@ export const lockRequest = closed(inline({ locked: flag, force: option }, 'LockR
 const explainFields = {
   user: userName,
   right: oneOf(...grantRights, 'describe', 'describe-group', ...roles),
-  /** The topic, group or subject. It is absent if `right` is a role. */
+  /** The topic, group or subject. It is absent if `right` is a role or `backup`. */
   on: optional(refined(text, { minLength: 1, maxLength: 256 })),
 }
 export interface ExplainRequest extends Shape<typeof explainFields> {}

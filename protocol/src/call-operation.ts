@@ -1,5 +1,7 @@
 // Lets the command line send any JSON operation through the client library, with the types of the table of
 // operations. An operation that only the command line uses then needs no public method of `Admin`.
+import type { Chunks } from './chunks.ts'
+import type { QuorateError } from './error.ts'
 import type { ReplyOf, RequestOf, Verb } from './operations.ts'
 
 /** Allows an explicit `undefined` in the optional fields of a request, because JSON omits such fields. */
@@ -29,4 +31,27 @@ export function callOperation<Each extends Verb>(
   // biome-ignore lint/style/noRestrictedGlobals: the promise is the client's, and only its type is named here.
 ): Promise<ReplyOf<Each>> {
   return Reflect.get(admin, operationSender)(request, options)
+}
+
+/** One attempt of an operation that has a JSON request and names no topic or group. */
+export interface NodeRequest {
+  /** The address of the node. If it is undefined, the request goes to any node that the client is connected to. */
+  readonly address: string | undefined
+  readonly verb: Verb
+  readonly body: object
+  readonly timeoutMs: number
+}
+
+/** Sends a request once. `done` gets either an error or the bytes of the reply, and is never called synchronously. */
+export type RequestNode = (
+  request: NodeRequest,
+  done: (error: QuorateError | undefined, reply: Chunks | undefined) => void,
+) => void
+
+/** Names the private method of `Admin` that `requesterOf` returns. */
+export const nodeRequester: unique symbol = Symbol.for('quorate.nodeRequester')
+
+/** Returns the function that sends requests to chosen nodes through `admin`, which must be a client's `Admin`. */
+export function requesterOf(admin: object): RequestNode {
+  return Reflect.get(admin, nodeRequester)
 }

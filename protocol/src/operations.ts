@@ -5,6 +5,7 @@
 import * as access from './access-bodies.ts'
 import * as activity from './activity-bodies.ts'
 import type { FetchReply, FetchRequest, WriteItem, WriteResult } from './api-codec.ts'
+import { backupOperations } from './backup-operations.ts'
 import { pageRequest } from './body-fields.ts'
 import {
   nothing,
@@ -688,6 +689,8 @@ export const operations = {
     retry: 'unsafe',
     servedBy: 'all',
   }),
+
+  ...backupOperations,
 
   // Users and rights
   'user-set': operation({

@@ -3,6 +3,7 @@
 
 export {
   type AccessChange,
+  backupGrant,
   type ExplainRequest,
   type Explanation,
   type Grant,
@@ -28,9 +29,18 @@ export type {
   TopicUsage,
 } from './activity-bodies.ts'
 export { invalid, lastTimeMs, shown } from './arguments.ts'
+export type { BackupCutReply, BackupLogsReply, BackupReadRequest } from './backup-operations.ts'
 export { requestLimits } from './body-fields.ts'
 export { noProducer, type Recurrence, readRecurrence, writeRecurrence } from './bundle-codec.ts'
-export { callOperation, operationSender, type RequestBody } from './call-operation.ts'
+export {
+  callOperation,
+  type NodeRequest,
+  nodeRequester,
+  operationSender,
+  type RequestBody,
+  type RequestNode,
+  requesterOf,
+} from './call-operation.ts'
 export { type CredentialsFile, type Login, loginOf, readCredentials } from './credentials-file.ts'
 export { cronLengthMax } from './cron-expression.ts'
 export { deadLetter } from './dead-letter-bodies.ts'

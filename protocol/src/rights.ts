@@ -28,6 +28,8 @@ export type Need =
   | { readonly on: 'cluster'; readonly role: 'monitor' | 'operator' | 'owner' | 'node' }
   /** The role admin, which the caller does not need for a question about its own user. */
   | { readonly on: 'users'; readonly about?: string | undefined }
+  /** The right to take backups, which includes reading every record and every verifier. */
+  | { readonly on: 'backup' }
   /** `topic` is a name or a pattern. */
   | { readonly on: 'topic'; readonly use: TopicUse; readonly topic: string }
   /** `topicId` is the id that clients see. */
@@ -67,6 +69,7 @@ export const login = (): Need[] => []
 export const monitor = (): Need[] => [{ on: 'cluster', role: 'monitor' }]
 export const operator = (): Need[] => [{ on: 'cluster', role: 'operator' }]
 export const admin = (): Need[] => [{ on: 'users' }]
+export const takesBackups = (): Need[] => [{ on: 'backup' }]
 /** The handler judges each part of the request by itself, because one refused part does not stop the others. */
 export const perItem = login
 /** The handler judges the topics of the half message when it has found them. */

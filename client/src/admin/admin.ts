@@ -30,7 +30,7 @@ import type {
   TransactionSummary,
   Verb,
 } from '@quorate/protocol'
-import { type DelayedRecord, operationSender } from '@quorate/protocol/private'
+import { type DelayedRecord, nodeRequester, operationSender } from '@quorate/protocol/private'
 import { flag, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
 import { stepMsOfRate } from '../consumer/group-options.ts'
@@ -186,6 +186,7 @@ export class Admin {
     const value = async (request: ApiRequest<Verb>, options: CallSettings) =>
       adminCall(core, request, options)
     Object.defineProperty(this, operationSender, { value, configurable: true })
+    Object.defineProperty(this, nodeRequester, { value: core.requestNode, configurable: true })
   }
 
   /**

@@ -2,6 +2,7 @@
 // leaders and API calls, and forwards their events to producers, readers and consumers. The same code runs on
 // real links (connect.ts) and on simulated ones (testing/).
 import type { QuorateError } from '@quorate/protocol'
+import type { RequestNode } from '@quorate/protocol/private'
 import { type CallDone, type CallOptions, Calls } from './calls.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Connections } from './connections.ts'
@@ -10,6 +11,7 @@ import type { ConsumerCore } from './group/consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from './group/consumer-settings.ts'
 import { Consumers } from './group/consumers.ts'
 import { type Checker, HalfMember, type HalfMemberSettings } from './half/half-member.ts'
+import { NodeRequests } from './node-requests.ts'
 import { ProducerCore, type ProducerSettings } from './producer/producer-core.ts'
 import { ReaderCore, type ReaderListener, type ReaderSettings } from './reader/reader.ts'
 import { Routing } from './routing.ts'
@@ -36,7 +38,10 @@ export class ClientCore {
   readonly clock: ClusterClock
   readonly placement: Placement
   readonly line: TransactSender
+  /** Sends one request to a chosen node, without retries. */
+  readonly requestNode: RequestNode = (request, done) => this.#nodeRequests.send(request, done)
   readonly #connections: Connections
+  readonly #nodeRequests: NodeRequests
   readonly #routing: Routing
   readonly #silence: SilenceWatch
   readonly #calls: Calls
@@ -50,8 +55,12 @@ export class ClientCore {
   constructor(environment: Environment, servers: readonly string[]) {
     this.environment = environment
     this.#connections = new Connections(environment, servers, {
-      opened: () => this.#linksChanged(),
+      opened: (address) => {
+        this.#nodeRequests.linkChanged(address)
+        this.#linksChanged()
+      },
       lost: (address, error) => {
+        this.#nodeRequests.linkChanged(address, error ?? new Error('the connection was closed'))
         this.#consumers.connectionLost(address, error)
         this.#linksChanged()
       },
@@ -79,6 +88,7 @@ export class ClientCore {
     })
     this.#silence = new SilenceWatch(environment, this.#connections, this.#routing)
     this.#calls = new Calls(environment, this.#connections)
+    this.#nodeRequests = new NodeRequests(this.#connections)
     const parts: CoreParts = {
       environment,
       connections: this.#connections,
@@ -167,6 +177,7 @@ export class ClientCore {
     this.placement.close()
     this.line.close()
     this.#calls.close()
+    this.#nodeRequests.close()
     this.#silence.close()
     this.#routing.close()
     this.#connections.close()

@@ -3,6 +3,7 @@
 
 import { validGroupName, validPattern, validTopicName, validTopicPattern } from '@quorate/protocol'
 import {
+  backupGrant,
   type Grant,
   type GrantRight,
   hasWildcard,
@@ -33,6 +34,7 @@ const sources: Readonly<Record<NamedRight, { grants: readonly GrantRight[]; role
   'manage-group': { grants: ['manage-group'], role: 'operator' },
   publish: { grants: ['publish'], role: 'admin' },
   subscribe: { grants: ['subscribe'], role: 'admin' },
+  backup: { grants: ['backup'], role: 'admin' },
 }
 
 /** Returns the role or the grant that gives the user the permission, or undefined if nothing does. */
@@ -85,6 +87,11 @@ export function isOwnInbox(pattern: string): boolean {
 /** Returns the reason why a grant is not valid, or undefined if it is. */
 export function grantProblem({ right, on }: Grant): string | undefined {
   const refusal = (expected: string) => `--${right} ${JSON.stringify(on)} is not ${expected}`
+  if (right === 'backup') {
+    return on === backupGrant.on
+      ? undefined
+      : `the right backup must be on the word ${backupGrant.on}`
+  }
   if (right === 'publish' || right === 'subscribe') {
     if (/^\$Q(\.|$)/.test(on)) return refusal('a core subject; grant rights on topics instead')
     return validPattern(on) ? undefined : refusal('a subject or a pattern of subjects')
@@ -102,6 +109,7 @@ export function permissionText(permission: Permission): string {
   if (!('on' in permission)) return `the role ${permission.right}`
   const { right, on } = permission
   if (right === 'publish' || right === 'subscribe') return `${right} on subject ${on}`
+  if (right === 'backup') return 'the right to take backups'
   if (right === 'group') return `consume on group ${on}`
   return right.endsWith('-group')
     ? `${right.slice(0, -'-group'.length)} on group ${on}`
@@ -126,9 +134,13 @@ export function lackText(permission: Permission): LackText {
     return { shown: `any right on group ${permission.on}`, remedy }
   }
   const needed = remedyFor(permission)
-  const remedy =
-    typeof needed === 'string' ? `--role ${needed}` : `--${needed.right} ${shellWord(needed.on)}`
+  const remedy = typeof needed === 'string' ? `--role ${needed}` : grantFlag(needed)
   return { shown: permissionText(permission), remedy }
+}
+
+/** Returns the flag of `quorate user grant` that gives a grant, quoted for a shell. */
+export function grantFlag({ right, on }: Grant): string {
+  return right === 'backup' ? '--backup' : `--${right} ${shellWord(on)}`
 }
 
 function isGroupRight(right: GrantRight): boolean {

@@ -7,7 +7,9 @@ import type { LedShard, MetadataLog, NodeContext } from '../handlers/common/cont
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
+import { BackupSource } from '../replication/backup-source.ts'
 import type { HealthMessage, ShardHealth } from '../replication/shard-health.ts'
+import { publicPlanOf } from '../storage/folder/plan.ts'
 import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
 import { askMetadata } from './metadata-forwarder.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -18,6 +20,7 @@ type ContextParts = Pick<
   | 'guard'
   | 'access'
   | 'open'
+  | 'opened'
   | 'environment'
   | 'options'
   | 'journal'
@@ -33,6 +36,7 @@ type ContextParts = Pick<
   | 'health'
   | 'later'
   | 'shared'
+  | 'pacer'
   | 'changes'
   | 'addressOf'
 >
@@ -63,6 +67,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
       isSilent: (node) => mesh.peerState(node) === 'down' && mesh.isLinked(node),
       metadataLeader: () => health.metadataLeader,
     },
+    plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
     access: parts.access,
     metadata: () => parts.machine,
@@ -92,6 +97,8 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     attempts,
     senders,
     history: parts.shared.history,
+    pause: parts.shared.pause,
+    backupSource: new BackupSource(parts.storage, parts.pacer),
     changes: parts.changes.log,
   }
 }

@@ -9,6 +9,8 @@ import { changesModule } from './activity/changes.ts'
 import { partitionsModule } from './activity/partitions.ts'
 import { ratesModule } from './activity/rates.ts'
 import { usageModule } from './activity/usage.ts'
+import { backupCutModule } from './backup/cut.ts'
+import { backupLogsModule } from './backup/logs.ts'
 import { giveUpModule } from './cluster/give-up.ts'
 import { membershipModule } from './cluster/membership.ts'
 import { statusModule } from './cluster/status.ts'
@@ -42,6 +44,8 @@ import { transactionListModule } from './transactions/list.ts'
 import { transactModule } from './transactions/transact.ts'
 
 const modules = [
+  backupCutModule,
+  backupLogsModule,
   deadLetterListModule,
   deadLetterTakeModule,
   decideModule,

@@ -192,6 +192,19 @@ export const limitTable = {
       'Size of the log entries in one reply to a replica that is repairing its log. A reply ' +
       'always has at least one entry.',
   },
+  backupPieceBytes: {
+    value: 512 * kib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Size of the log entries in one reply to `backup create`. A reply always has at least one entry.',
+  },
+  backupPauseMs: {
+    value: 100,
+    unit: 'ms',
+    error: 'QUORATE_BACKUP_INCOMPLETE',
+    about: 'Longest time for which a node stops applying entries for the cut of a backup.',
+  },
   repairTimeoutMs: {
     value: 5000,
     unit: 'ms',

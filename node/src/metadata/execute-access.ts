@@ -72,7 +72,7 @@ function changedGrants(old: readonly Grant[], { name, grant, revoke }: SetUser):
 }
 
 function grantText({ right, on }: Grant): string {
-  return `--${right} ${on}`
+  return right === 'backup' ? '--backup' : `--${right} ${on}`
 }
 
 function changedCredentials(

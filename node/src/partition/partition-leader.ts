@@ -14,6 +14,7 @@ import type { TellEvent } from '../replication/replica-events.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import { CheckService } from './checks/check-service.ts'
+import { CutService } from './cut/cut-service.ts'
 import { DeliveryService } from './delivery/delivery-service.ts'
 import { FetchService } from './fetch-service.ts'
 import { HeldService } from './held/held-service.ts'
@@ -104,6 +105,7 @@ export class PartitionLeader implements Leadership {
     this.delivery = new DeliveryService(this, shared, event)
     this.held = new HeldService(this, shared.held, this.delivery.writer, event)
     const checks = new CheckService(this.held, shared.checks, event)
+    const cut = new CutService(this, shared.pause.leaders, (done) => this.#positions.confirm(done))
     this.#services = [
       this.#writes,
       this.#fetches,
@@ -111,6 +113,7 @@ export class PartitionLeader implements Leadership {
       this.delivery,
       this.held,
       checks,
+      cut,
     ]
   }
 

@@ -30,6 +30,11 @@ export class PositionService implements LeaderService {
     this.#leadership.host.step({ type: 'read', readId: this.#readIds })
   }
 
+  /** Asks a quorum whether this replica still leads. `done` gets false if the leadership ends first. */
+  confirm(done: (isConfirmed: boolean) => void): void {
+    this.offsets({ type: 'offsets', at: 'latest', respond: (answer) => done(!('error' in answer)) })
+  }
+
   readReady(readId: number, index: number): void {
     const pending = this.#pending.get(readId)
     if (pending === undefined) return

@@ -5,6 +5,7 @@ import { limits } from '../limits/limits.ts'
 import { InvariantChecker } from '../observe/invariants.ts'
 import { NodeHistory } from './activity/node-history.ts'
 import { NodeChecks } from './checks/node-checks.ts'
+import { NodePause } from './cut/node-pause.ts'
 import { DeadLetterIndexes } from './dead-letters/dead-letter-index.ts'
 import type { MoveDependencies } from './dead-letters/mover.ts'
 import { type GroupsDependencies, NodeGroups } from './delivery/node-groups.ts'
@@ -19,6 +20,7 @@ export interface SharedServices {
   readonly groups: NodeGroups
   readonly held: NodeHolds
   readonly checks: NodeChecks
+  readonly pause: NodePause
   readonly pins: RetentionPins
   readonly degrading: Degrading
   readonly deadLetterIndexes: DeadLetterIndexes
@@ -53,6 +55,7 @@ export function createSharedServices(
     groups,
     held,
     checks: new NodeChecks({ host, event, topicOf: (id) => metadata().topicById(id)?.name }),
+    pause: new NodePause(host),
     pins: new RetentionPins(metadata, mayHaveMembers),
     degrading: new Degrading(metadata),
     deadLetterIndexes: new DeadLetterIndexes(metadata),

@@ -38,6 +38,8 @@ export class ApplyFeed {
   /** Incremented when the log is reset, so that the result of a read from the old log is ignored. */
   #epoch = 0
   #stopped = false
+  /** While this is true, no entry is applied, not even one whose read has begun. Call `run` after clearing it. */
+  isPaused = false
 
   constructor(key: string, log: ShardLog, owner: FeedOwner, applied: number, commit: number) {
     this.#key = key
@@ -77,6 +79,7 @@ export class ApplyFeed {
       return
     }
     this.#reading = false
+    if (this.isPaused) return
     if (error === undefined) this.#apply(entries)
     // The read failed because no file descriptor was free. The next maintenance tick retries it.
     else if (error instanceof QuorateError && error.code === 'QUORATE_OVERLOADED') return
@@ -96,6 +99,7 @@ export class ApplyFeed {
 
   /** Applies the committed entries that are in memory, and starts a read if the next ones are on disk. */
   run(): void {
+    if (this.isPaused) return
     while (!this.#reading && !this.#stopped && this.#applied < this.#readable) {
       this.#reading = true
       const epoch = this.#epoch

@@ -289,6 +289,15 @@ export class RaftHost {
     this.#busy = true
   }
 
+  /** Stops or resumes applying committed entries. After resuming, call `applyCommitted` inside the replica's actor. */
+  pauseApplying(isPaused: boolean): void {
+    this.#feed.isPaused = isPaused
+  }
+
+  applyCommitted(): void {
+    if (!this.#halted) this.#feedOn(undefined)
+  }
+
   /** Applies the entries in `read`, if a disk read has just finished, and then any further committed entries. */
   #feedOn(read: AppliedRead | undefined): void {
     this.#enter()

@@ -33,6 +33,7 @@ import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { ChangeLog } from '../../src/observe/change-log.ts'
 import { recordingLog } from '../../src/observe/log.ts'
 import type { PartitionMessage } from '../../src/partition/partition-message.ts'
+import { BackupSource } from '../../src/replication/backup-source.ts'
 import { LeaderTable } from '../../src/replication/leader-table.ts'
 import type { GivenUpNode } from '../../src/storage/folder/given-up-file.ts'
 import type { Members } from '../../src/storage/folder/plan.ts'
@@ -61,6 +62,12 @@ export class FakeNode implements NodeContext {
   attempts = this.#shared.attempts
   senders = this.#shared.senders
   history = this.#shared.history
+  plan = { formatVersion: 1, clusterId: '00112233445566aa', nodes: [] }
+  pause = this.#shared.pause
+  backupSource = new BackupSource(
+    { shards: new Map(), readCheckpoint: () => {} },
+    { admitsBackup: () => true },
+  )
   changes = new ChangeLog('n1-1')
   longPolls = new LongPolls()
   diskMs = () => undefined

@@ -240,10 +240,15 @@ export class TestCluster {
 
   /** Connects a client to a node. It uses the fabric if the node does. */
   client(name: string, login?: TestLogin): TestClient {
-    const { address, fabric } = this.node(name)
+    const { host, network } = this.clientProcess(name)
+    return new TestClient(this, host.name, network, this.node(name).address, login)
+  }
+
+  /** Starts a process on a new host. Its network is the fabric if the node `name` uses one. */
+  clientProcess(name = 'n1'): { host: SimulatedHost; network: Pick<Network, 'connect'> } {
+    const { fabric } = this.node(name)
     const { host, network } = this.#clientProcess()
-    const way = fabric === undefined ? network : this.#fabricNetwork(host, fabric.name)
-    return new TestClient(this, host.name, way, address, login)
+    return { host, network: fabric ? this.#fabricNetwork(host, fabric.name) : network }
   }
 
   /** Starts a process on a new host, and connects it to the simulated NATS. */

@@ -38,7 +38,7 @@ export function define(acl: CliCommand): void {
     .argument('<user>', 'the name of the user')
     .argument(
       '<right>',
-      'produce, consume, manage, describe, publish or subscribe, or a role such as monitor',
+      'produce, consume, manage, describe, publish, subscribe or backup, or a role such as monitor',
     )
     .argument('[resource...]', 'the topic or subject, or the word group and the name of a group')
     .clientOptions()
@@ -109,6 +109,10 @@ export function questionOf(word: string, resource: readonly string[]): Question 
   const right = oneOf('the right', word, [...namedRights, ...roles]) as NamedRight
   const words = resource.length > 1 && resource[0] === 'on' ? resource.slice(1) : resource
   const [first, second] = words
+  if (right === 'backup') {
+    if (first === undefined) return { right }
+    throw new UsageError(`a backup is of the whole cluster, so leave out ${resource.join(' ')}`)
+  }
   if (first === undefined)
     throw new UsageError(`${right} needs the name of a topic, group or subject`)
   if (second === undefined) return { right, on: first }

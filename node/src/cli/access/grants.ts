@@ -3,13 +3,14 @@
 
 import type { Client } from '@quorate/client'
 import {
+  backupGrant,
   type Grant,
   type GrantRight,
   grantRights,
   type Role,
   roles,
 } from '@quorate/protocol/private'
-import { grantProblem } from '../../access/rights.ts'
+import { grantFlag, grantProblem } from '../../access/rights.ts'
 import { shellWord } from '../../text/shell.ts'
 import { optionalOneOf } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
@@ -17,9 +18,12 @@ import { type ClientOptions, targetFlags } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { printable } from '../common/text.ts'
 
-type Attribute = Exclude<GrantRight, 'manage-group'> | 'manageGroup'
+/** The rights that are granted on a named topic, group or subject. */
+type NamedRight = Exclude<GrantRight, 'backup'>
+type Attribute = Exclude<NamedRight, 'manage-group'> | 'manageGroup'
 export type RightsOptions = { readonly [Name in Attribute]?: readonly string[] } & {
   readonly role?: string
+  readonly backup?: boolean
 }
 
 export interface Rights {
@@ -27,7 +31,7 @@ export interface Rights {
   readonly grants: readonly Grant[]
 }
 
-const flags: Readonly<Record<GrantRight, readonly [value: string, description: string]>> = {
+const flags: Readonly<Record<NamedRight, readonly [value: string, description: string]>> = {
   produce: [
     'topic',
     "send to a topic; also takes a pattern such as 'logs.>' or a prefix such as 'app-*'",
@@ -48,11 +52,15 @@ export function rightsOptions(command: CliCommand): CliCommand {
   for (const [right, [value, description]] of Object.entries(flags)) {
     command.option(`--${right} <${value}>`, `${description} (repeatable)`, collect)
   }
-  return command
+  return command.option(
+    '--backup',
+    'take backups, which contain every record and the password verifiers of all users',
+  )
 }
 
 export function rightsOf(options: RightsOptions): Rights {
-  const grants = grantRights.flatMap((right) => {
+  const grants = grantRights.flatMap((right): Grant[] => {
+    if (right === 'backup') return options.backup ? [backupGrant] : []
     const values = options[right === 'manage-group' ? 'manageGroup' : right]
     return [...new Set(values)].map((on): Grant => ({ right, on }))
   })
@@ -73,7 +81,7 @@ export function rightsOf(options: RightsOptions): Rights {
 
 /** Returns a line for each topic grant that probably does not match what was meant. */
 export async function topicNotes({ admin }: Client, grants: readonly Grant[]): Promise<string> {
-  const onTopics = grants.filter(({ right }) => flags[right][0] === 'topic')
+  const onTopics = grants.filter(({ right }) => right !== 'backup' && flags[right][0] === 'topic')
   const names = new Set(onTopics.map(({ on }) => on))
   const notes = names.has('*')
     ? ["'*' matches only topic names without a dot; '>' matches all topics"]
@@ -92,7 +100,7 @@ export async function topicNotes({ admin }: Client, grants: readonly Grant[]): P
 
 /** Returns the flags that give these rights, such as `--role monitor --produce 'app-*'`. */
 export function rightsText({ role, grants }: Rights): string {
-  const words = grants.map(({ right, on }) => `--${right} ${printable(shellWord(on))}`)
+  const words = grants.map((grant) => printable(grantFlag(grant)))
   return [...(role === undefined ? [] : [`--role ${role}`]), ...words].join(' ')
 }
 

@@ -95,6 +95,7 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
     encodeRequest: (body) => ({ payload: encodeTransactRequest(body) }),
     decodeReply: ({ payload }) => decodeTransactReply(joinChunks(payload)),
   },
+  'backup-read': { encodeReply: (payload) => ({ payload }) },
   checks: { encodeReply: (reply) => ({ payload: encodeChecksReply(reply) }) },
   produce: {
     decodeRequest: decodeRecord,

@@ -2,7 +2,13 @@
 // every request does, so the answer cannot differ from what the node enforces.
 
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
-import { type ExplainRequest, type Grant, type Role, roles } from '@quorate/protocol/private'
+import {
+  backupGrant,
+  type ExplainRequest,
+  type Grant,
+  type Role,
+  roles,
+} from '@quorate/protocol/private'
 import { allowedBy, isOwnInbox, type Permission, remedyFor } from '../../access/rights.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -43,6 +49,10 @@ function permissionsOf(context: Context, { right, on }: ExplainRequest): Permiss
   if (isRole(right)) {
     if (on === undefined) return [{ right }]
     throw invalid(`${right} is a role, so it takes no topic, group or subject`)
+  }
+  if (right === 'backup') {
+    if (on === undefined || on === backupGrant.on) return [backupGrant]
+    throw invalid('a backup is of the whole cluster, so backup takes no topic, group or subject')
   }
   if (on === undefined) throw invalid(`${right} needs the name of a topic, group or subject`)
   if (right === 'subscribe' && isOwnInbox(on)) return []

@@ -3,7 +3,13 @@
 // without one. Ids are not reused, so a topic or group that is created again does not inherit a decision.
 
 import { type ErrorCode, isLetterTopic, QuorateError } from '@quorate/protocol'
-import { type GrantRight, type Need, ownerName, type TopicUse } from '@quorate/protocol/private'
+import {
+  backupGrant,
+  type GrantRight,
+  type Need,
+  ownerName,
+  type TopicUse,
+} from '@quorate/protocol/private'
 import {
   hasAnywhere,
   type LackText,
@@ -89,6 +95,8 @@ function lackOf(context: Authorizing, caller: Caller, need: Need): Lack | undefi
     case 'users':
       if (need.about !== undefined && need.about === guard.userOf(caller)?.name) return undefined
       return unlessHeld(context, caller, { right: 'admin' })
+    case 'backup':
+      return unlessHeld(context, caller, backupGrant)
     case 'topic': {
       const topicId = context.metadata().state.topicIds.get(need.topic)
       return lackAtTopic(context, caller, need.use, need.topic, topicId)

@@ -15,6 +15,7 @@ import type { MetadataRequest } from '../../metadata/metadata-request.ts'
 import type { ChangeLog } from '../../observe/change-log.ts'
 import type { NodeHistory } from '../../partition/activity/node-history.ts'
 import type { NodeChecks } from '../../partition/checks/node-checks.ts'
+import type { NodePause } from '../../partition/cut/node-pause.ts'
 import type { DeadLetterIndexes } from '../../partition/dead-letters/dead-letter-index.ts'
 import type { LocalGroups } from '../../partition/delivery/local-groups.ts'
 import type { NodeHolds } from '../../partition/held/node-holds.ts'
@@ -22,10 +23,11 @@ import type { AttemptLog } from '../../partition/inspection/attempt-log.ts'
 import type { Senders } from '../../partition/inspection/senders.ts'
 import type { Degrading } from '../../partition/intake/degrading.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
+import type { BackupSource } from '../../replication/backup-source.ts'
 import type { LeaderTable } from '../../replication/leader-table.ts'
 import type { ShardHealth } from '../../replication/shard-health.ts'
 import type { GivenUpNode } from '../../storage/folder/given-up-file.ts'
-import type { Members } from '../../storage/folder/plan.ts'
+import type { Members, PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { LongPolls } from './long-polls.ts'
 import type { TopicIds } from './topic-ids.ts'
@@ -33,6 +35,8 @@ import type { TopicIds } from './topic-ids.ts'
 export interface NodeContext {
   readonly host: HostServices
   readonly cluster: ClusterView
+  /** The cluster plan from which this node was formatted. */
+  readonly plan: PublicPlan
   readonly guard: Guard
   readonly access: { report(): AccessReport }
   /** Returns this node's copy of the cluster metadata, which may lag behind the metadata leader. */
@@ -52,6 +56,8 @@ export interface NodeContext {
   readonly attempts: Pick<AttemptLog, 'of'>
   readonly senders: Pick<Senders, 'of'>
   readonly history: NodeHistory
+  readonly pause: Pick<NodePause, 'pause' | 'resume'>
+  readonly backupSource: Pick<BackupSource, 'logOf' | 'read'>
   readonly changes: Pick<ChangeLog, 'read' | 'whenChanged'>
 }
 

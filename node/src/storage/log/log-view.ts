@@ -59,6 +59,8 @@ export interface ShardLog {
   readonly lastIndex: number
   /** The highest index up to which all entries are synced to this node's disk. */
   readonly durableIndex: number
+  /** The highest index that was passed to `commit`, or that is in a segment. */
+  readonly commitIndex: number
   /** The log position just before `firstIndex`. Its `endOffset` is the first readable offset. */
   readonly start: LogMark
   /** The index, term and chain hash of the last entry before those in memory. All entries up to it are committed. */
@@ -88,6 +90,8 @@ export interface ShardLog {
   commit(index: number): void
   /** Makes a segment end at this index. Every replica must roll at the same indexes. Repeating the call is harmless. */
   roll(index: number): void
+  /** Returns the first index from `index` on at which a segment ends, or undefined if that segment is still open. */
+  segmentEndFrom(index: number): number | undefined
   /** Reads entries. `done` may be called synchronously, for example if the entries are in memory. */
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void
   /** Returns the times between which the record with this offset was appended. It reads nothing from disk. */

@@ -327,6 +327,11 @@ export class ShardLogState implements ShardLog {
     this.rolls.sort((one, other) => one - other)
   }
 
+  segmentEndFrom(index: number): number | undefined {
+    const segment = this.segmentList.find(({ ended, last }) => ended && last.index >= index)
+    return segment?.last.index ?? this.rolls.find((roll) => roll >= index)
+  }
+
   /**
    * Records that the entries up to `mark` are now in segments and no longer need their WAL files.
    * Call it once both manifests list those segments.

@@ -1,0 +1,62 @@
+// Asks the cluster for a cut until it gets a valid one. handlers/backup/cut.ts takes the cut and decides whether it is
+// valid.
+import type { BackupCutReply } from '@quorate/protocol/private'
+import type { PublicPlan } from '../../storage/folder/plan.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
+import { obstacleOf, type Run } from './run.ts'
+
+export interface CutLog {
+  readonly shard: ShardId
+  /** The applied index at the cut. */
+  readonly index: number
+  /** The index of the log start that was in force at `index`. The backup must not start later. */
+  readonly logStartIndex: number
+}
+
+export interface Cut {
+  readonly timeMs: number
+  readonly level: number
+  readonly plan: PublicPlan
+  /** The metadata log, and every partition that had a leader. */
+  readonly logs: readonly CutLog[]
+  /** The partitions that had no leader. There are none unless a partial backup was allowed. */
+  readonly leaderless: readonly ShardId[]
+}
+
+/** How long a partition must have had no leader before a partial backup gives up on it. An election is much shorter. */
+const electionMs = 5000
+
+/** Takes a cut. `waiting` is called with the obstacle after each attempt that fails. */
+export function takeCut(
+  run: Run,
+  isPartial: boolean,
+  waiting: (obstacle: string) => void,
+  done: (cut: Cut) => void,
+): void {
+  run.retry<BackupCutReply>(
+    'no cut was possible',
+    (waitedMs, answered) => {
+      const body = isPartial && waitedMs >= electionMs ? { partial: true } : {}
+      run.call({ address: undefined, verb: 'backup-cut', body }, (outcome) => {
+        if ('error' in outcome) waiting(obstacleOf(outcome.error))
+        answered(outcome)
+      })
+    },
+    (reply) => done(cutOf(reply)),
+  )
+}
+
+function cutOf({ timeMs, level, plan, topics }: BackupCutReply): Cut {
+  const logs: CutLog[] = []
+  const leaderless: ShardId[] = []
+  for (const [topicId, ...numbers] of topics) {
+    for (let partition = 0; 2 * partition < numbers.length; partition += 1) {
+      const shard = { topicId: topicId!, partition }
+      const [index, logStartIndex] = [numbers[2 * partition]!, numbers[2 * partition + 1]!]
+      if (index < 0) leaderless.push(shard)
+      else logs.push({ shard, index, logStartIndex })
+    }
+  }
+  // The writer validates the plan before it publishes the manifest.
+  return { timeMs, level, plan: JSON.parse(plan), logs, leaderless }
+}

@@ -1,0 +1,171 @@
+// `quorate backup create` adds a backup to a directory. This file reads the flags, holds the directory's lock and prints
+// the result. backup/online copies a running cluster, and is loaded only when the command runs.
+import { requesterOf } from '@quorate/protocol/private'
+import type { BackupLock } from '../../backup/files/lock-node.ts'
+import { shardName } from '../../backup/files/manifest.ts'
+import type { Pruned } from '../../backup/files/prune.ts'
+import type { BackupResult, OnlineBackupOptions } from '../../backup/online/online-backup.ts'
+import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { counted, roughSizeText } from '../../text/units.ts'
+import { optionalWholeNumber } from '../common/arguments.ts'
+import type { CliCommand } from '../common/command.ts'
+import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { InterruptedError } from '../common/errors.ts'
+import { printResult, rowFormat } from '../common/output.ts'
+import { printable } from '../common/text.ts'
+import { backupFolderOf } from './folder.ts'
+import { summaryOf } from './list.ts'
+import { type ProgressBar, progressBar } from './progress.ts'
+import { bytesPerSecondOf } from './rate.ts'
+
+interface CreateOptions extends ClientOptions {
+  readonly keep?: string
+  readonly rate: string
+  readonly partial?: true
+}
+
+type Settings = Pick<OnlineBackupOptions, 'folder' | 'keep' | 'partial' | 'bytesPerSecond'>
+
+/** A wait shorter than this is usually an election, and is not mentioned. */
+const quietMs = 3000
+
+export function defineCreate(backup: CliCommand): void {
+  backup
+    .command('create <dir>')
+    .description('back up a running cluster at one instant, reading only what the directory lacks')
+    .option('--keep <count>', 'afterwards remove all but this many of the newest backups')
+    .option('--rate <size>', 'most bytes to read from each node per second, or unlimited', '32MiB')
+    .option(
+      '--partial',
+      'keep what can be read of a partition that has no leader or is damaged, and label the backup salvaged',
+    )
+    .clientOptions()
+    .example('quorate backup create /backups/prod --keep 48')
+    .action(runCreate)
+}
+
+async function runCreate(folder: string, options: CreateOptions): Promise<void> {
+  const format = rowFormat(options)
+  const settings = {
+    folder: backupFolderOf(folder),
+    keep: optionalWholeNumber('--keep', options.keep, 1),
+    bytesPerSecond: bytesPerSecondOf(options.rate),
+    partial: options.partial,
+  }
+  const signal = interruption()
+  const result = await backUpOnline(settings, options, signal).catch((error: unknown) => {
+    if (!signal.aborted) throw error
+    throw new InterruptedError('no backup was added, and the next run reuses what was copied')
+  })
+  const { backup, readBytes, reusedBytes, shortLogs, pruned } = result
+  const summary = summaryOf(backup.manifest)
+  const { id, kind, partitions, sizeBytes } = summary
+  const incomplete = shortLogs.map(({ shard: { shard, topic, end }, reason }) => ({
+    topic,
+    partition: shard.partition,
+    endOffset: end.endOffset,
+    reason,
+  }))
+  const lines = [
+    `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`,
+    `read ${roughSizeText(readBytes)} from the cluster, and reused ${roughSizeText(reusedBytes)}`,
+    ...shortLogs.map(
+      ({ shard, reason }) =>
+        `${shardName(shard)} may lack records from offset ${shard.end.endOffset} on: ${reason}`,
+    ),
+    ...prunedLines(pruned),
+  ]
+  const removed = pruned?.removedBackups ?? []
+  const json = { ...summary, readBytes, reusedBytes, incomplete, removed }
+  printResult(format, json, lines.map(printable).join('\n'))
+  warnIfNotPruned(pruned)
+}
+
+function backUpOnline(
+  settings: Settings,
+  options: ClientOptions,
+  signal: AbortSignal,
+): Promise<BackupResult> {
+  // Connect first, so that a wrong address or login leaves no empty directory behind.
+  return withClient(
+    options,
+    async ({ admin }) => {
+      const { lockBackupFolder } = await import('../../backup/files/lock-node.ts')
+      const lock = await lockBackupFolder(settings.folder)
+      try {
+        return await copyCluster(settings, admin, lock, signal)
+      } finally {
+        lock.release()
+      }
+    },
+    signal,
+  )
+}
+
+async function copyCluster(
+  settings: Settings,
+  admin: object,
+  lock: BackupLock,
+  signal: AbortSignal,
+): Promise<BackupResult> {
+  const { backUpCluster } = await import('../../backup/online/online-backup.ts')
+  signal.throwIfAborted()
+  const bar = progressBar()
+  const notes = waitingNotes(bar)
+  const options: OnlineBackupOptions = {
+    ...settings,
+    disk: createNodeDisk(),
+    lock,
+    host: {
+      monotonicMs: () => performance.now(),
+      setTimer: (fire, delayMs) => setTimeout(fire, delayMs),
+      clearTimer: (timer) => clearTimeout(timer as NodeJS.Timeout),
+    },
+    request: requesterOf(admin),
+    progress: (doneBytes, totalBytes) => {
+      notes.progressed()
+      bar.show('copying', doneBytes, totalBytes)
+    },
+    waiting: notes.waiting,
+  }
+  return new Promise<BackupResult>((resolve, reject) => {
+    const stop = backUpCluster(options, (outcome) => {
+      if ('value' in outcome) resolve(outcome.value)
+      else reject(outcome.error)
+    })
+    signal.addEventListener('abort', () => {
+      stop()
+      reject(signal.reason)
+    })
+  }).finally(() => bar.clear())
+}
+
+/** Prints what the backup is waiting for, once for each obstacle, and only if the wait lasts. */
+function waitingNotes(bar: ProgressBar): { waiting(obstacle: string): void; progressed(): void } {
+  const told = new Set<string>()
+  let sinceMs: number | undefined
+  return {
+    waiting(obstacle) {
+      sinceMs ??= performance.now()
+      if (performance.now() - sinceMs < quietMs || told.has(obstacle)) return
+      told.add(obstacle)
+      bar.clear()
+      process.stderr.write(`waiting: ${printable(obstacle)}\n`)
+    },
+    progressed() {
+      sinceMs = undefined
+    },
+  }
+}
+
+function prunedLines(pruned: Pruned | undefined): string[] {
+  if (pruned === undefined || pruned.removedBackups.length === 0) return []
+  const backups = counted(pruned.removedBackups.length, 'older backup')
+  return [`removed ${backups}, which freed ${roughSizeText(pruned.removedBytes)}`]
+}
+
+function warnIfNotPruned(pruned: Pruned | undefined): void {
+  for (const { message } of pruned?.blockedBy ?? []) {
+    process.stderr.write(`note: --keep removed nothing, because ${printable(message)}\n`)
+  }
+}

@@ -1,0 +1,185 @@
+// `backup-cut` finds one instant for a backup, and the index at which every partition stood then. This node asks all
+// nodes to pause their leaders, and resumes them when all have answered. At that instant all leaders were paused
+// together, so their applied entries contain no effect without its cause.
+//
+// A leader's index counts only if its pause covered that instant, and a quorum has confirmed its term afterwards. A
+// node that is down or slow is therefore no obstacle, as long as it leads no partition. The metadata is read last, so
+// it knows every group, producer and setting that the partitions refer to.
+
+import { QuorateError } from '@quorate/protocol'
+import { z } from 'zod'
+import { type PeerMethod, together } from '../../api/peers.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
+import { type LeaderRow, notConfirmed, notReady } from '../../partition/cut/node-pause.ts'
+import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
+import { synchronized } from '../common/metadata.ts'
+
+type Context = Needs<
+  'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held' | 'pause' | 'plan'
+>
+type Request = ApiRequest<'backup-cut'>
+
+/** What a node contributes to a cut: the rows of its leaders, or the reason why it has none. */
+type NodeReport = readonly LeaderRow[] | string
+
+/** The nodes get this share of `limits.backupPauseMs` to answer. The rest is for the request to resume to reach them. */
+const answerShare = 0.8
+
+const pauseId = z.object({ id: z.string() })
+
+/** Pauses the leaders of a node. The reply is false if the node is already paused for another backup. */
+const pauseMethod: PeerMethod<{ id: string }, boolean, Context> = {
+  name: 'backup-pause',
+  request: pauseId,
+  reply: z.boolean(),
+  serve: ({ pause }, { id }, done) => done({ value: pause.pause(id) }),
+}
+
+/** Resumes and confirms the leaders of a node. The reply is null if the pause has expired. */
+const resumeMethod: PeerMethod<{ id: string }, LeaderRow[] | null, Context> = {
+  name: 'backup-resume',
+  request: pauseId,
+  reply: z.array(z.tuple([z.int(), z.int(), z.int(), z.int()])).nullable(),
+  serve: ({ pause }, { id }, done) => pause.resume(id, (rows) => done({ value: rows ?? null })),
+}
+
+function handleCut(context: Context, request: Request): void {
+  synchronized(context, request, () => {
+    const before = topicsOf(context.metadata())
+    pauseAndResume(context, request, (reports, timeMs) => {
+      synchronized(context, request, () => {
+        const metadata = context.metadata()
+        const change = topicChange(before, topicsOf(metadata))
+        if (change !== undefined) throw noCut(change)
+        const { applied, logStart, state } = metadata
+        const topics = topicRows(context, reports, request.body.partial === true)
+        const plan = JSON.stringify(context.plan)
+        const ofMetadata = [0, applied.index, logStart.index]
+        request.respond({ plan, level: state.level, timeMs, topics: [ofMetadata, ...topics] })
+      })
+    })
+  })
+}
+
+/** Pauses and resumes all nodes that are up. `done` gets their reports, and the cluster time of the cut. */
+function pauseAndResume(
+  { host, cluster, peers, metadataLog, held }: Context,
+  request: Request,
+  done: (reports: ReadonlyMap<string, NodeReport>, timeMs: number) => void,
+): void {
+  const body = { id: metadataLog.requestId() }
+  const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
+  /** For each node that has answered the request to pause, the reason why it has not paused, if any. */
+  const answers = new Map<string, string | undefined>()
+  const answerMs = answerShare * limits.backupPauseMs
+  const resume = (node: string, reported: (report: NodeReport) => void): void => {
+    // A node that has not answered yet may pause after the others have resumed, so its report would not count.
+    const refusal = answers.has(node) ? answers.get(node) : `did not pause within ${answerMs} ms`
+    peers.call(node, resumeMethod, body, (outcome) => {
+      if (refusal !== undefined) return
+      if ('error' in outcome) reported(`did not confirm its leaders (${outcome.error.message})`)
+      else reported(outcome.value ?? `was not told to resume within ${limits.backupPauseMs} ms`)
+    })
+    if (refusal !== undefined) reported(refusal)
+  }
+  let isResumed = false
+  const resumeAll = request.guard(() => {
+    if (isResumed) return
+    isResumed = true
+    const timeMs = Math.floor(held.clusterTimeMs())
+    const reported = (reports: NodeReport[]): void =>
+      done(new Map(nodes.map((node, at) => [node, reports[at]!])), timeMs)
+    together(nodes, resume, request.guard(reported))
+  })
+  host.after(answerMs, resumeAll)
+  for (const node of nodes) {
+    peers.call(node, pauseMethod, body, (outcome) => {
+      if ('error' in outcome) answers.set(node, `could not be paused (${outcome.error.message})`)
+      else answers.set(node, outcome.value ? undefined : 'is paused for another backup')
+      if (answers.size === nodes.length) resumeAll()
+    })
+  }
+}
+
+interface Topics {
+  readonly names: ReadonlyMap<number, string>
+  readonly nextReplicaId: number
+}
+
+function topicsOf({ state }: MetadataMachine): Topics {
+  const names = new Map([...state.topics.values()].map(({ id, name }) => [id, name]))
+  return { names, nextReplicaId: state.nextReplicaId }
+}
+
+/** Describes a topic that was created or deleted between two reads of the metadata, if there may be one. */
+function topicChange(before: Topics, after: Topics): string | undefined {
+  for (const [id, name] of after.names) {
+    if (!before.names.has(id)) return `topic ${name} was created during the attempt`
+  }
+  for (const [id, name] of before.names) {
+    if (!after.names.has(id)) return `topic ${name} was deleted during the attempt`
+  }
+  // A topic that was created and deleted again has left no trace except the replica ids that it used.
+  if (after.nextReplicaId !== before.nextReplicaId) return 'replicas were added during the attempt'
+  return undefined
+}
+
+/** Returns the rows of the reply. Throws if a partition has no confirmed leader, unless `isPartial` excuses that. */
+function topicRows(
+  context: Context,
+  reports: ReadonlyMap<string, NodeReport>,
+  isPartial: boolean,
+): number[][] {
+  const leaders = new Map<ShardKey, { readonly node: string; readonly row: LeaderRow }>()
+  for (const [node, report] of reports) {
+    for (const row of typeof report === 'string' ? [] : report) {
+      const key = shardKey({ topicId: row[0], partition: row[1] })
+      // A deposed leader may report the same partition, but at most one leader is confirmed.
+      if (row[2] >= 0 || !leaders.has(key)) leaders.set(key, { node, row })
+    }
+  }
+  const obstacles: string[] = []
+  const rows = [...context.metadata().state.topics.values()].map(({ id, name, partitions }) => [
+    id,
+    ...partitions.flatMap(({ partition }) => {
+      const shard = { topicId: id, partition }
+      const leader = leaders.get(shardKey(shard))
+      if (leader !== undefined && leader.row[2] >= 0) return leader.row.slice(2)
+      const ofLeader = leaderObstacle(context, shard, leader, reports)
+      const place = `partition ${partition} of topic ${name}`
+      if (ofLeader !== undefined) obstacles.push(`the leader of ${place}, ${ofLeader}`)
+      else if (!isPartial) obstacles.push(`${place} has no leader`)
+      return [-1, -1]
+    }),
+  ])
+  if (obstacles.length === 0) return rows
+  const others = obstacles.length - 1
+  const more = others === 1 ? '1 more partition is' : `${others} more partitions are`
+  throw noCut(others === 0 ? obstacles[0]! : `${obstacles[0]}, and ${more} not ready`)
+}
+
+/** Says why the leader of a partition has no confirmed index. Returns undefined if the partition has no leader. */
+function leaderObstacle(
+  { cluster }: Context,
+  shard: ShardId,
+  reported: { readonly node: string; readonly row: LeaderRow } | undefined,
+  reports: ReadonlyMap<string, NodeReport>,
+): string | undefined {
+  if (reported?.row[2] === notReady) return `${reported.node}, has only just been elected`
+  if (reported?.row[2] === notConfirmed) return `${reported.node}, was not confirmed by a quorum`
+  const node = cluster.leaders.get(shard)?.node
+  const report = node === undefined ? undefined : reports.get(node)
+  return typeof report === 'string' ? `${node}, ${report}` : undefined
+}
+
+function noCut(obstacle: string): QuorateError {
+  return new QuorateError('QUORATE_BACKUP_INCOMPLETE', obstacle)
+}
+
+export const backupCutModule = handlerModule({ 'backup-cut': handleCut }, [
+  pauseMethod,
+  resumeMethod,
+])

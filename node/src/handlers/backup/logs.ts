@@ -1,0 +1,63 @@
+// `backup-logs` lists the logs that this node stores, and `backup-read` returns pieces of them. Neither is forwarded.
+// The command connects to each node itself, so that a backup does not load the links that carry replication.
+
+import type { BackupLogsReply } from '@quorate/protocol/private'
+import type { ApiRequest } from '../../api/request.ts'
+import { metadataShard } from '../../storage/log/log-entry.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
+import { nodeAddresses } from '../common/leaders.ts'
+import { synchronized } from '../common/metadata.ts'
+import { firstWithin, pageStart } from '../common/page.ts'
+
+type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource'>
+type TopicLogs = BackupLogsReply['topics'][number]
+
+function handleLogs(context: Context, request: ApiRequest<'backup-logs'>): void {
+  const [afterId = -1] = pageStart(request.body, 1) ?? []
+  // The command concludes from a missing topic that it was deleted, so the list must be up to date.
+  synchronized(context, request, () => {
+    const { cluster } = context
+    const { clusterId, topics } = context.metadata().state
+    const ids = [metadataShard.topicId, ...topics.keys()].filter((id) => id > afterId)
+    ids.sort((one, other) => one - other)
+    const page = firstWithin(logsOfTopics(context, ids))
+    request.respond({
+      clusterId,
+      node: cluster.self,
+      nodes: nodeAddresses(context).map((node) => ({ ...node, up: cluster.isUp(node.id) })),
+      topics: page,
+      ...(page.length < ids.length && { next: `${page.at(-1)!.topicId}` }),
+    })
+  })
+}
+
+function* logsOfTopics(context: Context, ids: readonly number[]): Generator<TopicLogs> {
+  const { cluster, backupSource } = context
+  for (const topicId of ids) {
+    const topic = context.metadata().topicById(topicId)
+    const logs = (topic?.partitions ?? [metadataShard]).flatMap(({ partition }) => {
+      const shard = { topicId, partition }
+      const log = backupSource.logOf(shard)
+      if (log === undefined) return []
+      const leader = topic === undefined ? cluster.metadataLeader() : cluster.leaders.get(shard)
+      const { commitIndex, sizeBytes } = log
+      return [{ partition, isLeader: leader?.node === cluster.self, commitIndex, sizeBytes }]
+    })
+    yield { topicId, name: topic?.name ?? '', logs }
+  }
+}
+
+function handleRead({ backupSource }: Context, request: ApiRequest<'backup-read'>): void {
+  backupSource.read(
+    request.body,
+    request.guard((outcome) => {
+      if ('error' in outcome) request.fail(outcome.error)
+      else request.respond(outcome.value)
+    }),
+  )
+}
+
+export const backupLogsModule = handlerModule({
+  'backup-logs': handleLogs,
+  'backup-read': handleRead,
+})

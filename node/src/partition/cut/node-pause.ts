@@ -1,0 +1,78 @@
+// Pauses all partition leaders of this node for the cut of a backup, which handlers/backup/cut.ts coordinates. A node
+// has at most one pause at a time, and ends it by itself after `limits.backupPauseMs`. Neither a lost message nor
+// overlapping backups can therefore delay acknowledgements for longer than that.
+
+import type { Host } from '@quorate/actors'
+import { together } from '../../api/peers.ts'
+import { limits } from '../../limits/limits.ts'
+import type { CutService, PausedAt } from './cut-service.ts'
+
+/** The index in a `LeaderRow` of a leader that had not applied an entry of its own term. */
+export const notReady = -1
+/** The index in a `LeaderRow` of a leader that a quorum did not confirm after the pause. */
+export const notConfirmed = -2
+
+/** Says where one leader stood during a pause. It is a tuple, so that the rows of a whole cluster fit into one reply. */
+export type LeaderRow = [topicId: number, partition: number, index: number, logStartIndex: number]
+
+interface Pause {
+  readonly id: string
+  /** `at` is undefined for a leader that was not ready, and is therefore not paused. */
+  readonly leaders: readonly { readonly leader: CutService; readonly at: PausedAt | undefined }[]
+}
+
+export class NodePause {
+  /** The leaders on this node. Each adds itself when it is elected, and removes itself when its leadership ends. */
+  readonly leaders = new Set<CutService>()
+  readonly #host: Pick<Host, 'setTimer'>
+  #pause: Pause | undefined
+
+  constructor(host: Pick<Host, 'setTimer'>) {
+    this.#host = host
+  }
+
+  /** Stops applying entries at every leader. Returns false, and does nothing, while another pause is in effect. */
+  pause(id: string): boolean {
+    if (this.#pause !== undefined) return false
+    const leaders = [...this.leaders].map((leader) => ({ leader, at: leader.pause() }))
+    const pause = { id, leaders }
+    this.#pause = pause
+    this.#host.setTimer(() => this.#expire(id), limits.backupPauseMs)
+    return true
+  }
+
+  #expire(id: string): void {
+    if (this.#pause?.id !== id) return
+    for (const { leader } of this.#pause.leaders) leader.resume()
+    this.#pause = undefined // The pause has expired, so `resume` must not report its indexes.
+  }
+
+  /**
+   * Ends a pause, and has a quorum confirm each leader. `done` gets a row for each leader, or undefined if the pause
+   * has expired or never began.
+   */
+  resume(id: string, done: (rows: LeaderRow[] | undefined) => void): void {
+    const pause = this.#pause
+    if (pause?.id !== id) {
+      done(undefined)
+      return
+    }
+    this.#pause = undefined
+    for (const { leader } of pause.leaders) leader.resume()
+    together<Pause['leaders'][number], LeaderRow>(
+      pause.leaders,
+      ({ leader, at }, reported) => {
+        const { topicId, partition } = leader.shard
+        if (at === undefined) {
+          reported([topicId, partition, notReady, 0])
+          return
+        }
+        leader.confirm(at.term, (isConfirmed) => {
+          const index = isConfirmed ? at.index : notConfirmed
+          reported([topicId, partition, index, at.logStartIndex])
+        })
+      },
+      done,
+    )
+  }
+}

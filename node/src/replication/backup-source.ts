@@ -1,0 +1,111 @@
+// Reads pieces of this node's logs for an online backup: committed entries, and the state at the log start. Like
+// repair-methods.ts it reads storage directly, so any replica can answer and no actor is involved. It keeps nothing
+// between two requests, so a backup cannot delay retention.
+
+import { type Chunks, chunksOf, QuorateError } from '@quorate/protocol'
+import type { BackupReadRequest } from '@quorate/protocol/private'
+import type { LogPoint } from '@quorate/raft'
+import type { Respond } from '../api/request.ts'
+import { limits } from '../limits/limits.ts'
+import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
+import type { ShardLog, Storage } from '../storage/storage.ts'
+import { encodeBackupPiece, type PieceHead } from './backup-piece.ts'
+import { encodeEntries } from './repair-codec.ts'
+import type { SnapshotPacer } from './snapshot-pacer.ts'
+
+type SourceStorage = Pick<Storage, 'shards' | 'readCheckpoint'>
+
+export class BackupSource {
+  readonly #storage: SourceStorage
+  readonly #pacer: Pick<SnapshotPacer, 'admitsBackup'>
+
+  constructor(storage: SourceStorage, pacer: Pick<SnapshotPacer, 'admitsBackup'>) {
+    this.#storage = storage
+    this.#pacer = pacer
+  }
+
+  logOf(shard: ShardId): ShardLog | undefined {
+    return this.#storage.shards.get(shardKey(shard))?.log
+  }
+
+  /** Answers with an encoded `BackupPiece`. Fails with QUORATE_OVERLOADED while repairs go first. */
+  read(wanted: BackupReadRequest, done: Respond<Chunks>): void {
+    const { part, index } = wanted
+    const log = this.logOf(wanted)
+    if (log === undefined) {
+      const detail = `this node has no replica of the log ${shardKey(wanted)}`
+      done({ error: new QuorateError('QUORATE_UNKNOWN_TOPIC', detail) })
+      return
+    }
+    const first = part === 'entries' ? log.firstIndex : log.start.index
+    const last = part === 'state' ? log.start.index : log.commitIndex
+    if (index < first || index > last) done(pieceOf(log, {}))
+    else if (part === 'position') readPoint(log, index, done)
+    else if (!this.#pacer.admitsBackup()) {
+      done({ error: new QuorateError('QUORATE_OVERLOADED', 'repairs go before backups') })
+    } else if (part === 'state') this.#readState(log, wanted, done)
+    else readEntries(log, wanted, done)
+  }
+
+  #readState(log: ShardLog, { index, offset = 0 }: BackupReadRequest, done: Respond<Chunks>): void {
+    const key = shardKey(log.shard)
+    this.#storage.readCheckpoint(key, index, offset, (slice) => {
+      if (slice !== undefined) {
+        done(pieceOf(log, { stateBytes: slice.checkpoint.stateBytes }, chunksOf(slice.data)))
+      } else if (log.start.index > index) done(pieceOf(log, {}))
+      else done({ error: unreadable(`the state at the start of the log ${key}`) })
+    })
+  }
+}
+
+function readPoint(log: ShardLog, index: number, done: Respond<Chunks>): void {
+  const found = ({ term, chain }: LogPoint): void =>
+    done(pieceOf(log, { point: { index, term, chain } }))
+  const known = log.pointAt(index)
+  if (known !== undefined) found(known)
+  else {
+    log.read({ index }, { index, bytes: 1 }, (error, _previous, [entry]) => {
+      if (error === undefined && entry !== undefined) found(entry)
+      else done(failedRead(log, index, error))
+    })
+  }
+}
+
+/** Reads committed entries. A reply never crosses the end of a segment, because the files of a backup must not. */
+function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
+  const { index, lastIndex = log.commitIndex } = wanted
+  const segmentEnd = log.segmentEndFrom(index)
+  const last = Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex)
+  const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
+  log.read({ index }, limit, (error, _previous, entries) => {
+    if (error !== undefined || entries.length === 0) done(failedRead(log, index, error))
+    else {
+      const endsSegment = entries.at(-1)!.index === segmentEnd
+      done(pieceOf(log, { endsSegment }, encodeEntries(entries)))
+    }
+  })
+}
+
+/** Answers for a read that has failed. It is no error if retention has deleted the entry meanwhile. */
+function failedRead(
+  log: ShardLog,
+  index: number,
+  error: QuorateError | undefined,
+): { readonly value: Chunks } | { readonly error: QuorateError } {
+  if (index < log.firstIndex) return pieceOf(log, {})
+  return { error: error ?? unreadable(`entry ${index} of the log ${shardKey(log.shard)}`) }
+}
+
+function pieceOf(
+  { start, commitIndex }: ShardLog,
+  fields: Omit<PieceHead, 'start' | 'commitIndex'>,
+  data?: Chunks,
+): { readonly value: Chunks } {
+  const { index, term, chain, endOffset, appendTimeMs } = start
+  const head = { start: { index, term, chain, endOffset, appendTimeMs }, commitIndex, ...fields }
+  return { value: encodeBackupPiece(head, data) }
+}
+
+function unreadable(what: string): QuorateError {
+  return new QuorateError('QUORATE_STORAGE_DAMAGED', `${what} cannot be read`)
+}
