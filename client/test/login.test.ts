@@ -184,6 +184,19 @@ describe('a login', () => {
     expect(started.slice(1)).toEqual([undefined])
   })
 
+  test('that fails at another cluster, as after a restore, warns of that and keeps trying', () => {
+    const info = { ...offered }
+    const { node, run, start, warnings } = scripted(given(token), info)
+    start()
+    run(100)
+    Object.assign(info, { [clusterIdField]: 'restored' })
+    node.answer = refusal
+    node.hangUp()
+    run(5000)
+    expect(warnings).toEqual([expect.stringMatching(/^QUORATE_WRONG_CLUSTER.*"restored".*inner/)])
+    expect(node.dials).toBeGreaterThan(2)
+  })
+
   test('that is refused later warns once a minute, and succeeds with a new credentials file', () => {
     const credentials = saved({ token: 'old' })
     const { node, run, core, start, warnings } = scripted(given({ credentials }), offered)

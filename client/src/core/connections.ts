@@ -70,6 +70,8 @@ export class Connections {
   readonly #nodes = new Map<string, string>()
   /** The first cluster id that a node reported. Links to any other cluster are refused. */
   #clusterId: string | undefined
+  /** The cluster id in the greeting of the link that opened last. */
+  #claimedClusterId: string | undefined
   #started: ((error?: QuorateError) => void) | undefined
   #startedMs = 0
   /** When the user was last warned of a refused login or a failure of TLS. */
@@ -291,8 +293,10 @@ export class Connections {
         }
         link.close()
       },
-      failed: (error) => {
-        if (current()) this.#lost(peer, error)
+      failed: (error, claimedClusterId) => {
+        if (!current()) return
+        this.#warnIfReplaced(peer, error, claimedClusterId)
+        this.#lost(peer, error)
       },
       closed: (error) => {
         if (current()) this.#lost(peer, error)
@@ -307,11 +311,28 @@ export class Connections {
     return new QuorateError('QUORATE_WRONG_CLUSTER', detail, { outcome: 'not-applied' })
   }
 
+  /**
+   * Explains a TLS handshake or a login that has failed because the cluster was replaced, as by a restore. The claim is
+   * not proven, so it fails no calls: otherwise one forged greeting would stop every consumer.
+   */
+  #warnIfReplaced(peer: Peer, error: Error, claimedClusterId: string | undefined): void {
+    const known = this.#claimedClusterId
+    if (!peer.wasOpen || known === undefined) return
+    if (claimedClusterId === undefined || claimedClusterId === known) return
+    const claim = `${peer.address} claims to be in cluster ${JSON.stringify(claimedClusterId.slice(0, 64))}`
+    const problem = `${claim}, but this client first connected to ${this.#clusterId} (${error.message})`
+    this.#warnOfLogin(
+      'QUORATE_WRONG_CLUSTER',
+      `${problem}. If the cluster was restored, restart this program`,
+    )
+  }
+
   #opened(peer: Peer, link: Link): void {
     this.#clearTimer(peer)
     peer.giveUp = undefined
     peer.state = 'open'
     peer.wasOpen = true
+    this.#claimedClusterId = link.claimedClusterId
     peer.isTold = false
     peer.wantedMs = Number.NEGATIVE_INFINITY
     peer.link = link

@@ -113,7 +113,9 @@ export function byteLinkOpener(
             const wasOpen = link?.opened === true
             const failure = error ?? link?.interruption(reason) ?? reason
             link?.ended(reason ?? error)
-            if (!wasOpen) events.failed(failure ?? new Error(`${address} closed the connection`))
+            if (wasOpen) return
+            const ended = failure ?? new Error(`${address} closed the connection`)
+            events.failed(ended, link?.claimedClusterId)
           },
         },
         (bytes) => {
@@ -151,6 +153,7 @@ interface PendingRequest {
 class BytesLink implements ChunkLink {
   readonly address: string
   clusterId: string | undefined
+  claimedClusterId: string | undefined
   readonly takesChunks = true
   readonly #bytes: ByteLink
   readonly #host: Host
@@ -337,6 +340,7 @@ class BytesLink implements ChunkLink {
     const security = this.#security
     const { login, secretLogin } = security
     this.#stopTimer()
+    this.claimedClusterId = clusterIdIn(info)
     const isTls = needsTls(security, info, this.#bytes.isLoopback === true)
     this.#isLoggingIn =
       isTls || (login ?? secretLogin) !== undefined || info['auth_required'] === true

@@ -60,6 +60,8 @@ export interface Link {
   readonly address: string
   /** The id of the node's cluster, or undefined if the node is too old to report it. */
   readonly clusterId?: string | undefined
+  /** The cluster id in the node's greeting, which precedes TLS. Anybody on the path could have sent it. */
+  readonly claimedClusterId?: string | undefined
   publish(subject: string, payload: Uint8Array, headers?: Readonly<Record<string, string>>): void
   /**
    * Sends a request, and calls `done` exactly once. If no reply arrives within `timeoutMs`, the failure is
@@ -110,7 +112,8 @@ export interface LinkOpener {
       /** Called when the node has greeted, if a TLS handshake or a login follows. These can take several seconds. */
       loggingIn?(): void
       opened(link: Link): void
-      failed(error: Error): void
+      /** `claimedClusterId` is the cluster id in the node's greeting, if there was one. Nothing has proven it. */
+      failed(error: Error, claimedClusterId?: string): void
       closed(error?: Error): void
     },
   ): void
