@@ -108,6 +108,8 @@ const nodeFields = {
   zone: optional(text),
   /** True if the node uses an external NATS system, and otherwise absent. */
   fabric: optional(flag),
+  /** In a restored cluster, this lists the nodes of the old cluster that have tried to connect in the last 30 seconds. */
+  oldNodes: optional(list(inline({ clusterId: text, node: text, address: text }))),
 }
 /** Describes a node as it reports itself. */
 export interface NodeState extends Shape<typeof nodeFields> {}

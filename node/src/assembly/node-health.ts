@@ -10,6 +10,7 @@ import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.
 import type { DamageReport } from '../storage/storage.ts'
 import type { NodeParts } from './node-parts.ts'
 import { isZoneUnreported, ownZone } from './node-zone.ts'
+import { OldNodes } from './old-nodes.ts'
 
 type HealthSources = Pick<
   NodeParts,
@@ -29,6 +30,7 @@ type HealthSources = Pick<
 export class NodeHealth {
   /** The metadata leader, as this node's metadata replica knows it. */
   metadataLeader: ReturnType<ClusterView['metadataLeader']> = { node: undefined, term: 0 }
+  readonly oldNodes: OldNodes
   readonly #sources: HealthSources
   readonly #halted = new Set<ShardKey>()
   readonly #retentionHeld = new Map<ShardKey, string>()
@@ -37,6 +39,7 @@ export class NodeHealth {
 
   constructor(sources: HealthSources) {
     this.#sources = sources
+    this.oldNodes = new OldNodes(sources.opened.identity.plan, sources.environment.host)
   }
 
   /**
@@ -126,6 +129,7 @@ export class NodeHealth {
       ...this.#tls(),
       ...(zone !== undefined && { zone }),
       ...(this.#sources.fabric !== undefined && { fabric: true }),
+      ...this.oldNodes.status(),
     }
   }
 

@@ -25,7 +25,10 @@ type MeshParts = Pick<
   | 'age'
   | 'secrets'
 >
-type Receivers = Pick<NodeParts, 'router' | 'directory' | 'leadership' | 'background' | 'access'>
+type Receivers = Pick<
+  NodeParts,
+  'router' | 'directory' | 'leadership' | 'background' | 'access' | 'health'
+>
 type ServingPeers = Peers & { serve(request: PeerRequest): void }
 
 export function createNodeMesh(parts: MeshParts & Receivers, rpc: ServingPeers): Mesh {
@@ -130,6 +133,7 @@ function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents
     },
     levelNeeded: (level) => parts.level.raise(level),
     strangerRefused: () => members.askAgain(rpc, leadership.peersUp),
+    otherClusterRefused: (hello) => parts.health.oldNodes.refused(hello),
     peerDown: (node) => leadership.peerDown(node),
     connectionLost: (node) => {
       log.warn('mesh.connection-lost', { peer: node })

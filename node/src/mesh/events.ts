@@ -6,7 +6,7 @@ import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { Caller } from '../api/caller.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { HeaderList, MeshMessageKind, MeshReply } from './call-codec.ts'
-import type { MeshChannel } from './handshake.ts'
+import type { MeshChannel, MeshHello } from './handshake.ts'
 
 export interface PeerRequest {
   readonly fromNode: string
@@ -58,6 +58,8 @@ export interface MeshEvents {
    * is unknown here. This node may have missed a membership change. The event repeats with each attempt to connect.
    */
   strangerRefused(): void
+  /** A node of another cluster was refused. Nothing in its hello is proven. */
+  otherClusterRefused?(hello: MeshHello): void
   /**
    * Asks this node to raise the feature level of its data directory to `level`. Until the node has
    * done so, the mesh refuses peers whose directories are already at that level.

@@ -399,7 +399,8 @@ function isBootId(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) > 0 && (value as number) <= 0xffff_ffff
 }
 
-function readHello(claimed: unknown): MeshHello | undefined {
+/** Returns what a hello claims, without verifying it, or undefined if it is malformed. */
+export function readHello(claimed: unknown): MeshHello | undefined {
   const fields = fieldsOf(claimed)
   const { address, target, channel, nonce } = fields
   const common = readAnswer(claimed)

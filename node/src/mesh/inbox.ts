@@ -21,6 +21,7 @@ import {
   type MeshSelf,
   makeAnswer,
   meshChannels,
+  readHello,
   secretOf,
 } from './handshake.ts'
 import type { LinkCounters } from './metrics.ts'
@@ -106,6 +107,8 @@ export class Inbox {
     if (hello instanceof QuorateError) {
       this.peersRefused += 1
       if (hello.code === 'QUORATE_WRONG_NODE') this.#options.events.strangerRefused()
+      const foreign = hello.code === 'QUORATE_WRONG_CLUSTER' && readHello(connect['quorate_mesh'])
+      if (foreign) this.#options.events.otherClusterRefused?.(foreign)
       return { refused: hello }
     }
     const { nodeId: node, channel } = hello

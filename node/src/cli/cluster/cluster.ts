@@ -8,6 +8,7 @@ import { optionalOneOf } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
+import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { type OutputRow, printResult, printRows, rowFormat } from '../common/output.ts'
 import { missingQuorum } from '../common/quorum.ts'
 import { printable } from '../common/text.ts'
@@ -121,6 +122,7 @@ export function statusLines(status: ClusterStatus): string[] {
     ...nodes.flatMap(attention),
     ...tlsWarnings(status),
     ...mixedIssuers(nodes),
+    ...oldNodeWarnings(status),
     ...movement(status),
     ...underReplicated(status),
     ...zoneLines(status),
