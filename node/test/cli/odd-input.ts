@@ -335,6 +335,8 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate server format --plan': [['plan.json', 'or --plan with --node and --data']],
   'quorate server format --node': [['n1', 'or --plan with --node and --data']],
   'quorate server format --data': [['', '--data is empty']],
+  'quorate server format --backup': [['backups', 'give --new-plan with --nodes']],
+  'quorate server format --backup-id': [['1', 'give --backup-id with --new-plan and --backup']],
   'quorate server format --tls-name': [['a.example', 'or --plan with --node and --data']],
   'quorate cert authority --plan': [missingFile, ['TEXT', 'the plan is not JSON']],
   'quorate cert issue --plan': [missingFile, ['PLAN', 'has no certificate authority']],

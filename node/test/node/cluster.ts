@@ -88,16 +88,26 @@ export class TestCluster {
     return this.#nats
   }
 
-  #format(id: string, address: string): void {
+  #format(id: string, address: string, format = formatNode): void {
     const { simulation } = this
     const disk = new SimulatedDisk({
       name: id,
       scheduler: simulation,
       random: simulation.random,
     })
-    formatNode(disk.process(), this.plan, id, dataFolder)
+    format(disk.process(), this.plan, id, dataFolder)
     this.nodes.set(id, new TestNode(id, address, disk, this.#dependencies(id)))
     this.node(id).fabric = this.#options.fabric
+  }
+
+  /** Replaces the cluster with that of `plan`, on new disks that `format` writes. Nodes with other names keep running. */
+  refound(plan: ClusterPlan, format: typeof formatNode): void {
+    this.plan = plan
+    this.names = plan.nodes.map(({ id }) => id)
+    for (const { id, address } of plan.nodes) {
+      if (this.nodes.has(id)) this.crash(id)
+      this.#format(id, address, format)
+    }
   }
 
   /** As `cluster add-node` or `replace-node`, then `server format` and a start. */

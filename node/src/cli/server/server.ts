@@ -6,9 +6,10 @@ import { dirname, resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { optionTable } from '../../assembly/config-table.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
-import { type ClusterPlan, type NewNode, planNode } from '../../storage/folder/plan.ts'
+import { type ClusterPlan, type NewNode, nodesMax, planNode } from '../../storage/folder/plan.ts'
 import { formatNode } from '../../storage/offline/format.ts'
 import { parseGivenAddress } from '../../text/address.ts'
+import { shellLine } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import { checkZone } from '../common/arguments.ts'
 import { newAuthority } from '../common/authority.ts'
@@ -38,6 +39,9 @@ interface FormatOptions {
   readonly node?: string
   readonly data?: string
   readonly tlsName?: readonly string[]
+  readonly backup?: string
+  readonly backupId?: string
+  readonly yes?: boolean
 }
 
 export function define(server: CliCommand): void {
@@ -53,7 +57,7 @@ export function define(server: CliCommand): void {
     )
     .option(
       '--nodes <addresses>',
-      'with --new-plan: the HOST:PORT addresses of 1, 3 or 5 nodes, separated by commas',
+      'with --new-plan: the HOST:PORT addresses of 1, 3 or 5 nodes, or of any number with --backup, separated by commas',
     )
     .option(
       '--zones <names>',
@@ -71,6 +75,12 @@ export function define(server: CliCommand): void {
       "with --plan: a host name or IP address for the node's certificate, besides the plan's hosts and loopback; can be repeated",
       collect,
     )
+    .option(
+      '--backup <dir>',
+      'restore a backup from this directory; give it with --new-plan, and again with --plan for each node of that plan',
+    )
+    .option('--backup-id <id>', 'with --new-plan: the backup to restore (default: the latest)')
+    .option('--yes', 'do not ask for confirmation before restoring a salvaged backup')
     .example('quorate server format --plan plan.json --node n1 --data /var/lib/quorate/n1')
     .action(runFormat)
   const start = server
@@ -91,10 +101,16 @@ export function define(server: CliCommand): void {
 /** Writes the plan of a new cluster, or formats one data directory from a plan. */
 export async function runFormat(options: FormatOptions): Promise<void> {
   const { newPlan: newFile, nodes, secure = false, plan: file, node, data, tlsName } = options
+  const { backup, backupId } = options
+  if (backupId !== undefined && (backup === undefined || newFile === undefined))
+    throw new UsageError(
+      'give --backup-id with --new-plan and --backup; the plan then names the backup',
+    )
   if (newFile !== undefined && nodes !== undefined && (file ?? node ?? data) === undefined) {
     if (tlsName !== undefined)
       throw new UsageError('give --tls-name with --plan, when you format a node')
-    await writePlan(newFile, foundingNodes(addressList(nodes), options.zones), secure)
+    const addresses = addressList(nodes, backup !== undefined)
+    await writePlan(newFile, foundingNodes(addresses, options.zones), options)
   } else if (
     file !== undefined &&
     node !== undefined &&
@@ -105,17 +121,19 @@ export async function runFormat(options: FormatOptions): Promise<void> {
       throw new UsageError('give --secure with --new-plan; a node is secure if its plan is')
     if (options.zones !== undefined)
       throw new UsageError('give --zones with --new-plan, or --zone when you start the node')
-    await formatFrom(file, node, resolve(data), tlsNames(tlsName))
+    await formatFrom(file, node, resolve(data), tlsNames(tlsName), backup)
   } else {
     throw new UsageError('give --new-plan with --nodes, or --plan with --node and --data')
   }
 }
 
-export function addressList(text: string): string[] {
+/** A restore takes any number of nodes, because the data of a large cluster may not fit on five. */
+export function addressList(text: string, isRestore = false): string[] {
   const addresses = text.split(',').map((address) => address.trim())
-  if (![1, 3, 5].includes(addresses.length)) {
+  if (isRestore ? addresses.length > nodesMax : ![1, 3, 5].includes(addresses.length)) {
+    const counts = isRestore ? `1 to ${nodesMax}` : '1, 3 or 5'
     throw new UsageError(
-      `--nodes takes 1, 3 or 5 addresses separated by commas, not ${addresses.length}`,
+      `--nodes takes ${counts} addresses separated by commas, not ${addresses.length}`,
     )
   }
   for (const address of addresses) {
@@ -145,7 +163,7 @@ export function foundingNodes(addresses: readonly string[], zones: string | unde
 async function writePlan(
   file: string,
   nodes: readonly NewNode[],
-  isSecure: boolean,
+  { secure: isSecure = false, backup, backupId, yes }: FormatOptions,
 ): Promise<void> {
   let plan: ClusterPlan = randomPlan(nodes)
   if (isSecure) {
@@ -153,6 +171,11 @@ async function writePlan(
     if (!existsSync(file)) authorityPath(file, plan.clusterId)
     plan = { ...plan, locked: true, authority: await newAuthority(plan.clusterId) }
   }
+  const restore =
+    backup === undefined
+      ? undefined
+      : await (await import('./restore.ts')).withBackup(plan, { backup, backupId, yes })
+  plan = restore?.plan ?? plan
   try {
     createSecretFile(file, jsonText(plan))
   } catch (cause) {
@@ -161,13 +184,15 @@ async function writePlan(
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', `cannot write --new-plan ${file}`, { cause })
   }
   const ids = nodes.map(({ id }) => id).join(', ')
+  const source = backup === undefined ? '' : ` ${shellLine(['--backup', backup])}`
   process.stderr.write(
     `wrote the cluster plan for ${ids} to ${file}; keep it private, because it holds the cluster secret\n` +
       (isSecure
         ? `wrote ${writeAuthorityFile(file, plan)}, with which clients verify the nodes; it is not secret\n`
         : '') +
-      `next, on the machine of each node: quorate server format --plan ${file} --node n1 --data DIR\n` +
-      (isSecure
+      (restore?.report ?? '') +
+      `next, on the machine of each node: quorate server format --plan ${file} --node n1${source} --data DIR\n` +
+      (plan.locked && !restore?.hasUsers
         ? `when the nodes run, add the first user: quorate user add NAME --role admin --plan ${file} --out NAME.json\n`
         : ''),
   )
@@ -178,6 +203,7 @@ async function formatFrom(
   node: string,
   data: string,
   names: readonly string[],
+  backup: string | undefined,
 ): Promise<void> {
   const plan = readPlanFile(file)
   if (names.length > 0) authorityOf(plan, file)
@@ -187,12 +213,16 @@ async function formatFrom(
   const text = isSigned ? await nodeCertificateOf(plan, node, names) : undefined
   try {
     mkdirSync(dirname(data), { recursive: true })
-    formatNode(createNodeDisk(), plan, node, data)
+    if (backup === undefined) formatNode(createNodeDisk(), plan, node, data)
+    else (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
   } catch (error) {
     throw folderError(error, `--data ${data}`)
   }
   process.stderr.write(
     `formatted ${data} for node ${node} of cluster ${plan.clusterId}\n` +
+      (backup === undefined
+        ? ''
+        : `restored its replicas from backup ${plan.restore?.backupId}\n`) +
       (text === undefined ? '' : certificateReport(writeNodeCertificate(data, text), text)) +
       `next: quorate server start --data ${data}\n`,
   )

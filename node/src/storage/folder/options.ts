@@ -52,6 +52,7 @@ export type StorageSettings = Required<StorageOptions>
 const mebibyte = 1024 * 1024
 
 export const defaultDiskReserveBytes: number = 256 * mebibyte
+export const defaultIndexIntervalBytes: number = 128 * 1024
 
 export function storageSettings(options: StorageOptions): StorageSettings {
   const settings: StorageSettings = {
@@ -66,7 +67,7 @@ export function storageSettings(options: StorageOptions): StorageSettings {
     pendingBytesMax: options.pendingBytesMax ?? 64 * mebibyte,
     walFilesMax: options.walFilesMax ?? 16,
     copyForwardFiles: options.copyForwardFiles ?? 3,
-    indexIntervalBytes: options.indexIntervalBytes ?? 128 * 1024,
+    indexIntervalBytes: options.indexIntervalBytes ?? defaultIndexIntervalBytes,
     backgroundIoMax: options.backgroundIoMax ?? 2,
     openFilesMax: options.openFilesMax ?? 128,
     scrubBytesPerSecond: options.scrubBytesPerSecond ?? 4 * mebibyte,

@@ -89,7 +89,7 @@ export interface ClusterPlan extends PublicPlan {
 /** The maximum number of certificates in an authority. */
 export const authoritiesMax = 8
 
-const nodesMax = 64
+export const nodesMax = 64
 const votersMax = 5
 
 /**

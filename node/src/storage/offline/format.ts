@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { type AccessTable, openTable } from '../../access/table.ts'
 import { accessLevel } from '../../limits/level.ts'
-import { type Disk, folderOf, quorateErrorOf } from '../disk/disk.ts'
+import { type Disk, DiskError, folderOf, quorateErrorOf } from '../disk/disk.ts'
 import { accessPath, encodeAccess } from '../folder/access-file.ts'
 import { writeNewFileSync } from '../folder/checked-text.ts'
 import { type Identity, isFounder, writeIdentitySync } from '../folder/identity.ts'
@@ -161,6 +161,7 @@ function replacing(folder: string, step: () => void): void {
   try {
     step()
   } catch (cause) {
+    if (!(cause instanceof DiskError)) throw cause
     const why = `${folder} cannot be replaced; if it is a mount point, use a subdirectory of it`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', why, { cause })
   }

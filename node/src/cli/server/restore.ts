@@ -1,0 +1,106 @@
+// The parts of `quorate server format` that restore a backup: they choose the backup for a new cluster plan, tell the
+// operator what the restore means, and copy a node's replicas. server.ts loads this file only for `--backup`.
+import { resolve } from 'node:path'
+import { QuorateError } from '@quorate/protocol'
+import { restoreNode } from '../../backup/restore/restore-node.ts'
+import { planRestore, type RestoreSummary } from '../../backup/restore/restore-plan.ts'
+import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import type { ClusterPlan } from '../../storage/folder/plan.ts'
+import { counted } from '../../text/units.ts'
+import { progressBar } from '../backup/progress.ts'
+import { confirmByName } from '../common/confirm.ts'
+import { GuidedError } from '../common/errors.ts'
+import { printable } from '../common/text.ts'
+
+export interface BackupChoice {
+  readonly backup: string
+  readonly backupId?: string | undefined
+  readonly yes?: boolean | undefined
+}
+
+export interface PlannedRestore {
+  readonly plan: ClusterPlan
+  /** The lines to print once the plan is written. */
+  readonly report: string
+  readonly hasUsers: boolean
+}
+
+/** Makes a new cluster plan restore the chosen backup. It asks for confirmation if the backup was salvaged. */
+export async function withBackup(
+  fresh: ClusterPlan,
+  { backup, backupId, yes = false }: BackupChoice,
+): Promise<PlannedRestore> {
+  const request = { backupFolder: resolve(backup), backupId, nowMs: Date.now() }
+  const { plan, summary } = planRestore(createNodeDisk(), fresh, request)
+  if (summary.isSalvaged && !yes) {
+    const question = `Backup ${summary.backupId} was salvaged, so ${salvagedMeans}. Restore it?`
+    await confirmByName(
+      question,
+      'restore',
+      `backup ${summary.backupId} is salvaged, and no plan was written`,
+    )
+  }
+  return { plan, report: restoreReport(plan, summary), hasUsers: summary.users.length > 0 }
+}
+
+const salvagedMeans =
+  'it may lack acknowledged records, and transactions may be incomplete or repeated'
+
+function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
+  const { backupId, oldClusterId, cutTimeMs, topics, users, reduced } = summary
+  const time = new Date(cutTimeMs).toISOString()
+  return [
+    `the plan restores backup ${backupId}: ${counted(topics, 'topic')} of cluster ${oldClusterId}, as of ${time}`,
+    ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
+    ...reduced.map(
+      ({ topic, replicas }) =>
+        `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, raise that with quorate topic alter`,
+    ),
+    ...(users.length === 0
+      ? []
+      : [
+          `restored users: ${users.map(printable).join(', ')}`,
+          '! users and credentials that were removed after the backup are valid again; remove them again',
+        ]),
+    ...securityNotes(plan, summary),
+    `! disable all nodes of cluster ${oldClusterId} before you start the new ones, because a majority of them could still serve old clients`,
+    '! restart your applications afterwards, because a running client refuses the new cluster',
+  ]
+    .map((line) => `${line}\n`)
+    .join('')
+}
+
+function securityNotes({ authority }: ClusterPlan, { wasLocked }: RestoreSummary): string[] {
+  if (authority === undefined) {
+    const withoutTls =
+      '! the new cluster is locked like the old one, but has no certificates; for TLS, write the plan with --secure, or start the nodes with --tls-cert'
+    return wasLocked ? [withoutTls] : []
+  }
+  return [
+    wasLocked
+      ? '! the new cluster has a new certificate authority, so give clients the new ca.pem'
+      : '! the old cluster was not locked, but the new one is, so clients need a login and the new ca.pem',
+  ]
+}
+
+/** Formats a founding node's data directory from the backup that the plan names. */
+export function formatFromBackup(
+  plan: ClusterPlan,
+  node: string,
+  data: string,
+  backup: string,
+): void {
+  const bar = progressBar()
+  const progress = (doneBytes: number, totalBytes: number): void =>
+    bar.show('restoring', doneBytes, totalBytes)
+  try {
+    restoreNode(createNodeDisk(), plan, node, data, { folder: resolve(backup), progress })
+  } catch (error) {
+    // The usual advice for these errors is to choose another backup or directory, but the plan has fixed the backup.
+    if (!(error instanceof QuorateError) || !error.code.startsWith('QUORATE_BACKUP_')) throw error
+    const next = `copy backup ${plan.restore?.backupId} to this machine again; to restore another backup, write a new plan and format every node from it`
+    throw new GuidedError(error, { next })
+  } finally {
+    bar.clear()
+  }
+}
