@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { chunksOf, crc32c } from '@quorate/protocol'
 import { expect, test } from 'vitest'
+import { encodeTrailer } from '../../src/backup/files/trailer.ts'
 import { encodeCheckpoint } from '../../src/storage/checkpoints/checkpoint.ts'
 import { encodeSlot } from '../../src/storage/hard-state/hard-state-format.ts'
 import { encodeEntryHeader } from '../../src/storage/log/entry-format.ts'
@@ -189,12 +190,35 @@ function entry(): Layout {
   return { bytes, fields }
 }
 
+function trailer(): Layout {
+  const last = { index: 71, term: 72, chain: { high: 0, low: 73 }, endOffset: 74, appendTimeMs: 75 }
+  const bytes = encodeTrailer({ clusterId: identity.clusterId, shard, before: previous, last })
+  const fields = {
+    'format version': 1,
+    'cluster id': 0x911,
+    'topic id': 901,
+    partition: 902,
+    'index just before': 921,
+    'term there': 922,
+    'chain there': chainNumber,
+    'end offset there': 923,
+    'append time there': 924,
+    'index of the last': 71,
+    'its term': 72,
+    'its chain': 73,
+    'its end offset': 74,
+    'its append time': 75,
+    'CRC of bytes 0 to 107': crc32c(bytes.subarray(0, 108)),
+  }
+  return { bytes, fields }
+}
+
 const page = readFileSync(join(repository, 'docs/reference/storage-format.md'), 'utf8')
 const tables = [...page.matchAll(/^\| at \| size \|.*\n\|[-|]+\|\n((?:\|.*\n)+)/gm)].map(
   ([, rows]) => rows!.trim().split('\n'),
 )
 /** In the order of the page. */
-const layouts = { entry, walFile, directory, directoryRecord, slot, segment, checkpoint }
+const layouts = { entry, walFile, directory, directoryRecord, slot, segment, checkpoint, trailer }
 
 test('the page has a table for each structure', () => {
   expect(tables).toHaveLength(Object.keys(layouts).length)

@@ -174,7 +174,9 @@ export class BackupWriter implements BackupFolder {
     if (hasCatalog) disk.syncFolderSync(folder)
     else {
       disk.syncFolderSync(folderOf(folder) || '.')
-      this.#writeCatalog(presentIds(this))
+      const ids = presentIds(this)
+      if (ids.length > 0) disk.syncFolderSync(`${folder}/${manifestsName}`)
+      this.#writeCatalog(ids)
     }
     for (const name of [dataName, manifestsName, temporaryName]) {
       if (!disk.existsSync(`${folder}/${name}`)) disk.makeFolderSync(`${folder}/${name}`)
