@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { type BackupOptions, backup } from './backup/backup.ts'
 import { consoleAtScale } from './console/console.ts'
 import { coreMessaging } from './core-messaging.ts'
 import { delay } from './delay/delay.ts'
@@ -36,12 +37,12 @@ import { transactions } from './transactions.ts'
 const usage = `npm run bench -- WHAT [options]
   WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
                 transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
-                overload, security, growth, large-cluster, console, peers, fabric, timers, schedules, send-cpu
-                or all
+                overload, security, growth, large-cluster, console, peers, fabric, timers, schedules, send-cpu,
+                backup or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1.5 for fabric, 1 for growth,
                 16 for console, and 30 for schedules)
   --rounds N    of throughput, latency, large-state, groups, overload, simulation, console and fabric (default 3),
-                of partitions and growth (default 1), of peers (default 5), and of send-cpu (default 12)
+                of partitions and growth (default 1), of peers (default 5), of backup (default 6), and of send-cpu (default 12)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of groups, delay and timers (default 1000000), members (60000), schedules (10000), and
                 unsettled and console (10000000)
@@ -51,12 +52,15 @@ const usage = `npm run bench -- WHAT [options]
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
                 the larger sizes of growth (default 1000, 500, 100 and 100000)
+  --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
   --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
+                backup: any of load and size (default all)
   --warm-up N   peers and fabric: seconds of the workload that end each system's warm-up (default 10 and 6)
+                backup: seconds of sends before the first round (default 10)
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
@@ -74,6 +78,7 @@ const flags = {
   groups: { type: 'string', default: '100' },
   connections: { type: 'string', default: '500' },
   nodes: { type: 'string', default: '5' },
+  gib: { type: 'string', default: '10' },
   views: { type: 'string' },
   systems: { type: 'string' },
   parts: { type: 'string' },
@@ -124,6 +129,7 @@ async function main(): Promise<number> {
     timers: () => timers(records(1_000_000)),
     schedules: () => schedules(records(10_000), seconds),
     'send-cpu': () => sendCpu(rounds, values.checkout),
+    backup: () => backup({ ...options, ...backupOptionsOf(values) }),
     'many-groups': manyGroups,
     console: () => consoleAtScale({ ...options, ...consoleOptionsOf(values, records(10_000_000)) }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
@@ -157,7 +163,8 @@ async function main(): Promise<number> {
 /** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
 function numbersOf(what: string, values: Values): number[] {
   const givenRounds =
-    values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', 'send-cpu': '12' }[what] || '3')
+    values.rounds ??
+    ({ partitions: '1', peers: '5', growth: '1', 'send-cpu': '12', backup: '6' }[what] || '3')
   const givenSeconds =
     values.seconds ??
     ({ security: '0.2', console: '16', peers: '2', fabric: '1.5', growth: '1', schedules: '30' }[
@@ -173,6 +180,7 @@ function numbersOf(what: string, values: Values): number[] {
     values.nodes,
     values['warm-up'] ?? 1,
     values.kills,
+    values.gib,
   ]
   return [givenSeconds, givenRounds, givenMinutes, ...sizes].map(Number)
 }
@@ -188,6 +196,11 @@ function peersOptionsOf(
     parts: values.parts?.split(','),
     checkouts: values.checkout,
   }
+}
+
+function backupOptionsOf(values: Values): Omit<BackupOptions, 'rounds' | 'dataFolder'> {
+  const warmUpSeconds = Number(values['warm-up'] ?? 10)
+  return { gibibytes: Number(values.gib), warmUpSeconds, parts: values.parts?.split(',') }
 }
 
 function consoleOptionsOf(values: Values, records: number) {

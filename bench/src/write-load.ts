@@ -86,6 +86,12 @@ export class WriteLoad {
     return run.start(window, seconds, perSecond)
   }
 
+  /** Sends exactly `count` batches, with `window` of them in flight. */
+  send(batch: Chunks, window: number, count: number): Promise<Throughput> {
+    const run = new Run(this.#topicId, this.#lanes, this.#connections, batch)
+    return run.start(window, Number.POSITIVE_INFINITY, undefined, count)
+  }
+
   close(): void {
     for (const connection of this.#connections.values()) connection.close()
   }
@@ -119,12 +125,17 @@ class Run {
     this.#batch = batch
   }
 
-  async start(window: number, seconds: number, perSecond?: number): Promise<Throughput> {
+  async start(
+    window: number,
+    seconds: number,
+    perSecond?: number,
+    count = Number.POSITIVE_INFINITY,
+  ): Promise<Throughput> {
     const drained = Promise.withResolvers<void>()
     this.#fill = () => {
       const elapsed = (performance.now() - this.#startMs) / 1000
-      this.#over = elapsed >= seconds
-      const allowed = perSecond === undefined ? Number.POSITIVE_INFINITY : elapsed * perSecond
+      this.#over = elapsed >= seconds || this.#begun >= count
+      const allowed = perSecond === undefined ? count : Math.min(count, elapsed * perSecond)
       while (!this.#over && this.#inFlight < window && this.#begun < allowed) this.#begin()
       if (this.#over && this.#inFlight === 0) drained.resolve()
     }
