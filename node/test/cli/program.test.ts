@@ -148,7 +148,7 @@ describe('the command line', () => {
   })
 
   test('every command that talks to a cluster takes --server, a login and -o', () => {
-    const others = /^quorate (dev|server|cert|storage|chaos|completion)\b/
+    const others = /^quorate (dev|server|cert|storage|backup (ls|verify)|chaos|completion)\b/
     for (const [path, command] of everyCommand) {
       const runs = command.commands.length === 0
       if (!runs || others.test(path)) continue
