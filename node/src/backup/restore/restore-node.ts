@@ -1,7 +1,7 @@
 // Formats the data directory of a founding node from a backup. It replays the log of each partition that the new
 // metadata assigns to the node, which verifies the log and finds its segment boundaries, and writes the entries
 // unchanged. Then it appends the entries that separate the new history from the lost one.
-import { chunksOf, QuorateError } from '@quorate/protocol'
+import { chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
 import type { Assignment, MetadataMachine } from '../../metadata/machine.ts'
 import type { PartitionMachine } from '../../partition/machine/machine.ts'
@@ -18,6 +18,7 @@ import {
 } from '../../storage/folder/plan.ts'
 import type { HardStateRecord } from '../../storage/hard-state/hard-state-format.ts'
 import {
+  EntryType,
   type LogEntry,
   metadataShard,
   type ShardId,
@@ -117,7 +118,7 @@ function writeReplicas(
   }
 }
 
-/** Writes a metadata replica whose log is empty, and starts at a checkpoint of the restored state. */
+/** Writes a metadata replica whose log starts at a checkpoint of the restored state. */
 function writeMetadata(
   { disk, folder, identity }: Target,
   machine: MetadataMachine,
@@ -127,8 +128,15 @@ function writeMetadata(
   if (replicaId === undefined) throw new Error(`${identity.nodeId} is not a founding node`)
   const start = { ...machine.applied, endOffset: 0, appendTimeMs: machine.lastAppendTimeMs }
   const files = new ReplicaFiles(disk, folder, { identity, shard: metadataShard, replicaId }, start)
-  files.checkpoint(chunksOf(machine.snapshot()))
-  return finished(files, metadataConfiguration(nodes))
+  try {
+    files.checkpoint(chunksOf(machine.snapshot()))
+    // One entry gives the log a segment, whose header records the log start in case both manifests are lost.
+    const run = new EntryRun(start, start.term, start.appendTimeMs)
+    files.append(run.add(EntryType.termStart, emptyChunks))
+    return finished(files, metadataConfiguration(nodes))
+  } finally {
+    files.close()
+  }
 }
 
 interface PartitionSource {
