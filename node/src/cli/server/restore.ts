@@ -64,6 +64,7 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
         ]),
     ...securityNotes(plan, summary),
     `! disable all nodes of cluster ${oldClusterId} before you start the new ones, because a majority of them could still serve old clients`,
+    '! write a new plan for each restore, because two clusters from one plan would give out the same offsets',
     '! restart your applications afterwards, because a running client refuses the new cluster',
   ]
     .map((line) => `${line}\n`)
