@@ -277,6 +277,11 @@ const nodeAddFields = { node: text, members: list(object<ClusterMember>(memberFi
 export interface NodeAddReply extends Shape<typeof nodeAddFields> {}
 export const nodeAddReply = object<NodeAddReply>(nodeAddFields, 'NodeAddReply')
 
+const membersFields = { clusterId: text, members: nodeAddFields.members }
+/** Lists the cluster's nodes, with the details from which a lost cluster plan is rebuilt. */
+export interface MembersReply extends Shape<typeof membersFields> {}
+export const membersReply = object<MembersReply>(membersFields, 'MembersReply')
+
 const giveUpRequestFields = {
   node: text,
   /** If given, the request is refused unless the node has this incarnation (16 hexadecimal digits). */

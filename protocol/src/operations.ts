@@ -622,6 +622,15 @@ export const operations = {
     servedBy: 'all',
     withoutQuorum: true,
   }),
+  members: operation({
+    meaning: 'Lists the nodes as a cluster plan records them.',
+    request: empty,
+    reply: cluster.membersReply,
+    needs: monitor,
+    changes: nothing,
+    retry: 'safe',
+    servedBy: 'any',
+  }),
   'node-add': operation({
     meaning: 'Adds a node to the cluster.',
     request: cluster.nodeAddRequest,

@@ -45,6 +45,6 @@ export function stageProblem(
     const detail = `the round is out of order, because ${node} has not ${needed} the new secret yet`
     return new QuorateError('QUORATE_INVALID_REQUEST', detail)
   }
-  const detail = `${node} is already rotating to another secret; finish that rotation with the cluster plan that began it`
+  const detail = `${node} is already rotating to another secret; finish that rotation with the cluster plan that began it, or with one that quorate cluster rebuild-plan writes on ${node}`
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }

@@ -2,7 +2,7 @@
 // replicas and the counter of producer ids. It is pure, and metadata-actor.ts runs it on every node. Commands
 // are implemented in execute.ts, and queries in views.ts. The machine does not record who leads a partition,
 // because only the partition's own Raft replicas decide that.
-import { joinChunks } from '@quorate/protocol'
+import { type ClusterMember, joinChunks } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
@@ -162,6 +162,17 @@ export class MetadataMachine {
   /** Returns all nodes, sorted by id. */
   nodes(): NodeRecord[] {
     return sortedNodes(this.state)
+  }
+  /** Returns all nodes in the form in which a cluster plan records them, sorted by id. */
+  members(): ClusterMember[] {
+    const replicas = this.metadataReplicas()
+    return this.nodes().map(({ nodeId, incarnation, address, sinceIndex }) => ({
+      id: nodeId,
+      incarnation,
+      address,
+      metadataReplicaId: replicas.find((place) => place.nodeId === nodeId)?.replicaId ?? 0,
+      sinceIndex,
+    }))
   }
   nodeById(nodeId: string): NodeRecord | undefined {
     return this.state.nodes.get(nodeId)

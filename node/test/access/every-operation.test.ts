@@ -346,6 +346,7 @@ const table: Record<Verb, Cases> = {
   changes: [asks(['monitor'], 'changes')],
   'can-stop-zone': [asks(['monitor'], 'can-stop-zone', { zone: 'a' }, { isInvalid: true })],
   'can-stop': [asks(['monitor'], 'can-stop', { node: 'n1' })],
+  members: [asks(['monitor'], 'members')],
   'node-add': operates('node-add', { node: 'n9', incarnation: 'wrong' }),
   'node-replace': operates('node-replace', { node: 'n9', incarnation: 'wrong' }),
   'node-remove': operates('node-remove', { node: 'n9' }),

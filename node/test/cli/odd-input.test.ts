@@ -12,11 +12,17 @@ import { runnableCommands } from './runnable.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-odd-input-'))
 afterAll(() => rmSync(root, { recursive: true, force: true }))
-const files = { PLAN: join(root, 'plan.json'), TEXT: join(root, 'text'), NEW: join(root, 'new') }
+const files = {
+  PLAN: join(root, 'plan.json'),
+  TEXT: join(root, 'text'),
+  NEW: join(root, 'new'),
+  NODE: join(root, 'n1'),
+}
 vi.spyOn(process.stderr, 'write').mockReturnValue(true)
 // A node that cannot start closes its channel to `dev`, which is the runner's here.
 if (process.disconnect !== undefined) vi.spyOn(process, 'disconnect').mockReturnValue()
 await runFormat({ newPlan: files.PLAN, nodes: '10.0.0.1:1,10.0.0.2:1,10.0.0.3:1' })
+await runFormat({ plan: files.PLAN, node: 'n1', data: files.NODE })
 writeFileSync(files.TEXT, 'no JSON, no plan\n')
 
 const runnable = runnableCommands(await createProgram({}))

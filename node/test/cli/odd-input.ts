@@ -62,7 +62,7 @@ const devData: readonly Row[] = [
 
 /**
  * What is needed beside the value that is tried. `PLAN`: a plan file, `TEXT`: a file of text, `NEW`: a
- * folder that is not there.
+ * folder that is not there, `NODE`: a data directory.
  */
 export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate dev': ['--data', 'NEW'],
@@ -107,6 +107,7 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate cluster move-partition': ['orders', '0', '--replicas', 'n1,n2,n3'],
   'quorate cluster can-stop': ['n2'],
   'quorate cluster lock': ['--yes'],
+  'quorate cluster rebuild-plan': ['NEW', '--data', 'NODE'],
   'quorate cluster rotate-secret': ['--plan', 'PLAN'],
   'quorate user add': ['ada'],
   'quorate user describe': ['ada'],
@@ -561,7 +562,12 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate cluster remove-node node': node,
   'quorate cluster remove-node --timeout': duration,
   'quorate cluster remove-node --plan': [missingFile],
-  'quorate cluster rotate-secret --plan': [missingFile],
+  'quorate cluster rebuild-plan --data': everywhere['--data']!,
+  'quorate cluster rebuild-plan file': [
+    ['', 'the argument <file> is empty'],
+    ['PLAN', 'never overwrites a plan'],
+  ],
+  'quorate cluster rotate-secret --plan': [['no/such/file', 'quorate cluster rebuild-plan']],
   'quorate cluster give-up-node node': node,
   'quorate cluster move-partition topic': topicName,
   'quorate cluster move-partition partition': partition,

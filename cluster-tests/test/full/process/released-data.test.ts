@@ -2,12 +2,14 @@
 // Nodes and the client of this checkout then open those directories and finish the work. After a clean
 // stop the state comes from checkpoints; after a crash it comes from replaying the write-ahead log.
 
+import { readFileSync } from 'node:fs'
 import * as library from '@quorate/client'
 import { latestLevel } from 'quorate/internal'
 import {
   differences,
   filesOfKind,
   PlannedCluster,
+  quorate,
   quorateScript,
   waitUntil,
 } from 'quorate/laboratory'
@@ -68,6 +70,13 @@ async function leaveWork(
   return { notes, transactions }
 }
 
+/** Writes a second plan beside the cluster's own, from the data directory of its first node. */
+async function rebuildPlan({ planFile, nodes }: PlannedCluster): Promise<void> {
+  const words = ['cluster', 'rebuild-plan', `${planFile}.rebuilt`, '--data', nodes[0]!.data]
+  const { exitCode, stderr } = await quorate(words)
+  expect(exitCode, stderr).toBe(0)
+}
+
 /** Starts this checkout on the data directories, and returns a client once every partition has a leader. */
 async function startCurrentNodes(cluster: PlannedCluster): Promise<library.Client> {
   await Promise.all(
@@ -100,7 +109,10 @@ describe.each(cases)(
     beforeAll(async () => {
       cluster = await PlannedCluster.start({ script: releasedScript(release) })
       released = await ReleasedClient.connect(release, cluster.servers)
+      // A running node of the release cannot list the members, so its data directory is read in both cases.
+      if (signal === 'SIGTERM') await rebuildPlan(cluster)
       unfinished = await leaveWork(cluster, released, release, signal)
+      if (signal === 'SIGKILL') await rebuildPlan(cluster)
       left = cluster.nodes.map(({ data }) => ({
         segments: filesOfKind(data, 'segment'),
         states: partitionStates(data),
@@ -120,6 +132,12 @@ describe.each(cases)(
         // Only the topic with small segments has a checkpoint, from the end of a segment.
         else expect(states).toHaveLength(1)
       }
+    })
+
+    test("the cluster plan is rebuilt from the release's data directory", () => {
+      const planIn = (file: string) => JSON.parse(readFileSync(file, 'utf8'))
+      const { planFile } = cluster
+      expect(planIn(`${planFile}.rebuilt`)).toEqual({ ...planIn(planFile), joined: [] })
     })
 
     test('every partition checkpoint is loaded whole', () => {

@@ -3,7 +3,7 @@
 // process namespaces of its own, because a node requires TLS only on an address beyond loopback.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { text } from 'node:stream/consumers'
 import tls from 'node:tls'
@@ -160,7 +160,14 @@ const steps: Record<string, () => Promise<unknown>> = {
     await quorate('user ls --data n2')
   },
   async 'rotate the authority'() {
+    // The plan is lost first, and the key of the authority with it.
+    const [{ authority: _lost, ...plan }, trusted] = [json('plan.json'), read('ca.pem')]
+    for (const file of ['plan.json', 'ca.pem']) rmSync(file)
+    assert.match(await quorate('cluster rebuild-plan plan.json --data n2'), /authority .* --new/)
+    assert.deepEqual(json('plan.json'), { ...plan, joined: [] })
+    assert.equal(read('ca.pem'), trusted)
     await quorate('cert authority --plan plan.json --new')
+    assert(read('ca.pem').startsWith(trusted))
     await handOutAuthority()
     await issueCertificates()
     await quorate('cert authority --plan plan.json --finish')

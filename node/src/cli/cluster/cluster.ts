@@ -16,6 +16,7 @@ import { tlsWarnings } from '../common/tls-warnings.ts'
 import { zoneLines } from '../common/zone-lines.ts'
 import { addMoves, shardText } from './moves.ts'
 import { addNodes } from './nodes.ts'
+import { addRebuildPlan } from './rebuild-plan.ts'
 import { addRotateSecret } from './rotate-secret.ts'
 
 export function define(cluster: CliCommand): void {
@@ -41,6 +42,7 @@ export function define(cluster: CliCommand): void {
     .action(runDegrade)
   addNodes(cluster)
   addMoves(cluster)
+  addRebuildPlan(cluster)
   addRotateSecret(cluster)
   addLock(cluster)
 }

@@ -15,6 +15,7 @@ import { printResult, printRows, rowFormat } from '../common/output.ts'
 import {
   pendingNode,
   readPlanFile,
+  requiredPlanFile,
   withMembers,
   withoutNode,
   withPending,
@@ -69,7 +70,7 @@ export function addNodes(cluster: CliCommand): void {
 export async function runAddNode(id: string, options: JoinOptions): Promise<void> {
   const { address } = options
   if (address === undefined) throw new UsageError('add-node needs --address HOST:PORT')
-  const file = planFile(options)
+  const file = requiredPlanFile(options)
   await withPlanLock(file, () => addNode(id, address, file, options))
 }
 
@@ -92,7 +93,7 @@ async function addNode(
 }
 
 export async function runReplaceNode(id: string, options: JoinOptions): Promise<void> {
-  const file = planFile(options)
+  const file = requiredPlanFile(options)
   await withPlanLock(file, () => replaceNode(id, file, options))
 }
 
@@ -129,11 +130,6 @@ export async function replaceAs(
     if (!isGivenUp || earlier === fresh) throw error
     await run(fresh)
   }
-}
-
-function planFile({ plan }: JoinOptions): string {
-  if (plan === undefined) throw new UsageError('give the cluster plan file with --plan FILE')
-  return plan
 }
 
 function freshIncarnation(): string {

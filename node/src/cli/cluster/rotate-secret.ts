@@ -14,7 +14,7 @@ import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withTarget } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
-import { readPlanFile, writePlanFile } from '../common/plan-file.ts'
+import { readPlanFile, requiredPlanFile, writePlanFile } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
 import { type Target, withLoginAdvice } from '../common/target.ts'
 
@@ -41,8 +41,7 @@ const unencrypted = 'the node offers no TLS, and the new secret must not travel 
 
 async function runRotateSecret(options: ClientOptions): Promise<void> {
   const format = rowFormat(options)
-  const { plan: file } = options
-  if (file === undefined) throw new UsageError('give the cluster plan file with --plan FILE')
+  const file = requiredPlanFile(options)
   const nodes = await withTarget(options, (target) => {
     if (target.source !== file) {
       throw new UsageError(

@@ -14,6 +14,7 @@ import {
   planNode,
 } from '../../storage/folder/plan.ts'
 import { textOf } from '../../text/encoding.ts'
+import { UsageError } from './errors.ts'
 import { jsonText } from './output.ts'
 import { replaceFile } from './replace-file.ts'
 
@@ -21,12 +22,22 @@ export function randomPlan(nodes: Parameters<typeof newPlan>[0]): ClusterPlan {
   return newPlan(nodes, (digits) => randomBytes(digits / 2).toString('hex'))
 }
 
+const ifLost = 'if the plan is lost, write a new one with quorate cluster rebuild-plan'
+
+/** Returns the value of `--plan`, for a command that cannot run without it. */
+export function requiredPlanFile({ plan }: { readonly plan?: string }): string {
+  if (plan !== undefined) return plan
+  throw new UsageError(`give the cluster plan file with --plan FILE; ${ifLost}`)
+}
+
 export function readPlanFile(file: string): ClusterPlan {
   let bytes: Uint8Array
   try {
     bytes = readFileSync(file)
   } catch (cause) {
-    throw new QuorateError('QUORATE_INVALID_ARGUMENT', `cannot read --plan ${file}`, { cause })
+    const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
+    const detail = `cannot read --plan ${file}${isMissing ? `; ${ifLost}` : ''}`
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail, { cause })
   }
   return parsePlan(textOf(bytes, `--plan ${file}`))
 }

@@ -27,7 +27,7 @@ import {
 import { type CliCommand, collect } from '../common/command.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
-import { readPlanFile, writePlanFile } from '../common/plan-file.ts'
+import { readPlanFile, requiredPlanFile, writePlanFile } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
 import { runTrust } from './trust.ts'
 
@@ -85,8 +85,7 @@ export function define(cert: CliCommand): void {
 }
 
 export async function runAuthority(options: AuthorityOptions): Promise<void> {
-  const { plan: file } = options
-  if (file === undefined) throw new UsageError('give the cluster plan file with --plan FILE')
+  const file = requiredPlanFile(options)
   if (options.new && options.finish) throw new UsageError('give either --new or --finish')
   await withPlanLock(file, async () => {
     const plan = readPlanFile(file)

@@ -189,20 +189,10 @@ function nameOf({ topicId }: ShardId, names: TopicNames): string {
 
 /** Reads the topic names from the node's metadata log. Deleted topics are included, because their files may remain. */
 async function topicNames(shards: readonly DumpedShard[], { plan }: Identity): Promise<TopicNames> {
-  const { initialMetadata } = await import('../../metadata/initial.ts')
-  const { MetadataMachine } = await import('../../metadata/machine.ts')
+  const { storedMetadata } = await import('../common/stored-metadata.ts')
   const names = new Map([[metadataShard.topicId, metadataName]])
-  const metadata = shards.find(({ group: shard }) => shard.topicId === metadataShard.topicId)
-  if (metadata === undefined) return names
   try {
-    const state = metadata.checkpoint?.state
-    const machine = state === undefined ? initialMetadata(plan) : MetadataMachine.restore(state)
-    for (const topic of machine.topics()) names.set(topic.id, topic.name)
-    for (const entry of metadata.entries()) {
-      if (entry.index <= machine.applied.index) continue
-      const { change } = machine.apply(entry)
-      if (change?.kind === 'topic-created') names.set(change.topic.id, change.topic.name)
-    }
+    storedMetadata(shards, plan, ({ id, name }) => names.set(id, name))
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error)
     process.stderr.write(`could not read the names of some topics: ${message}\n`)

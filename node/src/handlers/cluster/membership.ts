@@ -1,6 +1,6 @@
 // `node-add`, `node-replace`, `node-remove`, `move`, `rebalance`, `can-stop` and `can-stop-zone` manage the cluster's
 // nodes and the placement of replicas. A request that changes the cluster is answered once the change is committed.
-// Carrying it out takes longer, and `status` and `describe` show the progress.
+// Carrying it out takes longer, and `status` and `describe` show the progress. `members` lists the nodes for a plan.
 
 import {
   type CanStopReply,
@@ -70,18 +70,14 @@ function nodeAdded(
       `this node has not applied the change for ${node} yet; repeat the request`,
     )
   }
-  const replicaOf = (nodeId: string) =>
-    machine.metadataReplicas().find((place) => place.nodeId === nodeId)?.replicaId ?? 0
-  return {
-    node,
-    members: machine.nodes().map(({ nodeId, incarnation, address, sinceIndex }) => ({
-      id: nodeId,
-      incarnation,
-      address,
-      metadataReplicaId: replicaOf(nodeId),
-      sinceIndex,
-    })),
-  }
+  return { node, members: machine.members() }
+}
+
+function handleMembers(context: Context, request: ApiRequest<'members'>): void {
+  synchronized(context, request, () => {
+    const machine = context.metadata()
+    request.respond({ clusterId: machine.clusterId, members: machine.members() })
+  })
 }
 
 function handleNodeRemove(context: Context, request: ApiRequest<'node-remove'>): void {
@@ -206,6 +202,7 @@ function checkMember(given: PlanMember): void {
 }
 
 export const membershipModule = handlerModule({
+  members: handleMembers,
   'node-add': handleNodeAdd,
   'node-replace': handleNodeReplace,
   'node-remove': handleNodeRemove,

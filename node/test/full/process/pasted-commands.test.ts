@@ -2,6 +2,7 @@
 // page by its first words. Options are added where a line would ask a question, take a fixed port or last
 // for minutes; of two equal options the last one counts.
 
+import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { connect, TerminalError, topic } from '@quorate/client'
 import { planOfSeed } from 'quorate/laboratory'
@@ -140,12 +141,18 @@ test('a cluster on several machines is formed, used, changed and checked as the 
   expect(await terminal.interrupt(n2)).toBe(0)
   await terminal.run('rm -r /var/lib/quorate/n2')
   await giveUp('n2')
+  await terminal.run('rm plan.json')
+  expect(await run('quorate cluster rebuild-plan')).toContain('n1, n2, n3 to plan.json')
   await run('quorate cluster replace-node n2')
   await setUp('n2')
   await canStop('n3')
   expect(await terminal.interrupt(n3)).toBe(0)
   await giveUp('n3')
   await run('quorate cluster replace-node n3')
+  await terminal.run('mv plan.json lost.json')
+  await run('quorate cluster rebuild-plan')
+  const planIn = (file: string) => JSON.parse(readFileSync(join(terminal.folder, file), 'utf8'))
+  expect(planIn('plan.json')).toEqual(planIn('lost.json'))
 
   expect(await terminal.interrupt(n1)).toBe(0)
   expect(await run('quorate storage verify')).toContain('clean')
