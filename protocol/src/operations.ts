@@ -2,7 +2,7 @@
 // reply contain, which rights and which feature level the request needs, what it changes, whether it may
 // be repeated and which node serves it. The node's dispatcher, its protocol adapters, the client's types and
 // the protocol reference are all derived from it. The table knows nothing of subjects or of any other transport.
-import * as access from './access-bodies.ts'
+import { accessOperations } from './access-operations.ts'
 import * as activity from './activity-bodies.ts'
 import type { FetchReply, FetchRequest, WriteItem, WriteResult } from './api-codec.ts'
 import { backupOperations } from './backup-operations.ts'
@@ -14,7 +14,6 @@ import {
   theNode,
   theSelection,
   theTopic,
-  theUser,
   unlessDryRun,
 } from './changes.ts'
 import { type ChecksReply, checksRequest } from './check-codec.ts'
@@ -44,7 +43,6 @@ import type {
 import { receiveReply, receiveRequest } from './receive-bodies.ts'
 import { readReply, readRequest } from './record-bodies.ts'
 import {
-  admin,
   decidesSomewhere,
   describesGroup,
   describesRates,
@@ -700,69 +698,7 @@ export const operations = {
   }),
 
   ...backupOperations,
-
-  // Users and rights
-  'user-set': operation({
-    meaning: 'Creates a user, or changes its role, grants or credentials.',
-    request: access.userSetRequest,
-    reply: access.accessChange,
-    needs: admin,
-    changes: theUser,
-    level: accessLevel,
-    retry: 'unsafe',
-    servedBy: 'all',
-  }),
-  'user-remove': operation({
-    meaning: 'Removes a user, and closes its connections.',
-    request: access.userRemoveRequest,
-    reply: access.accessChange,
-    needs: admin,
-    changes: ({ body }) => `user ${body.name}`,
-    level: accessLevel,
-    retry: 'unsafe',
-    servedBy: 'all',
-  }),
-  'user-list': operation({
-    meaning: 'Lists the users, or describes one. Every user may ask about itself.',
-    request: access.userListRequest,
-    reply: access.userListReply,
-    needs: ({ body }) => [{ on: 'users', about: body.name }],
-    changes: nothing,
-    retry: 'safe',
-    servedBy: 'any',
-  }),
-  explain: operation({
-    meaning: 'Says whether a user has a right, and why. Every user may ask about itself.',
-    request: access.explainRequest,
-    reply: access.explanation,
-    needs: ({ body }) => [{ on: 'users', about: body.user }],
-    changes: nothing,
-    retry: 'safe',
-    servedBy: 'any',
-  }),
-  lock: operation({
-    meaning: 'Locks or unlocks the cluster.',
-    request: access.lockRequest,
-    reply: access.accessChange,
-    needs: admin,
-    evenIfOpen: true,
-    changes: ({ body }) =>
-      `cluster, ${body.locked ? 'lock' : 'unlock'}${body.force ? ', force' : ''}`,
-    level: accessLevel,
-    retry: 'safe',
-    servedBy: 'all',
-  }),
-  secret: operation({
-    meaning: 'Runs one round of a rotation of the cluster secret.',
-    request: access.secretRequest,
-    reply: access.secretReply,
-    needs: () => [{ on: 'cluster', role: 'owner' }],
-    evenIfOpen: true,
-    changes: ({ body }) => `cluster secret, round ${body.round}`,
-    level: accessLevel,
-    retry: 'safe',
-    servedBy: 'all',
-  }),
+  ...accessOperations,
 }
 
 /** The name of an operation. */
