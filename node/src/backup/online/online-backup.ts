@@ -6,6 +6,8 @@ import { type BackupShard, type DataFile, filesOf, shardName } from '../files/ma
 import type { Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
+import { buildReport } from '../replay/build-report.ts'
+import type { LogOrigin } from '../replay/report.ts'
 import { type Cut, takeCut } from './cut.ts'
 import { committedIn, type Listing, listedBytes, listLogs } from './listing.ts'
 import { type CopyOutcome, LogCopy, retentionTriesMax } from './log-copy.ts'
@@ -228,7 +230,14 @@ class OnlineBackup {
     const { timeMs, level, plan } = cut
     const { keep } = this.#options
     const kind = short.size === 0 ? 'consistent' : 'salvaged'
-    const backup = this.#writer.publish({ timeMs, level, plan, kind, shards })
+    const originOf = (shard: ShardId): LogOrigin => {
+      const reason = short.get(shardKey(shard))
+      return reason === undefined ? { state: 'whole' } : { state: 'partial', reason }
+    }
+    const { disk, folder } = this.#writer
+    const source = { disk, folder, manifest: { plan, shards } }
+    const report = kind === 'salvaged' ? buildReport(source, originOf) : undefined
+    const backup = this.#writer.publish({ timeMs, level, plan, kind, shards, report })
     const reused = shards.flatMap(filesOf).filter(({ sha256 }) => this.#reused.has(sha256))
     this.#done({
       backup,

@@ -1,12 +1,14 @@
-// Verifies backups without a cluster. It checks every hash and replays every log, and it continues after damage, so
-// that one run names every file that must be replaced.
+// Verifies backups without a cluster. It checks every hash, replays every log and matches the transactions across
+// partitions. It continues after damage, so that one run names every file that must be replaced.
 import { QuorateError } from '@quorate/protocol'
-import { metadataKey, shardKey } from '../../storage/log/log-entry.ts'
+import { metadataKey, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import { orDamage, readCatalog } from '../files/catalog.ts'
 import { readBlocks } from '../files/data-file.ts'
 import { type BackupFolder, DamagedFileError, dataPath, manifestPath } from '../files/layout.ts'
 import { type BackupShard, filesOf, shardName, sizeOf } from '../files/manifest.ts'
 import { type Backup, backupIds, readBackup } from '../files/reader.ts'
+import { disagreementIn } from './disagreement.ts'
+import { hasTransactions } from './matching.ts'
 import { partitionsOf, replayMetadata, replayPartition } from './replay.ts'
 
 export interface BackupProblem {
@@ -83,19 +85,27 @@ class LogChecker {
     const metadata = log && this.#check(log, () => replayMetadata(backup))
     if (metadata === undefined) return
     const partitions = this.#ofManifest(() => partitionsOf(backup, metadata)) ?? []
+    const idle = new Set<ShardKey>()
     for (const partition of partitions) {
       let readBytes = 0
       const read = (bytes: number): void => {
         readBytes += bytes
         this.#progress(this.#doneBytes + readBytes, this.#totalBytes)
       }
-      this.#check(partition.shard, () =>
+      const machine = this.#check(partition.shard, () =>
         replayPartition(backup, partition, {
           state: (bytes) => read(bytes.byteLength),
           entry: (entry) => read(entry.sizeBytes),
         }),
       )
+      if (machine !== undefined && !hasTransactions(machine))
+        idle.add(shardKey(partition.shard.shard))
     }
+    if (this.#problems.length > 0) return
+    this.#ofManifest(() => {
+      const disagreement = disagreementIn(backup, metadata, idle)
+      if (disagreement !== undefined) throw new QuorateError('QUORATE_BACKUP_DAMAGED', disagreement)
+    })
   }
 
   /** Runs the check of one log. If it finds damage, the log's other files are hashed too. */

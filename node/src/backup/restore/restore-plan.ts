@@ -12,6 +12,7 @@ import type { ClusterPlan, PublicPlan } from '../../storage/folder/plan.ts'
 import type { PlanRestore } from '../../storage/folder/plan-restore.ts'
 import type { BackupManifest } from '../files/manifest.ts'
 import { type Backup, type BackupFolder, openBackup } from '../files/reader.ts'
+import { disagreementIn } from '../replay/disagreement.ts'
 import { partitionsOf, replayMetadata } from '../replay/replay.ts'
 import { type RestoreTimes, restoredMetadata } from './restored-metadata.ts'
 
@@ -21,6 +22,8 @@ export interface RestoreRequest {
   readonly backupId?: string | undefined
   /** The wall clock, which becomes the restore time. */
   readonly nowMs: number
+  /** If true, a consistent backup is restored even if its logs disagree about a transaction. */
+  readonly allowsDisagreement?: boolean
 }
 
 /** What an operator should know about a restore. */
@@ -29,6 +32,8 @@ export interface RestoreSummary {
   readonly oldClusterId: string
   readonly cutTimeMs: number
   readonly isSalvaged: boolean
+  /** What the logs of a consistent backup disagree about, if the request has allowed that. */
+  readonly disagreement?: string
   readonly wasLocked: boolean
   readonly topics: number
   /** The sorted names of the restored users. */
@@ -46,12 +51,13 @@ export interface Restoration extends RestoreTimes {
 
 /**
  * Returns `plan` with the field `restore`. The new cluster is locked if `plan` or the backup is. `plan` must be new,
- * and at the latest feature level. Only the manifest and the metadata of the backup are read.
+ * and at the latest feature level. A consistent backup is read whole, to match its transactions, because
+ * each node later reads only its own partitions.
  */
 export function planRestore(
   disk: Disk,
   plan: ClusterPlan,
-  { backupFolder, backupId, nowMs }: RestoreRequest,
+  { backupFolder, backupId, nowMs, allowsDisagreement = false }: RestoreRequest,
 ): { readonly plan: ClusterPlan; readonly summary: RestoreSummary } {
   if (plan.formatVersion !== latestLevel)
     throw new Error(`a restored cluster starts at level ${latestLevel}, not ${plan.formatVersion}`)
@@ -63,6 +69,11 @@ export function planRestore(
   for (const { topic, shard } of partitionsOf(backup, old)) {
     const { partition } = shard.shard
     restoredOffset({ topic, partition, restoreTimeMs: nowMs }, shard.end.endOffset)
+  }
+  const disagreement = disagreementIn(backup, old)
+  if (disagreement !== undefined && !allowsDisagreement) {
+    const detail = `${disagreement}; choose another backup, or add --yes to restore ${backup.manifest.id} anyway`
+    throw new QuorateError('QUORATE_BACKUP_DAMAGED', detail)
   }
   const { restored } = restoration
   const source = backup.manifest.plan
@@ -78,7 +89,8 @@ export function planRestore(
     timeMs: nowMs,
     origins: [...(source.restore?.origins ?? []), origin],
   }
-  return { plan: { ...locked, restore }, summary: summaryOf(restoration) }
+  const summary = { ...summaryOf(restoration), ...(disagreement !== undefined && { disagreement }) }
+  return { plan: { ...locked, restore }, summary }
 }
 
 /** Opens the backup that the plan names. Throws unless it gives the metadata that the plan expects. */

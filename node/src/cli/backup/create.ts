@@ -1,22 +1,24 @@
 // `quorate backup create` adds a backup to a directory. This file reads the flags, holds the directory's lock and prints
-// the result. backup/online copies a running cluster, and is loaded only when the command runs.
+// the result. backup/online copies a running cluster and salvage.ts a stopped node. Each is loaded only when it is used.
 import { requesterOf } from '@quorate/protocol/private'
 import type { BackupLock } from '../../backup/files/lock-node.ts'
 import { shardName } from '../../backup/files/manifest.ts'
 import type { Pruned } from '../../backup/files/prune.ts'
 import type { BackupResult, OnlineBackupOptions } from '../../backup/online/online-backup.ts'
+import { reportIn } from '../../backup/replay/report.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { counted, roughSizeText } from '../../text/units.ts'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
-import { InterruptedError } from '../common/errors.ts'
+import { InterruptedError, UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { backupFolderOf } from './folder.ts'
-import { summaryOf } from './list.ts'
+import { type BackupSummary, summaryOf } from './list.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
+import { reportLines } from './report-text.ts'
 
 interface CreateOptions extends ClientOptions {
   readonly keep?: string
@@ -28,6 +30,7 @@ type Settings = Pick<OnlineBackupOptions, 'folder' | 'keep' | 'partial' | 'bytes
 
 /** A wait shorter than this is usually an election, and is not mentioned. */
 const quietMs = 3000
+const salvageFlags = ['data', 'keep', 'partial', 'output']
 
 export function defineCreate(backup: CliCommand): void {
   backup
@@ -37,14 +40,22 @@ export function defineCreate(backup: CliCommand): void {
     .option('--rate <size>', 'most bytes to read from each node per second, or unlimited', '32MiB')
     .option(
       '--partial',
-      'keep what can be read of a partition that has no leader or is damaged, and label the backup salvaged',
+      'keep what can be read of a partition that has no leader, is damaged or is not on the node, and label the backup salvaged',
     )
     .clientOptions()
+    .dataOption(
+      'after a majority of the disks is lost: read this stopped node instead of a cluster, and label the backup salvaged',
+    )
     .example('quorate backup create /backups/prod --keep 48')
     .action(runCreate)
 }
 
-async function runCreate(folder: string, options: CreateOptions): Promise<void> {
+async function runCreate(
+  folder: string,
+  options: CreateOptions,
+  command: CliCommand,
+): Promise<void> {
+  if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
   const format = rowFormat(options)
   const settings = {
     folder: backupFolderOf(folder),
@@ -59,7 +70,7 @@ async function runCreate(folder: string, options: CreateOptions): Promise<void> 
   })
   const { backup, readBytes, reusedBytes, shortLogs, pruned } = result
   const summary = summaryOf(backup.manifest)
-  const { id, kind, partitions, sizeBytes } = summary
+  const report = reportIn(backup.manifest)
   const incomplete = shortLogs.map(({ shard: { shard, topic, end }, reason }) => ({
     topic,
     partition: shard.partition,
@@ -67,18 +78,51 @@ async function runCreate(folder: string, options: CreateOptions): Promise<void> 
     reason,
   }))
   const lines = [
-    `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`,
+    createdLine(summary),
     `read ${roughSizeText(readBytes)} from the cluster, and reused ${roughSizeText(reusedBytes)}`,
     ...shortLogs.map(
       ({ shard, reason }) =>
         `${shardName(shard)} may lack records from offset ${shard.end.endOffset} on: ${reason}`,
     ),
     ...prunedLines(pruned),
+    ...(report === undefined ? [] : ['', ...reportLines(report)]),
   ]
   const removed = pruned?.removedBackups ?? []
-  const json = { ...summary, readBytes, reusedBytes, incomplete, removed }
+  const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
   printResult(format, json, lines.map(printable).join('\n'))
   warnIfNotPruned(pruned)
+}
+
+async function runSalvage(
+  folder: string,
+  data: string,
+  options: CreateOptions,
+  command: CliCommand,
+): Promise<void> {
+  const format = rowFormat(options)
+  const ofCluster = command.options.find(
+    (option) =>
+      !salvageFlags.includes(option.name()) &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
+  )
+  if (ofCluster !== undefined) {
+    throw new UsageError(
+      `--data reads a stopped node, and ${ofCluster.long} is for a running cluster; give only one`,
+    )
+  }
+  const keep = optionalWholeNumber('--keep', options.keep, 1)
+  const settings = { folder: backupFolderOf(folder), keep, partial: options.partial }
+  const { backUpStoppedNode } = await import('./salvage.ts')
+  const { backup, report, pruned } = await backUpStoppedNode(data, settings)
+  const summary = summaryOf(backup.manifest)
+  const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
+  const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
+  printResult(format, json, lines.map(printable).join('\n'))
+  warnIfNotPruned(pruned)
+}
+
+function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string {
+  return `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`
 }
 
 function backUpOnline(

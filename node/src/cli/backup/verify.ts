@@ -2,6 +2,7 @@
 // in backup/replay/verify.ts, which is loaded only when the command runs.
 import { QuorateError } from '@quorate/protocol'
 import { backupIds, chooseBackup } from '../../backup/files/reader.ts'
+import { reportIn, type SalvageReport } from '../../backup/replay/report.ts'
 import type { BackupProblem } from '../../backup/replay/verify.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { counted, roughSizeText } from '../../text/units.ts'
@@ -12,6 +13,7 @@ import { printable } from '../common/text.ts'
 import { backupFolderOf } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { progressBar } from './progress.ts'
+import { reportLines } from './report-text.ts'
 
 interface VerifyOptions {
   readonly backupId?: string
@@ -24,6 +26,8 @@ interface Verified extends Partial<BackupSummary> {
   readonly id: string
   readonly ok: boolean
   readonly problems: readonly BackupProblem[]
+  /** What a salvaged backup may lack. */
+  readonly report?: SalvageReport | undefined
 }
 
 export function defineVerify(backup: CliCommand): void {
@@ -54,7 +58,9 @@ async function runVerify(folder: string, options: VerifyOptions): Promise<void> 
     for (const id of options.all ? backupIds(from) : [chosen]) {
       const found = verifyBackup(from, id, (done, total) => bar.show(id, done, total))
       const summary = found.backup && summaryOf(found.backup.manifest)
-      backups.push({ id, ...summary, ok: found.problems.length === 0, problems: found.problems })
+      const report = found.backup && reportIn(found.backup.manifest)
+      const ok = found.problems.length === 0
+      backups.push({ id, ...summary, ok, problems: found.problems, report })
     }
   } finally {
     bar.clear()
@@ -67,10 +73,12 @@ async function runVerify(folder: string, options: VerifyOptions): Promise<void> 
   if (files.size > 0) throw failure([...files], backups)
 }
 
-function linesOf({ id, ok, kind, partitions = 0, sizeBytes = 0, problems }: Verified): string[] {
+function linesOf(verified: Verified): string[] {
+  const { id, ok, kind, partitions = 0, sizeBytes = 0, problems, report } = verified
   if (ok) {
     return [
       `${id} is intact: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`,
+      ...(report === undefined ? [] : ['', ...reportLines(report)]),
     ]
   }
   const details = problems.map(

@@ -20,6 +20,7 @@ export function isVerbose(argv: readonly string[] = process.argv): boolean {
 export class CliCommand extends Command {
   readonly #environment: Environment
   #needsPlan = false
+  #readsData = false
 
   /** `environment` gives the defaults of `--server`, `--fabric` and `--credentials`, here and in all subcommands. */
   constructor(name: string | undefined, environment: Environment) {
@@ -73,6 +74,18 @@ export class CliCommand extends Command {
     return this
   }
 
+  /** Shows `--data` in the help of a command that reads the data directory instead of logging in with it. */
+  dataOption(description: string): this {
+    const [data, login] = ['--data', '--credentials'].map((flag) =>
+      this.options.find(({ long }) => long === flag),
+    )
+    if (!data || !login) throw new Error('clientOptions() must be called before dataOption()')
+    data.hideHelp(false).description = description
+    login.description = login.description.replace(' or --data DIR', '')
+    this.#readsData = true
+    return this
+  }
+
   /**
    * Makes the command ignore the addresses in a plan that has no authority. It is for the commands that took `--plan`
    * before that was a login, because scripts rely on their connecting to the default server.
@@ -83,6 +96,7 @@ export class CliCommand extends Command {
 
   /** Refuses flags that contradict each other, and adds what the environment says to the command's options. */
   #settleLogin(): void {
+    if (this.#readsData && this.getOptionValue('data') !== undefined) return
     const names = ['credentials', 'data', ...(this.#needsPlan ? [] : ['plan'])]
     const [first, second] = names.filter((name) => this.getOptionValue(name) !== undefined)
     if (second !== undefined) {

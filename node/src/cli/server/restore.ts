@@ -30,7 +30,12 @@ export async function withBackup(
   fresh: ClusterPlan,
   { backup, backupId, yes = false }: BackupChoice,
 ): Promise<PlannedRestore> {
-  const request = { backupFolder: resolve(backup), backupId, nowMs: Date.now() }
+  const request = {
+    backupFolder: resolve(backup),
+    backupId,
+    nowMs: Date.now(),
+    allowsDisagreement: yes,
+  }
   const { plan, summary } = planRestore(createNodeDisk(), fresh, request)
   if (summary.isSalvaged && !yes) {
     const question = `Backup ${summary.backupId} was salvaged, so ${salvagedMeans}. Restore it?`
@@ -44,7 +49,7 @@ export async function withBackup(
 }
 
 const salvagedMeans =
-  'it may lack acknowledged records, and transactions may be incomplete or repeated'
+  'it may lack acknowledged records, and transactions may be incomplete or repeated (quorate backup verify lists them)'
 
 function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
   const { backupId, oldClusterId, cutTimeMs, topics, users, reduced } = summary
@@ -52,6 +57,7 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
   return [
     `the plan restores backup ${backupId}: ${counted(topics, 'topic')} of cluster ${oldClusterId}, as of ${time}`,
     ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
+    ...(summary.disagreement === undefined ? [] : [`! ${printable(summary.disagreement)}`]),
     ...reduced.map(
       ({ topic, replicas }) =>
         `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, raise that with quorate topic alter`,

@@ -26,7 +26,7 @@ export interface PartitionRestore {
   readonly salvage?: SalvageFacts | undefined
 }
 
-const termsSkipped = 100_000
+export const termsSkipped = 100_000
 /** The lost history is assumed to have used fewer offsets than this for each millisecond of the topic's age. */
 const offsetsPerMs = 1000
 /** The offsets of one more hour are skipped, which allows for a young topic and for small errors of clocks. */

@@ -20,6 +20,8 @@ export type LockDone = (error: QuorateError | undefined, lock: DataLock | undefi
 export interface LockOptions {
   /** Uses an abstract socket instead of a socket file. The default is true on Linux. */
   readonly abstractSocket?: boolean
+  /** If true, the lock is taken even if the pid file cannot be written. Only a process that reads may set it. */
+  readonly isPidOptional?: boolean
 }
 
 /**
@@ -65,8 +67,10 @@ export function acquireDataLock(folder: string, done: LockDone, options: LockOpt
     try {
       fs.writeFileSync(pidPath(folder), `${process.pid}\n`, { mode: 0o644 })
     } catch (cause) {
-      lock?.release(() => done(failed(folder, cause), undefined))
-      return
+      if (options.isPidOptional !== true) {
+        lock?.release(() => done(failed(folder, cause), undefined))
+        return
+      }
     }
     done(undefined, lock)
   }
@@ -212,13 +216,17 @@ function failed(folder: string, cause: unknown): QuorateError {
 }
 
 /** Like `acquireDataLock`, but returns a promise. */
-export function lockDataFolder(folder: string): Promise<{ release(): void }> {
+export function lockDataFolder(
+  folder: string,
+  options: LockOptions = {},
+): Promise<{ release(): void }> {
   return new Promise((resolve, reject) => {
-    acquireDataLock(folder, (error, lock) => {
+    const done: LockDone = (error, lock) => {
       if (lock === undefined) reject(error)
       // There is no need to wait: the socket closes immediately, and only the callback comes later.
       else resolve({ release: () => lock.release(() => {}) })
-    })
+    }
+    acquireDataLock(folder, done, options)
   })
 }
 

@@ -21,9 +21,9 @@ import { ShardLogState } from '../shard-log/shard-log.ts'
 import type { StorageEvent } from '../wal/wal-recovery.ts'
 import type { ReplayedEntry, ReplayedLog } from '../wal/wal-replay.ts'
 
-export interface FoundReplica {
+export interface FoundReplica<Named = HardStateRecord> {
   readonly pair: number
-  readonly record: HardStateRecord
+  readonly record: Named
   readonly folder: string
   readonly start: LogMark
   readonly segments: readonly Segment[]
@@ -47,14 +47,14 @@ export interface RecoveredReplica {
   readonly reports: readonly DamageReport[]
 }
 
-export function findReplica(
+export function findReplica<Named extends Pick<HardStateRecord, 'shard' | 'replicaId'>>(
   disk: Disk,
   path: string,
   identity: WalIdentity,
   pair: number,
-  record: HardStateRecord,
+  record: Named,
   shard: ManifestShard | undefined,
-): FoundReplica {
+): FoundReplica<Named> {
   const key = shardKey(record.shard)
   const start = logStartOf(shard)
   const segments: Segment[] = []

@@ -1,0 +1,233 @@
+// Makes a backup from the data directory of a stopped node, for a cluster that has lost a majority of its disks. Each
+// log is the more up-to-date of the node's replica and the latest backup, so a run on each survivor merges them all.
+// The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
+import { QuorateError } from '@quorate/protocol'
+import type { MetadataMachine, Topic } from '../../metadata/machine.ts'
+import { delays } from '../../partition/parts/delays.ts'
+import { holds } from '../../partition/parts/holds.ts'
+import { quorateErrorOf } from '../../storage/disk/disk.ts'
+import {
+  metadataShard,
+  type ShardId,
+  type ShardKey,
+  shardKey,
+} from '../../storage/log/log-entry.ts'
+import { logBeginMark } from '../../storage/log/log-view.ts'
+import { counted } from '../../text/units.ts'
+import { type BackupManifest, type BackupShard, shardName } from '../files/manifest.ts'
+import type { Pruned } from '../files/prune.ts'
+import { type Backup, backupIds, openBackup } from '../files/reader.ts'
+import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
+import { buildReport } from '../replay/build-report.ts'
+import { type ReplaySource, replayMetadata, replayPartition } from '../replay/replay.ts'
+import { type LogOrigin, reportIn, type SalvageReport } from '../replay/report.ts'
+import { bestLog, type FoundLog } from './best-log.ts'
+import { type DataFolder, openSurvivor, type Survivor } from './survivor.ts'
+
+export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'> {
+  /** The data directory of the survivor. The caller must hold its lock. */
+  readonly data: DataFolder
+  /** If true, a missing or damaged log is no error, and the backup gets what can be read of it. */
+  readonly partial?: boolean | undefined
+  /** The number of backups that remain in the directory afterwards. By default all remain. */
+  readonly keep?: number | undefined
+  progress?(doneBytes: number, totalBytes: number): void
+}
+
+export interface SalvageResult {
+  readonly backup: Backup
+  readonly report: SalvageReport
+  readonly pruned: Pruned | undefined
+}
+
+/** A log is missing or damaged. The advice depends on what else has survived. */
+export class IncompleteSalvageError extends QuorateError {
+  readonly advice: string
+
+  constructor(detail: string, advice: string) {
+    super('QUORATE_BACKUP_INCOMPLETE', detail)
+    this.advice = advice
+  }
+}
+
+/** A partition in the metadata. */
+interface Wanted {
+  readonly topic: Topic
+  readonly shard: ShardId
+}
+
+/** The number of logs that an error names. */
+const namedMax = 5
+
+/** Writes a salvaged backup, and never changes the data directory. Throws QUORATE_BACKUP_INCOMPLETE, among others. */
+export function salvageNode(options: SalvageOptions): SalvageResult {
+  const survivor = openSurvivor(options.data)
+  const writer = new BackupWriter({ ...options, clusterId: survivor.identity.clusterId })
+  try {
+    return new Salvage(options, survivor, writer).run()
+  } catch (error) {
+    throw quorateErrorOf(error)
+  } finally {
+    writer.close()
+  }
+}
+
+class Salvage {
+  readonly #options: SalvageOptions
+  readonly #survivor: Survivor
+  readonly #node: string
+  readonly #writer: BackupWriter
+  readonly #latest: BackupManifest | undefined
+  readonly #earlier: ReadonlyMap<ShardKey, FoundLog>
+  /** The nodes that have been read, including this one. */
+  readonly #nodes: readonly string[]
+  readonly #totalBytes: number
+  #doneBytes = 0
+
+  constructor(options: SalvageOptions, survivor: Survivor, writer: BackupWriter) {
+    this.#options = options
+    this.#survivor = survivor
+    this.#node = survivor.identity.nodeId
+    this.#writer = writer
+    this.#latest = backupIds(writer).length === 0 ? undefined : openBackup(writer).manifest
+    this.#earlier = this.#latest === undefined ? new Map() : logsOf(this.#latest)
+    const before = this.#latest === undefined ? [] : (reportIn(this.#latest)?.nodes ?? [])
+    this.#nodes = [...new Set([...before, this.#node])]
+    const replicas = [...survivor.replicas.values()].flat()
+    this.#totalBytes = replicas.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  }
+
+  run(): SalvageResult {
+    const { partial = false, keep } = this.#options
+    const ofMetadata = this.#copyMetadata()
+    const metadata = replayMetadata(this.#sourceOf([ofMetadata]))
+    const wanted = metadata.topics().flatMap((topic) => {
+      return topic.partitions.map(({ partition }) => {
+        return { topic, shard: { topicId: topic.id, partition } }
+      })
+    })
+    // Refuse before the partitions are copied, which can take long.
+    const missing = wanted.filter((each) => this.#isMissing(metadata, each))
+    if (missing.length > 0 && !partial) throw this.#missingError(metadata, missing)
+    const logs = [ofMetadata, ...wanted.map((each) => this.#copyPartition(metadata, each))]
+    const damaged = logs.filter(({ origin }) => origin.state !== 'whole')
+    if (damaged.length > 0 && !partial) throw damageError(damaged)
+    const origins = new Map(logs.map(({ shard, origin }) => [shardKey(shard.shard), origin]))
+    const originOf = (shard: ShardId): LogOrigin =>
+      origins.get(shardKey(shard)) ?? { state: 'missing' }
+    const source = this.#sourceOf(logs)
+    const report = buildReport(source, originOf, this.#nodes)
+    const { shards, plan } = source.manifest
+    const { formatVersion } = this.#survivor.identity
+    const level = Math.max(formatVersion, metadata.state.level, this.#latest?.level ?? 0)
+    const timeMs = shards.reduce((latestMs, { end }) => Math.max(latestMs, end.appendTimeMs), 0)
+    const backup = this.#writer.publish({ kind: 'salvaged', level, timeMs, plan, shards, report })
+    return { backup, report, pruned: keep === undefined ? undefined : this.#writer.prune(keep) }
+  }
+
+  #copyMetadata(): FoundLog {
+    const found = this.#bestLog(metadataShard, undefined)
+    if (found !== undefined && found.shard.end.index > 0) return found
+    const reason = found?.origin.reason ?? `the log on ${this.#node} is empty`
+    throw new IncompleteSalvageError(
+      `the metadata is required, but ${reason}, and no earlier backup has it`,
+      'run the command on another surviving node first, or give it a directory that has a backup of this cluster',
+    )
+  }
+
+  #copyPartition(metadata: MetadataMachine, wanted: Wanted): FoundLog {
+    const { topic, shard } = wanted
+    const found = this.#bestLog(shard, topic)
+    if (found !== undefined) return found
+    const writer = this.#writer.shard(shard)
+    writer.begin(logBeginMark)
+    const origin: LogOrigin = this.#isMissing(metadata, wanted)
+      ? { state: 'missing', reason: `no replica was found on ${this.#nodes.join(', ')}` }
+      : { state: 'whole', node: this.#node }
+    return { shard: writer.finish(topic.name), origin }
+  }
+
+  #bestLog(shard: ShardId, topic: Topic | undefined): FoundLog | undefined {
+    return bestLog({
+      writer: this.#writer.shard(shard),
+      topic: topic?.name,
+      node: this.#node,
+      replicas: this.#survivor.replicas.get(shardKey(shard)) ?? [],
+      earlier: this.#earlier.get(shardKey(shard)),
+      lacksHeldRecords: (log) => topic !== undefined && this.#lacksHeldRecords(topic, log),
+      copied: (bytes) => {
+        this.#doneBytes += bytes
+        this.#options.progress?.(this.#doneBytes, this.#totalBytes)
+      },
+    })
+  }
+
+  #lacksHeldRecords(topic: Topic, shard: BackupShard): boolean {
+    const machine = replayPartition(this.#writer, { topic, shard })
+    const parts = [machine.part(holds), machine.part(delays)]
+    return parts.some((part) => part.heldThrough(shard.start.index).length > 0)
+  }
+
+  /** A replica that the node was about to create is not missing. It is empty, like any replica that is far behind. */
+  #isMissing(metadata: MetadataMachine, { topic, shard }: Wanted): boolean {
+    const key = shardKey(shard)
+    if (this.#survivor.replicas.has(key) || this.#earlier.has(key)) return false
+    const isAssigned = metadata.assignmentOf(shard, this.#node) !== undefined
+    return !isAssigned || topic.id <= this.#survivor.executedIndex
+  }
+
+  #missingError(metadata: MetadataMachine, missing: readonly Wanted[]): QuorateError {
+    const othersOf = ({ shard }: Wanted): string[] => {
+      const nodes = new Set(metadata.replicasOf(shard).map(({ nodeId }) => nodeId))
+      return [...nodes].filter((node) => !this.#nodes.includes(node)).sort()
+    }
+    const names = missing.map((each) => {
+      const name = shardName({ shard: each.shard, topic: each.topic.name })
+      return `${name} (on ${othersOf(each).join(', ') || 'no other node'})`
+    })
+    const others = [...new Set(missing.flatMap(othersOf))].sort()
+    const merge = `then run the command on each surviving node of ${others.join(', ')} with the same backup directory, which merges their logs`
+    return new IncompleteSalvageError(
+      `${this.#node} has no replica of ${counted(missing.length, 'partition')}, and no earlier backup has one: ${firstOf(names)}`,
+      others.length > 0
+        ? `add --partial to save the logs that ${this.#node} has; ${merge}`
+        : 'add --partial to save the other logs, and to restore these partitions empty',
+    )
+  }
+
+  #sourceOf(logs: readonly FoundLog[]): ReplaySource {
+    const { disk, folder } = this.#writer
+    const shards = logs.map(({ shard }) => shard)
+    return { disk, folder, manifest: { plan: this.#survivor.identity.plan, shards } }
+  }
+}
+
+/** Returns the logs of a backup with their origins. It leaves out those that were missing. */
+function logsOf(manifest: BackupManifest): Map<ShardKey, FoundLog> {
+  const report = reportIn(manifest)
+  const rows =
+    report === undefined ? [] : [{ ...metadataShard, ...report.metadata }, ...report.partitions]
+  const origins = new Map<ShardKey, LogOrigin>(rows.map((row) => [shardKey(row), row]))
+  const logs = new Map<ShardKey, FoundLog>()
+  for (const shard of manifest.shards) {
+    const key = shardKey(shard.shard)
+    const { state = 'whole', reason, node, backupId = manifest.id } = origins.get(key) ?? {}
+    if (state === 'missing') continue
+    const source = node === undefined ? { backupId } : { node }
+    logs.set(key, { shard, origin: { state, ...(reason !== undefined && { reason }), ...source } })
+  }
+  return logs
+}
+
+function damageError(logs: readonly FoundLog[]): QuorateError {
+  const reasons = logs.map(({ shard, origin }) => `${shardName(shard)}: ${origin.reason}`)
+  return new IncompleteSalvageError(
+    `${counted(logs.length, 'log')} cannot be read completely: ${firstOf(reasons, '; ')}`,
+    'add --partial to keep what is readable; if another node has survived, then run the command on it with the same backup directory',
+  )
+}
+
+function firstOf(texts: readonly string[], separator = ', '): string {
+  const more = texts.length > namedMax ? [`and ${texts.length - namedMax} more`] : []
+  return [...texts.slice(0, namedMax), ...more].join(separator)
+}

@@ -1,0 +1,181 @@
+// Reads the logs in the data directory of a stopped node, as start-up would find them, and changes nothing. Segments
+// are read in blocks. The WAL is read whole, as it is at every start, so its size limit also bounds the memory here.
+import type { LogPoint } from '@quorate/raft'
+import { checkCheckpointSync } from '../../storage/checkpoints/checkpoint-file.ts'
+import { type Disk, quorateErrorOf } from '../../storage/disk/disk.ts'
+import { readBytesSync } from '../../storage/disk/read-bytes.ts'
+import type { Identity } from '../../storage/folder/identity.ts'
+import { checkpointPath, replicaFolder, replicaName } from '../../storage/folder/layout.ts'
+import type { LostReplica } from '../../storage/hard-state/amnesia.ts'
+import { sameChain } from '../../storage/log/chain.ts'
+import { entryOf, verifyEntry } from '../../storage/log/entry-format.ts'
+import { EntryScanner } from '../../storage/log/entry-scanner.ts'
+import { type LogEntry, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import type { LogMark } from '../../storage/log/log-view.ts'
+import { isMissing } from '../../storage/log/missing-entry.ts'
+import type { Segment, SegmentOwner } from '../../storage/log-files/segment.ts'
+import { indexBlockType } from '../../storage/log-files/segment-format.ts'
+import { type RecoveredStore, readStoreSync } from '../../storage/recovery/recovery.ts'
+import { findReplica, type RecoveredReplica } from '../../storage/recovery/replica-recovery.ts'
+
+export interface DataFolder {
+  readonly disk: Disk
+  readonly folder: string
+}
+
+export interface Survivor {
+  readonly identity: Identity
+  /** The metadata index up to which the node has created its replicas. */
+  readonly executedIndex: number
+  /** The replicas of each log. A node has more than one while it has not yet deleted a replica that was replaced. */
+  readonly replicas: ReadonlyMap<ShardKey, readonly SurvivingReplica[]>
+}
+
+interface ReplicaParts {
+  readonly owner: SegmentOwner
+  readonly folder: string
+  readonly start: LogMark
+  readonly segments: readonly Segment[]
+  /** The entries after the segments. Unreadable ones are placeholders. */
+  readonly tail: readonly LogEntry[]
+  /** Why entries may be missing after the last known one, if they may. */
+  readonly unknownTail: string | undefined
+}
+
+const readBytes = 256 * 1024
+
+/** Opens a data directory. Throws the same errors as `openStorage`. The caller must hold the data lock. */
+export function openSurvivor({ disk, folder }: DataFolder): Survivor {
+  try {
+    const store = readStoreSync(disk, folder, 'read')
+    for (const file of store.hard.files) file.close()
+    for (const { file } of store.wal.files) file.close()
+    const parts = [
+      ...store.replicas.map((replica) => partsOf(store, replica)),
+      ...store.lost.map((replica) => partsOfLost({ disk, folder }, store, replica)),
+    ]
+    const replicas = Map.groupBy(
+      parts.map((each) => new SurvivingReplica(disk, each)),
+      ({ owner }) => shardKey(owner.shard),
+    )
+    return { identity: store.identity, executedIndex: store.executedIndex, replicas }
+  } catch (error) {
+    throw quorateErrorOf(error)
+  }
+}
+
+function partsOf({ identity }: RecoveredStore, replica: RecoveredReplica): ReplicaParts {
+  const { log, record, walEntries } = replica
+  const { shard, replicaId, tailUnknown } = record
+  // Nothing on disk says which of these entries were committed. Any of them may have been acknowledged.
+  const tail = walEntries.map(({ entry }) => entry)
+  // A write that the node's death interrupted is no damage, because the node never confirmed it.
+  const torn = tail.findIndex((entry) => isMissing(entry) && entry.loss.evidence === 'begun')
+  return {
+    owner: { identity, shard, replicaId },
+    folder: log.folder,
+    start: log.start,
+    segments: log.segmentList,
+    tail: torn === -1 ? tail : tail.slice(0, torn),
+    unknownTail: tailUnknown ? 'a part of the WAL is lost, so its last entries may be' : undefined,
+  }
+}
+
+/** Recovery does not replay the WAL for a replica that has lost its term and vote, but its segments are readable. */
+function partsOfLost(data: DataFolder, store: RecoveredStore, lost: LostReplica): ReplicaParts {
+  const { identity } = store
+  const { shard, replicaId, pair } = lost
+  const folder = replicaFolder(data.folder, shardKey(shard), replicaId)
+  const listed = store.found.manifest.shards.find((each) => replicaName(each) === replicaName(lost))
+  const { start, segments } = findReplica(data.disk, folder, identity, pair, lost, listed)
+  const unknownTail = 'its term and vote are lost, and with them its entries in the WAL'
+  return { owner: { identity, shard, replicaId }, folder, start, segments, tail: [], unknownTail }
+}
+
+/** One replica in a data directory. */
+export class SurvivingReplica {
+  readonly owner: SegmentOwner
+  readonly start: LogMark
+  /** The last entry that the replica is known to have had, even if it is unreadable now. */
+  readonly last: Pick<LogPoint, 'index' | 'term'>
+  readonly unknownTail: string | undefined
+  readonly segmentEnds: readonly number[]
+  readonly sizeBytes: number
+  readonly #disk: Disk
+  readonly #parts: ReplicaParts
+
+  constructor(disk: Disk, parts: ReplicaParts) {
+    const { start, segments, tail } = parts
+    this.#disk = disk
+    this.#parts = parts
+    this.owner = parts.owner
+    this.start = start
+    this.last = tail.at(-1) ?? segments.at(-1)?.last ?? start
+    this.unknownTail = parts.unknownTail
+    this.segmentEnds = segments.filter(({ ended }) => ended).map(({ last }) => last.index)
+    this.sizeBytes = [...segments, ...tail].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  }
+
+  /** Passes the state at the log start to `take` in pieces. If it is unreadable, it passes nothing and returns false. */
+  readState(take: (bytes: Uint8Array) => void): boolean {
+    const { owner, start } = this
+    const path = this.fileOf(start.index)
+    let fileBytes = 0
+    const found = checkCheckpointSync(this.#disk, path, owner, (block) => {
+      fileBytes += block.byteLength
+    })
+    if (typeof found !== 'object' || !sameChain(found.chain, start.chain)) return false
+    let headerBytes = fileBytes - found.stateBytes
+    const again = checkCheckpointSync(this.#disk, path, owner, (block) => {
+      if (headerBytes < block.byteLength) take(block.subarray(headerBytes))
+      headerBytes = Math.max(0, headerBytes - block.byteLength)
+    })
+    return typeof again === 'object'
+  }
+
+  /** Yields the verified entries that continue the log at `after`. It ends before the first that it cannot read. */
+  *entriesAfter(after: LogPoint): Generator<LogEntry> {
+    let previous = after
+    for (const entry of this.#storedAfter(after.index)) {
+      if (entry.index <= after.index) continue
+      if (isMissing(entry) || verifyEntry(previous, entry) !== undefined) return
+      yield entry
+      previous = entry
+    }
+  }
+
+  /** Returns the file that holds the entry with this index, or the state if it is the index of the log start. */
+  fileOf(index: number): string {
+    const { folder, start, segments } = this.#parts
+    if (index === start.index) return checkpointPath(folder, index)
+    return segments.find(({ last }) => last.index >= index)?.path ?? 'the WAL'
+  }
+
+  /** Yields unverified entries, from one at or before `index + 1` on. What is unreadable is left out. */
+  *#storedAfter(index: number): Generator<LogEntry> {
+    for (const segment of this.#parts.segments) {
+      if (segment.last.index > index) yield* this.#entriesIn(segment, index + 1)
+    }
+    yield* this.#parts.tail
+  }
+
+  *#entriesIn(segment: Segment, fromIndex: number): Generator<LogEntry> {
+    const row = segment.rowOfIndex(fromIndex)
+    if (row === undefined || !this.#disk.existsSync(segment.path)) return
+    const file = this.#disk.openSync(segment.path, 'read')
+    try {
+      const scanner = new EntryScanner(row.position)
+      for (let position = row.position; position < segment.sizeBytes; position += readBytes) {
+        const block = new Uint8Array(Math.min(readBytes, segment.sizeBytes - position))
+        readBytesSync(file, block, position)
+        scanner.feed(block)
+        for (let found = scanner.next(); found !== undefined; found = scanner.next()) {
+          if (found === 'damaged') return
+          if (found.header.type !== indexBlockType) yield entryOf(found.header, found.payload)
+        }
+      }
+    } finally {
+      file.close()
+    }
+  }
+}
