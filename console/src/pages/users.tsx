@@ -1,5 +1,5 @@
 // Shows the users with their roles and grants, and explains why a user has or lacks a right.
-import { grantRights } from '@quorate/protocol/browser'
+import { backupGrant, grantRights } from '@quorate/protocol/browser'
 import type { Explanation, Grant, UserDescription } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
@@ -204,7 +204,9 @@ function ChangeGrant({
     <ActionDialog
       title={`${confirm} a right`}
       confirm={confirm}
-      command={command(`user ${change}`, [name], { [`--${grant.right}`]: grant.on || 'NAME' })}
+      command={command(`user ${change}`, [name], {
+        [`--${grant.right}`]: grant.right === 'backup' || grant.on || 'NAME',
+      })}
       isReady={grant.on !== ''}
       run={run}
     >
@@ -220,7 +222,8 @@ function ChangeGrant({
 }
 
 function AddGrant({ name }: { name: string }): VNode {
-  const [grant, setGrant] = useState<Grant>({ right: 'produce', on: '' })
+  const [chosen, setGrant] = useState<Grant>({ right: 'produce', on: '' })
+  const grant = chosen.right === 'backup' ? backupGrant : chosen
   return (
     <ChangeGrant name={name} change="grant" grant={grant}>
       <div class="fields">
@@ -228,14 +231,16 @@ function AddGrant({ name }: { name: string }): VNode {
           label="Right"
           value={grant.right}
           choices={grantRights.map((right) => [right, right])}
-          onInput={(right) => setGrant({ ...grant, right: right as Grant['right'] })}
+          onInput={(right) => setGrant({ ...chosen, right: right as Grant['right'] })}
         />
-        <TextField
-          label="On"
-          hint="A topic, group or subject, or a pattern."
-          value={grant.on}
-          onInput={(on) => setGrant({ ...grant, on: on.trim() })}
-        />
+        {grant.right !== 'backup' && (
+          <TextField
+            label="On"
+            hint="A topic, group or subject, or a pattern."
+            value={grant.on}
+            onInput={(on) => setGrant({ ...grant, on: on.trim() })}
+          />
+        )}
       </div>
     </ChangeGrant>
   )
@@ -252,12 +257,15 @@ const questions = [
   ['manage-group', 'manage the group', ['manage', 'group']],
   ['publish', 'publish on the subject', ['publish']],
   ['subscribe', 'subscribe to the subject', ['subscribe']],
+  ['backup', 'take backups', ['backup']],
 ] as const
 
 function Explain({ user: { name } }: { user: UserDescription }): VNode {
   const asked = useQuery('right')
   const [right, , words] = questions.find(([each]) => each === asked) ?? questions[0]
-  const on = useQuery('on').trim()
+  const typed = useQuery('on').trim()
+  const isNamed = right !== 'backup'
+  const on = isNamed ? typed : backupGrant.on
   const loaded = useLoad(
     `${name} ${right} ${on}`,
     async (signal) => on !== '' && call('explainRight', { user: name, right, on }, signal),
@@ -273,12 +281,14 @@ function Explain({ user: { name } }: { user: UserDescription }): VNode {
             choices={questions.map(([value, label]) => [value, label])}
             onInput={(next) => setQuery({ right: next })}
           />
-          <TextField
-            label="Name"
-            placeholder="orders"
-            value={on}
-            onInput={(next) => setQuery({ on: next })}
-          />
+          {isNamed && (
+            <TextField
+              label="Name"
+              placeholder="orders"
+              value={on}
+              onInput={(next) => setQuery({ on: next })}
+            />
+          )}
         </div>
         <div role="status">
           {loaded.data ? (
@@ -287,7 +297,9 @@ function Explain({ user: { name } }: { user: UserDescription }): VNode {
             loaded.error && <Notice tone="warning">{errorText(loaded.error)}</Notice>
           )}
         </div>
-        {on !== '' && <CommandLine text={command('acl explain', [name, ...words, on])} />}
+        {on !== '' && (
+          <CommandLine text={command('acl explain', [name, ...words, ...(isNamed ? [on] : [])])} />
+        )}
       </div>
     </Card>
   )

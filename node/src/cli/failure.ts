@@ -77,6 +77,7 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate cancel': { ...findTopic, ...upgrade },
   'quorate delayed ls': { ...findTopic, ...upgrade },
   'quorate consume': upgrade,
+  'quorate backup create': upgrade,
   'quorate topic rm': {
     ...findTopic,
     QUORATE_TIMEOUT:

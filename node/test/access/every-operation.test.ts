@@ -357,6 +357,16 @@ const table: Record<Verb, Cases> = {
     changes(['operator'], 'rebalance'),
   ],
   degrade: [changes(['operator'], 'degrade', { below: 'off' })],
+  'backup-logs': [changes(['backup cluster'], 'backup-logs')],
+  'backup-read': [
+    asks(['backup cluster'], 'backup-read', {
+      topicId: 0,
+      partition: 0,
+      part: 'entries',
+      index: 1,
+    }),
+  ],
+  'backup-cut': [changes(['backup cluster'], 'backup-cut')],
   'user-set': [
     {
       needs: ['admin'],
@@ -414,6 +424,7 @@ const sources: Record<string, readonly [grants: string[], role: string]> = {
   'produce|consume': [['produce', 'consume'], 'operator'],
   'produce|manage': [['produce', 'manage'], 'monitor'],
   describe: [['produce', 'consume', 'manage'], 'metrics'],
+  backup: [['backup'], 'operator'],
   group: [['group'], 'operator'],
   'manage-group': [['manage-group'], 'monitor'],
   'describe-group': [['group', 'manage-group'], 'metrics'],
@@ -431,6 +442,7 @@ function nearMisses(need: string): string[] {
   const [right, on] = need.split(' ')
   if (on === undefined) return [roleBelow[need]!, ...everyGrant]
   const [grants, role] = sources[right!]!
+  if (right === 'backup') return [role, ...everyGrant]
   const kinds = right!.endsWith('group')
     ? ['group', 'manage-group']
     : ['produce', 'consume', 'manage']

@@ -471,6 +471,7 @@ describe('acl explain', () => {
     ['consume group', { right: 'consume', on: 'group' }],
     ['group billing', { right: 'group', on: 'billing' }],
     ['consume group billing', { right: 'group', on: 'billing' }],
+    ['backup', { right: 'backup' }],
     ['manage on group billing', { right: 'manage-group', on: 'billing' }],
     ['describe topic on', { right: 'describe', on: 'on' }],
     ['monitor', { right: 'monitor' }],

@@ -118,6 +118,7 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate acl explain': ['ada', 'produce', 'orders'],
   'quorate backup ls': ['TEXT'],
   'quorate backup verify': ['TEXT'],
+  'quorate backup create': ['NEW'],
   'quorate storage dump': ['TEXT'],
   'quorate storage verify': ['TEXT'],
   'quorate cert issue': ['--plan', 'PLAN', '--data', 'NEW'],
@@ -278,10 +279,28 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['write', 'not write'],
     ['admin', 'the role admin applies to the whole cluster'],
     ['manage-group', accepted],
+    ['backup', 'a backup is of the whole cluster, so leave out orders'],
   ],
   'quorate acl explain resource': [
     ['', 'the argument <resource> is empty'],
     ['$dlq.billing', accepted],
+  ],
+  'quorate backup create dir': [
+    ['', 'is empty'],
+    ['s3://bucket/prod', 'must be a local path, not a URL'],
+  ],
+  'quorate backup create --keep': [
+    ['0', '--keep must be a whole number of at least 1, not 0'],
+    ['7d', 'not 7d'],
+    ['48', accepted],
+  ],
+  'quorate backup create --rate': [
+    ['32', 'with a unit, such as 32MiB or 100MB/s, or unlimited, not 32'],
+    ['100Mb', 'must be bytes per second'],
+    ['1Gbit', 'must be bytes per second'],
+    ['0MiB', 'for no limit, write unlimited'],
+    ['1.5GiB/s', accepted],
+    ['unlimited', accepted],
   ],
   'quorate group forward --to': [['', '--to is empty']],
   'quorate park replay --rate': [

@@ -7,6 +7,7 @@ import { statusOfCode } from '../../src/doors/http/statuses.ts'
 import { openApiDoor } from './http-api-door.ts'
 
 const forTheLibrary = 'It is a step of the client library, which talks to each leader itself.'
+const forTheBackupCommand = 'Only `quorate backup create` can turn the replies into a backup.'
 const needsThePlan = 'The command that uses it also needs the cluster plan or a data directory.'
 const withoutRoute: { readonly [Each in Verb]?: string } = {
   produce: '`send` does the same, and more.',
@@ -29,6 +30,9 @@ const withoutRoute: { readonly [Each in Verb]?: string } = {
   'node-replace': needsThePlan,
   'node-remove': needsThePlan,
   'node-give-up': needsThePlan,
+  'backup-logs': forTheBackupCommand,
+  'backup-read': forTheBackupCommand,
+  'backup-cut': forTheBackupCommand,
   lock: 'The command first checks that it will lock nobody out.',
   secret: 'Only the owner may do it, who cannot log in over HTTP.',
 }

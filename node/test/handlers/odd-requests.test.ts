@@ -35,6 +35,7 @@ type Unchecked =
   | 'explain'
   | 'lock'
   | 'secret'
+  | `backup-${'read' | 'cut'}`
   | `group-${'forward' | 'park'}`
   | `park-${string}`
 /** The requests whose field names are checked for misspellings. */
@@ -276,6 +277,7 @@ const table: Table = {
       [1, 'dryRun must be true or false'],
     ],
   },
+  'backup-logs': { after: [['orders', 'after must be the value of next']] },
   'can-stop': { node },
   'can-stop-zone': {
     zone: [
@@ -342,6 +344,7 @@ const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   leader: { topicId: 1, partition: 0 },
   move: { partition: 0, replicas: ['n1', 'n2', 'n3'] },
   rebalance: { dryRun: true },
+  'backup-logs': {},
   'can-stop': { node: 'n2' },
   'can-stop-zone': { zone: 'a' },
   'node-add': { node: 'n4', incarnation: 'a'.repeat(16), address: 'host:1' },

@@ -121,6 +121,14 @@ export class FakeLog implements ShardLog {
     this.committed = Math.max(this.committed, index)
   }
 
+  get commitIndex(): number {
+    return this.committed
+  }
+
+  segmentEndFrom(index: number): number | undefined {
+    return this.rolls.find((roll) => roll >= index)
+  }
+
   roll(index: number): void {
     if (!this.rolls.includes(index)) this.rolls.push(index)
   }

@@ -203,6 +203,23 @@ describe('a leader that sends snapshots', () => {
   })
 })
 
+test('backups get one piece a second while a repair runs, and never use up its limit', () => {
+  let nowMs = 0
+  const pacer = new SnapshotPacer({ monotonicMs: () => nowMs, wallMs: () => 0 })
+  const piecesIn = (ms: number, isRepairing: boolean): number => {
+    let pieces = 0
+    for (const untilMs = nowMs + ms; nowMs < untilMs; nowMs += 10) {
+      if (isRepairing) expect(pacer.admits(1024)).toBe(true)
+      if (pacer.admitsBackup()) pieces += 1
+    }
+    return pieces
+  }
+  expect(piecesIn(1000, false)).toBe(100)
+  expect(piecesIn(5000, true)).toBe(5)
+  piecesIn(1000, false)
+  expect(piecesIn(1000, false)).toBe(100)
+})
+
 test('a node sends no more of snapshots in a second than its limit, and all peers get some', () => {
   let nowMs = 0
   const pacer = new SnapshotPacer({ monotonicMs: () => nowMs, wallMs: () => 0 })

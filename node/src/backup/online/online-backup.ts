@@ -55,6 +55,12 @@ interface Unread extends Target {
   readonly obstacle: string
 }
 
+/** Says since when the copy after a cut has lacked the same number of entries. */
+interface Stall {
+  readonly missing: number
+  readonly sinceMs: number
+}
+
 /** The number of logs that are copied at a time. Each has at most one request in flight, which bounds the memory. */
 const copiesMax = 8
 /** The copy before the cut is repeated, up to `passesMax` times, while it takes longer than `quickPassMs`. */
@@ -114,8 +120,6 @@ class OnlineBackup {
   readonly #reused = new Set<string>()
   #reusedBytes = 0
   #totalBytes: number
-  /** When any copy last got further, or the last cut was taken. */
-  #progressMs = 0
   #cuts = 0
   #overtakenCuts = 0
 
@@ -152,7 +156,6 @@ class OnlineBackup {
     takeCut(this.#run, partial, waiting, (cut) => {
       cutTaken?.(cut)
       this.#cuts += 1
-      this.#progressMs = this.#run.nowMs()
       const isListed = ({ shard }: Target): boolean =>
         this.#sources.listing.logs.has(shardKey(shard))
       if (cut.leaderless.length === 0 && cut.logs.every(isListed)) this.#copyToCut(cut, cut.logs)
@@ -169,12 +172,18 @@ class OnlineBackup {
   }
 
   /** Copies logs up to the cut, and retries those that cannot be read for as long as any of them gets further. */
-  #copyToCut(cut: Cut, targets: readonly Target[]): void {
+  #copyToCut(cut: Cut, targets: readonly Target[], before?: Stall): void {
     this.#copyAll(targets, (unread) => {
       if (unread.length === 0) {
         this.#finish(cut, [])
         return
       }
+      const missing = unread.reduce(
+        (sum, { shard, index }) => sum + index - this.#copyOf(shard).writer.last.index,
+        0,
+      )
+      const isStill = before !== undefined && missing >= before.missing
+      const stall = isStill ? before : { missing, sinceMs: this.#run.nowMs() }
       this.#listAgain(() => {
         const { topics } = this.#sources.listing
         const deleted = unread.find(({ shard }) => !topics.has(shard.topicId))
@@ -184,9 +193,9 @@ class OnlineBackup {
         const { shard, obstacle } = required ?? unread[0]!
         const problem = `${this.#nameOf(shard)} could not be copied`
         if (deleted !== undefined) this.#cutAgain(`${this.#nameOf(deleted.shard)} was deleted`)
-        else if (this.#run.nowMs() - this.#progressMs < giveUpMs) {
+        else if (this.#run.nowMs() - stall.sinceMs < giveUpMs) {
           this.#options.waiting?.(`${problem}: ${obstacle}`)
-          this.#run.after(retryMs, () => this.#copyToCut(cut, unread))
+          this.#run.after(retryMs, () => this.#copyToCut(cut, unread, stall))
         } else if (required === undefined) this.#finish(cut, unread)
         else throw incomplete(`${problem} for 1 minute: ${obstacle}`)
       })
@@ -297,7 +306,6 @@ class OnlineBackup {
   }
 
   #progressed(reused: readonly DataFile[]): void {
-    this.#progressMs = this.#run.nowMs()
     for (const { sha256, sizeBytes } of reused) {
       if (!this.#reused.has(sha256)) this.#reusedBytes += sizeBytes
       this.#reused.add(sha256)

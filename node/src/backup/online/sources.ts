@@ -6,7 +6,7 @@ import type { Respond } from '../../api/request.ts'
 import { type BackupPiece, decodeBackupPiece } from '../../replication/backup-piece.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { committedIn, type ListedReplica, type Listing } from './listing.ts'
-import type { Run } from './run.ts'
+import { giveUpMs, incomplete, type Run } from './run.ts'
 
 /** The number of reads of data that one node serves at a time. A second one hides the round trip. */
 const readsPerNodeMax = 2
@@ -21,6 +21,8 @@ const creditMs = 100
 interface NodeReads {
   /** The earliest time for the next read. */
   notBeforeMs: number
+  /** The time since which the node has refused every read as overloaded, if it has. */
+  busySinceMs?: number | undefined
   inFlight: number
   readonly waiting: (() => void)[]
   isTimerSet: boolean
@@ -33,7 +35,7 @@ export class Sources {
   readonly #bytesPerMs: number
   readonly #nodes = new Map<string, NodeReads>()
   #listing: Listing
-  /** The nodes that have not answered a read since the listing. They are not asked again before the next listing. */
+  /** The nodes that have failed since the listing. They are not asked again before the next listing. */
   readonly #unreachable = new Map<string, QuorateError>()
 
   constructor(run: Run, listing: Listing, bytesPerSecond: number) {
@@ -84,10 +86,16 @@ export class Sources {
         if ('value' in outcome) {
           const { byteLength } = outcome.value.data
           this.readBytes += byteLength
+          reads.busySinceMs = undefined
           const fromMs = Math.max(reads.notBeforeMs, nowMs - creditMs)
           reads.notBeforeMs = fromMs + byteLength / this.#bytesPerMs
         } else if (outcome.error.code === 'QUORATE_OVERLOADED') {
           reads.notBeforeMs = Math.max(reads.notBeforeMs, nowMs + yieldMs)
+          reads.busySinceMs ??= nowMs
+          if (nowMs - reads.busySinceMs >= giveUpMs) {
+            const detail = `${replica.node} has been overloaded for 1 minute`
+            this.#unreachable.set(replica.node, incomplete(detail))
+          }
         }
         done(outcome)
         this.#startDue(reads)

@@ -28,20 +28,24 @@ type NodeReport = readonly LeaderRow[] | string
 /** The nodes get this share of `limits.backupPauseMs` to answer. The rest is for the request to resume to reach them. */
 const answerShare = 0.8
 
-const pauseId = z.object({ id: z.string() })
-
-/** Pauses the leaders of a node. The reply is false if the node is already paused for another backup. */
-const pauseMethod: PeerMethod<{ id: string }, boolean, Context> = {
+/**
+ * Pauses the leaders of a node. The reply is the id of the pause, or null if the node is already paused for another
+ * backup. The node chooses the id, so that a repeated request cannot pass a later pause off as an expired one.
+ */
+const pauseMethod: PeerMethod<object, string | null, Context> = {
   name: 'backup-pause',
-  request: pauseId,
-  reply: z.boolean(),
-  serve: ({ pause }, { id }, done) => done({ value: pause.pause(id) }),
+  request: z.object({}),
+  reply: z.string().nullable(),
+  serve: ({ pause, metadataLog }, _body, done) => {
+    const id = metadataLog.requestId()
+    done({ value: pause.pause(id) ? id : null })
+  },
 }
 
 /** Resumes and confirms the leaders of a node. The reply is null if the pause has expired. */
 const resumeMethod: PeerMethod<{ id: string }, LeaderRow[] | null, Context> = {
   name: 'backup-resume',
-  request: pauseId,
+  request: z.object({ id: z.string() }),
   reply: z.array(z.tuple([z.int(), z.int(), z.int(), z.int()])).nullable(),
   serve: ({ pause }, { id }, done) => pause.resume(id, (rows) => done({ value: rows ?? null })),
 }
@@ -66,24 +70,24 @@ function handleCut(context: Context, request: Request): void {
 
 /** Pauses and resumes all nodes that are up. `done` gets their reports, and the cluster time of the cut. */
 function pauseAndResume(
-  { host, cluster, peers, metadataLog, held }: Context,
+  { host, cluster, peers, held }: Context,
   request: Request,
   done: (reports: ReadonlyMap<string, NodeReport>, timeMs: number) => void,
 ): void {
-  const body = { id: metadataLog.requestId() }
   const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
-  /** For each node that has answered the request to pause, the reason why it has not paused, if any. */
-  const answers = new Map<string, string | undefined>()
+  /** For each node that has answered, the id of its pause or the reason why it has not paused. */
+  const answers = new Map<string, { readonly id: string } | string>()
   const answerMs = answerShare * limits.backupPauseMs
   const resume = (node: string, reported: (report: NodeReport) => void): void => {
-    // A node that has not answered yet may pause after the others have resumed, so its report would not count.
-    const refusal = answers.has(node) ? answers.get(node) : `did not pause within ${answerMs} ms`
-    peers.call(node, resumeMethod, body, (outcome) => {
-      if (refusal !== undefined) return
+    const pause = answers.get(node) ?? `did not pause within ${answerMs} ms`
+    if (typeof pause === 'string') {
+      reported(pause)
+      return
+    }
+    peers.call(node, resumeMethod, pause, (outcome) => {
       if ('error' in outcome) reported(`did not confirm its leaders (${outcome.error.message})`)
       else reported(outcome.value ?? `was not told to resume within ${limits.backupPauseMs} ms`)
     })
-    if (refusal !== undefined) reported(refusal)
   }
   let isResumed = false
   const resumeAll = request.guard(() => {
@@ -96,9 +100,12 @@ function pauseAndResume(
   })
   host.after(answerMs, resumeAll)
   for (const node of nodes) {
-    peers.call(node, pauseMethod, body, (outcome) => {
+    peers.call(node, pauseMethod, {}, (outcome) => {
       if ('error' in outcome) answers.set(node, `could not be paused (${outcome.error.message})`)
-      else answers.set(node, outcome.value ? undefined : 'is paused for another backup')
+      else if (outcome.value === null) answers.set(node, 'is paused for another backup')
+      else answers.set(node, { id: outcome.value })
+      // A node that answers late may have paused after the others had resumed, so its report does not count.
+      if (isResumed) resume(node, () => {})
       if (answers.size === nodes.length) resumeAll()
     })
   }

@@ -5,6 +5,7 @@
 import type { Host } from '@quorate/actors'
 import { together } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { CutService, PausedAt } from './cut-service.ts'
 
 /** The index in a `LeaderRow` of a leader that had not applied an entry of its own term. */
@@ -14,6 +15,9 @@ export const notConfirmed = -2
 
 /** Says where one leader stood during a pause. It is a tuple, so that the rows of a whole cluster fit into one reply. */
 export type LeaderRow = [topicId: number, partition: number, index: number, logStartIndex: number]
+
+/** The share of the coordinator's timeout for which a node waits for its leaders to be confirmed. */
+const confirmShare = 0.75
 
 interface Pause {
   readonly id: string
@@ -59,20 +63,41 @@ export class NodePause {
     }
     this.#pause = undefined
     for (const { leader } of pause.leaders) leader.resume()
-    together<Pause['leaders'][number], LeaderRow>(
-      pause.leaders,
-      ({ leader, at }, reported) => {
-        const { topicId, partition } = leader.shard
-        if (at === undefined) {
-          reported([topicId, partition, notReady, 0])
-          return
+    this.#confirm(pause, done)
+  }
+
+  /** Waits for the confirmations, but not for so long that one stuck leader would cost the node its whole reply. */
+  #confirm({ leaders }: Pause, done: (rows: LeaderRow[]) => void): void {
+    const confirmed = new Set<CutService>()
+    let isReported = false
+    const report = (): void => {
+      if (isReported) return
+      isReported = true
+      done(leaders.map(({ leader, at }) => rowOf(leader.shard, at, confirmed.has(leader))))
+    }
+    this.#host.setTimer(report, limits.peerQuestionTimeoutMs * confirmShare)
+    together<Pause['leaders'][number], void>(
+      leaders,
+      ({ leader, at }, answered) => {
+        if (at === undefined) answered()
+        else {
+          leader.confirm(at.term, (isConfirmed) => {
+            if (isConfirmed) confirmed.add(leader)
+            answered()
+          })
         }
-        leader.confirm(at.term, (isConfirmed) => {
-          const index = isConfirmed ? at.index : notConfirmed
-          reported([topicId, partition, index, at.logStartIndex])
-        })
       },
-      done,
+      report,
     )
   }
+}
+
+function rowOf(
+  { topicId, partition }: ShardId,
+  at: PausedAt | undefined,
+  isConfirmed: boolean,
+): LeaderRow {
+  if (at === undefined) return [topicId, partition, notReady, 0]
+  const index = isConfirmed ? at.index : notConfirmed
+  return [topicId, partition, index, at.logStartIndex]
 }
