@@ -1,6 +1,7 @@
 // Shows that each structure notices when its state is broken, and that a violation fails a simulated plan.
 import { noProbe } from '@quorate/actors'
 import { FieldReader, FieldWriter } from '@quorate/protocol'
+import { OffsetGaps } from '@quorate/protocol/private'
 import { describe, expect, test, vi } from 'vitest'
 import { planOfSeed, runPlan } from '../../src/laboratory/index.ts'
 import { InvariantChecker } from '../../src/observe/invariants.ts'
@@ -82,7 +83,8 @@ describe('a cursor', () => {
 describe('held records', () => {
   const id = '1'.repeat(32)
   const batch = { bytes: batchWith('a'), crc: 1, count: 1 }
-  const step = { index: 1, appendTimeMs: 1, startOffset: 0, endOffset: 0, offset: 0, position: 0 }
+  const offsets = { startOffset: 0, endOffset: 0, offset: 0, gaps: OffsetGaps.none }
+  const step = { index: 1, appendTimeMs: 1, position: 0, ...offsets }
   const hold = { kind: 'hold', id, number: 0, parts: 1, owner: other, batch } as const
   const delay = { kind: 'delay', number: 1, dueMs: 5, batch } as const
   const commit = { kind: 'commit', id, others: [other] } as const

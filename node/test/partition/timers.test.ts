@@ -1,6 +1,6 @@
 // Named timers in one partition: the leader's rules, and the rows that every replica keeps.
 import { type BundledRecord, FieldReader, FieldWriter } from '@quorate/protocol'
-import { timerHash } from '@quorate/protocol/private'
+import { OffsetGaps, timerHash } from '@quorate/protocol/private'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
@@ -174,7 +174,8 @@ test('whatever is set and cancelled, exactly the last timer of each name is rele
 })
 
 describe('the rows of names', () => {
-  const step = { index: 1, appendTimeMs: 1, startOffset: 0, endOffset: 0, offset: 0, position: 0 }
+  const offsets = { startOffset: 0, endOffset: 0, offset: 0, gaps: OffsetGaps.none }
+  const step = { index: 1, appendTimeMs: 1, position: 0, ...offsets }
   /** All these hashes fall into one bucket. */
   const hashOf = (number: number) => `ffff${number.toString(16).padStart(24, 'f')}0000`
   const named = (number: number, hash = hashOf(number)) =>
