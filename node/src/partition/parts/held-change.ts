@@ -32,7 +32,7 @@ export interface BatchPlace {
 /** The state of the checks that ask a producer group about a half message. */
 export interface Checks {
   readonly count: number
-  /** The log time of the last check, or 0 before the first. */
+  /** The log time of the last check, or 0 before the first. A restore moves it forward. */
   readonly timeMs: number
   readonly unanswered: boolean
   /** Why the last check failed, in at most 512 bytes. */

@@ -159,8 +159,11 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     super.apply(step)
     if (step.restore === undefined) return
     const halves = [...this.all()].filter(({ owner, committed }) => 'sender' in owner && !committed)
-    for (const hold of halves.sort((one, other) => one.order - other.order))
-      this.#held.set(hold.id, { ...hold, restored: true })
+    for (const hold of halves.sort((one, other) => one.order - other.order)) {
+      // The time since the backup must not make it unanswered, because later half messages would then overtake it.
+      const timeMs = Math.max(hold.startedMs, hold.checks.timeMs) + step.clockJumpMs
+      this.#held.set(hold.id, { ...hold, restored: true, checks: { ...hold.checks, timeMs } })
+    }
   }
 
   change(change: HeldChange, step: ChangeStep): string | undefined {
