@@ -4,7 +4,7 @@
 import type { Client, Consumer, CreateTopicOptions } from '@quorate/client'
 import type { RecordedLoad } from 'quorate/laboratory'
 import { allWork, type WorkName } from './work/all-work.ts'
-import { type ClientLibrary, readAll, type WorkContext, workContext } from './work/work.ts'
+import { type ClientLibrary, drain, readAll, type WorkContext, workContext } from './work/work.ts'
 
 export type Laboratory = typeof import('quorate/laboratory')
 type LoadOptions = ConstructorParameters<typeof RecordedLoad>[1]
@@ -39,6 +39,11 @@ export class ClientOperations {
 
   read(name: string): Promise<string[]> {
     return readAll(this.#context(name))
+  }
+
+  /** Consumes as the group `name` until it has no lag, and returns each delivery as `value#attempt`. */
+  drain(name: string): Promise<string[]> {
+    return drain(this.#context(name))
   }
 
   /** Runs the first half of a piece of work on the topic `name`, and returns its note. */

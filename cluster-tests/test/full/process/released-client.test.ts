@@ -1,9 +1,13 @@
-// The client of each release does every piece of work that it can against nodes of this checkout.
+// The client of each release does every piece of work that it can against nodes of this checkout, and reads
+// across the gap that a restore leaves.
 
-import { PlannedCluster } from 'quorate/laboratory'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { topic } from '@quorate/client'
+import { PlannedCluster, quorate } from 'quorate/laboratory'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
-import { releases } from '../../../src/released/releases.ts'
+import { levelOf, type Release, releases } from '../../../src/released/releases.ts'
 import { allWork, workOf } from '../../../src/released/work/all-work.ts'
 import { needs } from '../../support/needs.ts'
 
@@ -29,4 +33,45 @@ describe('with current nodes', needs('git-history'), () => {
       await released.call('finish', work, name, await released.call('begin', work, name))
     })
   })
+
+  // Guarantee 13.
+  test('the client of each release reads and consumes across the gap of a restore', async () => {
+    const client = await cluster.connect()
+    const nameOf = ({ commit }: Release): string => `restored-${commit}`
+    for (const name of releases.map(nameOf)) {
+      await client.admin.createTopic(name, { partitions: 1, replicas: 3 })
+      await client.producer().send(topic(name, { codec: 'text' }), 'before')
+    }
+    await client.close()
+    await restoreInPlace(cluster)
+    for (const release of releases) {
+      const name = nameOf(release)
+      const released = await ReleasedClient.connect(release, cluster.servers)
+      onTestFinished(() => released.stop())
+      expect(await released.call('read', name)).toEqual(['before'])
+      await released.call('send', name, 'later')
+      expect(await released.call('read', name)).toEqual(['before', 'later'])
+      if (release.level >= levelOf.groups)
+        expect(await released.call('drain', name)).toEqual(['before#1', 'later#1'])
+    }
+  })
 })
+
+/** Backs the cluster up, and replaces it with a restored one at the same addresses. */
+async function restoreInPlace(cluster: PlannedCluster): Promise<void> {
+  const run = async (...words: string[]): Promise<void> => {
+    const { exitCode, stderr } = await quorate(words, { timeoutMs: 60_000 })
+    expect(exitCode, stderr).toBe(0)
+  }
+  const [backup, plan] = [join(cluster.folder, 'backup'), join(cluster.folder, 'restored.json')]
+  const addresses = cluster.nodes.map(({ address }) => address).join(',')
+  await run('backup', 'create', backup, '--server', addresses)
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  await run('server', 'format', '--new-plan', plan, '--backup', backup, '--nodes', addresses)
+  for (const { id, data } of cluster.nodes) {
+    rmSync(data, { recursive: true })
+    await run('server', 'format', '--plan', plan, '--node', id, '--backup', backup, '--data', data)
+  }
+  for (const node of cluster.nodes) node.start()
+  for (const node of cluster.nodes) await cluster.ready(node)
+}
