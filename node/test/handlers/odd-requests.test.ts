@@ -282,6 +282,7 @@ const table: Table = {
   'can-stop-zone': {
     zone: [
       [2, 'zone must be a string'],
+      ['eu west', 'zone must have 1 to 63 letters'],
       [undefined, 'zone must be a string'],
     ],
   },

@@ -63,7 +63,8 @@ function Risks({ risks, count }: { risks: readonly ZoneRisk[]; count: number }):
         columns={[
           {
             title: 'Topic',
-            cell: ({ topic }) => (topic === null ? 'The metadata log' : <TopicLink topic={topic} />),
+            cell: ({ topic }) =>
+              topic === null ? 'The metadata log' : <TopicLink topic={topic} />,
           },
           {
             title: 'Partition',

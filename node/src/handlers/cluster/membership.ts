@@ -22,7 +22,7 @@ import {
   type ShardKey,
   shardKey,
 } from '../../storage/log/log-entry.ts'
-import { shownJson } from '../../text/shown-json.ts'
+import { zonePattern, zoneRule } from '../../text/zone-name.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { afterChange, synchronized } from '../common/metadata.ts'
 import { missingTopic, resolveTopic } from '../common/topic-lookup.ts'
@@ -138,6 +138,7 @@ function handleCanStop(context: Context, request: ApiRequest<'can-stop'>): void 
 
 function handleCanStopZone(context: Context, request: ApiRequest<'can-stop-zone'>): void {
   const { zone } = request.body
+  if (!zonePattern.test(zone)) throw invalidRequest(`zone must have ${zoneRule}`)
   synchronized(context, request, () => {
     const machine = context.metadata()
     const all = machine.nodes()
@@ -145,7 +146,7 @@ function handleCanStopZone(context: Context, request: ApiRequest<'can-stop-zone'
     if (nodes.length === 0) {
       const zones = [...new Set(all.flatMap((node) => node.zone ?? []))].sort()
       const known = zones.length === 0 ? 'no node has one' : `the zones are ${zones.join(', ')}`
-      const detail = `there is no zone ${shownJson(zone)}; ${known}`
+      const detail = `there is no zone ${zone}; ${known}`
       throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
     }
     const done = request.guard((answer: ShardsAnswer) =>
