@@ -48,6 +48,7 @@ jobs:
           - sim-combined
           - sim-fabric
           - sim-timers
+          - sim-zones
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

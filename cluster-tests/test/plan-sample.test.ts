@@ -43,6 +43,7 @@ test.each(planKinds)(
     if (kind === 'sim-groups') expect(result.groups?.started).toBeGreaterThan(0)
     if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
     if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
+    if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
     if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
   },
 )

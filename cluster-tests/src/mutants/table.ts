@@ -14,6 +14,7 @@ import { nodeMutants } from './node-mutants.ts'
 import { raftMutants } from './raft-mutants.ts'
 import { storageMutants } from './storage-mutants.ts'
 import { timerMutants } from './timer-mutants.ts'
+import { zoneMutants } from './zone-mutants.ts'
 
 export const mutants: readonly Mutant[] = [
   ...raftMutants,
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...accessMutants,
   ...fabricMutants,
   ...timerMutants,
+  ...zoneMutants,
 ]
 
 export function mutantOf(name: string): Mutant {

@@ -15,6 +15,7 @@ const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-life': 2,
   'sim-fabric': 4,
   'sim-timers': 10,
+  'sim-zones': 2,
 }
 const limitMs = 240_000
 

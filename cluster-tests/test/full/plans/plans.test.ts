@@ -24,6 +24,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-fabric': { plansMin: 9, plansMax: 9 },
   // These seeds build on every kind but `sim-life`.
   'sim-timers': { plansMin: 15, plansMax: 40 },
+  // Odd seeds lose each of three zones in turn, and even seeds change the membership.
+  'sim-zones': { plansMin: 6, plansMax: 6 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -79,6 +81,8 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     ]),
     ...atLeastOnce('fault', ['jump-clock', 'power']),
   }),
+  // Each of the three plans with an odd seed has three outages.
+  'sim-zones': () => ({ zoneOutages: 8, ...atLeastOnce('change', ['add-node', 'remove-node']) }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

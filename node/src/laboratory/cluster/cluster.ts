@@ -20,8 +20,9 @@ import type { StorageOptions } from '../../storage/storage.ts'
 import { LogLedger } from '../checkers/log-ledger.ts'
 import { type Election, OneLeader } from '../checkers/one-leader.ts'
 import { SyncedQuorum } from '../checkers/synced-quorum.ts'
-import type { Plan, PlanSettings } from '../plan/plan.ts'
+import { nodeCountOf, type Plan, type PlanSettings } from '../plan/plan.ts'
 import { limitsOf, type PlanLimitName, type PlanLimits } from '../plan/plan-limits.ts'
+import { zoneOfNode } from '../plan/plan-zones.ts'
 import type { ShardName } from '../plan/target-grammar.ts'
 import { tracedEnvironment } from '../trace/traced-environment.ts'
 import { CombinedWitness } from './combined-witness.ts'
@@ -160,7 +161,7 @@ export class SimulatedCluster implements Aim {
       connectTimeoutMs: 3_000,
     })
     this.clientNames = Array.from({ length: workload.producers }, (_, number) => `c${number + 1}`)
-    this.nodes = Array.from({ length: plan.nodes }, (_, number) => this.#createNode(number))
+    this.nodes = Array.from({ length: nodeCountOf(plan) }, (_, number) => this.#createNode(number))
     this.addresses = this.nodes.map(({ address }) => address)
     const places = this.nodes.map(({ name, address }) => ({ id: name, address }))
     this.#clusterPlan = newPlan(places, (digits) => this.drawHex(digits), settings.formedAtLevel)
@@ -292,6 +293,11 @@ export class SimulatedCluster implements Aim {
     return members[shard % members.length] ?? []
   }
 
+  nodesInZone(number: number): readonly string[] {
+    const { zones } = this.plan
+    return this.nodeNames.filter((_, at) => zones && zoneOfNode(zones, at) === number % zones.count)
+  }
+
   // ── nodes ──────────────────────────────────────────────────────────────────────────────────
 
   #createNode(number: number): SimulatedNode {
@@ -302,7 +308,7 @@ export class SimulatedCluster implements Aim {
     const disk = new SimulatedDisk({ name, scheduler, random, latencyMinMs, latencyMaxMs })
     this.copies.watch(disk)
     this.ledger.watch(disk)
-    return new SimulatedNode(name, `10.0.0.${number + 1}:4222`, disk, this.#dependencies())
+    return new SimulatedNode(name, `10.0.0.${number + 1}:4222`, disk, this.#dependencies(number))
   }
 
   /**
@@ -319,8 +325,8 @@ export class SimulatedCluster implements Aim {
     return tracedEnvironment(node, environment, tell, () => this.simulation.nowMs)
   }
 
-  #dependencies(): NodeDependencies {
-    const { settings } = this.plan
+  #dependencies(number: number): NodeDependencies {
+    const { settings, zones } = this.plan
     return {
       simulation: this.simulation,
       network: this.network,
@@ -329,6 +335,7 @@ export class SimulatedCluster implements Aim {
         ...nodeOptions(settings),
         ...this.combined.levelOptions,
         isStrict: this.isStrict,
+        ...(zones && { zone: `z${zoneOfNode(zones, number)}` }),
       }),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)

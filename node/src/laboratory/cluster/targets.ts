@@ -10,6 +10,8 @@ export interface Aim {
   leaderOf(shard: ShardName): string | undefined
   /** Returns the nodes that have a replica of the shard. */
   membersOf(shard: ShardName): readonly string[]
+  /** Returns the nodes of the n-th zone. A cluster without zones need not have this method. */
+  nodesInZone?(number: number): readonly string[]
 }
 
 /** A resolved target: some nodes, the two ends of a path, or a client. */
@@ -26,6 +28,7 @@ export function aim(target: PlanTarget, at: Aim): Hit {
     case 'client':
       return { nodes: [], client: at.clientNames[target.number % at.clientNames.length]! }
     case 'minority':
+      if (target.isZone) return { nodes: at.nodesInZone?.(target.number) ?? [] }
       return { nodes: minorityOf(at.nodeNames, target.number) }
     case 'one': {
       const node = aimAtOne(target, at)

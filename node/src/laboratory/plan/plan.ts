@@ -28,6 +28,7 @@ import { limitNames, limitRanges, type PlanLimits } from './plan-limits.ts'
 import { heldRanges, type PlanHeld } from './plan-senders.ts'
 import { type PlanTimers, timerRanges } from './plan-timers.ts'
 import { type PlanUsers, userRanges } from './plan-users.ts'
+import { type PlanZones, zoneRanges } from './plan-zones.ts'
 import { isProvoked, type Provoked } from './probe-table.ts'
 import { parseTarget, type TargetKind } from './target-grammar.ts'
 
@@ -64,6 +65,8 @@ export interface Plan {
   readonly timers?: PlanTimers
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
   readonly fabric?: PlanFabric
+  /** Puts the nodes into zones. By default they have none. */
+  readonly zones?: PlanZones
   /** The value of the topic's `unsettled` option. */
   readonly unsettled?: 'keep' | 'expire'
 }
@@ -231,7 +234,11 @@ export function parsePlan(value: unknown): Plan {
   ascending(settings.electionTimeoutMinMs, settings.electionTimeoutMaxMs, 'electionTimeoutMaxMs')
   ascending(settings.latencyMinMs, settings.latencyMaxMs, 'latencyMaxMs')
   ascending(settings.diskMinMs, settings.diskMaxMs, 'diskMaxMs')
-  if (workload.replicas % 2 === 0 || workload.replicas > nodes) {
+  const { zones } = zonesOf(plan['zones'])
+  if (
+    workload.replicas % 2 === 0 ||
+    workload.replicas > nodeCountOf({ nodes, ...(zones && { zones }) })
+  ) {
     throw wrong('workload.replicas', workload.replicas)
   }
   // A batch must have room for its header and one record.
@@ -257,8 +264,14 @@ export function parsePlan(value: unknown): Plan {
     ...usersOf(plan['users']),
     ...timersOf(plan),
     ...fabricOf(plan['fabric']),
+    ...(zones && { zones }),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
   }
+}
+
+/** Returns the number of nodes with which the plan's cluster starts. */
+export function nodeCountOf({ nodes, zones }: Pick<Plan, 'nodes' | 'zones'>): number {
+  return zones === undefined ? nodes : zones.count * zones.nodesEach
 }
 
 function groupsOf(value: unknown): Pick<Plan, 'groups'> {
@@ -294,6 +307,10 @@ function timersOf({
 
 function fabricOf(value: unknown): Pick<Plan, 'fabric'> {
   return value === undefined ? {} : { fabric: numbersOf<PlanFabric>(value, 'fabric', fabricRanges) }
+}
+
+function zonesOf(value: unknown): Pick<Plan, 'zones'> {
+  return value === undefined ? {} : { zones: numbersOf<PlanZones>(value, 'zones', zoneRanges) }
 }
 
 function heldOf({ held, groups }: Record<string, unknown>): Pick<Plan, 'held'> {

@@ -2,7 +2,7 @@
 // resolved when the fault happens, so that a plan keeps its meaning when shrinking removes steps.
 // targets.ts resolves a parsed target to nodes.
 //
-//   target   = one | "all" | "minority:" NUMBER | one "/" one | client "/" one | client
+//   target   = one | "all" | "minority:" NUMBER | "zone:" NUMBER | one "/" one | client "/" one | client
 //   one      = "node:" NUMBER                    the n-th node, counted from 0, modulo their number
 //            | "leader:" shard                   the shard's current leader
 //            | "follower:" shard ":" NUMBER      the shard's n-th follower
@@ -32,7 +32,8 @@ export type PlanTarget =
   | OneTarget
   | ClientTarget
   | { readonly kind: 'all' }
-  | { readonly kind: 'minority'; readonly number: number }
+  /** With `isZone`, the target is all nodes of the n-th zone. Every fault that takes a minority takes a zone. */
+  | { readonly kind: 'minority'; readonly number: number; readonly isZone?: true }
   | { readonly kind: 'pair'; readonly first: OneTarget | ClientTarget; readonly second: OneTarget }
 
 export interface ClientTarget {
@@ -46,6 +47,8 @@ export function parseTarget(text: string): PlanTarget | undefined {
   if (text === 'all') return { kind: 'all' }
   const minority = /^minority:(\d{1,6})$/.exec(text)
   if (minority !== null) return { kind: 'minority', number: Number(minority[1]) }
+  const zone = /^zone:(\d{1,6})$/.exec(text)
+  if (zone !== null) return { kind: 'minority', number: Number(zone[1]), isZone: true }
   const slash = text.indexOf('/')
   if (slash === -1) return parseClient(text) ?? parseOne(text)
   const first = parseClient(text.slice(0, slash)) ?? parseOne(text.slice(0, slash))

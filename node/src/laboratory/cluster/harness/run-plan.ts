@@ -25,6 +25,7 @@ import { Workload } from '../workloads/workload.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
+import { ZoneChecks } from './zone-checks.ts'
 
 /** The time limits of the phases without faults. A cluster that exceeds one has a liveness bug. */
 const formMs = 60_000
@@ -57,6 +58,7 @@ class Run {
   readonly #combined: CombinedTraffic | undefined
   readonly #users: UserTraffic | undefined
   readonly #timers: TimerTraffic | undefined
+  readonly #zones: ZoneChecks | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -92,6 +94,7 @@ class Run {
     const isLost = (node: string) => this.#damages.atlas.out.has(node)
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
+    this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -135,6 +138,7 @@ class Run {
     const held = this.#held
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
     const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
+    const ofZones: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
     const phases: readonly Phase[] = [
       [
         'partitions take no writes after healing',
@@ -144,6 +148,7 @@ class Run {
         'the cluster does not become healthy after healing',
         () => this.#checks.becomeHealthy(this.#membership),
       ],
+      ...(this.#zones ? [ofZones] : []),
       ...((this.#plan.groups ?? this.#combined) ? [ofGroups] : []),
       ...(held
         ? [['held records do not settle after healing', () => held.settleAll()] as const]
@@ -164,6 +169,12 @@ class Run {
     this.#checks.checkHistory()
     this.#checks.checkDisks()
     this.#passQuietDay()
+  }
+
+  /** Checks the spread over zones, unless a node stays down. Nothing can move to such a node. */
+  #spread(): boolean {
+    const isWhole = [...this.#cluster.away].every((node) => this.#membership.leaving.has(node))
+    return !isWhole || this.#zones?.spread() !== false
   }
 
   #settleGroups(): boolean {
@@ -228,7 +239,8 @@ class Run {
     const { clients, reader } = this.#workload
     // The condition runs after every event, so this list is built outside it.
     const everybody = [...clients, reader]
-    const connected = () => everybody.every((client) => client.connected)
+    const connected = () =>
+      everybody.every((client) => client.connected) && this.#zones?.isFormed !== false
     if (!this.#cluster.waitUntil(connected, formMs)) return false
     this.#topic.create()
     this.#held?.sideTopic.create()
@@ -252,6 +264,7 @@ class Run {
     this.#combined?.start()
     this.#users?.start()
     this.#timers?.start()
+    this.#zones?.start()
     this.#churn.start()
     this.#remade.start()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
@@ -410,6 +423,7 @@ class Run {
       ...(this.#combined && { combined: this.#cluster.combined.ledger.tally }),
       ...(this.#users && { users: this.#users.ledger.tally }),
       ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
+      ...(this.#zones && { zoneOutages: this.#zones.survived }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }

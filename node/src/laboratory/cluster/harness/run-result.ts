@@ -74,6 +74,8 @@ export interface RunResult {
   readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
   readonly fabric?: Readonly<Record<string, number>>
+  /** In a fault plan with zones, in how many outages of a zone every partition was seen to take a write. */
+  readonly zoneOutages?: number
   readonly history: HistoryRecorder
 }
 
@@ -150,6 +152,7 @@ export class Totals {
     this.#add('users ', result.users ?? {})
     this.#add('timers ', result.timers ?? {})
     this.#add('fabric ', result.fabric ?? {})
+    if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })
     for (const name of Object.keys(result.coverage)) {
       this.#seeds.set(name, (this.#seeds.get(name) ?? 0) + 1)
     }

@@ -19,6 +19,7 @@ import { mixedPlans } from './mixed-plans.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
 import { withTimers } from './timer-plans.ts'
+import { zonePlans } from './zone-plans.ts'
 
 /**
  * The generator for one kind of fault plan. Some are built from the seed, so that consecutive seeds cycle
@@ -37,6 +38,7 @@ const drawings: Readonly<Record<Exclude<PlanKind, 'sim-fabric' | 'sim-timers'>, 
   'sim-groups': groupPlans,
   'sim-held': heldPlans,
   'sim-combined': combinedPlans,
+  'sim-zones': zonePlans,
 }
 
 /** For one seed in this many, the cluster starts at the first feature level and upgrades during the faults. */

@@ -1,0 +1,17 @@
+// The zones of a fault plan's cluster, as plain data. plan.ts validates it, and zone-plans.ts generates it.
+
+/** With zones, the cluster starts with `count` times `nodesEach` nodes, whatever the plan's `nodes` says. */
+export interface PlanZones {
+  readonly count: number
+  readonly nodesEach: number
+}
+
+export const zoneRanges = { count: [1, 5], nodesEach: [1, 3] } as const
+
+/**
+ * Returns the zone of the n-th node, counted from 0. Consecutive nodes share a zone, so that a placement that merely
+ * follows the order of the nodes is a bad one. Added nodes continue the pattern.
+ */
+export function zoneOfNode({ count, nodesEach }: PlanZones, number: number): number {
+  return Math.floor(number / nodesEach) % count
+}
