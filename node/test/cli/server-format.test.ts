@@ -39,6 +39,17 @@ describe('server format', () => {
     expect(readFileSync(plan, 'utf8')).toBe(written)
   })
 
+  test('writes one zone for each node into the plan, and the data directory keeps them', async () => {
+    await expect(runFormat({ newPlan: plan, nodes, zones: 'a,b' })).rejects.toThrow('takes 3 names')
+    await expect(runFormat({ newPlan: plan, nodes, zones: 'a,,c' })).rejects.toThrow('not ""')
+    await runFormat({ newPlan: plan, nodes, zones: 'eu-1a, eu-1b, eu-1c' })
+    const data = join(root, 'n2')
+    await expect(runFormat({ plan, node: 'n2', data, zones: 'a' })).rejects.toThrow(UsageError)
+    await runFormat({ plan, node: 'n2', data })
+    const stored = readIdentitySync(createNodeDisk(), data).plan.nodes
+    expect(stored.map(({ zone }) => zone)).toEqual(['eu-1a', 'eu-1b', 'eu-1c'])
+  })
+
   test('formats a folder for one node of the plan, once', async () => {
     await runFormat({ newPlan: plan, nodes })
     const data = join(root, 'n2')

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { topic } from '@quorate/client'
 import type { Browser, Locator, Page } from 'playwright-core'
 import { waitUntil } from 'quorate/laboratory'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launchBrowser, untilLoaded } from '../../../src/console/browser.ts'
 import { DevCluster } from '../../../src/console/dev-cluster.ts'
 import { orderCounts, orderOf, orders, Shop, views } from '../../../src/console/shop.ts'
@@ -389,6 +389,26 @@ describe('the console', needs('chromium'), () => {
     await confirm('Commit')
     await shows('No half message is unanswered')
     expect(await valuesOf('refunds')).toEqual(['{"order":"order-3"}'])
+  })
+
+  test('a user sees the zones, and the partitions that would not survive the loss of one', async () => {
+    // The nodes of `quorate dev` have no zones, so the test adds them to the real status.
+    const status = await shop.client.admin.clusterStatus()
+    const nodes = status.nodes.map((node, at) => ({ ...node, zone: at < 2 ? 'east' : 'west' }))
+    const risk = { topic: orders.name, partition: 1, zone: 'east', voters: 3, inZone: 2 }
+    const zoneRisks = [{ ...risk, remedy: 'rebalance' }]
+    const json = { ...status, nodes, zoneRisks, zoneRisksCount: 1 }
+    await page.route('**/api/v1/cluster', (route) => route.fulfill({ json }))
+    onTestFinished(() => page.unroute('**/api/v1/cluster'))
+    await open('#/cluster')
+    await shows('Some partitions would not survive the loss of a zone')
+    expect(await rows('Zones').first().innerText()).toMatch(/east\s+n1, n2/)
+    expect(await rows('Logs at risk').innerText()).toMatch(/east\s+2 of 3\s+Rebalance/)
+    await expectAccessible('the zones')
+    await button('Can the zone be stopped?').first().click()
+    await shows('quorate cluster can-stop --zone east', dialog())
+    await shows('there is no zone east', dialog())
+    await page.keyboard.press('Escape')
   })
 
   test('the console of a node has no playground, shows a lost connection, and recovers by itself', async () => {
