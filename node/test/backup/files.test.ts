@@ -193,6 +193,18 @@ describe('reuse', () => {
     expect(damagedFiles(to)).toEqual([])
   })
 
+  test('a stored state or file is offered only at the chain hash that it belongs to', () => {
+    const to = on(newDisk())
+    const source = new SourceCluster(1).add(12)
+    source.first.startAt(5, source.rule)
+    source.backUp(to)
+    const log = writerOf(to).shard(source.first.shard)
+    expect(log.begin(new SourceLog(shard).add(5, 9).markAt(5))).toBe(false)
+    expect(log.storedMarks()).toEqual([])
+    expect(log.begin(source.first.start)).toBe(true)
+    expect(log.storedMarks().map(({ index }) => index)).toEqual([12, 10])
+  })
+
   test('the files of an interrupted run are reused, including its state', () => {
     const disk = newDisk()
     const source = new SourceCluster(1).add(14)
