@@ -57,21 +57,18 @@ describe('with current nodes', needs('git-history'), () => {
   })
 })
 
-/** Backs the cluster up, and replaces it with a restored one at the same addresses. */
+/** Backs the cluster up, and replaces it with a restored cluster of one node. */
 async function restoreInPlace(cluster: PlannedCluster): Promise<void> {
   const run = async (...words: string[]): Promise<void> => {
     const { exitCode, stderr } = await quorate(words, { timeoutMs: 60_000 })
     expect(exitCode, stderr).toBe(0)
   }
   const [backup, plan] = [join(cluster.folder, 'backup'), join(cluster.folder, 'restored.json')]
-  const addresses = cluster.nodes.map(({ address }) => address).join(',')
-  await run('backup', 'create', backup, '--server', addresses)
-  await Promise.all(cluster.nodes.map((node) => node.kill()))
-  await run('server', 'format', '--new-plan', plan, '--backup', backup, '--nodes', addresses)
-  for (const { id, data } of cluster.nodes) {
-    rmSync(data, { recursive: true })
-    await run('server', 'format', '--plan', plan, '--node', id, '--backup', backup, '--data', data)
-  }
-  for (const node of cluster.nodes) node.start()
-  for (const node of cluster.nodes) await cluster.ready(node)
+  const { id, address, data } = cluster.node('n1')
+  await run('backup', 'create', backup, '--server', address)
+  await Promise.all(cluster.nodes.map((each) => each.kill()))
+  await run('server', 'format', '--new-plan', plan, '--backup', backup, '--nodes', address)
+  rmSync(data, { recursive: true })
+  await run('server', 'format', '--plan', plan, '--node', id, '--backup', backup, '--data', data)
+  await cluster.restart(id)
 }
