@@ -1,8 +1,10 @@
 // Online backups of one simulated cluster. The cases that need a cluster of their own are in the full tier.
-import { afterEach, beforeAll, expect, test } from 'vitest'
+import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
+import { afterEach, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { sizeOf } from '../../src/backup/files/manifest.ts'
 import { backupIds } from '../../src/backup/files/reader.ts'
 import { bytesPerSecondOf } from '../../src/cli/backup/rate.ts'
+import { limits } from '../../src/limits/limits.ts'
 import type { TestClient } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { fill, Gate, kib, leaderOf, verified } from './online-rig.ts'
@@ -67,6 +69,41 @@ test('records and topics that arrive during the copy are in the backup, and thos
   const { backup } = running.finish()
   expect(verified(backup, 'orders')!.end.endOffset).toBe(atCut)
   expect(verified(backup, 'late')!.end.endOffset).toBe(1)
+})
+
+test('a backup finds every topic when the list of logs has several pages', () => {
+  const { pageBytesMax } = limits
+  Object.assign(limits, { pageBytesMax: 1 })
+  onTestFinished(() => void Object.assign(limits, { pageBytesMax }))
+  const gate = new Gate()
+  const { backup } = takeBackup(cluster, { around: gate.around })
+  expect(verified(backup, 'orders')!.end.endOffset).toBe(endOffset())
+  expect(gate.seen.filter(({ verb }) => verb === 'backup-logs').length).toBeGreaterThan(5)
+})
+
+test('a backup waits for a node that is repairing, and reads a damaged piece from another replica', () => {
+  const faults = ['busy', 'busy', 'damaged']
+  const sinceMs = cluster.simulation.nowMs
+  const { backup } = takeBackup(cluster, {
+    around: (request) => (sent, done) =>
+      request(sent, (error, reply) => {
+        const fault = (reply?.byteLength ?? 0) > 8 * kib ? faults.shift() : undefined
+        if (fault === 'busy') done(new QuorateError('QUORATE_OVERLOADED'), undefined)
+        else if (fault === 'damaged') {
+          done(
+            undefined,
+            chunksOf(
+              joinChunks(reply!)
+                .slice()
+                .fill(0, 4 * kib, 5 * kib),
+            ),
+          )
+        } else done(error, reply)
+      }),
+  })
+  expect(faults).toEqual([])
+  expect(cluster.simulation.nowMs - sinceMs).toBeGreaterThan(400)
+  expect(verified(backup, 'orders')!.end.endOffset).toBe(endOffset())
 })
 
 test('a topic that is deleted after the cut, before it is copied, leads to another cut', () => {

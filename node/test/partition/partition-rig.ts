@@ -45,6 +45,7 @@ export class Rig {
   readonly held: (string | undefined)[] = []
   readonly sent: { readonly to: string; readonly message: RaftMessage<LogEntry> }[] = []
   readonly holds = noOthers(() => this.host.wallMs())
+  readonly shared = noGroups(this.host, this.holds)
   settled = 0
   /** Replicas that are gone for good. */
   readonly gone = new Set<number>()
@@ -78,7 +79,7 @@ export class Rig {
       journal: { event: (name) => this.events.push(name) },
       isGone: (_shard, replica) => this.gone.has(replica),
       level: atLevel(),
-      shared: noGroups(this.host, this.holds),
+      shared: this.shared,
       hosted: () => {},
       storage: this.fake.storage,
       timing,

@@ -11,6 +11,7 @@ import { z } from 'zod'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
+import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { type LeaderRow, notConfirmed, notReady } from '../../partition/cut/node-pause.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
@@ -113,21 +114,27 @@ function pauseAndResume(
 
 interface Topics {
   readonly names: ReadonlyMap<number, string>
+  readonly groups: ReadonlyMap<number, GroupRecord>
   readonly nextReplicaId: number
 }
 
 function topicsOf({ state }: MetadataMachine): Topics {
   const names = new Map([...state.topics.values()].map(({ id, name }) => [id, name]))
-  return { names, nextReplicaId: state.nextReplicaId }
+  return { names, groups: new Map(state.groups.records), nextReplicaId: state.nextReplicaId }
 }
 
-/** Describes a topic that was created or deleted between two reads of the metadata, if there may be one. */
+/** Describes a change between two reads of the metadata that may not fit the partitions at the cut, if there is one. */
 function topicChange(before: Topics, after: Topics): string | undefined {
   for (const [id, name] of after.names) {
     if (!before.names.has(id)) return `topic ${name} was created during the attempt`
   }
   for (const [id, name] of before.names) {
     if (!after.names.has(id)) return `topic ${name} was deleted during the attempt`
+  }
+  // A reset changes a group's order after its positions, and the new order must not be in a backup without them.
+  for (const [id, { name, orderBy }] of before.groups) {
+    if (after.groups.get(id)?.orderBy === orderBy) continue
+    return `group ${name} was deleted or changed its order during the attempt`
   }
   // A topic that was created and deleted again has left no trace except the replica ids that it used.
   if (after.nextReplicaId !== before.nextReplicaId) return 'replicas were added during the attempt'

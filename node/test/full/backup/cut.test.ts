@@ -3,6 +3,7 @@ import { maxPayloadBytes } from '@quorate/protocol'
 import { afterEach, expect, test } from 'vitest'
 import { limits } from '../../../src/limits/limits.ts'
 import { createOn, fill } from '../../backup/online-rig.ts'
+import { jsonBytes } from '../../handlers/fake-node.ts'
 import type { Pending, TestClient } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'
 
@@ -89,6 +90,20 @@ test('a topic that is created or deleted during the attempt gives no cut', () =>
   expect(during('create')).toContain('topic new was created during the attempt')
   cluster.pass(2000)
   expect(during('delete')).toContain('topic new was deleted during the attempt')
+})
+
+test('a group whose order changes during the attempt gives no cut', () => {
+  begin('reordered')
+  const other = cluster.client('n3')
+  const ask = (subject: string, body: object): Pending => other.ask(subject, jsonBytes(body))
+  other.wait(ask('$Q.1.join.billing', { topic: 'near', orderBy: 'none' }))
+  const atFar = cluster.client('n2')
+  delay('n1', 'n2', 30)
+  const cut = askCut()
+  untilPaused(atFar)
+  const reset = ask('$Q.1.group-reset.billing.near', { orderBy: 'key' })
+  expect(obstacleOf(cut)).toContain('group billing was deleted or changed its order')
+  expect(other.wait(reset).error).toBeUndefined()
 })
 
 test('no cut contains a record without the one that was acknowledged before it was sent', () => {
