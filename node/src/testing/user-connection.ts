@@ -61,7 +61,7 @@ export function userHost(host: SimulatedHost, touch: () => void): Host {
   }
 }
 
-export function userNetwork(network: Network, touch: () => void): ByteNetwork {
+export function userNetwork(network: Pick<Network, 'connect'>, touch: () => void): ByteNetwork {
   return {
     connect: (address, handlers, open) =>
       network.connect(
