@@ -27,6 +27,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   listing of delayed records, between nodes; named timers and schedules, and delayed records in
  *   transactions, in bundles, compound entries, their sections and requests between nodes.
  *   It also has the zones of nodes, in the cluster plan, the metadata command `set-zone` and the metadata state.
+ *   Online backups add requests between nodes, and the grant `backup` in the access table.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.
