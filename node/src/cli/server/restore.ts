@@ -1,13 +1,16 @@
 // The parts of `quorate server format` that restore a backup: they choose the backup for a new cluster plan, tell the
 // operator what the restore means, and copy a node's replicas. server.ts loads this file only for `--backup`.
 import { resolve } from 'node:path'
-import { QuorateError } from '@quorate/protocol'
+import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { openBackup } from '../../backup/files/reader.ts'
+import { reportIn } from '../../backup/replay/report.ts'
 import { restoreNode } from '../../backup/restore/restore-node.ts'
 import { planRestore, type RestoreSummary } from '../../backup/restore/restore-plan.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import type { ClusterPlan } from '../../storage/folder/plan.ts'
 import { counted } from '../../text/units.ts'
 import { progressBar } from '../backup/progress.ts'
+import { reportLines } from '../backup/report-text.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { GuidedError } from '../common/errors.ts'
 import { printable } from '../common/text.ts'
@@ -25,7 +28,7 @@ export interface PlannedRestore {
   readonly hasUsers: boolean
 }
 
-/** Makes a new cluster plan restore the chosen backup. It asks for confirmation if the backup was salvaged. */
+/** Makes a new cluster plan restore the chosen backup. For a salvaged one, it shows the report and asks first. */
 export async function withBackup(
   fresh: ClusterPlan,
   { backup, backupId, yes = false }: BackupChoice,
@@ -36,8 +39,12 @@ export async function withBackup(
     nowMs: Date.now(),
     allowsDisagreement: yes,
   }
-  const { plan, summary } = planRestore(createNodeDisk(), fresh, request)
+  const disk = createNodeDisk()
+  const { plan, summary } = planRestore(disk, fresh, request)
   if (summary.isSalvaged && !yes) {
+    const { manifest } = openBackup({ disk, folder: request.backupFolder }, summary.backupId)
+    const report = reportIn(manifest)
+    if (report !== undefined) process.stderr.write(`${reportLines(report).join('\n')}\n\n`)
     const question = `Backup ${summary.backupId} was salvaged, so ${salvagedMeans}. Restore it?`
     await confirmByName(
       question,
@@ -90,6 +97,13 @@ function securityNotes({ authority }: ClusterPlan, { wasLocked }: RestoreSummary
   ]
 }
 
+/** The usual advice for these errors is to choose another backup or directory, but the plan has fixed the backup. */
+const unusableBackup: ReadonlySet<ErrorCode> = new Set([
+  'QUORATE_BACKUP_NOT_FOUND',
+  'QUORATE_BACKUP_DAMAGED',
+  'QUORATE_BACKUP_FOREIGN',
+])
+
 /** Formats a founding node's data directory from the backup that the plan names. */
 export function formatFromBackup(
   plan: ClusterPlan,
@@ -103,8 +117,7 @@ export function formatFromBackup(
   try {
     restoreNode(createNodeDisk(), plan, node, data, { folder: resolve(backup), progress })
   } catch (error) {
-    // The usual advice for these errors is to choose another backup or directory, but the plan has fixed the backup.
-    if (!(error instanceof QuorateError) || !error.code.startsWith('QUORATE_BACKUP_')) throw error
+    if (!(error instanceof QuorateError) || !unusableBackup.has(error.code)) throw error
     const next = `copy backup ${plan.restore?.backupId} to this machine again; to restore another backup, write a new plan and format every node from it`
     throw new GuidedError(error, { next })
   } finally {
