@@ -1,0 +1,86 @@
+// `server format --backup` on real files. The backups come from a simulated cluster.
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { tokenVerifier } from '../../src/access/verifiers.ts'
+import { runFormat } from '../../src/cli/server/server.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { readIdentitySync } from '../../src/storage/folder/identity.ts'
+import { verifyStorage } from '../../src/storage/offline/verify.ts'
+import { salvageAll } from '../backup/restore-rig.ts'
+import { takeBackup } from '../backup/take-backup.ts'
+import { TestCluster } from '../node/cluster.ts'
+
+const root = mkdtempSync(join(tmpdir(), 'quorate-restore-'))
+const backup = join(root, 'my backups')
+const nodes = '10.0.0.1:4222,10.0.0.2:4222'
+let backupId: string
+let oldClusterId: string
+
+// The directory has an online backup, followed by a salvaged one.
+beforeAll(() => {
+  const cluster = TestCluster.ready('cli', 3)
+  const client = cluster.client('n1')
+  client.create('orders')
+  client.produce('orders', 'one')
+  const into = { disk: createNodeDisk(), folder: backup }
+  client.call('user-set', undefined, {
+    name: 'alice',
+    create: true,
+    credential: tokenVerifier('t'),
+  })
+  backupId = takeBackup(cluster, into).backup.manifest.id
+  oldClusterId = cluster.plan.clusterId
+  client.produce('orders', 'two')
+  salvageAll(cluster, into)
+})
+afterAll(() => rmSync(root, { recursive: true, force: true }))
+
+/** Runs the command, and returns what it has printed. */
+async function format(options: Parameters<typeof runFormat>[0]): Promise<string> {
+  const write = vi.spyOn(process.stderr, 'write').mockImplementation(() => true)
+  onTestFinished(() => write.mockRestore())
+  write.mockClear()
+  await runFormat(options)
+  return write.mock.calls.map(([text]) => text).join('')
+}
+
+test('the plan names the backup, the command says what to watch for, and a node needs that backup', async () => {
+  const [plan, data] = [join(root, 'new.json'), join(root, 'n2')]
+  const printed = await format({ newPlan: plan, nodes, backup, backupId, secure: true })
+  for (const line of [
+    `the plan restores backup ${backupId}: 1 topic of cluster ${oldClusterId}`,
+    '! orders had 3 replicas and gets 2',
+    'restored users: alice\n',
+    '! the old cluster was not locked, but the new one is',
+    `! disable all nodes of cluster ${oldClusterId}`,
+    `--node n1 --backup '${backup}' --data DIR\n`,
+  ])
+    expect(printed).toContain(line)
+  expect(printed).not.toContain('add the first user')
+
+  await expect(format({ plan, node: 'n2', data })).rejects.toThrow('n2 needs --backup')
+  await expect(
+    format({ plan, node: 'n2', data, backup: join(root, 'none') }),
+  ).rejects.toMatchObject({
+    cause: { code: 'QUORATE_BACKUP_NOT_FOUND' },
+    next: expect.stringContaining(`copy backup ${backupId}`),
+  })
+  expect([existsSync(data), existsSync(`${data}.tmp`)]).toEqual([false, false])
+  await format({ plan, node: 'n2', data, backup })
+  expect(verifyStorage(createNodeDisk(), data)).toMatchObject({ clean: true, shards: [{}, {}] })
+  const { restore } = JSON.parse(readFileSync(plan, 'utf8'))
+  expect(readIdentitySync(createNodeDisk(), data).plan).toMatchObject({ locked: true, restore })
+  expect(existsSync(join(data, 'tls.pem'))).toBe(true)
+})
+
+test('a salvaged backup is restored only after a confirmation', async () => {
+  const plan = join(root, 'salvaged.json')
+  await expect(format({ newPlan: plan, nodes, backup })).rejects.toThrow(/is salvaged.*add --yes/)
+  expect(process.stderr.write).toHaveBeenCalledWith(expect.stringContaining('orders'))
+  expect(existsSync(plan)).toBe(false)
+  const printed = await format({ newPlan: plan, nodes, backup, yes: true })
+  expect(printed).toContain('! the backup was salvaged')
+  await format({ plan, node: 'n1', data: join(root, 'salvaged'), backup })
+})
