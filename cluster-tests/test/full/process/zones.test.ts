@@ -1,6 +1,6 @@
 // Six real nodes in three zones lose a whole zone under load.
 import { basename } from 'node:path'
-import { RecordedLoad } from 'quorate/laboratory'
+import { quorate, RecordedLoad } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { plannedCluster } from '../../process/support.ts'
 
@@ -39,4 +39,7 @@ test('six nodes in three zones lose a zone under load: every partition keeps tak
   await load.stop()
   expect(load.acked).toBe(load.sent)
   expect(await load.problems()).toEqual([])
+  // The topic that was created during the outage has only two zones.
+  const { stdout } = await quorate(['doctor', '--server', cluster.node('n3').address])
+  expect(stdout).toMatch(/^! 1 shard would not survive the loss of a zone: later\/0 /m)
 })
