@@ -209,18 +209,14 @@ async function runRemoveNode(id: string, options: RemoveOptions): Promise<void> 
   checkWait(options)
   const { plan: file } = options
   const plan = file === undefined ? undefined : readPlanFile(file)
-  const others = await withClient(options, async (client) => {
+  const before = await withClient(options, async (client) => {
     if (plan !== undefined) await checkCluster(client, plan, file!)
-    const { nodes } = await client.admin.clusterStatus()
+    const status = await client.admin.clusterStatus()
     await client.admin.removeNode(id)
-    return nodes.flatMap((node) => (node.up && node.node !== id ? [node.address] : []))
+    return status
   })
   if (options.wait) {
-    // Ask the other nodes, because the removed node gets no updates once it has left.
-    const rest = others.length === 0 ? {} : { addresses: others }
-    await withClient({ ...options, ...rest }, (client) =>
-      waitUntilDone(options, async () => drainText(id, await client.admin.clusterStatus())),
-    )
+    await waitUntilLeft(id, before, options)
     // The lock is not held during the wait, because the replicas may need a node that has yet to be added.
     if (file !== undefined) {
       await withPlanLock(file, () => writePlanFile(file, withoutNode(readPlanFile(file), id)))
@@ -231,6 +227,29 @@ async function runRemoveNode(id: string, options: RemoveOptions): Promise<void> 
     ? `stop ${id} and remove its data directory`
     : `quorate cluster status shows when ${id} has left; then stop it and remove its data directory`
   process.stderr.write(`next: ${next}\n`)
+}
+
+/** Asks the other nodes, because the removed node gets no updates once it has left. */
+async function waitUntilLeft(
+  id: string,
+  { nodes, answeredBy }: ClusterStatus,
+  options: RemoveOptions,
+): Promise<void> {
+  let isConnected = false
+  const wait = (target: ClientOptions) =>
+    withClient(target, (client) => {
+      isConnected = true
+      return waitUntilDone(options, async () => drainText(id, await client.admin.clusterStatus()))
+    })
+  const others = nodes.flatMap((node) => (node.up && node.node !== id ? [node.address] : []))
+  if (others.length === 0) return wait(options)
+  try {
+    await wait({ ...options, addresses: others })
+  } catch (error) {
+    // Through a tunnel or a forwarded port, only the given address is reachable.
+    if (isConnected || answeredBy === id) throw error
+    await wait(options)
+  }
 }
 
 /** Describes what a leaving node still holds. Returns undefined once it has left the cluster. */
