@@ -50,6 +50,8 @@ jobs:
       - run: .ci/install runtimes
       - run: sudo .ci/install prometheus
       - run: sudo .ci/install packages
+      - run: .ci/install schemathesis
+      - run: .ci/install helm
       - run: npm ci
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root
