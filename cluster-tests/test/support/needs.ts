@@ -24,6 +24,15 @@ export const schemathesisPython = resolve(
   '../../../.cache/schemathesis/bin/python',
 )
 
+/** Returns the Helm on the PATH, or else the one that `.ci/install helm` installs. */
+export const helmCommand = (): string =>
+  pathOf('helm') ?? resolve(import.meta.dirname, '../../../.cache/helm/bin/helm')
+
+export const kubernetesValidatePython = resolve(
+  import.meta.dirname,
+  '../../../.cache/kubernetes-validate/bin/python',
+)
+
 const runtimes = resolve(import.meta.dirname, '../../../.cache/runtimes/node_modules')
 /** The programs besides the pinned Node under which the client must work. */
 export const runtimeCommands = {
@@ -80,6 +89,11 @@ const prerequisites = {
     isMet: () => existsSync(schemathesisPython),
     advice:
       'Schemathesis is not installed. Install Python 3 with venv, then run .ci/install schemathesis.',
+  },
+  helm: {
+    isMet: () => existsSync(helmCommand()) && existsSync(kubernetesValidatePython),
+    advice:
+      'Helm or kubernetes-validate is not installed. Install Python 3 with venv, and helm or micromamba, then run .ci/install helm.',
   },
   'power-cut': {
     isMet: () => powerCutProblem() === undefined,

@@ -65,12 +65,13 @@ export class NetworkMachine {
   }
 
   /** Starts one command, which runs until the test ends. */
-  start(command: string): void {
+  start(command: string): ChildProcessWithoutNullStreams {
     const options = { cwd: this.#folder, env: environment }
     const child = owned(spawn('nsenter', this.#entering(`exec ${command}`), options))
     child.stderr.on('data', (text) => {
       this.journal += text
     })
+    return child
   }
 
   #entering(script: string): string[] {

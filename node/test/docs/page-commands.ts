@@ -21,6 +21,11 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 export const elsewhere: readonly Row[] = [
   {
     lines: /quorate /,
+    pages: ['docs/operating/kubernetes.md'],
+    runBy: 'cluster-tests/test/full/process/kubernetes-page.test.ts',
+  },
+  {
+    lines: /quorate /,
     pages: ['docs/operating/fabric.md'],
     runBy: 'cluster-tests/test/full/process/fabric-page.test.ts',
   },

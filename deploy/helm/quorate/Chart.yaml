@@ -1,0 +1,6 @@
+apiVersion: v2
+name: quorate
+description: A message broker whose partitions are replicated with Raft
+type: application
+version: 0.2.0
+kubeVersion: ">=1.27.0-0"

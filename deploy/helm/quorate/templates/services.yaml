@@ -1,0 +1,24 @@
+# Gives each pod its name. The nodes must find each other before they can become ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-nodes
+  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  ports:
+    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8222, targetPort: http}
+---
+# Leads a client to any ready node, which tells it the names of the others.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+spec:
+  selector: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  ports:
+    - {name: nats, port: 4222, targetPort: nats}
