@@ -26,6 +26,7 @@ const withoutRoute: { readonly [Each in Verb]?: string } = {
   transact: forTheLibrary,
   clock: forTheLibrary,
   checks: forTheLibrary,
+  members: needsThePlan,
   'node-add': needsThePlan,
   'node-replace': needsThePlan,
   'node-remove': needsThePlan,
