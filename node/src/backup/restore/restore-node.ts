@@ -170,7 +170,8 @@ function writePartition(
   }
   try {
     const machine = replayPartition(backup, partition, { begun: checkpoint, entry: write })
-    const restore = { topic: partition.topic, partition: shard.partition, salvage }
+    const startIndex = partition.shard.start.index
+    const restore = { topic: partition.topic, partition: shard.partition, startIndex, salvage }
     for (const entry of restoreEntries(machine, { ...restore, cutTimeMs, restoreTimeMs })) {
       write(entry, machine.apply(entry), machine)
     }

@@ -2,14 +2,19 @@
 // numbers of delayed records and the term past everything that the lost history may have used. The result depends only
 // on the arguments, so every machine of the new cluster derives the same log.
 
-import { QuorateError } from '@quorate/protocol'
+import { chunksOf, QuorateError } from '@quorate/protocol'
 import type { Topic } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
 import { EntryRun } from '../../replication/entry-run.ts'
-import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { encodeLogStart } from '../../replication/log-start.ts'
+import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
+import { firstAtRisk, neededBelow } from '../cursors/cursor.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import { judgeRelease } from '../held/transaction-rules.ts'
 import { Admission } from '../machine/admission.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
+import { encodeCursorChange } from '../parts/cursor-entry.ts'
+import { cursors } from '../parts/cursors.ts'
 import { delays } from '../parts/delays.ts'
 import { holds } from '../parts/holds.ts'
 import { encodeRestore, type MovedCount } from '../parts/restore-entry.ts'
@@ -22,6 +27,8 @@ export interface PartitionRestore {
   readonly restoreTimeMs: number
   /** The time of the backup's cut. For a salvaged backup, it is the latest append time in any of its logs. */
   readonly cutTimeMs: number
+  /** The index after which the backup's log begins. The default is the log start that the machine knows. */
+  readonly startIndex?: number
   /** What the other partitions of a salvaged backup know. A backup with a cut is consistent and needs none. */
   readonly salvage?: SalvageFacts | undefined
 }
@@ -51,6 +58,7 @@ export function restoreEntries(machine: PartitionMachine, restore: PartitionRest
   const admission = new Admission(machine, [], { has: () => true })
   const payload = encodeRestore({ offset, delayedNumber, calendarJumpMs, moved })
   admission.appended(run.addRestore(payload, offset))
+  announceStart(machine, restore.startIndex ?? 0, run, admission)
   releaseCommitted(new CompoundDraft(run, admission), restore.salvage?.committed ?? [])
   return run.entries
 }
@@ -82,6 +90,29 @@ function movedCounts(machine: PartitionMachine, restore: PartitionRestore): Move
       const startOffset = startsAtEnd ? machine.nextOffset : machine.logStart.offset
       return { groupId, count: arrived, startOffset }
     })
+}
+
+/**
+ * Moves the machine's log start to where the log really begins. They differ in a salvaged log that ends before the entry
+ * which moved its start, such as that of a replica that was catching up. The groups skip the deleted records.
+ */
+function announceStart(
+  machine: PartitionMachine,
+  startIndex: number,
+  run: EntryRun,
+  admission: Admission,
+): void {
+  if (startIndex <= machine.logStart.index) return
+  // A machine forgets its oldest segment ends if it has very many, and the log then starts at the next one.
+  const start = machine.rolls.find(({ index }) => index >= startIndex)
+  const { index, offset, chain } = required(start, 'a log begins at the end of a segment')
+  for (const cursor of admission.part(cursors).all()) {
+    if (firstAtRisk(cursor) >= offset) continue
+    const lost = neededBelow(cursor, offset)
+    const change = encodeCursorChange({ kind: 'overtake', groupId: cursor.groupId, offset, lost })
+    admission.appended(run.add(EntryType.cursor, chunksOf(change)))
+  }
+  admission.appended(run.add(EntryType.logStart, encodeLogStart({ index, offset, chain })))
 }
 
 /**
