@@ -2,6 +2,10 @@
 // are down or whether it is cut off from them, so the text blames neither side. The command line and `quorate doctor`
 // both use it.
 
+/** The way out if the missing nodes will never return. It is added to the advice to start them. */
+export const ifDisksLost =
+  'if a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md'
+
 export interface NoQuorum {
   readonly cause: string
   readonly advice: string
@@ -12,6 +16,6 @@ export function noQuorum(node: string, away: readonly string[]): NoQuorum {
   const others = away.join(', ')
   return {
     cause: `no quorum: ${node} cannot reach ${others}, and may itself be the node that is cut off`,
-    advice: `ask another node with --server; if none has a quorum, start ${others} or repair the network`,
+    advice: `ask another node with --server; if none has a quorum, start ${others} or repair the network; ${ifDisksLost}`,
   }
 }

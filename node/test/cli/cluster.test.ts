@@ -306,7 +306,7 @@ test('the status names what is on the move and what is missing, the first ones a
   const away = ['n2', 'n3'].map((node) => ({ node, up: false as const }))
   expect(statusLines({ ...status, metadataLeader: null, nodes: away }).slice(1)).toEqual([
     '! no quorum: n1 cannot reach n2, n3, and may itself be the node that is cut off',
-    '! ask another node with --server; if none has a quorum, start n2, n3 or repair the network',
+    '! ask another node with --server; if none has a quorum, start n2, n3 or repair the network; if a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md',
   ])
 })
 

@@ -29,7 +29,7 @@ export function clusterProblems(status: ClusterStatus, leaderless: number | unde
   if (status.metadataLeader === null) {
     add(
       'bad',
-      `Node ${status.answeredBy} sees no quorum, so topics and groups cannot be changed. Start the missing nodes, or repair the network.`,
+      `Node ${status.answeredBy} sees no quorum, so topics and groups cannot be changed. Start the missing nodes, or repair the network. If a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md.`,
     )
   }
   if (leaderless)

@@ -4,7 +4,7 @@
 import type { CallSettings, Client, ClusterStatus, NodeStatus } from '@quorate/client'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { callOperation } from '@quorate/protocol/private'
-import { type NoQuorum, noQuorum } from '../../text/no-quorum.ts'
+import { ifDisksLost, type NoQuorum, noQuorum } from '../../text/no-quorum.ts'
 import { GuidedError } from './errors.ts'
 import { isTlsFailure, type Target } from './target.ts'
 
@@ -59,7 +59,8 @@ export async function explained(
     return new GuidedError(error, { next: howToReach, later: guide?.later ?? [] })
   }
   const next =
-    missingQuorum(view)?.advice ?? 'start these nodes again, and see quorate cluster status'
+    missingQuorum(view)?.advice ??
+    `start these nodes again, and see quorate cluster status; ${ifDisksLost}`
   return new GuidedError(error, { reason, next, later: guide?.later ?? [] })
 }
 

@@ -6,7 +6,7 @@
 // functions, and findings.ts orders their results.
 
 import type { Finding, MemberDescription } from '@quorate/protocol'
-import { noQuorum } from '../../text/no-quorum.ts'
+import { ifDisksLost, noQuorum } from '../../text/no-quorum.ts'
 import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
 import { type Facts, type GroupFacts, rounded } from './facts.ts'
@@ -116,7 +116,7 @@ function leaderlessWords(facts: Facts): Words {
   const needed = away.filter((node) => replicas.some(({ nodeId }) => nodeId === node))
   const advice =
     needed.length > 0
-      ? `a partition needs more than half of its replicas, and ${askedNode} cannot reach ${some(needed)}: start the nodes that are down, or repair the network`
+      ? `a partition needs more than half of its replicas, and ${askedNode} cannot reach ${some(needed)}: start the nodes that are down, or repair the network; ${ifDisksLost}`
       : 'the replicas are reachable, so an election may be in progress; if this persists, check the state of each replica'
   return { cause, advice, look: needed.length > 0 ? look : command('topic describe', topic.name) }
 }

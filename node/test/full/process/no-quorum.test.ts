@@ -35,6 +35,6 @@ test.concurrent.each([
   expect(error).toContain(': there is no quorum: n2, n3 cannot be reached')
   expect(cause).toBe(`cause: ${away}`)
   expect(next).toBe(
-    'next: ask another node with --server; if none has a quorum, start n2, n3 or repair the network',
+    'next: ask another node with --server; if none has a quorum, start n2, n3 or repair the network; if a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md',
   )
 })
