@@ -17,6 +17,8 @@ const ofCoordinator = (value: string): string => value.padEnd(2 * participantByt
 export interface UnfinishedTransactions {
   /** Waits for both transactions, once all nodes run again, and asserts the exact records. */
   finish(context: WorkContext): Promise<void>
+  /** Asserts the exact records in a restored cluster, which the client of the open transaction cannot reach. */
+  finishRestored(context: WorkContext): Promise<void>
 }
 
 /** Stops one node with `signal` and leaves it stopped. The released client must stay alive. */
@@ -66,6 +68,15 @@ export async function leaveTransactions(
       // Concurrent transactions have no order.
       assert.deepEqual((await read(1)).sort(), ['committed', 'first', 'open'])
       await Promise.all([committed, open])
+    },
+    async finishRestored(context) {
+      for (const partition of [0, 1]) {
+        const values = await readAtLeast(context, 2, partition)
+        assert.deepEqual(
+          values.map((value) => value.replace(/\.+$/, '')),
+          ['first', 'committed'],
+        )
+      }
     },
   }
 }

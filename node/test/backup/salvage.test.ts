@@ -1,20 +1,265 @@
-import { expect, test } from 'vitest'
-import { salvageNode } from '../../src/backup/salvage/salvage.ts'
+// Makes backups from the disks of stopped nodes in simulated clusters, with and without damage and earlier backups.
+import { createHash } from 'node:crypto'
+import { describe, expect, test } from 'vitest'
+import type { Backup, BackupFolder } from '../../src/backup/files/reader.ts'
+import { backupIds } from '../../src/backup/files/reader.ts'
+import { BackupWriter } from '../../src/backup/files/writer.ts'
+import { buildReport } from '../../src/backup/replay/build-report.ts'
+import { reportIn } from '../../src/backup/replay/report.ts'
 import { verifyBackup } from '../../src/backup/replay/verify.ts'
+import { type SalvageResult, salvageNode } from '../../src/backup/salvage/salvage.ts'
+import { reportLines } from '../../src/cli/backup/report-text.ts'
+import { dataFolder } from '../../src/laboratory/cluster/simulated-node.ts'
+import type { Disk } from '../../src/storage/disk/disk.ts'
+import { readFileSync } from '../../src/storage/folder/checked-text.ts'
 import { TestCluster } from '../node/cluster.ts'
-import { backupDisk } from './take-backup.ts'
+import { GroupRig, offsetsOf } from '../node/raw-member.ts'
+import { filesIn } from './data-files.ts'
+import { recordsOf, restore } from './restore-rig.ts'
+import { failureOf } from './source-logs.ts'
+import { backupDisk, takeBackup } from './take-backup.ts'
 
-test('a survivor gives a backup that verifies', () => {
-  const cluster = TestCluster.ready('salvage', 3)
+const kib = 1024
+const lock = { isHeld: () => true }
+
+const newFolder = (cluster: TestCluster): BackupFolder => ({
+  disk: backupDisk(cluster),
+  folder: '/backup',
+})
+
+/** Stops a node if it runs, salvages it, and verifies the backup. */
+function salvage(
+  cluster: TestCluster,
+  name: string,
+  into: BackupFolder,
+  partial = false,
+): SalvageResult {
+  cluster.crash(name)
+  const data = { disk: cluster.node(name).disk.process(), folder: dataFolder }
+  const result = salvageNode({ disk: into.disk, folder: into.folder, data, lock, partial })
+  expect(verifyBackup(into, result.backup.manifest.id).problems).toEqual([])
+  expect(result.backup.manifest.kind).toBe('salvaged')
+  expect(reportIn(result.backup.manifest)).toEqual(result.report)
+  return result
+}
+
+function send(cluster: TestCluster, name: string, count: number, sizeBytes = 10): void {
+  const client = cluster.client(name)
+  for (let at = 0; at < count; at += 1)
+    expect(client.produce('orders', `${at}`.padEnd(sizeBytes, '.')).error).toBeUndefined()
+}
+
+function hashesOf(disk: Disk): string[] {
+  const hashOf = (path: string) =>
+    createHash('sha1').update(readFileSync(disk, path)!).digest('hex')
+  return filesIn(disk).map((path) => `${path} ${hashOf(path)}`)
+}
+
+test('a node that took part in every commit has lost nothing, and its files stay as they were', () => {
+  const cluster = TestCluster.ready('salvage-sequential', 3)
+  cluster.client('n1').create('orders', { segmentBytes: 16 * kib })
+  send(cluster, 'n1', 10, 4 * kib)
+  cluster.crash('n3')
+  cluster.pass(2000)
+  send(cluster, 'n1', 3)
+  cluster.crash('n2')
+  cluster.crash('n1', 'power')
+  // A start would repair this copy.
+  const { disk } = cluster.node('n1')
+  disk.damage.apply({ kind: 'flip', path: `${dataFolder}/manifest.B` })
+  const before = hashesOf(disk.process())
+  const { backup, report } = salvage(cluster, 'n1', newFolder(cluster))
+  expect(hashesOf(disk.process())).toEqual(before)
+  const { appendTimeMs } = backup.manifest.shards[1]!.end
+  expect(report.partitions).toMatchObject([
+    { topic: 'orders', lastOffset: 12, lastTimeMs: appendTimeMs, state: 'whole', node: 'n1' },
+  ])
+  expect(reportLines(report).join('\n')).toContain('Not read: n2, n3.')
+})
+
+test('an uncommitted tail is kept, unless another survivor or the latest backup has a later term', () => {
+  const cluster = TestCluster.ready('salvage-terms', 3)
+  cluster.client('n1').create('orders')
+  const { leader } = cluster.client('n1').call('route', 'orders').partitions[0]
+  const [other, third] = cluster.names.filter((name) => name !== leader) as [string, string]
+  const client = cluster.client(leader)
+  send(cluster, leader, 2)
+  for (const name of [other, third]) cluster.crash(name)
+  for (let at = 0; at < 5; at += 1) {
+    client.askProduce('orders', 'never committed')
+    cluster.pass(20)
+  }
+  const lastOf = (names: readonly string[], into = newFolder(cluster)) => {
+    const results = names.map((name) => salvage(cluster, name, into))
+    const { lastOffset, node, backupId } = results.at(-1)!.report.partitions[0]!
+    return `${lastOffset} from ${node ?? backupId}`
+  }
+  expect(lastOf([leader])).toBe(`6 from ${leader}`)
+  for (const name of [other, third]) cluster.start(name)
+  cluster.pass(3000)
+  send(cluster, other, 1)
+  const { backup } = takeBackup(cluster)
+  expect(lastOf([leader], backup)).toBe(`2 from ${backup.manifest.id}`)
+  expect(lastOf([leader, other])).toBe(`2 from ${other}`)
+  expect(lastOf([other, leader])).toBe(`2 from ${other}`)
+})
+
+test('survivors that each have some partitions are merged, and the error names the nodes to try', () => {
+  const cluster = TestCluster.ready('salvage-merge', 5)
   const client = cluster.client('n1')
-  client.create('orders', { segmentBytes: 16384, retentionBytes: 65536 })
-  for (let at = 0; at < 30; at += 1) client.produce('orders', 'x'.repeat(4000))
-  cluster.pass(5000)
-  cluster.crash('n1')
-  const data = { disk: cluster.node('n1').disk.process(), folder: '/data' }
-  const lock = { isHeld: () => true }
-  const { backup, report } = salvageNode({ disk: backupDisk(cluster), folder: '/b', data, lock })
-  expect(backup.manifest.shards[1]!.start.index).toBeGreaterThan(0)
-  expect(report.partitions).toMatchObject([{ lastOffset: 29, state: 'whole', node: 'n1' }])
+  client.create('orders', { partitions: 5 })
+  for (const partition of '01234') client.produce('orders', 'a', { 'q-partition': partition })
+  cluster.pass(500)
+  const into = newFolder(cluster)
+  const refusal = failureOf(() => salvage(cluster, 'n1', into))
+  expect(backupIds(into)).toEqual([])
+  const { report } = salvage(cluster, 'n1', into, true)
+  const missing = report.partitions.filter(({ state }) => state === 'missing')
+  const named = missing.map(
+    (each) => `partition ${each.partition} of orders (on ${each.replicas.join(', ')})`,
+  )
+  expect(refusal).toMatch(/^QUORATE_BACKUP_INCOMPLETE: /)
+  expect(refusal).toContain(
+    `n1 has no replica of 2 partitions, and no earlier backup has one: ${named.join(', ')}`,
+  )
+  // What a run found missing is still missing in the next.
+  expect(failureOf(() => salvage(cluster, 'n1', into))).toBe(refusal)
+  salvage(cluster, missing[0]!.replicas[0]!, into, true)
+  const merged = salvage(cluster, missing[1]!.replicas[0]!, into).report
+  expect(merged.partitions).toMatchObject(Array(5).fill({ lastOffset: 0, state: 'whole' }))
+})
+
+describe('a damaged survivor', () => {
+  /** Returns a stopped node whose log starts after a checkpoint, and a backup that lacks its last 6 records. */
+  function stopped(): { cluster: TestCluster; earlier: Backup; files: (kind: RegExp) => string[] } {
+    const cluster = TestCluster.ready('salvage-damage', 1)
+    cluster.client('n1').create('orders', { segmentBytes: 16 * kib, retentionBytes: 64 * kib })
+    send(cluster, 'n1', 24, 4 * kib)
+    cluster.pass(5000)
+    const earlier = takeBackup(cluster).backup
+    send(cluster, 'n1', 6, 4 * kib)
+    cluster.pass(5000)
+    cluster.stop('n1')
+    const all = filesIn(cluster.node('n1').disk.process())
+    return { cluster, earlier, files: (kind) => all.filter((path) => kind.test(path)) }
+  }
+  const [segments, checkpoints] = [/groups\/[1-9].*\/seg-/, /groups\/[1-9].*\/checkpoint-/]
+
+  test('is an error that names the file, and with --partial gives a prefix that can be restored', () => {
+    const { cluster, earlier, files } = stopped()
+    const path = files(segments)[1]!
+    cluster.node('n1').disk.damage.apply({ kind: 'flip', path, at: 10 * kib })
+    const into = newFolder(cluster)
+    expect(failureOf(() => salvage(cluster, 'n1', into))).toMatch(
+      new RegExp(
+        `^QUORATE_BACKUP_INCOMPLETE: .*partition 0 of orders: on n1, entry .* \\(${path}\\)`,
+      ),
+    )
+    const { backup, report } = salvage(cluster, 'n1', into, true)
+    const first = backup.manifest.shards[1]!.start.endOffset
+    // The first segment has four records, and the damage is in the second record of the next.
+    expect(report.partitions).toMatchObject([{ state: 'partial', lastOffset: first + 4 }])
+    const bridged = salvage(cluster, 'n1', earlier).report
+    expect(bridged.partitions).toMatchObject([{ state: 'whole', lastOffset: 29 }])
+
+    restore(cluster, into, 1)
+    const offsets = recordsOf(cluster, 'orders').map(({ offset }) => offset - first)
+    expect(offsets).toEqual([0, 1, 2, 3, 4])
+    expect(cluster.defects).toEqual([])
+  })
+
+  test('that has lost the state at its log start continues the latest backup', () => {
+    const { cluster, earlier, files } = stopped()
+    cluster.node('n1').disk.damage.apply({ kind: 'delete', path: files(checkpoints)[0]! })
+    const alone = salvage(cluster, 'n1', newFolder(cluster), true).report
+    expect(alone.partitions).toMatchObject([{ state: 'missing', lastOffset: -1 }])
+    const { report } = salvage(cluster, 'n1', earlier)
+    expect(report.partitions).toMatchObject([{ state: 'whole', lastOffset: 29 }])
+  })
+
+  test('that has lost its WAL may lack its last entries, and needs the metadata from a backup', () => {
+    const { cluster, earlier, files } = stopped()
+    for (const path of files(/wal-\d+$|groups\/0-0.*\/seg-/))
+      cluster.node('n1').disk.damage.apply({ kind: 'delete', path })
+    expect(failureOf(() => salvage(cluster, 'n1', newFolder(cluster), true))).toContain(
+      'the metadata is required',
+    )
+    expect(failureOf(() => salvage(cluster, 'n1', earlier))).toContain('a part of the WAL is lost')
+    const { report } = salvage(cluster, 'n1', earlier, true)
+    expect(report.metadata).toMatchObject({ state: 'partial', backupId: earlier.manifest.id })
+    expect(report.partitions[0]!.lastOffset).toBeGreaterThan(23)
+  })
+
+  test('that has lost every term and vote still gives its segments', () => {
+    const { cluster, earlier, files } = stopped()
+    for (const path of files(/hard\.[AB]$/))
+      cluster
+        .node('n1')
+        .disk.damage.apply({ kind: 'zero', path, from: 5 * kib, byteLength: 2 * kib })
+    const [partition] = salvage(cluster, 'n1', earlier, true).report.partitions
+    expect(partition).toMatchObject({
+      state: 'partial',
+      reason: expect.stringContaining('term and vote'),
+    })
+    expect(partition!.lastOffset).toBeGreaterThan(23)
+  })
+})
+
+test('a move of dead letters is reported if either side is lost, and does not spoil later backups', () => {
+  const rig = new GroupRig()
+  const { cluster } = rig
+  const member = rig.member()
+  const disk = backupDisk(cluster)
+  const backups = ['a', 'b'].map((key) => {
+    rig.send(key)
+    member.settle(member.take(), { kind: 'terminal', error: 'no' })
+    cluster.pass(2000)
+    return takeBackup(cluster, { disk }).backup
+  })
+  const [before, after] = backups as [Backup, Backup]
+  /** Returns the later backup, with one log of the earlier one. */
+  const withOld = (topic: string) => {
+    const shards = after.manifest.shards.map((each, at) =>
+      each.topic === topic ? before.manifest.shards[at]! : each,
+    )
+    const source = { ...after, manifest: { ...after.manifest, shards } }
+    return { ...source.manifest, report: buildReport(source, () => ({ state: 'whole' })) }
+  }
+  expect(withOld('jobs').report).toMatchObject({
+    transactions: [{ kind: 'dead-letter-move', problem: 'repeated', lacking: [{ topic: 'jobs' }] }],
+    deadLetters: [{ group: 'g', topic: 'jobs', lost: 0, repeated: 1 }],
+  })
+  const torn = withOld('$dlq.g')
+  expect(torn.report).toMatchObject({
+    transactions: [{ kind: 'dead-letter-move', problem: 'torn', lacking: [{ topic: '$dlq.g' }] }],
+    deadLetters: [{ group: 'g', topic: 'jobs', lost: 1, repeated: 0 }],
+  })
+
+  const writer = new BackupWriter({ ...after, clusterId: torn.clusterId, lock })
+  writer.publish({ ...torn, kind: 'salvaged' })
+  writer.close()
+  restore(cluster, after, 1)
+  const { backup } = takeBackup(cluster)
   expect(verifyBackup(backup, backup.manifest.id).problems).toEqual([])
+  expect(salvage(cluster, 'n1', backup).report.transactions).toEqual([])
+})
+
+test('a group skips the records that retention deleted before the end of a partial log', () => {
+  const rig = new GroupRig({}, { topic: { segmentBytes: 16 * kib, retentionBytes: 64 * kib } })
+  const { cluster } = rig
+  const member = rig.member()
+  member.take()
+  for (let at = 0; at < 24; at += 1) rig.send([null], { value: new Uint8Array(4 * kib) })
+  member.drain()
+  cluster.pass(5000)
+  cluster.stop('n1')
+  const { disk } = cluster.node('n1')
+  const [, path] = filesIn(disk.process()).filter((each) => /groups\/[1-9].*\/seg-/.test(each))
+  disk.damage.apply({ kind: 'delete', path: path! })
+  const { backup } = salvage(cluster, 'n1', newFolder(cluster), true)
+  const { start, end } = backup.manifest.shards[1]!
+  expect([start.endOffset, end.endOffset]).toEqual([8, 12])
+  restore(cluster, backup, 1)
+  expect(offsetsOf(rig.member().drain())).toEqual([8, 9, 10, 11])
+  expect(cluster.defects).toEqual([])
 })

@@ -4,38 +4,16 @@ import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, describe, expect, test } from 'vitest'
 import { dataPath, manifestPath } from '../../src/backup/files/layout.ts'
 import { lockBackupFolder } from '../../src/backup/files/lock-node.ts'
 import { progressBar } from '../../src/cli/backup/progress.ts'
-import { describeFailure } from '../../src/cli/failure.ts'
-import { createProgram } from '../../src/cli/program.ts'
 import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
 import { SourceCluster } from '../backup/source-logs.ts'
+import { backup } from './backup-command.ts'
 
 const root = fs.mkdtempSync(join(tmpdir(), 'quorate-backup-files-'))
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }))
-
-async function backup(...words: string[]) {
-  const printed = { out: '', err: '' }
-  const spies = (['out', 'err'] as const).map((name) =>
-    vi.spyOn(process[`std${name}`], 'write').mockImplementation((text) => {
-      printed[name] += text
-      return true
-    }),
-  )
-  const line = ['backup', ...words]
-  try {
-    await (await createProgram({}, undefined, line)).parseAsync(line, { from: 'user' })
-    return { ...printed, exitCode: process.exitCode ?? 0 }
-  } catch (error) {
-    const { text, exitCode } = describeFailure(error, { command: 'quorate backup', verbose: false })
-    return { out: printed.out, err: text, exitCode }
-  } finally {
-    process.exitCode = undefined
-    for (const spy of spies) spy.mockRestore()
-  }
-}
 
 function twoBackups(name: string) {
   const to = { disk: createNodeDisk(), folder: join(root, name) }

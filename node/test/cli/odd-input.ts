@@ -601,6 +601,10 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['', '--zone is empty'],
     ['a', 'give either a node, such as n2, or --zone'],
   ],
+  'quorate backup create --data': [
+    ['', '--data is empty'],
+    ['NEW', '--server is for a running cluster'],
+  ],
   'quorate backup ls dir': [...folder, ['TEXT', 'text contains no backup']],
   'quorate backup verify dir': [...folder, ['s3://backups/prod', 'a local path, not a URL']],
   'quorate backup verify --backup-id': [['', '--backup-id is empty']],

@@ -33,7 +33,8 @@ export const cursor: Work<void> = {
     await client.admin.resumeGroup(group)
     assert.deepEqual(await drain(context), ['b#1', 'd#2', 'f#1', 'g#1'])
     const { partitions } = await client.admin.resetGroup(group, topic, { to: 'earliest' })
-    assert.partialDeepStrictEqual(partitions, [{ partition: 0, from: 7, to: 0 }])
+    const before = context.isRestored ? { repeated: 7 } : { from: 7 }
+    assert.partialDeepStrictEqual(partitions, [{ partition: 0, ...before, to: 0 }])
   },
 }
 

@@ -39,7 +39,9 @@ export const delayedRecords: Work<{ readonly laterId: string; readonly dueAt: Da
     const { client, topic } = context
     assert.deepEqual(await readAtLeast(context, 1), ['soon'])
     const [firstDue] = await client.admin.offsets(topic, { at: { time: dueAt } })
-    assert.equal(firstDue?.offset, 0, 'the record was appended before it was due')
+    const [end] = await client.admin.offsets(topic, { at: 'latest' })
+    const offset = context.isRestored ? end!.offset - 1 : 0
+    assert.equal(firstDue?.offset, offset, 'the record was appended before it was due')
     assert.equal(await client.producer().cancel(laterId), true)
   },
 }
@@ -69,6 +71,8 @@ export const halfMessages: Work<Readonly<Record<string, string>>> = {
     assert.deepEqual((await undecided()).sort(), Object.values(ids).sort())
     assert.deepEqual(await readAll(context), ['decided'])
     await client.admin.decideTransaction(ids['by-operator']!, 'commit')
+    // Only an operator can roll back a restored half message.
+    if (context.isRestored) await client.admin.decideTransaction(ids['rolled-back']!, 'rollback')
     const half = await client.halfMessages(topic, {
       producerGroup: group,
       check: ({ id, value }): Decision =>

@@ -18,7 +18,7 @@ export const records: Work<void> = {
       await producers[at % 2]!.send(topic, value, options)
     }
   },
-  async finish({ client, topic }) {
+  async finish({ client, topic, isRestored }) {
     const read: unknown[] = []
     for await (const record of client.stream(topic, { until: 'end' })) {
       const { offset, key, headers, value } = record
@@ -26,7 +26,9 @@ export const records: Work<void> = {
     }
     const sent = values.map((value, at) => [at, `key-${at}`, { number: `${at}` }, timestamp, value])
     assert.deepEqual(read, sent)
-    assert.equal((await client.producer().send(topic, 'next')).offset, values.length)
+    const { offset: next } = await client.producer().send(topic, 'next')
+    if (isRestored) assert.ok(next > values.length)
+    else assert.equal(next, values.length)
     const rest: string[] = []
     const from = { partition: 0, offset: values.length - 1 }
     for await (const { value } of client.stream(topic, { from, until: 'end' })) rest.push(value)
@@ -41,10 +43,10 @@ export const administration: Work<TopicSummary> = {
     await client.producer().send(topic, 'only', { partition: 1 })
     return (await client.admin.listTopics()).find((each) => each.topic === topic.name)!
   },
-  async finish({ client, topic }, before) {
+  async finish({ client, topic, isRestored }, before) {
     const { admin } = client
     const described = await admin.describeTopic(topic)
-    assert.partialDeepStrictEqual(described, before)
+    assert.partialDeepStrictEqual(described, { ...before, ...(isRestored && { replicas: 1 }) })
     assert.partialDeepStrictEqual(described, { partitions: 2, retentionMs: 3 * 86_400_000 })
     const ends = await admin.offsets(topic, { at: 'latest' })
     assert.deepEqual(
@@ -52,7 +54,7 @@ export const administration: Work<TopicSummary> = {
       [0, 1],
     )
     const { nodes } = await admin.clusterStatus()
-    assert.deepEqual(nodes.map(({ node }) => node).sort(), ['n1', 'n2', 'n3'])
+    assert.deepEqual(nodes.map(({ node }) => node).sort(), isRestored ? ['n1'] : ['n1', 'n2', 'n3'])
     await assert.rejects(admin.createTopic(topic), { code: 'QUORATE_TOPIC_EXISTS' })
     assert.equal((await admin.deleteTopic(topic)).topicId, before.topicId)
   },

@@ -15,6 +15,8 @@ export interface WorkContext {
   readonly topic: Topic<string>
   /** The name of its consumer group or producer group, which no other piece of work uses. */
   readonly group: string
+  /** True if the cluster is a single node that was restored from a backup, so that its offsets have a gap. */
+  readonly isRestored?: boolean
 }
 
 export interface Work<Note = unknown> {

@@ -1,8 +1,10 @@
 // Nodes and the client of each release leave unfinished work of every kind in their data directories.
 // Nodes and the client of this checkout then open those directories and finish the work. After a clean
 // stop the state comes from checkpoints; after a crash it comes from replaying the write-ahead log.
+// After a crash, the directories are also salvaged into a backup, and the work is finished on a restored node.
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import * as library from '@quorate/client'
 import { latestLevel } from 'quorate/internal'
 import {
@@ -72,9 +74,7 @@ async function leaveWork(
 
 /** Writes a second plan beside the cluster's own, from the data directory of its first node. */
 async function rebuildPlan({ planFile, nodes }: PlannedCluster): Promise<void> {
-  const words = ['cluster', 'rebuild-plan', `${planFile}.rebuilt`, '--data', nodes[0]!.data]
-  const { exitCode, stderr } = await quorate(words)
-  expect(exitCode, stderr).toBe(0)
+  await succeed('cluster', 'rebuild-plan', `${planFile}.rebuilt`, '--data', nodes[0]!.data)
 }
 
 /** Starts this checkout on the data directories, and returns a client once every partition has a leader. */
@@ -91,6 +91,84 @@ async function startCurrentNodes(cluster: PlannedCluster): Promise<library.Clien
   return client
 }
 
+/** Runs a command of this checkout, and returns its output. */
+async function succeed(...words: string[]): Promise<string> {
+  const { exitCode, stdout, stderr } = await quorate(words, { timeoutMs: 60_000 })
+  expect(exitCode, stderr).toBe(0)
+  return stdout
+}
+
+/**
+ * Merges the stopped nodes into one backup directory, and returns its path. One node has everything, unless the
+ * transactions have left partitions with a single replica.
+ */
+async function salvage(cluster: PlannedCluster, { transactions }: Unfinished): Promise<string> {
+  const backup = join(cluster.folder, 'backup')
+  const survivors = cluster.nodes.slice(0, transactions === undefined ? 1 : 3)
+  for (const node of survivors) {
+    const partial = node === survivors.at(-1) ? [] : ['--partial']
+    await succeed('backup', 'create', backup, '--data', node.data, ...partial)
+  }
+  return backup
+}
+
+/** Replaces the data of a cluster of one node, which has never run, with the backup, and starts it. */
+async function restoreInto(cluster: PlannedCluster, backup: string): Promise<void> {
+  const { id, address, data } = cluster.node('n1')
+  const plan = join(cluster.folder, 'restore.json')
+  rmSync(data, { recursive: true })
+  const format = ['server', 'format', '--backup', backup]
+  await succeed(...format, '--new-plan', plan, '--nodes', address, '--yes')
+  await succeed(...format, '--plan', plan, '--node', id, '--data', data)
+  await cluster.restart(id)
+}
+
+/** Declares the tests of a node that is restored from the salvaged backup of a release's data. */
+function describeRestored(
+  release: Release,
+  left: () => Unfinished & { readonly backup: string },
+): void {
+  describe.concurrent('salvaged and restored', () => {
+    let restored: PlannedCluster
+    let ofRestored: library.Client
+    const restoredContext = (name: string): WorkContext => ({
+      ...workContext({ library, client: ofRestored, waitUntil }, name),
+      isRestored: true,
+    })
+
+    beforeAll(async () => {
+      restored = await PlannedCluster.format({ nodes: 1 })
+      await restoreInto(restored, left().backup)
+      ofRestored = await restored.connect()
+    }, 180_000)
+
+    afterAll(() => restored?.stop())
+
+    test('the backup verifies, and its report finds nothing torn', async () => {
+      const { backups } = JSON.parse(await succeed('backup', 'verify', left().backup, '-o', 'json'))
+      const report = { transactions: [], deadLetters: [] }
+      expect(backups).toMatchObject([{ kind: 'salvaged', level: release.level, report }])
+    })
+
+    test.each(workOf(release))('is finished with the exact result: %s', async (work) => {
+      await allWork[work].finish(restoredContext(work), left().notes.get(work))
+    })
+
+    if (release.level >= levelOf.heldRecords) {
+      test('the committed transaction is complete, and the open one is not visible', () =>
+        left().transactions!.finishRestored(restoredContext(transactionTopic)))
+    }
+  })
+}
+
+async function untilReplicasAgree(cluster: PlannedCluster, client: library.Client): Promise<void> {
+  for (const { topic, replicas } of await client.admin.listTopics()) {
+    const agree = async () =>
+      differences(await client.admin.describeTopic(topic), replicas).length === 0
+    await cluster.waitUntil(`the replicas of ${topic} agree`, agree)
+  }
+}
+
 describe.each(cases)(
   'data of $version after $signal',
   needs('git-history'),
@@ -100,6 +178,7 @@ describe.each(cases)(
     let released: ReleasedClient
     let client: library.Client
     let unfinished: Unfinished
+    let backup: string
     /** What the release has left in the data directory of each node. */
     let left: { readonly segments: string[]; readonly states: Buffer[] }[]
 
@@ -117,6 +196,7 @@ describe.each(cases)(
         segments: filesOfKind(data, 'segment'),
         states: partitionStates(data),
       }))
+      if (signal === 'SIGKILL') backup = await salvage(cluster, unfinished)
       client = await startCurrentNodes(cluster)
     }, 180_000)
 
@@ -155,12 +235,10 @@ describe.each(cases)(
         unfinished.transactions!.finish(contextOf(transactionTopic)))
     }
 
+    if (signal === 'SIGKILL') describeRestored(release, () => ({ ...unfinished, backup }))
+
     test('no node has found a file that it cannot read, and all replicas agree', async () => {
-      for (const { topic, replicas } of await client.admin.listTopics()) {
-        const agree = async () =>
-          differences(await client.admin.describeTopic(topic), replicas).length === 0
-        await cluster.waitUntil(`the replicas of ${topic} agree`, agree)
-      }
+      await untilReplicasAgree(cluster, client)
       const events = cluster.nodes.flatMap((node) => node.events())
       expect(events.filter(({ event = '' }) => unreadable.test(event))).toEqual([])
     })

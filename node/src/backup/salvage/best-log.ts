@@ -142,13 +142,17 @@ class ReplicaCopy {
 
   /** Skips to the furthest stored position at which the replica continues. Returns false if there is none. */
   #skipDamage(): boolean {
-    const replica = this.#replica
-    const mark = this.#writer.storedMarks().find((each) => {
+    const [writer, replica] = [this.#writer, this.#replica]
+    const reached = writer.last
+    // The damage may lie inside a stored file, so the search must begin at the log start.
+    writer.begin(writer.start)
+    const mark = writer.storedMarks().find((each) => {
+      if (each.index <= reached.index) return false
       const [next] = replica.entriesAfter(each)
       const isEnd = each.index === replica.last.index && each.term === replica.last.term
       return next !== undefined || isEnd || isSameMark(each, replica.start)
     })
-    if (mark !== undefined) this.#writer.skipTo(mark)
+    writer.skipTo(mark ?? reached)
     return mark !== undefined
   }
 }

@@ -7,6 +7,7 @@ import { delays } from '../../partition/parts/delays.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { quorateErrorOf } from '../../storage/disk/disk.ts'
 import {
+  metadataKey,
   metadataShard,
   type ShardId,
   type ShardKey,
@@ -22,7 +23,7 @@ import { buildReport } from '../replay/build-report.ts'
 import { type ReplaySource, replayMetadata, replayPartition } from '../replay/replay.ts'
 import { type LogOrigin, reportIn, type SalvageReport } from '../replay/report.ts'
 import { bestLog, type FoundLog } from './best-log.ts'
-import { type DataFolder, openSurvivor, type Survivor } from './survivor.ts'
+import { type DataFolder, openSurvivor, type SurvivingReplica, type Survivor } from './survivor.ts'
 
 export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'> {
   /** The data directory of the survivor. The caller must hold its lock. */
@@ -126,7 +127,11 @@ class Salvage {
   }
 
   #copyMetadata(): FoundLog {
-    const found = this.#bestLog(metadataShard, undefined)
+    const found = this.#bestLog(
+      metadataShard,
+      undefined,
+      this.#survivor.replicas.get(metadataKey) ?? [],
+    )
     if (found !== undefined && found.shard.end.index > 0) return found
     const reason = found?.origin.reason ?? `the log on ${this.#node} is empty`
     throw new IncompleteSalvageError(
@@ -137,7 +142,7 @@ class Salvage {
 
   #copyPartition(metadata: MetadataMachine, wanted: Wanted): FoundLog {
     const { topic, shard } = wanted
-    const found = this.#bestLog(shard, topic)
+    const found = this.#bestLog(shard, topic, this.#replicasOf(metadata, shard))
     if (found !== undefined) return found
     const writer = this.#writer.shard(shard)
     writer.begin(logBeginMark)
@@ -147,12 +152,24 @@ class Salvage {
     return { shard: writer.finish(topic.name), origin }
   }
 
-  #bestLog(shard: ShardId, topic: Topic | undefined): FoundLog | undefined {
+  /** A stray replica counts only if the metadata says that the node should still have it. */
+  #replicasOf(metadata: MetadataMachine, shard: ShardId): SurvivingReplica[] {
+    const { replicas, strays } = this.#survivor
+    const assignedId = metadata.assignmentOf(shard, this.#node)?.replicaId
+    const lost = strays.filter(({ owner }) => owner.replicaId === assignedId)
+    return [...(replicas.get(shardKey(shard)) ?? []), ...lost]
+  }
+
+  #bestLog(
+    shard: ShardId,
+    topic: Topic | undefined,
+    replicas: readonly SurvivingReplica[],
+  ): FoundLog | undefined {
     return bestLog({
       writer: this.#writer.shard(shard),
       topic: topic?.name,
       node: this.#node,
-      replicas: this.#survivor.replicas.get(shardKey(shard)) ?? [],
+      replicas,
       earlier: this.#earlier.get(shardKey(shard)),
       lacksHeldRecords: (log) => topic !== undefined && this.#lacksHeldRecords(topic, log),
       copied: (bytes) => {
@@ -170,8 +187,8 @@ class Salvage {
 
   /** A replica that the node was about to create is not missing. It is empty, like any replica that is far behind. */
   #isMissing(metadata: MetadataMachine, { topic, shard }: Wanted): boolean {
-    const key = shardKey(shard)
-    if (this.#survivor.replicas.has(key) || this.#earlier.has(key)) return false
+    if (this.#replicasOf(metadata, shard).length > 0 || this.#earlier.has(shardKey(shard)))
+      return false
     const isAssigned = metadata.assignmentOf(shard, this.#node) !== undefined
     return !isAssigned || topic.id <= this.#survivor.executedIndex
   }

@@ -6,7 +6,6 @@ import { type Disk, quorateErrorOf } from '../../storage/disk/disk.ts'
 import { readBytesSync } from '../../storage/disk/read-bytes.ts'
 import type { Identity } from '../../storage/folder/identity.ts'
 import { checkpointPath, replicaFolder, replicaName } from '../../storage/folder/layout.ts'
-import type { LostReplica } from '../../storage/hard-state/amnesia.ts'
 import { sameChain } from '../../storage/log/chain.ts'
 import { entryOf, verifyEntry } from '../../storage/log/entry-format.ts'
 import { EntryScanner } from '../../storage/log/entry-scanner.ts'
@@ -29,6 +28,8 @@ export interface Survivor {
   readonly executedIndex: number
   /** The replicas of each log. A node has more than one while it has not yet deleted a replica that was replaced. */
   readonly replicas: ReadonlyMap<ShardKey, readonly SurvivingReplica[]>
+  /** The replicas that have segments but no hard state. Each was either being deleted, or has lost that state. */
+  readonly strays: readonly SurvivingReplica[]
 }
 
 interface ReplicaParts {
@@ -42,6 +43,10 @@ interface ReplicaParts {
   readonly unknownTail: string | undefined
 }
 
+type ReplicaName = Pick<SegmentOwner, 'shard' | 'replicaId'>
+
+/** Stands for the place of a hard state that is lost. */
+const noPair = -1
 const readBytes = 256 * 1024
 
 /** Opens a data directory. Throws the same errors as `openStorage`. The caller must hold the data lock. */
@@ -58,7 +63,11 @@ export function openSurvivor({ disk, folder }: DataFolder): Survivor {
       parts.map((each) => new SurvivingReplica(disk, each)),
       ({ owner }) => shardKey(owner.shard),
     )
-    return { identity: store.identity, executedIndex: store.executedIndex, replicas }
+    const known = new Set(parts.map(({ owner }) => replicaName(owner)))
+    const strays = store.found.manifest.shards
+      .filter((each) => !known.has(replicaName(each)))
+      .map((each) => new SurvivingReplica(disk, partsOfLost({ disk, folder }, store, each)))
+    return { identity: store.identity, executedIndex: store.executedIndex, replicas, strays }
   } catch (error) {
     throw quorateErrorOf(error)
   }
@@ -82,12 +91,12 @@ function partsOf({ identity }: RecoveredStore, replica: RecoveredReplica): Repli
 }
 
 /** Recovery does not replay the WAL for a replica that has lost its term and vote, but its segments are readable. */
-function partsOfLost(data: DataFolder, store: RecoveredStore, lost: LostReplica): ReplicaParts {
+function partsOfLost(data: DataFolder, store: RecoveredStore, lost: ReplicaName): ReplicaParts {
   const { identity } = store
-  const { shard, replicaId, pair } = lost
+  const { shard, replicaId } = lost
   const folder = replicaFolder(data.folder, shardKey(shard), replicaId)
   const listed = store.found.manifest.shards.find((each) => replicaName(each) === replicaName(lost))
-  const { start, segments } = findReplica(data.disk, folder, identity, pair, lost, listed)
+  const { start, segments } = findReplica(data.disk, folder, identity, noPair, lost, listed)
   const unknownTail = 'its term and vote are lost, and with them its entries in the WAL'
   return { owner: { identity, shard, replicaId }, folder, start, segments, tail: [], unknownTail }
 }

@@ -20,7 +20,6 @@ type Settings = Pick<SalvageOptions, 'folder' | 'keep' | 'partial'>
 
 /** Adds a salvaged backup of the node whose data directory is `given`. */
 export async function backUpStoppedNode(given: string, settings: Settings): Promise<SalvageResult> {
-  if (given === '') throw new UsageError('--data is an empty string; give a data directory')
   const data = { disk: createNodeDisk(), folder: resolve(given) }
   if (`${settings.folder}${sep}`.startsWith(`${data.folder}${sep}`))
     throw new UsageError('the backup directory must not be inside the data directory')
