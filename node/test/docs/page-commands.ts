@@ -26,6 +26,16 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines: /quorate /,
+    pages: ['docs/operating/backups.md'],
+    runBy: 'cluster-tests/test/full/process/backups-page.test.ts',
+  },
+  {
+    lines: /quorate /,
+    pages: ['docs/operating/disasters.md'],
+    runBy: 'cluster-tests/test/full/process/disasters-page.test.ts',
+  },
+  {
+    lines: /quorate /,
     pages: ['docs/operating/fabric.md'],
     runBy: 'cluster-tests/test/full/process/fabric-page.test.ts',
   },
