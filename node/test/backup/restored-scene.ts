@@ -144,7 +144,8 @@ export class RestoredScene {
     const options = { group: 'g', retry: { attempts: 1 }, onError: () => {} }
     const consumer = await this.client.consume(jobs, options, ({ value }) => {
       letters += value
-      if (/[A-Z]/.test(value)) throw new Error('a capital')
+      // The error has no stack, so that a stored backup contains no path of the machine that made it.
+      if (/[A-Z]/.test(value)) throw Object.assign(new Error('a capital'), { stack: '' })
     })
     await this.sleep(1000)
     await this.until(async () => (await this.group()).lag === 0)
