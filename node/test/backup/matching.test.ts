@@ -183,7 +183,7 @@ test('a restore refuses a consistent backup whose logs disagree, unless it is to
   const history = new History()
   const id = history.transact(0, [1])
   const { disk, folder } = history.backUp([1, 0, 0])
-  const fresh = { ...plan, formatVersion: latestLevel }
+  const fresh = { ...plan, formatVersion: latestLevel, secret: '0'.repeat(64) }
   const request = { backupFolder: folder, nowMs: Date.UTC(2026, 1, 1) }
   expect(failureOf(() => planRestore(disk, fresh, request))).toMatch(
     new RegExp(`^QUORATE_BACKUP_DAMAGED: .*${id}.*add --yes`),

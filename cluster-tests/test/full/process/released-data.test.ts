@@ -161,6 +161,10 @@ function describeRestored(
   })
 }
 
+function filesLeftIn(data: string): { readonly segments: string[]; readonly states: Buffer[] } {
+  return { segments: filesOfKind(data, 'segment'), states: partitionStates(data) }
+}
+
 async function untilReplicasAgree(cluster: PlannedCluster, client: library.Client): Promise<void> {
   for (const { topic, replicas } of await client.admin.listTopics()) {
     const agree = async () =>
@@ -180,7 +184,7 @@ describe.each(cases)(
     let unfinished: Unfinished
     let backup: string
     /** What the release has left in the data directory of each node. */
-    let left: { readonly segments: string[]; readonly states: Buffer[] }[]
+    let left: ReturnType<typeof filesLeftIn>[]
 
     const contextOf = (name: string): WorkContext =>
       workContext({ library, client, waitUntil }, name)
@@ -192,10 +196,7 @@ describe.each(cases)(
       if (signal === 'SIGTERM') await rebuildPlan(cluster)
       unfinished = await leaveWork(cluster, released, release, signal)
       if (signal === 'SIGKILL') await rebuildPlan(cluster)
-      left = cluster.nodes.map(({ data }) => ({
-        segments: filesOfKind(data, 'segment'),
-        states: partitionStates(data),
-      }))
+      left = cluster.nodes.map(({ data }) => filesLeftIn(data))
       if (signal === 'SIGKILL') backup = await salvage(cluster, unfinished)
       client = await startCurrentNodes(cluster)
     }, 180_000)
