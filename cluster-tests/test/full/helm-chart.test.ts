@@ -13,7 +13,7 @@ import {
 import { needs } from '../support/needs.ts'
 
 const usual = {
-  image: 'registry.example.com/quorate:1',
+  image: 'example.com/quorate:1',
   backup: { volume: { persistentVolumeClaim: { claimName: 'backups' } } },
 }
 const unusual = {

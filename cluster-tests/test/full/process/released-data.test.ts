@@ -72,6 +72,8 @@ async function leaveWork(
   return { notes, transactions }
 }
 
+const planIn = (file: string) => JSON.parse(readFileSync(file, 'utf8'))
+
 /** Writes a second plan beside the cluster's own, from the data directory of its first node. */
 async function rebuildPlan({ planFile, nodes }: PlannedCluster): Promise<void> {
   await succeed('cluster', 'rebuild-plan', `${planFile}.rebuilt`, '--data', nodes[0]!.data)
@@ -216,7 +218,6 @@ describe.each(cases)(
     })
 
     test("the cluster plan is rebuilt from the release's data directory", () => {
-      const planIn = (file: string) => JSON.parse(readFileSync(file, 'utf8'))
       const { planFile } = cluster
       expect(planIn(`${planFile}.rebuilt`)).toEqual({ ...planIn(planFile), joined: [] })
     })

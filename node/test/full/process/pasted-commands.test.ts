@@ -97,6 +97,16 @@ async function decideHalfMessages(terminal: Terminal, lines: Lines): Promise<voi
   expect(await client.admin.listTransactions()).toEqual([])
 }
 
+/** Loses the cluster plan, and demands that the rebuilt one has the same nodes. */
+async function rebuildPlan(terminal: Terminal, lines: Lines): Promise<void> {
+  const read = () => JSON.parse(readFileSync(join(terminal.folder, 'plan.json'), 'utf8'))
+  // `left` may name an added node that was removed again, which the cluster has forgotten.
+  const { left: _left, ...lost } = read()
+  await terminal.run('rm plan.json')
+  await terminal.run(lines.take('quorate cluster rebuild-plan'))
+  expect(read()).toEqual(lost)
+}
+
 test('a cluster on several machines is formed, used, changed and checked as the pages say', async () => {
   const isOwn = (line: string) => !isTool(line) && !isOfDev(line)
   const { terminal, lines, run, startNode } = await reader('machines', isOwn)
@@ -141,18 +151,14 @@ test('a cluster on several machines is formed, used, changed and checked as the 
   expect(await terminal.interrupt(n2)).toBe(0)
   await terminal.run('rm -r /var/lib/quorate/n2')
   await giveUp('n2')
-  await terminal.run('rm plan.json')
-  expect(await run('quorate cluster rebuild-plan')).toContain('n1, n2, n3 to plan.json')
+  await rebuildPlan(terminal, lines)
   await run('quorate cluster replace-node n2')
   await setUp('n2')
   await canStop('n3')
   expect(await terminal.interrupt(n3)).toBe(0)
   await giveUp('n3')
   await run('quorate cluster replace-node n3')
-  await terminal.run('mv plan.json lost.json')
-  await run('quorate cluster rebuild-plan')
-  const planIn = (file: string) => JSON.parse(readFileSync(join(terminal.folder, file), 'utf8'))
-  expect(planIn('plan.json')).toEqual(planIn('lost.json'))
+  await rebuildPlan(terminal, lines)
 
   expect(await terminal.interrupt(n1)).toBe(0)
   expect(await run('quorate storage verify')).toContain('clean')
