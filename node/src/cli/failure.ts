@@ -78,6 +78,10 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate delayed ls': { ...findTopic, ...upgrade },
   'quorate consume': upgrade,
   'quorate backup create': upgrade,
+  'quorate backup ls': {
+    QUORATE_BACKUP_NOT_FOUND:
+      'give the directory that you gave to quorate backup create; a run that failed or was interrupted adds no backup',
+  },
   'quorate topic rm': {
     ...findTopic,
     QUORATE_TIMEOUT:

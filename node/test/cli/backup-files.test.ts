@@ -4,10 +4,12 @@ import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { QuorateError } from '@quorate/protocol'
 import { afterAll, describe, expect, test } from 'vitest'
 import { dataPath, manifestPath } from '../../src/backup/files/layout.ts'
 import { lockBackupFolder } from '../../src/backup/files/lock-node.ts'
 import { progressBar } from '../../src/cli/backup/progress.ts'
+import { describeFailure } from '../../src/cli/failure.ts'
 import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
 import { SourceCluster } from '../backup/source-logs.ts'
 import { backup } from './backup-command.ts'
@@ -69,6 +71,22 @@ describe('ls and verify', () => {
     const { out, err, exitCode } = await backup('ls', to.folder, '-o', 'json')
     expect(JSON.parse(out)).toMatchObject([{ kind: 'unreadable' }, { kind: 'consistent' }])
     expect([err, exitCode]).toEqual([expect.stringContaining(manifestPath(to, first.id)), 1])
+  })
+
+  test('a path just above or inside a backup directory is answered with that directory', async () => {
+    fs.mkdirSync(join(root, 'near'))
+    const { to, first } = twoBackups('near/prod')
+    fs.writeFileSync(join(root, 'near', 'notes.txt'), '')
+    const paths = [join(root, 'near'), join(to.folder, first.id), manifestPath(to, first.id)]
+    for (const path of paths)
+      expect((await backup('verify', path)).err).toContain(`; did you mean ${to.folder}?\n`)
+    expect((await backup('ls', join(root, 'near', 'other'))).err).toContain('does not exist\n')
+  })
+
+  test('ls does not advise to run ls when it finds no backup', () => {
+    const error = new QuorateError('QUORATE_BACKUP_NOT_FOUND', '/backups contains no backup')
+    const { text } = describeFailure(error, { command: 'quorate backup ls', verbose: false })
+    expect(text).toContain('next: give the directory that you gave to quorate backup create')
   })
 
   test('--all and --backup-id exclude each other', async () => {

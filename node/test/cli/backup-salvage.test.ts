@@ -77,6 +77,21 @@ test('it reads a directory in which it cannot write its process id', async () =>
   expect(exitCode).toBe(0)
 })
 
+test('--keep says how to go on when a damaged manifest keeps it from removing backups', async () => {
+  const folder = join(root, 'blocked')
+  const create = () => backup('create', folder, '--data', data, '--partial', '--keep', '1')
+  await create()
+  await backup('create', folder, '--data', data, '--partial')
+  const manifests = () => fs.readdirSync(join(folder, 'manifests')).sort()
+  const oldest = join(folder, 'manifests', manifests()[0]!)
+  fs.truncateSync(oldest, 10)
+  expect((await create()).err).toMatch(/removed nothing.*\nnext: .* or delete it /)
+  expect(manifests()).toHaveLength(3)
+  fs.rmSync(oldest)
+  expect((await create()).err).toBe('')
+  expect(manifests()).toHaveLength(1)
+})
+
 test.each([
   [['unused', '--data', 'n1', '--server', '127.0.0.1:1'], '--server is for a running cluster'],
   [['unused', '--data', 'n1', '--rate', '1MiB'], '--rate is for a running cluster'],

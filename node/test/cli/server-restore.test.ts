@@ -84,3 +84,14 @@ test('a salvaged backup is restored only after a confirmation', async () => {
   expect(printed).toContain('! the backup was salvaged')
   await format({ plan, node: 'n1', data: join(root, 'salvaged'), backup })
 })
+
+test('the suggested commands quote paths, and a plan without a backup is called the wrong one', async () => {
+  const [plan, data] = [join(mkdtempSync(join(root, 'my plans')), 'plan.json'), join(root, 'my n1')]
+  const printed = await format({ newPlan: plan, nodes: '10.0.0.1:4222', secure: true })
+  expect(printed).toContain(`server format --plan '${plan}' --node n1`)
+  expect(printed).toContain(`--role admin --plan '${plan}' --out`)
+  await expect(format({ plan, node: 'n1', data, backup })).rejects.toThrow(
+    'use the plan that was written with --new-plan and --backup',
+  )
+  expect(await format({ plan, node: 'n1', data })).toContain(`server start --data '${data}'\n`)
+})

@@ -1,11 +1,13 @@
 // Finds the backups in a directory and reads their manifests. A reader takes no lock and writes nothing, so it works
 // on a read-only copy and beside a running backup. data-file.ts reads the logs that a manifest lists.
 import { createHash } from 'node:crypto'
+import { dirname, join } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { DiskError, quorateErrorOf } from '../../storage/disk/disk.ts'
 import { readCatalog, readWhole } from './catalog.ts'
 import {
   type BackupFolder,
+  catalogPath,
   DamagedFileError,
   isBackupId,
   manifestPath,
@@ -48,11 +50,34 @@ export function chooseBackup(from: BackupFolder, id?: string): string {
   const latest = ids.at(-1)
   if (latest === undefined) {
     const why = from.disk.existsSync(from.folder) ? 'contains no backup' : 'does not exist'
-    throw new QuorateError('QUORATE_BACKUP_NOT_FOUND', `${from.folder} ${why}`)
+    const nearby = backupFoldersNear(from).slice(0, 3)
+    const hint = nearby.length === 0 ? '' : `; did you mean ${nearby.join(' or ')}?`
+    throw new QuorateError('QUORATE_BACKUP_NOT_FOUND', `${from.folder} ${why}${hint}`)
   }
   if (id === undefined || ids.includes(id)) return id ?? latest
   const detail = `${from.folder} has no backup ${JSON.stringify(id)}; its latest is ${latest}`
   throw new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
+}
+
+/**
+ * Returns the backup directories that lie directly inside a wrong path, or up to two levels above it. People give the
+ * parent of a backup directory, append the id of a backup to it, or name a manifest.
+ */
+function backupFoldersNear({ disk, folder }: BackupFolder): string[] {
+  const inside = orElse([], () => disk.listSync(folder).sort()).map((name) => join(folder, name))
+  return [...new Set([...inside, dirname(folder), dirname(dirname(folder))])].filter((near) =>
+    orElse(false, () => near !== folder && disk.existsSync(catalogPath({ disk, folder: near }))),
+  )
+}
+
+/** Returns `fallback` if `read` fails with a disk error, so that an unreadable neighbour does not hide the real error. */
+function orElse<Result>(fallback: Result, read: () => Result): Result {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof DiskError) return fallback
+    throw error
+  }
 }
 
 /** Reads the manifest of a backup. `id` must come from `backupIds`. */

@@ -210,6 +210,9 @@ function prunedLines(pruned: Pruned | undefined): string[] {
 
 function warnIfNotPruned(pruned: Pruned | undefined): void {
   for (const { message } of pruned?.blockedBy ?? []) {
-    process.stderr.write(`note: --keep removed nothing, because ${printable(message)}\n`)
+    process.stderr.write(
+      `note: --keep removed nothing, because ${printable(message)}\n` +
+        'next: copy that file back from another copy of the directory, or delete it to give up that backup\n',
+    )
   }
 }

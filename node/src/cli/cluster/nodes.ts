@@ -6,6 +6,7 @@ import type { Client, ClusterStatus, NodeAddReply, NodeStatus } from '@quorate/c
 import { QuorateError } from '@quorate/protocol'
 import { type ClusterPlan, isNodeId, type JoinedNode, planNode } from '../../storage/folder/plan.ts'
 import { parseGivenAddress } from '../../text/address.ts'
+import { shellWord } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
@@ -168,7 +169,7 @@ async function join(
   printResult(format, row)
   process.stderr.write(
     `recorded ${node.id} in ${file}\n` +
-      `next, on its machine: quorate server format --plan ${file} --node ${node.id} --data DIR\n`,
+      `next, on its machine: quorate server format --plan ${shellWord(file)} --node ${node.id} --data DIR\n`,
   )
 }
 

@@ -9,7 +9,7 @@ import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { type ClusterPlan, type NewNode, nodesMax, planNode } from '../../storage/folder/plan.ts'
 import { formatNode } from '../../storage/offline/format.ts'
 import { parseGivenAddress } from '../../text/address.ts'
-import { shellLine } from '../../text/shell.ts'
+import { shellLine, shellWord } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import { checkZone } from '../common/arguments.ts'
 import { newAuthority } from '../common/authority.ts'
@@ -191,9 +191,9 @@ async function writePlan(
         ? `wrote ${writeAuthorityFile(file, plan)}, with which clients verify the nodes; it is not secret\n`
         : '') +
       (restore?.report ?? '') +
-      `next, on the machine of each node: quorate server format --plan ${file} --node n1${source} --data DIR\n` +
+      `next, on the machine of each node: quorate server format --plan ${shellWord(file)} --node n1${source} --data DIR\n` +
       (plan.locked && !restore?.hasUsers
-        ? `when the nodes run, add the first user: quorate user add NAME --role admin --plan ${file} --out NAME.json\n`
+        ? `when the nodes run, add the first user: quorate user add NAME --role admin --plan ${shellWord(file)} --out NAME.json\n`
         : ''),
   )
 }
@@ -224,7 +224,7 @@ async function formatFrom(
         ? ''
         : `restored its replicas from backup ${plan.restore?.backupId}\n`) +
       (text === undefined ? '' : certificateReport(writeNodeCertificate(data, text), text)) +
-      `next: quorate server start --data ${data}\n`,
+      `next: quorate server start --data ${shellWord(data)}\n`,
   )
 }
 

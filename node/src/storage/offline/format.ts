@@ -89,7 +89,7 @@ function backupProblem(
   const needsBackup = restore !== undefined && !('sinceIndex' in node)
   if (needsBackup === hasBackup) return undefined
   if (restore === undefined)
-    return 'the cluster plan restores no backup; give --backup with --new-plan too'
+    return 'the cluster plan restores no backup; use the plan that was written with --new-plan and --backup, or leave out --backup'
   return needsBackup
     ? `the cluster plan restores backup ${restore.backupId}, so ${node.id} needs --backup with a copy of it`
     : `${node.id} was added or replaced after the restore and copies its data from the other nodes, so leave out --backup`
