@@ -90,7 +90,7 @@ async function runCreate(
   const removed = pruned?.removedBackups ?? []
   const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
   printResult(format, json, lines.map(printable).join('\n'))
-  warnIfNotPruned(pruned)
+  failIfNotPruned(pruned)
 }
 
 async function runSalvage(
@@ -118,7 +118,7 @@ async function runSalvage(
   const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
   const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
   printResult(format, json, lines.map(printable).join('\n'))
-  warnIfNotPruned(pruned)
+  failIfNotPruned(pruned)
 }
 
 function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string {
@@ -208,10 +208,12 @@ function prunedLines(pruned: Pruned | undefined): string[] {
   return [`removed ${backups}, which freed ${roughSizeText(pruned.removedBytes)}`]
 }
 
-function warnIfNotPruned(pruned: Pruned | undefined): void {
+/** Fails the command if a damaged manifest has blocked `--keep`, so that a scheduled job alerts before the disk is full. */
+function failIfNotPruned(pruned: Pruned | undefined): void {
   for (const { message } of pruned?.blockedBy ?? []) {
+    process.exitCode = 1
     process.stderr.write(
-      `note: --keep removed nothing, because ${printable(message)}\n` +
+      `the backup was added, but --keep removed nothing, because ${printable(message)}\n` +
         'next: copy that file back from another copy of the directory, or delete it to give up that backup\n',
     )
   }
