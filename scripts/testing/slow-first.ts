@@ -26,6 +26,7 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/full/process/console.test.ts',
   'cluster-tests/test/full/process/securing.test.ts',
   'cluster-tests/test/full/process/fabric-chaos.test.ts',
+  'cluster-tests/test/full/process/backups-page.test.ts',
   'cluster-tests/test/full/process/damage.test.ts',
   'cluster-tests/test/full/process/power-cut.test.ts',
   'cluster-tests/test/full/process/doctor.test.ts',

@@ -20,6 +20,7 @@ function commandLines(text: string): string[] {
       .replaceAll('npm run dev --', 'quorate dev')
       .replaceAll(/npm run chaos -- (?=sim|replay|report)/g, 'quorate chaos ')
       .replaceAll('run --rm cli', 'quorate')
+      .replaceAll(/ > \S+$/gm, '')
     return [...lines.matchAll(/(?<![\w./-])quorate (?=[a-z])([^|;&)#\n]*)/g)].map(
       ([, line]) => line!,
     )

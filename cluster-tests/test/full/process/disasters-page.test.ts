@@ -47,6 +47,7 @@ async function deleteTopic(shop: Shop): Promise<void> {
   const { desk } = shop.site
   await desk.paste('quorate consume orders --group billing --max 5')
   await desk.paste(backups('user add backup') + backups('backup create'))
+  await shop.client.close()
   await desk.paste('quorate topic rm orders --yes')
   await desk.paste(backups('backup create'))
 
@@ -73,6 +74,7 @@ async function loseDisk(shop: Shop): Promise<void> {
   await shop.send('without n2')
   await machines[1].paste(disasters('systemctl stop'))
   await desk.paste(disasters('replace-node n2'))
+  await machines[1].paste(disasters('rm -rf'))
   await machines[1].setUp()
   await machines[1].untilReady()
   await shop.untilHealthy()
