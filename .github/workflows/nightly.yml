@@ -49,6 +49,7 @@ jobs:
           - sim-fabric
           - sim-timers
           - sim-zones
+          - sim-backup
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

@@ -14,6 +14,7 @@ const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-combined': 1005,
   'sim-fabric': 1014,
   'sim-timers': 1020,
+  'sim-backup': 1020,
 }
 const usualFirstSeed = 1009
 const seedsTried = 200
@@ -43,6 +44,7 @@ test.each(planKinds)(
     if (kind === 'sim-groups') expect(result.groups?.started).toBeGreaterThan(0)
     if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
     if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
+    if (kind === 'sim-backup') expect(result.backup?.['records read']).toBeGreaterThan(0)
     if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
     if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
   },

@@ -16,6 +16,7 @@ const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-fabric': 4,
   'sim-timers': 10,
   'sim-zones': 2,
+  'sim-backup': 3,
 }
 const limitMs = 240_000
 

@@ -26,6 +26,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-timers': { plansMin: 15, plansMax: 40 },
   // Odd seeds lose each of three zones in turn, and even seeds change the membership.
   'sim-zones': { plansMin: 6, plansMax: 6 },
+  // These seeds draw each of the six scenes, and then build on other kinds.
+  'sim-backup': { plansMin: 10, plansMax: 31 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -83,6 +85,18 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
   }),
   // Each of the three plans with an odd seed has three outages.
   'sim-zones': () => ({ zoneOutages: 8, ...atLeastOnce('change', ['add-node', 'remove-node']) }),
+  // Guarantees 73 and 78.
+  'sim-backup': ({ runs }) => ({
+    'backup incremental backups': 2 * runs,
+    'backup records read': 50 * runs,
+    ...atLeastOnce('backup', [
+      ...['interrupted backups', 'prunings', 'simultaneous losses', 'sequential losses'],
+      ...['restores onto 1', 'restores onto 3', 'restores onto 5', 'second restores'],
+      ...['restores of old backups', 'restored records handled', 'dead letters replayed'],
+      ...['torn transactions', 'open transactions committed', 'open transactions not committed'],
+      ...['open half messages committed', 'open half messages not committed'],
+    ]),
+  }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

@@ -100,7 +100,7 @@ function hasForgotten(context: Context, name: string, body: JoinBody): boolean {
  * share both. The string therefore also includes the time at which the group was registered. A restored group keeps the
  * id of the cluster that registered it, so that its marks stay valid.
  */
-function markScopeOf(context: Context, { id, registeredAtMs }: GroupRecord): string {
+export function markScopeOf(context: Context, { id, registeredAtMs }: GroupRecord): string {
   return `${context.cluster.topicIds.issuerOf(id)}/${id}/${registeredAtMs}`
 }
 

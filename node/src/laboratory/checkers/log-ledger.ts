@@ -69,6 +69,11 @@ export class LogLedger {
     this.#disks.set(disk.name, entries)
   }
 
+  /** Returns the entries that a disk has fsynced. */
+  on(disk: string): SyncedEntries {
+    return this.#disks.get(disk)!
+  }
+
   /**
    * Rereads a disk after its node has started, because starting fsyncs whatever the killed process had left
    * in the page cache.

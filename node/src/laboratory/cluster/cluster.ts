@@ -12,7 +12,7 @@ import type { MeshLimits } from '../../mesh/limits.ts'
 import { ProvokedFailure } from '../../observe/background-work.ts'
 import { SimulatedDisk } from '../../simulation/simulated-disk.ts'
 import { SimulatedNetwork } from '../../simulation/simulated-network.ts'
-import { DiskError } from '../../storage/disk/disk.ts'
+import { type Disk, DiskError } from '../../storage/disk/disk.ts'
 import { type ClusterPlan, newPlan } from '../../storage/folder/plan.ts'
 import { metadataKey, shardKey } from '../../storage/log/log-entry.ts'
 import { formatNode } from '../../storage/offline/format.ts'
@@ -25,6 +25,7 @@ import { limitsOf, type PlanLimitName, type PlanLimits } from '../plan/plan-limi
 import { zoneOfNode } from '../plan/plan-zones.ts'
 import type { ShardName } from '../plan/target-grammar.ts'
 import { tracedEnvironment } from '../trace/traced-environment.ts'
+import { BackupWitness } from './backup-witness.ts'
 import { CombinedWitness } from './combined-witness.ts'
 import { ClusterFabric } from './fabric.ts'
 import { GroupWitness } from './group-witness.ts'
@@ -50,6 +51,21 @@ export interface ShardWait {
   readonly atMs: number
   readonly group: string
   readonly nodes: readonly string[]
+}
+
+/** How a cluster comes to exist. */
+export interface Origin {
+  /** The simulated time at which it is formatted. */
+  readonly startMs: number
+  /** Completes the plan of an empty cluster. */
+  plan(empty: ClusterPlan): ClusterPlan
+  format(disk: Disk, plan: ClusterPlan, node: string): void
+}
+
+const emptyOrigin: Origin = {
+  startMs: 0,
+  plan: (empty) => empty,
+  format: (disk, plan, node) => formatNode(disk, plan, node, dataFolder),
 }
 
 /** A simulation that processes more events than this is assumed to be in an endless loop. */
@@ -103,6 +119,7 @@ export class SimulatedCluster implements Aim {
   readonly held: HeldWitness
   readonly combined: CombinedWitness
   readonly timers: TimerWitness = new TimerWitness(this)
+  readonly backups: BackupWitness = new BackupWitness(this)
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
   /** How many node processes have exited on their own. */
@@ -140,7 +157,7 @@ export class SimulatedCluster implements Aim {
   readonly #trace: Trace | undefined
   readonly #clusterPlan: ClusterPlan
 
-  constructor(plan: Plan, trace?: Trace) {
+  constructor(plan: Plan, trace?: Trace, origin: Origin = emptyOrigin) {
     this.plan = plan
     this.#trace = trace
     this.held = new HeldWitness(this)
@@ -149,6 +166,7 @@ export class SimulatedCluster implements Aim {
       maxEvents: eventsMax,
       maxEventsPerMoment: eventsPerMomentMax,
     })
+    this.simulation.runUntil(origin.startMs)
     const { settings, workload } = plan
     this.copies = new SyncedQuorum(workload.replicas)
     this.ledger = new LogLedger(dataFolder, workload.replicas)
@@ -164,13 +182,16 @@ export class SimulatedCluster implements Aim {
     this.nodes = Array.from({ length: nodeCountOf(plan) }, (_, number) => this.#createNode(number))
     this.addresses = this.nodes.map(({ address }) => address)
     const places = this.nodes.map(({ name, address }) => ({ id: name, address }))
-    this.#clusterPlan = newPlan(places, (digits) => this.drawHex(digits), settings.formedAtLevel)
+    const empty = newPlan(places, (digits) => this.drawHex(digits), settings.formedAtLevel)
+    this.#clusterPlan = origin.plan(empty)
     const { clusterId } = this.#clusterPlan
     this.fabric = plan.fabric && new ClusterFabric(this.network, plan.fabric, clusterId)
-    for (const { name, disk } of this.nodes) {
-      formatNode(disk.process(), this.#clusterPlan, name, dataFolder)
-    }
+    for (const { name, disk } of this.nodes) origin.format(disk.process(), this.#clusterPlan, name)
     this.splitBytes()
+  }
+
+  get clusterId(): string {
+    return this.#clusterPlan.clusterId
   }
 
   get nodeNames(): readonly string[] {
@@ -316,9 +337,10 @@ export class SimulatedCluster implements Aim {
    * tracing if that is on.
    */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
-    const { held, groups, combined, timers } = this.plan
+    const { held, groups, combined, timers, backup } = this.plan
     const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
-    const witness = timers ? this.timers.of(node, first) : first
+    const second = timers ? this.timers.of(node, first) : first
+    const witness = backup ? this.backups.of(node, second) : second
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
@@ -358,6 +380,7 @@ export class SimulatedCluster implements Aim {
       this.openWaits.byGroup.delete(shard)
       this.openWaits.ofChanges.delete(shard)
       this.ledger.elected(node, shard, term)
+      if (this.plan.backup) this.backups.history.issue(`terms of ${shard}`, term)
       this.roles.observe({ group: shard, term, node, atMs: this.simulation.nowMs })
     }
     if (Object.hasOwn(this.recoveries, event)) {

@@ -16,8 +16,10 @@ export const planKindTable = {
   'sim-combined':
     'rates, filters, patterns, ttl, parking and deploys together, with every record accounted for',
   'sim-fabric': 'plans of the kinds before it over a simulated NATS cluster, which has faults too',
-  'sim-timers': 'plans of all other kinds with named timers, schedules and delays in transactions',
+  'sim-timers':
+    'plans of the kinds before it with named timers, schedules and delays in transactions',
   'sim-zones': 'whole zones fail in turn, and clusters with zones change their membership',
+  'sim-backup': 'plans of all other kinds with online backups, lost majorities and restores',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

@@ -8,6 +8,7 @@
 import { type FaultRow, faultTable } from './fault-table.ts'
 import { fewer, type Piece } from './fewer.ts'
 import type { Plan, PlanSettings, Step, WorkloadSettings } from './plan.ts'
+import { tameBackup } from './plan-backup.ts'
 import { tameGroup } from './plan-consumers.ts'
 import { tameFabric } from './plan-fabric.ts'
 import {
@@ -197,6 +198,11 @@ const inTimers =
   (plan: Plan): Plan =>
     plan.timers === undefined ? plan : { ...plan, timers: { ...plan.timers, [name]: value } }
 
+const inBackup =
+  ([name, value]: readonly [string, number]) =>
+  (plan: Plan): Plan =>
+    plan.backup === undefined ? plan : { ...plan, backup: { ...plan.backup, [name]: value } }
+
 /** Removes the traffic of the plan to which the timers were added. */
 function onlyTimers(plan: Plan): Plan {
   const { groups: _, held: __, combined: ___, ...rest } = plan
@@ -232,6 +238,7 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 
 /** Each function resets one setting of a plan to its simplest value. */
 const tamings: readonly ((plan: Plan) => Plan)[] = [
+  ...Object.entries(tameBackup).map(inBackup),
   ...Object.entries(tameHeld).map(inHeld),
   ({ provoke: _, ...plan }) => plan,
   ...provokeSites.map(without),

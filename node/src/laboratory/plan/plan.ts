@@ -6,6 +6,7 @@
 import { firstLevel, latestLevel } from '../../limits/level.ts'
 import { cannotBe } from '../../text/shown-json.ts'
 import { type FaultName, faultTable, isDetail, isFault } from './fault-table.ts'
+import { backupRanges, losses, type PlanBackup } from './plan-backup.ts'
 import {
   type GroupNumbers,
   groupRanges,
@@ -63,6 +64,8 @@ export interface Plan {
   readonly users?: PlanUsers
   /** Named timers, schedules and delayed sends in transactions, on a topic of their own. Defaults to none. */
   readonly timers?: PlanTimers
+  /** Backups, the loss of a majority, and restores onto new clusters. Defaults to none. */
+  readonly backup?: PlanBackup
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
   readonly fabric?: PlanFabric
   /** Puts the nodes into zones. By default they have none. */
@@ -263,6 +266,7 @@ export function parsePlan(value: unknown): Plan {
     ...combinedOf(plan),
     ...usersOf(plan['users']),
     ...timersOf(plan),
+    ...backupOf(plan),
     ...fabricOf(plan['fabric']),
     ...(zones && { zones }),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
@@ -303,6 +307,15 @@ function timersOf({
       'plan: "timers.relay" cannot be used with "groups" or "combined", because it creates its own group',
     )
   return { timers }
+}
+
+function backupOf({ backup: given, nodes }: Record<string, unknown>): Pick<Plan, 'backup'> {
+  if (given === undefined) return {}
+  const backup = numbersOf<PlanBackup>(given, 'backup', backupRanges)
+  if (backup.nodes % 2 === 0) throw wrong('backup.nodes', backup.nodes, '1, 3 or 5')
+  if (backup.loss !== losses.none && nodes === 1)
+    throw new Error('plan: "backup.loss" needs 3 or 5 nodes, so that one of them survives')
+  return { backup }
 }
 
 function fabricOf(value: unknown): Pick<Plan, 'fabric'> {

@@ -22,6 +22,7 @@ import { TopicChurn } from '../workloads/topic-churn.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { UserTraffic } from '../workloads/user-traffic.ts'
 import { Workload } from '../workloads/workload.ts'
+import { BackupRun } from './backup-run.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
@@ -59,6 +60,7 @@ class Run {
   readonly #users: UserTraffic | undefined
   readonly #timers: TimerTraffic | undefined
   readonly #zones: ZoneChecks | undefined
+  readonly #backups: BackupRun | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -95,6 +97,7 @@ class Run {
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
     this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
+    this.#backups = plan.backup && new BackupRun(this.#cluster, plan.backup)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -132,6 +135,8 @@ class Run {
     if (this.#damages.beyond.length > 0) this.#passBeyond()
     else this.#passWithin()
     this.#violations.push(...this.#cluster.violations, ...(this.#timers?.check() ?? []))
+    if (this.#backups === undefined || this.#violations.length > 0) return
+    this.#violations.push(...this.#backups.finish(this.#damages.beyond.length === 0))
   }
 
   #passWithin(): void {
@@ -265,12 +270,14 @@ class Run {
     this.#users?.start()
     this.#timers?.start()
     this.#zones?.start()
+    this.#backups?.start()
     this.#churn.start()
     this.#remade.start()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
     this.#core.start()
     if (this.#plan.steps.some(({ fault }) => isChange(fault))) this.#topic.follow()
     this.#cluster.waitUntil(() => false, durationMs)
+    this.#backups?.stop()
     this.#workload.stopSending()
     this.#held?.stop()
     this.#combined?.stop()
@@ -424,6 +431,7 @@ class Run {
       ...(this.#users && { users: this.#users.ledger.tally }),
       ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
       ...(this.#zones && { zoneOutages: this.#zones.survived }),
+      ...(this.#backups && { backup: this.#backups.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }

@@ -72,6 +72,8 @@ export interface RunResult {
   readonly users?: Readonly<Record<string, number>>
   /** In a fault plan with timers, how many calls of each kind had each outcome, and how many records fired. */
   readonly timers?: Readonly<Record<string, number>>
+  /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */
+  readonly backup?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
   readonly fabric?: Readonly<Record<string, number>>
   /** In a fault plan with zones, in how many outages of a zone every partition was seen to take a write. */
@@ -151,6 +153,7 @@ export class Totals {
     this.#add('combined ', result.combined ?? {})
     this.#add('users ', result.users ?? {})
     this.#add('timers ', result.timers ?? {})
+    this.#add('backup ', result.backup ?? {})
     this.#add('fabric ', result.fabric ?? {})
     if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })
     for (const name of Object.keys(result.coverage)) {

@@ -7,6 +7,7 @@ import { firstLevel } from '../../../limits/level.ts'
 import type { Plan } from '../plan.ts'
 import { type PlanKind, planKinds } from '../plan-kinds.ts'
 import type { PlanUsers } from '../plan-users.ts'
+import { backupSceneOf, withBackups } from './backup-plans.ts'
 import { planArbitrary } from './basic-plans.ts'
 import { combinedPlans } from './combined-plans.ts'
 import { damagePlans } from './damage-plans.ts'
@@ -27,7 +28,10 @@ import { zonePlans } from './zone-plans.ts'
  */
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
-const drawings: Readonly<Record<Exclude<PlanKind, 'sim-fabric' | 'sim-timers'>, Drawing>> = {
+/** The kinds whose plans build on those of other kinds. */
+type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup'
+
+const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
   'sim-storage': damagePlans.within,
   'sim-beyond': damagePlans.beyond,
@@ -72,6 +76,8 @@ function basePlanOfSeed(seed: number, kind: PlanKind): Plan {
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-fabric') return draw(overFabric(basePlanOfSeed(seed, kind)), seed)
   if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind), seed), seed)
+  if (kind === 'sim-backup')
+    return backupSceneOf(seed) ?? draw(withBackups(basePlanOfSeed(seed, kind)), seed)
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0

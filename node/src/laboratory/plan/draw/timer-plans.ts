@@ -77,7 +77,7 @@ function withSnapshots(plan: Plan, timers: PlanTimers): Plan {
 }
 
 /** Reduces a heavy load of ordinary records, which would account for most of the cost of a run. */
-function lighter(plan: Plan): Plan {
+export function lighter(plan: Plan): Plan {
   if (plan.workload.everyMs > lightLoad.everyMs) return plan
   return { ...plan, workload: { ...plan.workload, ...lightLoad } }
 }

@@ -1,0 +1,67 @@
+// Replays a backup into memory, so that checkers can compare it with a history or with another backup.
+import { decodeBatch } from '@quorate/protocol'
+import type { Backup } from '../../backup/files/reader.ts'
+import {
+  type BackupPartition,
+  partitionsOf,
+  replayMetadata,
+  replayPartition,
+} from '../../backup/replay/replay.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
+import type { PartitionMachine } from '../../partition/machine/machine.ts'
+import { batchesOf } from '../../storage/log/compound-entry.ts'
+import { type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import { type EntryFacts, factsOf } from './commit-history.ts'
+
+export interface ImageRecord {
+  readonly offset: number
+  readonly value: string
+  readonly appendTimeMs: number
+  readonly hasTtl: boolean
+}
+
+export interface PartitionImage extends BackupPartition {
+  /** The partition as `topic/number`. */
+  readonly name: string
+  /** The state at the end of the log. */
+  readonly machine: PartitionMachine
+  readonly entries: readonly EntryFacts[]
+  readonly records: readonly ImageRecord[]
+}
+
+export interface BackupImage {
+  readonly backup: Backup
+  readonly metadata: MetadataMachine
+  readonly partitions: ReadonlyMap<ShardKey, PartitionImage>
+}
+
+const decoder = new TextDecoder()
+
+export function imageOf(backup: Backup): BackupImage {
+  const metadata = replayMetadata(backup)
+  const partitions = partitionsOf(backup, metadata).map((partition) => {
+    const entries: EntryFacts[] = []
+    const records: ImageRecord[] = []
+    const machine = replayPartition(backup, partition, {
+      entry: (entry) => {
+        const { appendTimeMs } = entry
+        entries.push(factsOf(entry))
+        for (const { payload } of batchesOf(entry)) {
+          for (const { offset, value, headers } of decodeBatch(payload)) {
+            const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
+            records.push({
+              offset,
+              value: decoder.decode(value ?? undefined),
+              appendTimeMs,
+              hasTtl,
+            })
+          }
+        }
+      },
+    })
+    const { shard } = partition.shard
+    const name = `${partition.topic.name}/${shard.partition}`
+    return [shardKey(shard), { ...partition, name, machine, entries, records }] as const
+  })
+  return { backup, metadata, partitions: new Map(partitions) }
+}
