@@ -4,6 +4,7 @@
 // budget, by a violation that speaks of its harm; its small plan in `mutants/` must find it again, and
 // the unbroken build must pass that plan.
 import { accessMutants } from './access-mutants.ts'
+import { backupMutants } from './backup-mutants.ts'
 import { combinedMutants } from './combined-mutants.ts'
 import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...fabricMutants,
   ...timerMutants,
   ...zoneMutants,
+  ...backupMutants,
 ]
 
 export function mutantOf(name: string): Mutant {
