@@ -14,7 +14,7 @@ const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-combined': 1005,
   'sim-fabric': 1014,
   'sim-timers': 1020,
-  'sim-backup': 1020,
+  'sim-backup': 1060,
 }
 const usualFirstSeed = 1009
 const seedsTried = 200
