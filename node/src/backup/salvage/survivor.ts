@@ -1,5 +1,6 @@
 // Reads the logs in the data directory of a stopped node, as start-up would find them, and changes nothing. Segments
 // are read in blocks. The WAL is read whole, as it is at every start, so its size limit also bounds the memory here.
+import { groupBy } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import { checkCheckpointSync } from '../../storage/checkpoints/checkpoint-file.ts'
 import { type Disk, quorateErrorOf } from '../../storage/disk/disk.ts'
@@ -59,7 +60,7 @@ export function openSurvivor({ disk, folder }: DataFolder): Survivor {
       ...store.replicas.map((replica) => partsOf(store, replica)),
       ...store.lost.map((replica) => partsOfLost({ disk, folder }, store, replica)),
     ]
-    const replicas = Map.groupBy(
+    const replicas = groupBy(
       parts.map((each) => new SurvivingReplica(disk, each)),
       ({ owner }) => shardKey(owner.shard),
     )
