@@ -2,6 +2,7 @@
 // A file's SHA-256 is known only after its last block, so a caller must not trust what it has read until the
 // generator has ended.
 import { createHash } from 'node:crypto'
+import type { DiskFile } from '../../storage/disk/disk.ts'
 import { entryOf, verifyEntry } from '../../storage/log/entry-format.ts'
 import { EntryScanner } from '../../storage/log/entry-scanner.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -57,11 +58,7 @@ export function* readBlocks(from: BackupFolder, expected: DataFile): Generator<U
   const path = dataPath(from, expected.sha256)
   const file = reading(path, () => from.disk.openSync(path, 'read'))
   try {
-    checkSize(
-      path,
-      reading(path, () => file.sizeSync()),
-      expected,
-    )
+    checkSize(file, expected)
     const hash = createHash('sha256')
     const contentBytes = expected.sizeBytes - trailerBytes
     for (let position = 0; position < expected.sizeBytes; position += blockBytes) {
@@ -84,17 +81,15 @@ export function checkPresent(from: BackupFolder, expected: DataFile): void {
   const path = dataPath(from, expected.sha256)
   const file = reading(path, () => from.disk.openSync(path, 'read'))
   try {
-    checkSize(
-      path,
-      reading(path, () => file.sizeSync()),
-      expected,
-    )
+    checkSize(file, expected)
   } finally {
     file.close()
   }
 }
 
-function checkSize(path: string, foundBytes: number, { sizeBytes }: DataFile): void {
+function checkSize(file: DiskFile, { sizeBytes }: DataFile): void {
+  const { path } = file
+  const foundBytes = reading(path, () => file.sizeSync())
   if (foundBytes === sizeBytes && sizeBytes >= trailerBytes) return
   const problem = foundBytes < sizeBytes ? 'is truncated' : 'has the wrong size'
   throw new DamagedFileError(path, `${problem}: it has ${foundBytes} of ${sizeBytes} bytes`)
