@@ -107,6 +107,13 @@ async function rebuildPlan(terminal: Terminal, lines: Lines): Promise<void> {
   expect(read()).toEqual(lost)
 }
 
+async function backUp(terminal: Terminal, lines: Lines): Promise<void> {
+  const run = (begin: string) => terminal.run(lines.take(begin).replace('/backups/', 'backups/'))
+  expect(await run('quorate backup create')).toContain('consistent')
+  expect(await run('quorate backup ls')).toContain('consistent')
+  await run('quorate backup verify')
+}
+
 test('a cluster on several machines is formed, used, changed and checked as the pages say', async () => {
   const isOwn = (line: string) => !isTool(line) && !isOfDev(line)
   const { terminal, lines, run, startNode } = await reader('machines', isOwn)
@@ -167,6 +174,7 @@ test('a cluster on several machines is formed, used, changed and checked as the 
   expect(await run('quorate cluster status')).toContain('n2')
   expect(await run('quorate cluster status -o')).toContain('"n2"')
   await run('quorate topic alter')
+  await backUp(terminal, lines)
   await manageGroups(terminal, lines)
   await decideHalfMessages(terminal, lines)
   await run('quorate topic rm')
