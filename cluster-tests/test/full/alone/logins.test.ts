@@ -42,7 +42,10 @@ function newNkey(name: string): { seedFile: string; publicKey: string } {
 }
 
 async function startSecurely(): Promise<void> {
-  cluster = await PlannedCluster.format()
+  // V8 enlarges the two halves of its young generation by the machine's speed and memory, up to 64 MiB each. They are
+  // limited here, so that the bound on a node's memory measures the same on every machine.
+  const environment = () => ({ NODE_OPTIONS: '--max-semi-space-size=32' })
+  cluster = await PlannedCluster.format({ environment })
   const { planFile, nodes } = cluster
   for (const path of [planFile, ...nodes.map(({ data }) => data)]) rmSync(path, { recursive: true })
   const addresses = nodes.map(({ address }) => address).join(',')
