@@ -10,7 +10,7 @@ import { noProducer, overdueTicksDetail, type Recurrence } from '@quorate/protoc
 import { describe, expect, test, vi } from 'vitest'
 import { delays } from '../../src/partition/parts/delays.ts'
 import { schedules } from '../../src/partition/parts/schedules.ts'
-import { batchWith, HeldRig } from './held-rig.ts'
+import { batchWith, HeldRig, half } from './held-rig.ts'
 
 const second = { everyMs: 1000 }
 
@@ -96,6 +96,21 @@ test('an identical definition changes nothing, and any difference replaces the s
   rig.run(1500)
   expect(rig.ticks()).toEqual(['a@101', 'b@102', 'b@103'])
 })
+
+test.each(['a', 'b'])(
+  'schedule %s survives the commit of a timer that was held before it was set',
+  (text) => {
+    const rig = new HeldRig().lead()
+    const id = rig.id()
+    const delay = { dueMs: rig.host.wallMs() + 60_000, timer: 'job' }
+    rig.bundle([schedule('a')])
+    expect(rig.transact({ ...half(id, ''), batch: batchWith('t', 'job'), delay })).toEqual(['open'])
+    expect(rig.bundle([schedule(text)])).toMatchObject([{ duplicate: text === 'a' }])
+    expect(rig.transact({ kind: 'release', id })).toEqual(['committed'])
+    rig.run(1500)
+    expect([rig.read()[0], rig.failures]).toEqual([text, []])
+  },
+)
 
 test('a changed definition waits for the overdue ticks of the old one', () => {
   const rig = new ScheduleRig()

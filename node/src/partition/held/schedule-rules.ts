@@ -6,6 +6,7 @@ import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
 import { delays } from '../parts/delays.ts'
 import type { Schedule } from '../parts/held-change.ts'
+import { heldDelays } from '../parts/held-delays.ts'
 import { schedules } from '../parts/schedules.ts'
 import { timers } from '../parts/timers.ts'
 import { definitionOf, templateOf } from '../schedules/template.ts'
@@ -32,6 +33,9 @@ export function admitSchedule(
   const definition = definitionOf(template, recurrence)
   const old = scheduleNamed(draft, hash)
   if (old?.definition === definition) {
+    // This is still the latest set of the name, so a timer that a transaction held earlier must not replace it.
+    const held = draft.part(heldDelays)
+    if (held.holdsName(hash)) draft.add({ kind: 'supersede', hash, order: held.lastOrder })
     return { error: undefined, duplicate: true, offset: -1, number: old.number, dueMs: old.dueMs }
   }
   if (!isValidRecurrence(recurrence, nowMs)) return 'QUORATE_INVALID_ARGUMENT'
