@@ -82,6 +82,13 @@ export function isSameMark(one: LogMark, other: LogMark): boolean {
   return one.index === other.index && sameChain(one.chain, other.chain)
 }
 
+type LogEnd = Pick<LogMark, 'index' | 'term'>
+
+/** Returns true if the log that ends at `one` is more up to date than the other, as Raft's election compares them. */
+export function isAhead(one: LogEnd, other: LogEnd): boolean {
+  return one.term === other.term ? one.index > other.index : one.term > other.term
+}
+
 export function encodeManifest(manifest: BackupManifest): Uint8Array {
   const { id, clusterId, level, timeMs, kind, plan, report, shards } = manifest
   return encodeCheckedText({

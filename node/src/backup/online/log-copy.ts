@@ -8,7 +8,7 @@ import { decodeEntries } from '../../replication/repair-codec.ts'
 import { chainText, sameChain } from '../../storage/log/chain.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { type LogMark, logBeginMark } from '../../storage/log/log-view.ts'
-import { type DataFile, filesOf } from '../files/manifest.ts'
+import { type DataFile, filesOf, isAhead } from '../files/manifest.ts'
 import type { ShardWriter } from '../files/shard-writer.ts'
 import type { ListedReplica } from './listing.ts'
 import { obstacleOf } from './run.ts'
@@ -59,18 +59,27 @@ export class LogCopy {
     this.#next({ lastIndex, done, excluded: new Set(), obstacle: undefined, overtakes: 0 })
   }
 
-  /** Extends the log as far as the stored files reach, without asking the cluster. It is for a log that cannot be read. */
+  /**
+   * Chooses the most up-to-date log among what was copied and what the stored files contain, without asking the cluster.
+   * It is for a log that cannot be read up to the cut. The replica that was copied may be behind an earlier backup.
+   */
   keepBestPrefix(): void {
     const { writer } = this
-    const reach = (): LogMark => this.#storedMarks()[0] ?? writer.last
-    if (!this.#hasStart) {
-      const starts = [...writer.storedStarts(), logBeginMark].map((start) => {
-        writer.begin(start)
-        return { start, index: reach().index }
-      })
-      this.#begin(starts.reduce((best, each) => (each.index > best.index ? each : best)).start)
+    const copied = this.#hasStart ? { start: writer.start, end: writer.last } : undefined
+    const stored = [...writer.storedStarts(), logBeginMark].flatMap((start) => {
+      writer.begin(start)
+      return [start, ...this.#storedMarks()].map((end) => ({ start, end }))
+    })
+    const best = [...(copied ? [copied] : []), ...stored].reduce((one, other) =>
+      isAhead(other.end, one.end) ? other : one,
+    )
+    if (best === copied) {
+      writer.begin(best.start)
+      writer.skipTo(best.end)
+    } else {
+      this.#begin(best.start)
+      this.#reuse(best.end)
     }
-    this.#reuse(reach())
   }
 
   #next(attempt: Attempt): void {

@@ -1,10 +1,9 @@
 // Chooses the most up-to-date version of one log, among the survivor's replicas and the latest backup, and copies it.
 // It compares logs as Raft's election does, so the winner has every committed entry that any of the others has.
-import type { LogPoint } from '@quorate/raft'
 import { decodeLogStart } from '../../replication/log-start.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import { logBeginMark } from '../../storage/log/log-view.ts'
-import { type BackupShard, isSameMark } from '../files/manifest.ts'
+import { type BackupShard, isAhead, isSameMark } from '../files/manifest.ts'
 import type { ShardWriter } from '../files/shard-writer.ts'
 import type { LogOrigin } from '../replay/report.ts'
 import type { SurvivingReplica } from './survivor.ts'
@@ -26,13 +25,7 @@ export interface LogSources {
   copied(bytes: number): void
 }
 
-type LogEnd = Pick<LogPoint, 'index' | 'term'>
-
 const runBytes = 1024 * 1024
-
-function isAhead(one: LogEnd, other: LogEnd): boolean {
-  return one.term === other.term ? one.index > other.index : one.term > other.term
-}
 
 /** Returns the best log that can be read, or undefined if there is no source at all. */
 export function bestLog(sources: LogSources): FoundLog | undefined {

@@ -250,3 +250,20 @@ test('a cluster below the feature level of backups refuses at once, and nothing 
   expect(running.finish).toThrow(expect.objectContaining({ code: 'QUORATE_UNSUPPORTED' }))
   expect(running.disk.existsSync(running.folder)).toBe(false)
 })
+
+test('a partial backup keeps what an earlier one has if the only replica left is further behind', () => {
+  begin('behind', 5)
+  createOn(cluster, client, 'orders', ['n3', 'n4', 'n5'])
+  fill(client, 'orders', 2)
+  cluster.pass(1000)
+  cluster.network.isolate('n5')
+  cluster.pass(3000)
+  fill(client, 'orders', 3)
+  const { disk } = takeBackup(cluster).backup
+  for (const name of ['n3', 'n4']) cluster.crash(name)
+  cluster.network.healAll()
+  cluster.pass(5000)
+  const { backup } = takeBackup(cluster, { disk, partial: true })
+  expect(backup.manifest.kind).toBe('salvaged')
+  expect(verified(backup, 'orders')!.end.endOffset).toBe(5)
+})
