@@ -80,7 +80,10 @@ export function define(server: CliCommand): void {
       'restore a backup from this directory; give it with --new-plan, and again with --plan for each node of that plan',
     )
     .option('--backup-id <id>', 'with --new-plan: the backup to restore (default: the latest)')
-    .option('--yes', 'do not ask for confirmation before restoring a salvaged backup')
+    .option(
+      '--yes',
+      'restore a salvaged backup, or one whose logs disagree about a transaction, without asking',
+    )
     .example('quorate server format --plan plan.json --node n1 --data /var/lib/quorate/n1')
     .action(runFormat)
   const start = server
