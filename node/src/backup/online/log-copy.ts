@@ -8,7 +8,7 @@ import { decodeEntries } from '../../replication/repair-codec.ts'
 import { chainText, sameChain } from '../../storage/log/chain.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { type LogMark, logBeginMark } from '../../storage/log/log-view.ts'
-import { type DataFile, filesOf, isAhead } from '../files/manifest.ts'
+import { type BackupShard, type DataFile, filesOf, isAhead } from '../files/manifest.ts'
 import type { ShardWriter } from '../files/shard-writer.ts'
 import type { ListedReplica } from './listing.ts'
 import { obstacleOf } from './run.ts'
@@ -62,23 +62,28 @@ export class LogCopy {
   /**
    * Chooses the most up-to-date log among what was copied and what the stored files contain, without asking the cluster.
    * It is for a log that cannot be read up to the cut. The replica that was copied may be behind an earlier backup.
+   * The empty log is among the choices, and must be restorable.
    */
-  keepBestPrefix(): void {
+  keepBestPrefix(isRestorable: (log: BackupShard) => boolean): void {
     const { writer } = this
     const copied = this.#hasStart ? { start: writer.start, end: writer.last } : undefined
     const stored = [...writer.storedStarts(), logBeginMark].flatMap((start) => {
       writer.begin(start)
       return [start, ...this.#storedMarks()].map((end) => ({ start, end }))
     })
-    const best = [...(copied ? [copied] : []), ...stored].reduce((one, other) =>
-      isAhead(other.end, one.end) ? other : one,
-    )
-    if (best === copied) {
-      writer.begin(best.start)
-      writer.skipTo(best.end)
-    } else {
-      this.#begin(best.start)
-      this.#reuse(best.end)
+    let choices = [...(copied ? [copied] : []), ...stored]
+    for (;;) {
+      const best = choices.reduce((one, other) => (isAhead(other.end, one.end) ? other : one))
+      if (best === copied) {
+        writer.begin(best.start)
+        writer.skipTo(best.end)
+      } else {
+        this.#begin(best.start)
+        this.#reuse(best.end)
+      }
+      if (isRestorable(writer.finish())) return
+      // A shorter log with the same start would lack the same entries.
+      choices = choices.filter(({ start }) => start.index !== best.start.index)
     }
   }
 

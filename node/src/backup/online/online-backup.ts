@@ -1,12 +1,20 @@
 // Backs up a running cluster. It copies what the logs contain already, takes a cut, and then copies each log up to its
 // index in the cut. Retention never waits for it, so a cut may become unusable, and the backup then takes another.
 import type { RequestNode } from '@quorate/protocol/private'
-import { metadataKey, type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import { required } from '../../observe/invariants.ts'
+import {
+  metadataKey,
+  metadataShard,
+  type ShardId,
+  type ShardKey,
+  shardKey,
+} from '../../storage/log/log-entry.ts'
 import { type BackupShard, type DataFile, filesOf, shardName } from '../files/manifest.ts'
 import type { Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
+import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
 import { type Cut, takeCut } from './cut.ts'
 import { committedIn, type Listing, listedBytes, listLogs } from './listing.ts'
@@ -227,12 +235,24 @@ class OnlineBackup {
     for (const { shard, index } of whole) this.#copyOf(shard).writer.endAt(index)
     const all = [...cut.logs.map(({ shard }) => shard), ...cut.leaderless]
     all.sort((one, other) => one.topicId - other.topicId || one.partition - other.partition)
-    const shards = all.map((shard) => {
-      const copy = this.#copyOf(shard)
-      if (short.has(shardKey(shard))) copy.keepBestPrefix()
-      return copy.writer.finish(this.#names.get(shard.topicId) || undefined)
-    })
+    const shortShards = all.filter((shard) => short.has(shardKey(shard)))
+    if (shortShards.length > 0) this.#keepBestPrefixes(cut, shortShards)
+    const shards = all.map((shard) =>
+      this.#copyOf(shard).writer.finish(this.#names.get(shard.topicId) || undefined),
+    )
     this.#publish(cut, shards, short)
+  }
+
+  #keepBestPrefixes({ plan }: Cut, partitions: readonly ShardId[]): void {
+    const { disk, folder } = this.#writer
+    const shards = [this.#copyOf(metadataShard).writer.finish()]
+    const { topics } = replayMetadata({ disk, folder, manifest: { plan, shards } }).state
+    for (const partition of partitions) {
+      const topic = required(topics.get(partition.topicId), 'the cut has only existing topics')
+      this.#copyOf(partition).keepBestPrefix(
+        (shard) => shard.start.index === 0 || !lacksHeldRecords(this.#writer, { topic, shard }),
+      )
+    }
   }
 
   #publish(cut: Cut, shards: readonly BackupShard[], short: ReadonlyMap<ShardKey, string>): void {

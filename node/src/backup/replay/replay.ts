@@ -1,10 +1,13 @@
 // Replays the logs of a backup through the state machines that nodes use. A log that replays here can be restored.
 // Entries are read in blocks and not kept, so a replay needs only the memory of one machine.
+
 import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { initialMetadata } from '../../metadata/initial.ts'
 import { MetadataMachine, type MetadataResult, type Topic } from '../../metadata/machine.ts'
 import { type ApplyResult, PartitionMachine } from '../../partition/machine/machine.ts'
+import { delays } from '../../partition/parts/delays.ts'
+import { holds } from '../../partition/parts/holds.ts'
 import { MachineDisagreement } from '../../replication/disagreement.ts'
 import type { StateReader } from '../../replication/state-intake.ts'
 import { sameChain } from '../../storage/log/chain.ts'
@@ -77,6 +80,16 @@ export function replayPartition(
   const rule = topic.altered?.firstConfig ?? topic.config
   const loaded = loadState(source, shard, PartitionMachine.reader(rule), visitor)
   return applyEntries(source, shard, loaded ?? new PartitionMachine(rule), visitor)
+}
+
+/**
+ * Returns true if the log ends before the entries that copied held records forward, although their older copies lie
+ * before its start. Such a log cannot be restored.
+ */
+export function lacksHeldRecords(source: BackupFolder, partition: BackupPartition): boolean {
+  const machine = replayPartition(source, partition)
+  const parts = [machine.part(holds), machine.part(delays)]
+  return parts.some((part) => part.heldThrough(partition.shard.start.index).length > 0)
 }
 
 function loadState<Machine extends Replayable<Result>, Result>(

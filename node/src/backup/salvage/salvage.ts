@@ -3,8 +3,6 @@
 // The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
 import { QuorateError } from '@quorate/protocol'
 import type { MetadataMachine, Topic } from '../../metadata/machine.ts'
-import { delays } from '../../partition/parts/delays.ts'
-import { holds } from '../../partition/parts/holds.ts'
 import { quorateErrorOf } from '../../storage/disk/disk.ts'
 import {
   metadataKey,
@@ -15,12 +13,12 @@ import {
 } from '../../storage/log/log-entry.ts'
 import { logBeginMark } from '../../storage/log/log-view.ts'
 import { counted } from '../../text/units.ts'
-import { type BackupManifest, type BackupShard, shardName } from '../files/manifest.ts'
+import { type BackupManifest, shardName } from '../files/manifest.ts'
 import type { Pruned } from '../files/prune.ts'
 import { type Backup, backupIds, openBackup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
-import { type ReplaySource, replayMetadata, replayPartition } from '../replay/replay.ts'
+import { lacksHeldRecords, type ReplaySource, replayMetadata } from '../replay/replay.ts'
 import { type LogOrigin, reportIn, type SalvageReport } from '../replay/report.ts'
 import { bestLog, type FoundLog } from './best-log.ts'
 import { type DataFolder, openSurvivor, type SurvivingReplica, type Survivor } from './survivor.ts'
@@ -171,18 +169,13 @@ class Salvage {
       node: this.#node,
       replicas,
       earlier: this.#earlier.get(shardKey(shard)),
-      lacksHeldRecords: (log) => topic !== undefined && this.#lacksHeldRecords(topic, log),
+      lacksHeldRecords: (log) =>
+        topic !== undefined && lacksHeldRecords(this.#writer, { topic, shard: log }),
       copied: (bytes) => {
         this.#doneBytes += bytes
         this.#options.progress?.(this.#doneBytes, this.#totalBytes)
       },
     })
-  }
-
-  #lacksHeldRecords(topic: Topic, shard: BackupShard): boolean {
-    const machine = replayPartition(this.#writer, { topic, shard })
-    const parts = [machine.part(holds), machine.part(delays)]
-    return parts.some((part) => part.heldThrough(shard.start.index).length > 0)
   }
 
   /** A replica that the node was about to create is not missing. It is empty, like any replica that is far behind. */

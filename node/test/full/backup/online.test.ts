@@ -1,4 +1,5 @@
 // Online backups of simulated clusters under retention, failures, rate limits, logins and a fabric.
+import { apiSubject, chunksOf } from '@quorate/protocol'
 import { afterEach, expect, test } from 'vitest'
 import { readEntries } from '../../../src/backup/files/data-file.ts'
 import { backupIds } from '../../../src/backup/files/reader.ts'
@@ -188,6 +189,23 @@ test('a log that becomes unreadable after the cut fails a backup, and makes a pa
   )
   const backup = finish(true)
   expect([backup.manifest.kind, verified(backup, 'single')!.end.endOffset]).toEqual(['salvaged', 2])
+})
+
+test('a partial backup does not keep a log that ends before the newer copy of a delayed record', () => {
+  begin('lacks-held')
+  createOn(cluster, client, 'logs', ['n3'])
+  client.call('alter', 'logs', { retentionBytes: 64 * kib, segmentBytes: 16 * kib })
+  // The leader logs the new segment size with its next round of retention.
+  cluster.pass(12_000)
+  const value = chunksOf(new Uint8Array(1))
+  client.wait(client.ask(apiSubject('send', 'logs'), value, { 'q-delay': '1h' }))
+  replaceRecords()
+  const gate = new Gate(({ topicId, part }) => topicId !== 0 && part === 'entries')
+  const running = startBackup(cluster, { around: gate.around, partial: true })
+  gate.at(cluster, () => cluster.crash('n3'))
+  const { backup } = running.finish()
+  expect(backup.manifest.kind).toBe('salvaged')
+  expect(verified(backup, 'logs')).toMatchObject({ start: { index: 0 }, end: { index: 0 } })
 })
 
 test('a node is read at the given rate', () => {
