@@ -14,8 +14,8 @@ import { isDelayed, type TransactionRecord } from '../../core/transact/shares.ts
 interface Maker {
   readonly id: string
   /**
-   * A hash of the record's position and content. The position alone is not unique, because a cluster restored
-   * from a backup reuses offsets.
+   * A hash of the record's position and content. The position alone is not unique, because a cluster that goes
+   * back to copies of its data directories reuses offsets.
    */
   readonly record: string
   readonly resets: number

@@ -25,6 +25,7 @@ import {
 const ballast = topic('ballast', { codec: 'bytes' })
 const [refunds, receipts] = [topic<string>('refunds'), topic<string>('receipts')]
 const patiently = { timeoutMs: 60_000, everyMs: 100 }
+const leastOffsetAfterGap = 3_600_000_000
 const nameOf = ({ transfer, cents }: Entry): string => `${transfer} ${cents}`
 
 /** Books transfers, each of which is a transaction with two entries, and remembers the outcomes. */
@@ -88,6 +89,19 @@ async function untilHandled(client: Client, group: string): Promise<void> {
 
 async function ledgerRows(pool: Pool): Promise<string[]> {
   return (await pool.query('select name from ledger')).rows.map(({ name }) => name).sort()
+}
+
+/**
+ * The old ledger had handled every restored record, so it must gain exactly one row for each record after the gap. That
+ * includes an entry of a transfer that was still held at the cut, because it gets a new offset when it is released.
+ */
+async function expectLedgerContinued(client: Client, pool: Pool, oldRows: string[]): Promise<void> {
+  const [restored, added]: [string[], string[]] = [[], []]
+  for await (const { value, offset } of client.stream(entries, { from: 'earliest', until: 'end' }))
+    (offset < leastOffsetAfterGap ? restored : added).push(nameOf(value))
+  expect(oldRows).toEqual([...new Set(oldRows)])
+  expect(oldRows).toEqual(expect.arrayContaining(restored))
+  expect(await ledgerRows(pool)).toEqual([...oldRows, ...added].sort())
 }
 
 /** Takes a backup, and lets the fault happen while it copies. Large records and a low rate make that last seconds. */
@@ -158,7 +172,7 @@ async function expectStockClientCrossesGap({ desk, machines }: RunbookSite): Pro
   const ask = async (subject: string, body: string) =>
     (await connection.request(subject, body, { timeout: 30_000 })).json<NatsReply>()
   const { offset } = await ask('$Q.1.send.refunds', '"later"')
-  expect(offset).toBeGreaterThan(3_600_000_000)
+  expect(offset).toBeGreaterThan(leastOffsetAfterGap)
   const received: string[] = []
   const receive = async (): Promise<boolean> => {
     for (const { value, ack } of (await ask('$Q.1.receive.stock.refunds', '{}')).messages) {
@@ -236,7 +250,7 @@ async function workAndLoseEverything(site: RunbookSite, teller: Teller, pool: Po
 }
 
 test(
-  'backups taken under load, a kill and a power cut restore balanced books, and a store neither skips nor repeats work',
+  'backups taken under load, a kill and a power cut restore balanced books, and a store neither skips nor repeats a restored message',
   needs('postgres', 'power-cut'),
   async () => {
     await using postgres = await PostgresServer.start()
@@ -275,8 +289,7 @@ test(
       )
       .toEqual([])
     await untilHandled(client, 'ledger')
-    const booked = (await recordsOf(client, entries)).map(nameOf)
-    expect(await ledgerRows(pool)).toEqual([...new Set([...oldRows, ...booked])].sort())
+    await expectLedgerContinued(client, pool, oldRows)
 
     await expectRefundsReplayed(site, client, pool)
     await expectStockClientCrossesGap(site)
