@@ -53,6 +53,7 @@ const usage = `npm run bench -- WHAT [options]
   --partitions N, --connections N, --groups N, --records N
                 the larger sizes of growth (default 1000, 500, 100 and 100000)
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
+  --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 fabric: any of fabric, direct and jetstream (default all)
@@ -79,6 +80,7 @@ const flags = {
   connections: { type: 'string', default: '500' },
   nodes: { type: 'string', default: '5' },
   gib: { type: 'string', default: '10' },
+  rate: { type: 'string' },
   views: { type: 'string' },
   systems: { type: 'string' },
   parts: { type: 'string' },
@@ -200,7 +202,8 @@ function peersOptionsOf(
 
 function backupOptionsOf(values: Values): Omit<BackupOptions, 'rounds' | 'dataFolder'> {
   const warmUpSeconds = Number(values['warm-up'] ?? 10)
-  return { gibibytes: Number(values.gib), warmUpSeconds, parts: values.parts?.split(',') }
+  const parts = values.parts?.split(',')
+  return { gibibytes: Number(values.gib), warmUpSeconds, rate: values.rate, parts }
 }
 
 function consoleOptionsOf(values: Values, records: number) {

@@ -10,6 +10,7 @@ export interface BackupOptions {
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly dataFolder: string
+  readonly rate?: string | undefined
   readonly parts?: readonly string[] | undefined
 }
 

@@ -24,6 +24,8 @@ export interface UnderLoadOptions {
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly dataFolder: string
+  /** The value of `--rate` for `backup create`. Without it, the command uses its default. */
+  readonly rate?: string | undefined
 }
 
 interface Turn {
@@ -48,7 +50,7 @@ export async function backupUnderLoad(options: UnderLoadOptions): Promise<Outcom
   const cluster = await PlannedCluster.start()
   try {
     const pairs = await whileNodesRun(cluster, () => measured(cluster, options))
-    return { tables: [summary(pairs)], raw: { pairs } }
+    return { tables: [summary(pairs, options.rate)], raw: { pairs } }
   } finally {
     await cluster.stop()
   }
@@ -61,13 +63,14 @@ async function measured(cluster: LocalCluster, options: UnderLoadOptions): Promi
   const unpaced = Number.POSITIVE_INFINITY
   await turn(client, unpaced, () => sleep(options.warmUpSeconds * 1000))
   const folder = join(options.dataFolder, 'under-load')
+  const flags = options.rate === undefined ? [] : ['--rate', options.rate]
   let seconds = 0
   const pair = async (load: string, perSecond: number, isBackupFirst: boolean): Promise<Pair> => {
     const alone = () => turn(client, perSecond, () => sleep(seconds * 1000))
     const before = isBackupFirst ? undefined : await alone()
     let backupBytesPerSecond = 0
     const during = await turn(client, perSecond, async () => {
-      const created = await createBackup(cluster, folder)
+      const created = await createBackup(cluster, folder, ...flags)
       backupBytesPerSecond = created.readBytes / created.seconds
     })
     rmSync(folder, { recursive: true })
@@ -130,7 +133,7 @@ async function turn(
   return { seconds, perSecond: rate, failed, p99Ms: percentiles(latencies).p99Ms }
 }
 
-function summary(pairs: readonly Pair[]): Table {
+function summary(pairs: readonly Pair[], rate: string | undefined): Table {
   const rows = [...Map.groupBy(pairs, ({ load }) => load)].map(([load, own]) => {
     const middle = (of: (pair: Pair) => number): number => median(own.map(of))
     const ratios = own.map(({ during, without }) => during.perSecond / without.perSecond)
@@ -147,7 +150,7 @@ function summary(pairs: readonly Pair[]): Table {
     ]
   })
   return {
-    title: 'Sends of 1 KiB without and during a backup at the default rate',
+    title: `Sends of 1 KiB without and during a backup at ${rate === undefined ? 'the default rate' : `--rate ${rate}`}`,
     columns: [
       'load',
       'sends/s without',
