@@ -51,6 +51,7 @@ test('the plan names the backup, the command says what to watch for, and a node 
   const printed = await format({ newPlan: plan, nodes, backup, backupId, secure: true })
   for (const line of [
     `the plan restores backup ${backupId}: 1 topic of cluster ${oldClusterId}`,
+    '! a cluster of 2 nodes cannot survive the failure of a node',
     '! orders had 3 replicas and gets 2',
     'restored users: alice\n',
     '! the old cluster was not locked, but the new one is',
@@ -80,8 +81,10 @@ test('a salvaged backup is restored only after a confirmation', async () => {
   await expect(format({ newPlan: plan, nodes, backup })).rejects.toThrow(/is salvaged.*add --yes/)
   expect(process.stderr.write).toHaveBeenCalledWith(expect.stringContaining('orders'))
   expect(existsSync(plan)).toBe(false)
-  const printed = await format({ newPlan: plan, nodes, backup, yes: true })
+  const three = `${nodes},10.0.0.3:4222`
+  const printed = await format({ newPlan: plan, nodes: three, backup, yes: true })
   expect(printed).toContain('! the backup was salvaged')
+  expect(printed).not.toContain('cannot survive')
   await format({ plan, node: 'n1', data: join(root, 'salvaged'), backup })
 })
 

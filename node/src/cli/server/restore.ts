@@ -58,6 +58,10 @@ export async function withBackup(
 const salvagedMeans =
   'it may lack acknowledged records, and transactions may be incomplete or repeated (quorate backup verify lists them)'
 
+/** Only a restore can create a cluster of this size. Unlike a single node, it looks fault-tolerant but is not. */
+const twoNodesWarning =
+  '! a cluster of 2 nodes cannot survive the failure of a node; write a plan with 3 nodes, or add a third later with quorate cluster add-node'
+
 function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
   const { backupId, oldClusterId, cutTimeMs, topics, users, reduced } = summary
   const time = new Date(cutTimeMs).toISOString()
@@ -65,6 +69,7 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
     `the plan restores backup ${backupId}: ${counted(topics, 'topic')} of cluster ${oldClusterId}, as of ${time}`,
     ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
     ...(summary.disagreement === undefined ? [] : [`! ${printable(summary.disagreement)}`]),
+    ...(plan.nodes.length === 2 ? [twoNodesWarning] : []),
     ...reduced.map(
       ({ topic, replicas }) =>
         `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, raise that with quorate topic alter`,
