@@ -94,10 +94,22 @@ test('--keep says how to go on when a damaged manifest keeps it from removing ba
   expect(manifests()).toHaveLength(1)
 })
 
+test('no backup is written into a data directory, whether it reads a cluster or a stopped node', async () => {
+  fs.symlinkSync(join(data, 'wal'), join(root, 'link'))
+  const before = fs.readdirSync(data, { recursive: true })
+  for (const source of [`--data=${data}`, '--server=127.0.0.1:1']) {
+    for (const folder of [data, join(data, 'backups/prod'), join(root, 'link/prod')]) {
+      const { err, exitCode } = await backup('create', folder, source)
+      expect(err).toContain(`must not be inside the data directory ${fs.realpathSync(data)},`)
+      expect(exitCode).toBe(2)
+    }
+  }
+  expect(fs.readdirSync(data, { recursive: true })).toEqual(before)
+})
+
 test.each([
   [['unused', '--data', 'n1', '--server', '127.0.0.1:1'], '--server is for a running cluster'],
   [['unused', '--data', 'n1', '--rate', '1MiB'], '--rate is for a running cluster'],
-  [['n1/backup', '--data', 'n1'], 'must not be inside the data directory'],
   [['unused', '--data', '.'], 'give --data the data directory of a node that has survived'],
 ])('it refuses %j, and creates nothing', async ([folder, flag, from, ...more], words) => {
   const target = from === '.' ? `${root}-unused` : join(root, folder!)

@@ -14,7 +14,7 @@ import { type ClientOptions, interruption, withClient } from '../common/connecti
 import { InterruptedError, UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { backupFolderOf } from './folder.ts'
+import { targetFolderOf } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
@@ -58,7 +58,7 @@ async function runCreate(
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
   const format = rowFormat(options)
   const settings = {
-    folder: backupFolderOf(folder),
+    folder: targetFolderOf(folder),
     keep: optionalWholeNumber('--keep', options.keep, 1),
     bytesPerSecond: bytesPerSecondOf(options.rate),
     partial: options.partial,
@@ -111,7 +111,7 @@ async function runSalvage(
     )
   }
   const keep = optionalWholeNumber('--keep', options.keep, 1)
-  const settings = { folder: backupFolderOf(folder), keep, partial: options.partial }
+  const settings = { folder: targetFolderOf(folder), keep, partial: options.partial }
   const { backUpStoppedNode } = await import('./salvage.ts')
   const { backup, report, pruned } = await backUpStoppedNode(data, settings)
   const summary = summaryOf(backup.manifest)

@@ -1,6 +1,6 @@
 // `quorate backup create --data` makes a backup from the data directory of a stopped node. This file holds the locks of
 // both directories, and create.ts loads it only for that flag.
-import { resolve, sep } from 'node:path'
+import { resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { lockBackupFolder } from '../../backup/files/lock-node.ts'
 import {
@@ -13,7 +13,7 @@ import { quorateErrorOf } from '../../storage/disk/disk.ts'
 import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { readIdentitySync } from '../../storage/folder/identity.ts'
 import { lockDataFolder } from '../../storage/folder/lock-node.ts'
-import { GuidedError, UsageError } from '../common/errors.ts'
+import { GuidedError } from '../common/errors.ts'
 import { progressBar } from './progress.ts'
 
 type Settings = Pick<SalvageOptions, 'folder' | 'keep' | 'partial'>
@@ -21,8 +21,6 @@ type Settings = Pick<SalvageOptions, 'folder' | 'keep' | 'partial'>
 /** Adds a salvaged backup of the node whose data directory is `given`. */
 export async function backUpStoppedNode(given: string, settings: Settings): Promise<SalvageResult> {
   const data = { disk: createNodeDisk(), folder: resolve(given) }
-  if (`${settings.folder}${sep}`.startsWith(`${data.folder}${sep}`))
-    throw new UsageError('the backup directory must not be inside the data directory')
   const bar = progressBar()
   const locks: { release(): void }[] = []
   try {
