@@ -252,11 +252,23 @@ const allFiring = (at: string, alerts: string[]) => ({
   eval_time: at,
   exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
 })
-const testFile = (interval: string, input: object[], expected: object[]): string =>
+
+/**
+ * Returns a test file for `promtool`. The default kind of check queries the series `ALERTS`, which is reliable only for
+ * up to 36 hours of input. Beyond that, `promtool` compacts its storage in the background, and a compaction can drop a
+ * series that is just being created (https://github.com/prometheus/prometheus/pull/16333). A longer test must use
+ * `alert_rule_test`, which reads the alerts from memory, and its input series must have a sample at every step.
+ */
+const testFile = (
+  interval: string,
+  input: object[],
+  expected: object[],
+  kind: 'promql_expr_test' | 'alert_rule_test' = 'promql_expr_test',
+): string =>
   JSON.stringify({
     rule_files: ['alerts.yml'],
     evaluation_interval: interval,
-    tests: [{ interval, input_series: input, promql_expr_test: expected }],
+    tests: [{ interval, input_series: input, [kind]: expected }],
   })
 
 /** An outage of 45 s, as in a restart, fires nothing. One that begins at 90 s fires a minute later. */
@@ -307,11 +319,55 @@ const trends = testFile(
   ],
 )
 
+const warnings = (
+  at: string,
+  alert: string,
+  instances: string[],
+  annotations: (instance: string) => object,
+) => ({
+  alertname: alert,
+  eval_time: at,
+  exp_alerts: instances.map((instance) => ({
+    exp_labels: { job: 'quorate', instance, severity: 'warning' },
+    exp_annotations: annotations(instance),
+  })),
+})
+const scrubOverdue = (at: string, instances: string[]) =>
+  warnings(at, 'QuorateScrubOverdue', instances, (instance) => ({
+    summary: `The files of ${instance} have not been checked for 14 days.`,
+    description:
+      'Damage may go unnoticed. Restart the node with a higher `quorate server start --scrub-bytes-per-second`.',
+  }))
+const certificateExpires = (at: string, instances: string[]) =>
+  warnings(at, 'QuorateCertificateExpires', instances, (instance) => ({
+    summary: `A certificate of ${instance} expires within 30 days.`,
+    description:
+      'Clients refuse an expired certificate. Run `quorate cluster status` to see what to renew, and ' +
+      '`quorate cert issue` to renew the certificate of a node.',
+  }))
+
+/** Each series has one sample for each day. The node named `restarted` has just started on day 16. */
+const days = testFile(
+  '1d',
+  [
+    series('quorate_scrub_cycle_start_seconds', 'restarted', '0+86400x15 0'),
+    series('quorate_scrub_cycle_start_seconds', 'never', '0x16'),
+    series('quorate_scrub_cycle_start_seconds', 'stuck', '0 86400x15'),
+    series('quorate_tls_expiry_seconds', 'old', `${45 * 86_400}x16`),
+  ],
+  [
+    scrubOverdue('13d', []),
+    scrubOverdue('16d', ['never', 'stuck']),
+    certificateExpires('13d', []),
+    certificateExpires('16d', ['old']),
+  ],
+  'alert_rule_test',
+)
+
 test(
   'the unchanged rules are valid and tell lasting faults from passing ones',
   needs('prometheus'),
   async () => {
-    const scrub = 'quorate_scrub_cycle_start_seconds'
     const folder = writeFiles({
       // Everything happens in minute 30. The partition of the group `moved` only gets a new leader.
       'unhandled.yml': testFile(
@@ -344,22 +400,7 @@ test(
           firing('2m', 'QuorateLeaderlessPartitions', []),
         ],
       ),
-      // One sample for each day. The node named `restarted` has just started on day 16.
-      'days.yml': testFile(
-        '1d',
-        [
-          series(scrub, 'restarted', '0+86400x15 0'),
-          series(scrub, 'never', '0x16'),
-          series(scrub, 'stuck', '0 86400x15'),
-          series('quorate_tls_expiry_seconds', 'old', `${45 * 86_400}x16`),
-        ],
-        [
-          firing('13d', 'QuorateScrubOverdue', []),
-          firing('16d', 'QuorateScrubOverdue', [on('never'), on('stuck')]),
-          firing('13d', 'QuorateCertificateExpires', []),
-          firing('16d', 'QuorateCertificateExpires', [on('old')]),
-        ],
-      ),
+      'days.yml': days,
     })
     await promtool(folder, 'check', 'config', 'prometheus.yml')
     const files = ['minutes.yml', 'days.yml', 'unhandled.yml', 'outages.yml', 'trends.yml']
