@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
 import type { Backup, BackupFolder } from '../../src/backup/files/reader.ts'
-import { backupIds } from '../../src/backup/files/reader.ts'
+import { backupIds, openBackup } from '../../src/backup/files/reader.ts'
 import { BackupWriter } from '../../src/backup/files/writer.ts'
 import { buildReport } from '../../src/backup/replay/build-report.ts'
-import { reportIn } from '../../src/backup/replay/report.ts'
+import { reportIn, type SalvageReport } from '../../src/backup/replay/report.ts'
 import { verifyBackup } from '../../src/backup/replay/verify.ts'
 import { type SalvageResult, salvageNode } from '../../src/backup/salvage/salvage.ts'
 import { reportLines } from '../../src/cli/backup/report-text.ts'
@@ -127,6 +127,95 @@ test('survivors that each have some partitions are merged, and the error names t
   salvage(cluster, missing[0]!.replicas[0]!, into, true)
   const merged = salvage(cluster, missing[1]!.replicas[0]!, into).report
   expect(merged.partitions).toMatchObject(Array(5).fill({ lastOffset: 0, state: 'whole' }))
+})
+
+describe('no order of the survivors hides a loss', () => {
+  /** Salvages the nodes in turn, and returns the last report. */
+  const merge = (cluster: TestCluster, names: readonly string[], into = newFolder(cluster)) =>
+    names.map((name) => salvage(cluster, name, into, true)).at(-1)!.report
+  const endsOf = ({ partitions }: SalvageReport) =>
+    partitions.map((each) => `${each.topic}/${each.partition} ${each.state} ${each.lastOffset}`)
+  const textOf = (report: SalvageReport) => reportLines(report).join('\n')
+  const segmentsOf = (cluster: TestCluster, name: string) =>
+    filesIn(cluster.node(name).disk.process()).filter((path) => /groups\/[1-9].*\/seg-/.test(path))
+
+  test('if an intact replica ends before a damaged one', () => {
+    const cluster = TestCluster.ready('salvage-order-damage', 3)
+    cluster.client('n1').create('orders', { segmentBytes: 16 * kib })
+    send(cluster, 'n1', 10, 4 * kib)
+    cluster.crash('n2')
+    cluster.pass(2000)
+    send(cluster, 'n1', 10, 4 * kib)
+    cluster.pass(5000)
+    cluster.stop('n1')
+    const path = segmentsOf(cluster, 'n1')[1]!
+    cluster.node('n1').disk.damage.apply({ kind: 'flip', path, at: 10 * kib })
+    expect(endsOf(merge(cluster, ['n2', 'n1']))).toEqual(['orders/0 whole 19'])
+
+    const into = newFolder(cluster)
+    const report = merge(cluster, ['n1', 'n2'], into)
+    expect(endsOf(report)).toEqual(['orders/0 partial 9'])
+    expect(textOf(report)).toContain('! orders/0 is incomplete: on n1, entry')
+    expect(textOf(report)).toContain('once more on n1')
+    expect(failureOf(() => salvage(cluster, 'n2', into))).toContain(path)
+    const repeated = salvage(cluster, 'n1', into).report
+    expect(endsOf(repeated)).toEqual(['orders/0 whole 19'])
+    expect(textOf(repeated)).not.toContain('once more')
+  })
+
+  test('if one has logged the deletion of a topic without a quorum', () => {
+    const cluster = TestCluster.ready('salvage-order-deletion', 3)
+    const leader = cluster.client('n1').call('status', undefined).metadataLeader
+    const others = cluster.names.filter((name) => name !== leader)
+    const client = cluster.client(leader)
+    client.create('orders', { partitions: 3, replicas: 1 })
+    const { partitions } = client.call('route', 'orders')
+    const own = partitions.findIndex((each: { leader: string }) => each.leader === leader)
+    const produce = () => client.produce('orders', 'a', { 'q-partition': `${own}` })
+    produce()
+    const { backup } = takeBackup(cluster)
+    produce()
+    for (const name of others) cluster.crash(name)
+    client.askJson('delete', 'orders')
+    cluster.pass(100)
+    expect(endsOf(merge(cluster, [leader], backup))).toEqual([])
+    for (const name of others) cluster.start(name)
+    cluster.pass(3000)
+    // The online backup has the first record, and only the old leader has the second.
+    const report = merge(cluster, others, backup)
+    expect(endsOf(report)[own]).toBe(`orders/${own} partial 0`)
+    expect(textOf(report)).toContain(`once more on ${leader}`)
+    expect(endsOf(merge(cluster, [leader], backup))[own]).toBe(`orders/${own} whole 1`)
+  })
+
+  test('if one never heard of a topic that it was to store', () => {
+    const cluster = TestCluster.ready('salvage-order-unheard', 3)
+    const leader = cluster.client('n1').call('status', undefined).metadataLeader
+    const slow = cluster.names.find((name) => name !== leader)!
+    cluster.node(slow).disk.stall(60_000)
+    cluster.client(leader).askJson('create', 'orders', { partitions: 3, replicas: 2 })
+    cluster.pass(200)
+    cluster.crash(slow, 'power')
+    const ends = endsOf(merge(cluster, [slow, leader]))
+    expect(ends.join()).toContain('missing')
+    expect(endsOf(merge(cluster, [leader, slow]))).toEqual(ends)
+  })
+
+  test('if retention has deleted more evidence of transactions on one of them', () => {
+    const cluster = TestCluster.ready('salvage-order-retention', 3)
+    const client = cluster.client('n1')
+    client.create('orders', { segmentBytes: 16 * kib, retentionBytes: 64 * kib })
+    send(cluster, 'n1', 15, 4 * kib)
+    for (let at = 0; at < 6; at += 1) client.askProduce('orders', '.'.repeat(4 * kib))
+    const hasFirst = (name: string) => /seg-0*1$/.test(segmentsOf(cluster, name)[0]!)
+    cluster.until('one node has deleted a segment', () => !cluster.names.every(hasFirst))
+    const names = [true, false].map((has) => cluster.names.find((name) => hasFirst(name) === has)!)
+    for (const order of [names, names.toReversed()]) {
+      const into = newFolder(cluster)
+      merge(cluster, order, into)
+      expect(openBackup(into).manifest.shards[1]!.start.index).toBe(0)
+    }
+  })
 })
 
 describe('a damaged survivor', () => {

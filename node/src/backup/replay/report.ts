@@ -71,8 +71,16 @@ export interface ReportedDeadLetters extends ReportedPlace {
   readonly repeated: number
 }
 
+/** A survivor's replica that has entries which the backup lacks, because it is damaged or its topic is not listed. */
+export interface UncopiedReplica extends ShardId {
+  readonly node: string
+  /** The replica's last entry. */
+  readonly last: { readonly index: number; readonly term: number }
+  readonly reason: string
+}
+
 export interface SalvageReport {
-  /** The nodes whose data directories have been read, in this run and in the runs that it continues. */
+  /** The nodes whose data directories have been read, in this run and in earlier ones. This run's node is the last. */
   readonly nodes: readonly string[]
   readonly metadata: ReportedLog
   readonly partitions: readonly ReportedPartition[]
@@ -84,6 +92,8 @@ export interface SalvageReport {
   /** Retention has deleted the evidence of transactions up to this time in some partition. It is 0 if it has not. */
   readonly retiredUntilMs: number
   readonly deadLetters: readonly ReportedDeadLetters[]
+  /** The replicas that this run or an earlier one could not copy to their end. It is absent if there are none. */
+  readonly uncopied?: readonly UncopiedReplica[]
 }
 
 /** The number of transactions that a report lists. Only the loss of much of a busy partition's log leads to more. */

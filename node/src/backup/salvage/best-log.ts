@@ -22,6 +22,8 @@ export interface LogSources {
   readonly earlier: FoundLog | undefined
   /** Returns true if the log refers to held records that lie before its start. */
   lacksHeldRecords(shard: BackupShard): boolean
+  /** Called for each replica that is damaged, even if another source makes up for it. */
+  damaged(replica: SurvivingReplica, reason: string): void
   copied(bytes: number): void
 }
 
@@ -40,8 +42,12 @@ export function bestLog(sources: LogSources): FoundLog | undefined {
     if (reason !== undefined) damaged.push({ replica, reason: `on ${node}, ${reason}` })
     if (shard === undefined || (best !== undefined && isAhead(best.shard.end, shard.end))) continue
     if (reason === undefined || best === undefined || isAhead(shard.end, best.shard.end))
-      best = { shard, origin: { state: reason === undefined ? 'whole' : 'partial', node } }
+      best = {
+        shard: withEarlierStart(shard, best),
+        origin: { state: reason === undefined ? 'whole' : 'partial', node },
+      }
   }
+  for (const { replica, reason } of damaged) sources.damaged(replica, reason)
   const loss = damaged.find(({ replica }) => best === undefined || !replaces(best, replica))
   if (best === undefined) {
     if (loss === undefined) return undefined
@@ -53,6 +59,15 @@ export function bestLog(sources: LogSources): FoundLog | undefined {
     ? { ...best.origin, state: 'partial', reason: loss.reason }
     : best.origin
   return { shard: writer.finish(topic), origin }
+}
+
+/**
+ * Returns `shard`, or another survivor's log if that has the same end and an earlier start. The additional entries may
+ * be the only evidence of a torn transaction.
+ */
+function withEarlierStart(shard: BackupShard, other: FoundLog | undefined): BackupShard {
+  if (other?.origin.node === undefined || !isSameMark(other.shard.end, shard.end)) return shard
+  return other.shard.start.index < shard.start.index ? other.shard : shard
 }
 
 /** Returns true if the log makes up for the damage of a replica. Only another replica can, if the end is unknown. */

@@ -7,6 +7,7 @@ import { quorateErrorOf } from '../../storage/disk/disk.ts'
 import {
   metadataKey,
   metadataShard,
+  parseShardKey,
   type ShardId,
   type ShardKey,
   shardKey,
@@ -21,7 +22,9 @@ import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, type ReplaySource, replayMetadata } from '../replay/replay.ts'
 import { type LogOrigin, reportIn, type SalvageReport } from '../replay/report.ts'
 import { bestLog, type FoundLog } from './best-log.ts'
+import { earlierLogs } from './earlier-logs.ts'
 import { type DataFolder, openSurvivor, type SurvivingReplica, type Survivor } from './survivor.ts'
+import { UncopiedReplicas } from './uncopied.ts'
 
 export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'> {
   /** The data directory of the survivor. The caller must hold its lock. */
@@ -78,8 +81,9 @@ class Salvage {
   readonly #writer: BackupWriter
   readonly #latest: BackupManifest | undefined
   readonly #earlier: ReadonlyMap<ShardKey, FoundLog>
-  /** The nodes that have been read, including this one. */
+  /** The nodes that have been read. This node is the last. */
   readonly #nodes: readonly string[]
+  readonly #uncopied: UncopiedReplicas
   readonly #totalBytes: number
   #doneBytes = 0
 
@@ -89,9 +93,10 @@ class Salvage {
     this.#node = survivor.identity.nodeId
     this.#writer = writer
     this.#latest = backupIds(writer).length === 0 ? undefined : openBackup(writer).manifest
-    this.#earlier = this.#latest === undefined ? new Map() : logsOf(this.#latest)
-    const before = this.#latest === undefined ? [] : (reportIn(this.#latest)?.nodes ?? [])
-    this.#nodes = [...new Set([...before, this.#node])]
+    this.#earlier = earlierLogs(writer)
+    const { nodes = [], uncopied = [] } = (this.#latest && reportIn(this.#latest)) ?? {}
+    this.#nodes = [...nodes.filter((node) => node !== this.#node), this.#node]
+    this.#uncopied = new UncopiedReplicas(uncopied)
     const replicas = [...survivor.replicas.values()].flat()
     this.#totalBytes = replicas.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
@@ -108,14 +113,20 @@ class Salvage {
     // Refuse before the partitions are copied, which can take long.
     const missing = wanted.filter((each) => this.#isMissing(metadata, each))
     if (missing.length > 0 && !partial) throw this.#missingError(metadata, missing)
-    const logs = [ofMetadata, ...wanted.map((each) => this.#copyPartition(metadata, each))]
+    const copied = [ofMetadata, ...wanted.map((each) => this.#copyPartition(metadata, each))]
+    const logs = copied.map((log) => this.#uncopied.compare(log))
+    this.#noteUnlistedTopics(metadata)
     const damaged = logs.filter(({ origin }) => origin.state !== 'whole')
     if (damaged.length > 0 && !partial) throw damageError(damaged)
     const origins = new Map(logs.map(({ shard, origin }) => [shardKey(shard.shard), origin]))
     const originOf = (shard: ShardId): LogOrigin =>
       origins.get(shardKey(shard)) ?? { state: 'missing' }
     const source = this.#sourceOf(logs)
-    const report = buildReport(source, originOf, this.#nodes)
+    const uncopied = this.#uncopied.all
+    const report = {
+      ...buildReport(source, originOf, this.#nodes),
+      ...(uncopied.length > 0 && { uncopied }),
+    }
     const { shards, plan } = source.manifest
     const { formatVersion } = this.#survivor.identity
     const level = Math.max(formatVersion, metadata.state.level, this.#latest?.level ?? 0)
@@ -150,6 +161,15 @@ class Salvage {
     return { shard: writer.finish(topic.name), origin }
   }
 
+  /** A topic that the metadata does not list is not copied, but the metadata of a later survivor may list it. */
+  #noteUnlistedTopics(metadata: MetadataMachine): void {
+    const reason = `the replica on ${this.#node} was not copied, because the metadata did not list the topic when that node was read`
+    for (const [key, replicas] of this.#survivor.replicas) {
+      if (key === metadataKey || metadata.topicById(parseShardKey(key).topicId)) continue
+      for (const replica of replicas) this.#uncopied.add(this.#node, replica, reason)
+    }
+  }
+
   /** A stray replica counts only if the metadata says that the node should still have it. */
   #replicasOf(metadata: MetadataMachine, shard: ShardId): SurvivingReplica[] {
     const { replicas, strays } = this.#survivor
@@ -171,6 +191,7 @@ class Salvage {
       earlier: this.#earlier.get(shardKey(shard)),
       lacksHeldRecords: (log) =>
         topic !== undefined && lacksHeldRecords(this.#writer, { topic, shard: log }),
+      damaged: (replica, reason) => this.#uncopied.add(this.#node, replica, reason),
       copied: (bytes) => {
         this.#doneBytes += bytes
         this.#options.progress?.(this.#doneBytes, this.#totalBytes)
@@ -183,7 +204,10 @@ class Salvage {
     if (this.#replicasOf(metadata, shard).length > 0 || this.#earlier.has(shardKey(shard)))
       return false
     const isAssigned = metadata.assignmentOf(shard, this.#node) !== undefined
-    return !isAssigned || topic.id <= this.#survivor.executedIndex
+    // A topic's id is the index of the metadata entry that created it.
+    const ownMetadata = this.#survivor.replicas.get(metadataKey) ?? []
+    const knowsTopic = ownMetadata.some(({ last }) => topic.id <= last.index)
+    return !isAssigned || !knowsTopic || topic.id <= this.#survivor.executedIndex
   }
 
   #missingError(metadata: MetadataMachine, missing: readonly Wanted[]): QuorateError {
@@ -210,23 +234,6 @@ class Salvage {
     const shards = logs.map(({ shard }) => shard)
     return { disk, folder, manifest: { plan: this.#survivor.identity.plan, shards } }
   }
-}
-
-/** Returns the logs of a backup with their origins. It leaves out those that were missing. */
-function logsOf(manifest: BackupManifest): Map<ShardKey, FoundLog> {
-  const report = reportIn(manifest)
-  const rows =
-    report === undefined ? [] : [{ ...metadataShard, ...report.metadata }, ...report.partitions]
-  const origins = new Map<ShardKey, LogOrigin>(rows.map((row) => [shardKey(row), row]))
-  const logs = new Map<ShardKey, FoundLog>()
-  for (const shard of manifest.shards) {
-    const key = shardKey(shard.shard)
-    const { state = 'whole', reason, node, backupId = manifest.id } = origins.get(key) ?? {}
-    if (state === 'missing') continue
-    const source = node === undefined ? { backupId } : { node }
-    logs.set(key, { shard, origin: { state, ...(reason !== undefined && { reason }), ...source } })
-  }
-  return logs
 }
 
 function damageError(logs: readonly FoundLog[]): QuorateError {

@@ -6,6 +6,7 @@ import type {
   ReportedTransaction,
   SalvageReport,
 } from '../../backup/replay/report.ts'
+import { metadataShard } from '../../storage/log/log-entry.ts'
 import { counted } from '../../text/units.ts'
 import { table } from '../common/output.ts'
 import { timeText } from '../common/text.ts'
@@ -23,7 +24,8 @@ export function reportLines(report: SalvageReport): string[] {
     'Records and acknowledgements that only the lost nodes had are missing. They would be later than the times above.',
     'Sends that failed or had an unknown outcome may be present.',
     ...damageLines(report),
-    ...mergeLines(report),
+    ...unreadNodeLines(report),
+    ...repeatLines(report),
     ...transactionLines(report),
     ...deadLetterLines(report),
   ]
@@ -73,12 +75,24 @@ function damageLines({ metadata, partitions }: SalvageReport): string[] {
   return firstOf(lines, 'incomplete log')
 }
 
-function mergeLines({ nodes, metadata, partitions }: SalvageReport): string[] {
+function unreadNodeLines({ nodes, metadata, partitions }: SalvageReport): string[] {
   const replicas = new Set([metadata, ...partitions].flatMap((log) => log.replicas))
   const unread = [...replicas].filter((node) => !nodes.includes(node)).sort()
   if (nodes.length === 0 || unread.length === 0) return []
   return [
     `Not read: ${unread.join(', ')}. Before you restore, run quorate backup create --data on each of them whose disk has survived, with this backup directory.`,
+  ]
+}
+
+/** Names the nodes that were read too early. A later node may have supplied the entries or the topic that they needed. */
+function repeatLines({ nodes, partitions, uncopied = [] }: SalvageReport): string[] {
+  const topicIds = new Set([metadataShard, ...partitions].map(({ topicId }) => topicId))
+  const early = nodes
+    .slice(0, -1)
+    .filter((node) => uncopied.some((each) => each.node === node && topicIds.has(each.topicId)))
+  if (early.length === 0) return []
+  return [
+    `Before you restore, run quorate backup create --data once more on ${early.join(' and ')}. With the logs of the other nodes, it may recover more there.`,
   ]
 }
 
