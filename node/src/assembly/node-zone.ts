@@ -1,5 +1,5 @@
 // Compares the zone with which this node was started with the zone that the metadata has for it. node-registration.ts
-// reports a difference, and node-health.ts keeps the node unready until then.
+// reports a difference, and node-health.ts keeps the node unready until the metadata has the new zone.
 import { zonesLevel } from '../limits/level.ts'
 import { planNode } from '../storage/folder/plan.ts'
 import type { NodeParts } from './node-parts.ts'

@@ -41,8 +41,8 @@ export class Topology {
   }
 
   /**
-   * Picks up to `count` nodes, to be used beside the nodes `beside`. A tier is used up before the next one is
-   * considered. Within a tier, the result has the best possible spread, and prefers the nodes that come first.
+   * Picks up to `count` nodes to join the nodes in `beside`. Each tier is a list of candidates, and is used up before
+   * the next one is considered. Within a tier, the result has the best possible spread, and prefers earlier nodes.
    */
   pick(count: number, beside: readonly string[], ...tiers: (readonly string[])[]): string[] {
     const chosen = [...beside]

@@ -36,7 +36,7 @@ export function zoneRisks(state: MetadataState): ZoneRisk[] | undefined {
   return risks.sort((a, b) => rank(b) - rank(a))
 }
 
-/** `survivable` has the numbers of voters that the cluster's nodes can spread well enough. */
+/** Returns what would fix a shard. `survivable` lists the voter counts with which it could survive a zone's loss. */
 function remedyFor(
   topic: string | null,
   voters: number,

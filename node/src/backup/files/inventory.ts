@@ -19,10 +19,10 @@ import type { BackupManifest, EntryFile } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
 import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 
-/** Receives a stored file that continues the shard's log at `before`. A state file also ends there. */
+/** Receives a stored file that continues the shard's log at `before`. For a state file, `file.last` equals `before`. */
 export type FoundFile = (shard: ShardId, before: LogMark, file: EntryFile) => void
 
-/** The names that a directory may contain and still count as empty. The first run can leave the last one behind. */
+/** The names that a directory may contain and still count as empty. A first run that fails can leave `catalog.tmp`. */
 const bystanders: ReadonlySet<string> = new Set(['lost+found', '.DS_Store', `${catalogName}.tmp`])
 
 /**

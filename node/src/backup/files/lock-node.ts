@@ -68,7 +68,8 @@ async function tryLock(folder: string): Promise<BackupLock | undefined> {
   try {
     if (await listen(server, `${base}/${name}`)) fs.chmodSync(path, 0o600)
     else {
-      // Some file systems cannot hold a socket. A plain file then stands for one in the temporary directory.
+      // Some file systems cannot hold a socket. The socket then goes into the system's temporary directory, and an
+      // empty file in the backup directory gives other runs its name.
       await listen(server, fallbackAddress(name))
       fs.writeFileSync(path, '', { mode: 0o600 })
     }

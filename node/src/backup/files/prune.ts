@@ -18,7 +18,7 @@ export interface Pruned {
   readonly removedBackups: readonly string[]
   readonly removedFiles: number
   readonly removedBytes: number
-  /** The damaged manifests. If there is one, nothing was removed, because nobody knows which files it needs. */
+  /** The damaged manifests. If there is one, nothing was removed, because its list of files is unknown. */
   readonly blockedBy: readonly DamagedFileError[]
 }
 

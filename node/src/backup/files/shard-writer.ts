@@ -31,7 +31,7 @@ export class ShardWriter {
   #state: DataFile | undefined
   #files: EntryFile[] = []
   #last: LogMark = logBeginMark
-  /** The unfinished file. It holds the state while that is needed, and otherwise the entries after `#files`. */
+  /** The unfinished file. It holds the state until `endState` is called, and otherwise the entries after `#files`. */
   #open: NewFile | undefined
 
   constructor(shard: ShardId, target: ShardTarget, stored: StoredFiles) {

@@ -19,7 +19,7 @@ export class StoredFiles {
     this.#isUsable = isUsable
   }
 
-  /** Adds a file that continues the log at `before`. A file that also ends there holds a state. */
+  /** Adds a file that continues the log at `before`. If `file.last` equals `before`, it holds a state. */
   add(before: LogMark, file: EntryFile): void {
     const key = keyOf(before)
     if (file.last.index === before.index) {

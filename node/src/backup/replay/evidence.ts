@@ -1,5 +1,8 @@
 // Reads what one partition's log says about transactions that involve other partitions. It needs only the state at the
 // log start and the entries, and remembers only the transactions that are in progress. matching.ts compares the results.
+//
+// Each finding is a piece of *evidence*: a coordinator's commit, a participant's share, or the release of a share's
+// records. A *share* is the part of a transaction's records that goes to one participant.
 import { deadlineOf, type HalfOwner, readBatchHeader } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { changesOf } from '../../partition/parts/change-codec.ts'
@@ -26,7 +29,7 @@ interface Origin {
 export interface Commit extends Trace, Origin {
   readonly kind: 'commit'
   readonly others: readonly ShardKey[]
-  /** True if every participant has answered that it holds nothing any more. */
+  /** True if every participant has confirmed that it has released its records. */
   readonly isFinished: boolean
 }
 
@@ -81,7 +84,10 @@ export class LogStartView {
     return state === 'committed' || (state === 'unknown' && this.#holds.passed.has(id))
   }
 
-  /** Says whether this coordinator finished the transaction before the log start. It may have forgotten. */
+  /**
+   * Says whether this coordinator committed and finished the transaction before the log start. `forgotten` means that
+   * the transaction is so old that the state no longer records its outcome.
+   */
   retiredCommit(id: string): 'yes' | 'no' | 'forgotten' {
     if (this.#unreleased.has(id)) return 'no'
     const state = this.#commits.stateOf(id)
@@ -95,7 +101,7 @@ export class LogStartView {
     const { restore } = source.manifest.plan
     const isOldTerm = (term: number): boolean =>
       restore !== undefined && term <= shard.end.term - termsSkipped
-    // The state does not say in which term a transaction began, so its deadline has to tell.
+    // The state does not record the term in which a transaction began, so its deadline decides whether it is inherited.
     const lastOldMs = restore === undefined ? -1 : restore.timeMs + limits.deadlineAheadMsMax
     const isOldRow = (id: string): boolean =>
       isOldTerm(shard.start.term) || deadlineOf(id) <= lastOldMs

@@ -1,9 +1,10 @@
 // Finds the transactions about which the partitions of a backup disagree.
 //
-// A backup can hold more transactions than fit into memory. The first pass therefore only sorts them into buckets by
-// their id. Each commit adds a hash for each of its participants to its bucket, and each committed share subtracts the
-// same hash, so a bucket sums to zero if its transactions agree. Further passes collect the evidence in the other
-// buckets, a bounded amount at a time, and mismatch.ts judges it. A consistent backup needs only the first pass.
+// A backup can hold more transactions than fit into memory. The first pass over the logs therefore keeps only a
+// checksum for each bucket of transaction ids. A coordinator's commit adds a hash for each participant, and a
+// participant that has committed its share subtracts the same hash, so a bucket sums to zero if its transactions agree.
+// Further passes collect the evidence (see evidence.ts) for the remaining buckets, a bounded amount at a time, and
+// mismatch.ts judges it. A consistent backup needs only the first pass.
 import { deadlineOf } from '@quorate/protocol'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { PartitionMachine } from '../../partition/machine/machine.ts'
@@ -25,14 +26,14 @@ export interface MatchOptions {
   readonly idle?: ReadonlySet<ShardKey>
   /** If true, only the mismatches that a consistent backup cannot have are returned. */
   readonly isConsistent: boolean
-  /** The search stops when it has found more than this. */
+  /** The search stops when it has found more mismatches than this. */
   readonly mismatchesMax: number
-  /** The amount of evidence that is in memory at a time. */
+  /** The number of pieces of evidence that one pass collects, which bounds the memory. */
   readonly evidenceMax?: number
 }
 
 export interface Matched {
-  /** The mismatches, sorted by id, which is by deadline. */
+  /** The mismatches, sorted by id. An id starts with the deadline, so the oldest comes first. */
   readonly mismatches: readonly Mismatch[]
   /** True if there are more than `mismatchesMax`. */
   readonly isTruncated: boolean
@@ -44,7 +45,7 @@ const bytesPerBucket = 256
 /** A leader that was cut off may have logged a cluster time that was this far ahead of the real leader's. */
 const clockErrorMs = 5000
 
-/** Returns false if the partition has never taken part in a transaction, since each one logs the cluster time. */
+/** Returns true if the partition may have taken part in a transaction. Every transaction logs the cluster time. */
 export function hasTransactions(machine: PartitionMachine): boolean {
   return machine.part(commits).passed.spans.length > 0
 }
@@ -80,18 +81,23 @@ class Matcher implements Partitions {
   readonly #metadata: MetadataMachine
   /** The logs that have any evidence. */
   readonly #involved = new Set<LogStartView>()
-  /** For each bucket: its sum, its amount of evidence, and the latest deadline of its half messages. */
+  /** The checksum of each bucket. It is zero if the bucket's commits and shares match. */
   readonly #sums: Int32Array
+  /** The number of pieces of evidence in each bucket. */
   readonly #counts: Uint32Array
+  /** The latest deadline of a half message in each bucket. */
   readonly #halfDeadlines: Float64Array
-  /** The buckets with a share that is open although its coordinator may have finished. */
+  /**
+   * The buckets that must be judged even if their checksum is zero. They have a share that lacks a batch, or one that
+   * is undecided although its coordinator may have finished.
+   */
   readonly #doubted = new Set<number>()
   /** The topics to which each producer group has sent half messages. */
   readonly #topicsOfGroup = new Map<string, Set<number>>()
   /** The cluster time that each log recorded last. */
   readonly #lastTimes = new Map<ShardKey, number>()
 
-  /** Makes the first pass. */
+  /** Reads every log that has transactions once, to compute the checksums of the buckets. */
   constructor(source: ReplaySource, metadata: MetadataMachine, idle: ReadonlySet<ShardKey>) {
     const views = partitionsOf(source, metadata).map((each) => new LogStartView(source, each))
     this.starts = new Map(views.map((view) => [view.key, view]))
@@ -208,7 +214,7 @@ class Matcher implements Partitions {
     })
   }
 
-  /** Returns the deadline up to which the log has every share that the partition ever accepted. */
+  /** Returns a time such that the log has every share with an earlier deadline that the partition ever accepted. */
   #wholeUntilMs(key: ShardKey): number {
     return Math.max(0, (this.#lastTimes.get(key) ?? 0) - clockErrorMs)
   }

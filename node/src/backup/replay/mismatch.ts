@@ -1,6 +1,6 @@
 // Decides whether the partitions of a backup agree about one transaction, from all the evidence that their logs have
-// about it. A side that has no evidence has either lost it, or retention has deleted it. The state at its log start
-// tells which: a partition that had seen the deadline pass by then cannot have taken part later.
+// about it. If a partition has no evidence, either the end of its log is lost, or retention has deleted the evidence.
+// The state at its log start tells which: if the deadline had passed by then, the partition cannot have joined later.
 import { deadlineOf } from '@quorate/protocol'
 import { parseShardKey, type ShardKey } from '../../storage/log/log-entry.ts'
 import type { Commit, Evidence, LogStartView, Released, Share } from './evidence.ts'
@@ -21,7 +21,7 @@ export interface Mismatch {
   readonly isOfCut: boolean
 }
 
-/** What the judgement needs to know about the other partitions. */
+/** What `mismatchOf` needs to know about the backup's partitions. */
 export interface Partitions {
   readonly starts: ReadonlyMap<ShardKey, LogStartView>
   /** The last index of the metadata log. A topic with a higher id was created in history that is lost. */
@@ -45,7 +45,7 @@ function isDeleted({ metadataIndex }: Partitions, key: ShardKey): boolean {
   return parseShardKey(key).topicId <= metadataIndex
 }
 
-/** Returns what is wrong with a transaction or a half message, if anything. `evidence` must be all there is. */
+/** Returns what is wrong with a transaction or a half message, if anything. `evidence` must come from all logs. */
 export function mismatchOf(
   id: string,
   evidence: readonly Evidence[],
@@ -81,7 +81,7 @@ function judgeTransaction(
   const open = placesOf(shares.filter(({ outcome }) => outcome === 'open'))
   const isReleased = shares.some(({ outcome }) => outcome === 'committed')
   if (commit === undefined && !isReleased && retired !== 'yes') {
-    // These shares will be aborted. That is right, unless the coordinator committed and has since forgotten it.
+    // These shares will be aborted after the restore. That is correct, unless the coordinator has forgotten its commit.
     const isForgotten = retired === 'forgotten' && open.length === shares.length
     return isForgotten ? { problem: 'unconfirmed', lacking: open } : undefined
   }
@@ -94,12 +94,12 @@ function judgeTransaction(
   // A share that a client has rolled back is torn in the cluster too, and says nothing about the backup.
   const isOfCut = absent.length > 0 || shares.some(({ absentParts }) => absentParts > 0)
   if (lacking.length > 0) return { problem: 'torn', lacking, isOfCut }
-  // A coordinator that has not finished tells the participants again.
+  // An undecided share is no problem if the coordinator has not finished, because it notifies the participants again.
   if (open.length === 0 || commit?.isFinished === false) return undefined
   return { problem: 'undecided', lacking: open, isOfCut: true }
 }
 
-/** No log lists the partitions of a half message, so one that has left no trace can only be suspected. */
+/** Judges a half message. No log lists its partitions, so a partition without evidence can only be suspected. */
 function judgeHalf(
   id: string,
   producerGroup: string,

@@ -83,8 +83,9 @@ export function replayPartition(
 }
 
 /**
- * Returns true if the log ends before the entries that copied held records forward, although their older copies lie
- * before its start. Such a log cannot be restored.
+ * Returns true if the log refers to held records that it does not contain, so that it cannot be restored. Before
+ * retention deletes a segment, the leader copies its held records to the end of the log. A log that is cut short can
+ * lack both the segment and the copies.
  */
 export function lacksHeldRecords(source: BackupFolder, partition: BackupPartition): boolean {
   const machine = replayPartition(source, partition)

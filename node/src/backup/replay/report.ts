@@ -39,7 +39,7 @@ export interface ReportedPartition extends ReportedPlace, ReportedLog {
  * - `repeated`: a participant's records were committed, but the coordinator has lost the commit, and with it its own
  *   records and the acknowledgement. The message is delivered again, or moved or forwarded again.
  * - `undecided`: it was committed, and partitions still hold their share. A half message then waits for a
- *   check. The restore of a salvaged backup releases a transaction, so the report only counts those.
+ *   check. An ordinary transaction is completed by the restore, so the report counts it in `released` instead.
  * - `unconfirmed`: it may be torn, but the logs cannot show whether it is.
  */
 export type Problem = 'torn' | 'repeated' | 'undecided' | 'unconfirmed'
@@ -53,7 +53,7 @@ export interface ReportedTransaction {
   readonly deadlineMs: number
   /** The partitions that lack their part, or may lack it. */
   readonly lacking: readonly ReportedPlace[]
-  /** The partitions that have their part. Those of participants list their records that are readable already. */
+  /** The partitions that have their part. For a participant, `records` lists the offsets that are already readable. */
   readonly having: readonly (ReportedPlace & { readonly records?: readonly OffsetRun[] })[]
 }
 
@@ -89,7 +89,7 @@ export interface SalvageReport {
   readonly isTruncated: boolean
   /** The number of committed transactions that are complete, and that the restore releases. They are not listed. */
   readonly released: number
-  /** Retention has deleted the evidence of transactions up to this time in some partition. It is 0 if it has not. */
+  /** The latest time up to which retention has deleted the log of a partition with transactions, or 0 if none. */
   readonly retiredUntilMs: number
   readonly deadLetters: readonly ReportedDeadLetters[]
   /** The replicas that this run or an earlier one could not copy to their end. It is absent if there are none. */
@@ -99,7 +99,7 @@ export interface SalvageReport {
 /** The number of transactions that a report lists. Only the loss of much of a busy partition's log leads to more. */
 export const transactionsMax = 100_000
 
-/** Returns the report of a backup, or undefined if it has none, as a consistent backup does. */
+/** Returns the report of a salvaged backup, or undefined for a consistent one. */
 export function reportIn({ report }: BackupManifest): SalvageReport | undefined {
   const isReport = isJsonObject(report) && Array.isArray(report['partitions'])
   // The manifest's checksum protects the report, and its format version covers the fields.

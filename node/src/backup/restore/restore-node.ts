@@ -51,7 +51,7 @@ interface WrittenReplica {
   readonly shard: ManifestShard
 }
 
-/** A restored cluster starts at the latest feature level. */
+/** Allows every format in a checkpoint, because a restored cluster starts at the latest feature level. */
 const everyLevel = { has: (): boolean => true }
 
 /**
@@ -196,7 +196,7 @@ function configurationEntry(machine: PartitionMachine, assignment: Assignment): 
   return run.addConfiguration(assignment.configuration, nodeOf)
 }
 
-/** Completes a replica whose configuration is in force from the end of its log. */
+/** Syncs a replica's files, and returns its hard state. `configuration` takes effect at the end of its log. */
 function finished(files: ReplicaFiles, configuration: Configuration): WrittenReplica {
   const { index, term } = files.last
   const shard = files.finish()

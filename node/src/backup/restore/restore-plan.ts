@@ -123,7 +123,7 @@ function restorationOf(
   return { ...times, backup, old, restored: restoredMetadata(old, plan, times) }
 }
 
-/** The history of a salvaged backup ends when its node stopped, which may be long before the backup was made. */
+/** Returns the time at which the backup's history ends. For a salvaged backup, that is the time of its newest entry. */
 function cutTimeOf({ kind, timeMs, shards }: BackupManifest): number {
   if (kind !== 'salvaged') return timeMs
   return shards.reduce((latestMs, { end }) => Math.max(latestMs, end.appendTimeMs), 0) || timeMs

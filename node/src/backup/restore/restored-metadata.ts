@@ -20,6 +20,7 @@ import type { PublicPlan } from '../../storage/folder/plan.ts'
 import { nextChain } from '../../storage/log/chain.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 
+/** The metadata index and term skip this far ahead, past any value that the lost history is assumed to have reached. */
 const indexAdvance = 1_000_000
 const termAdvance = 100_000
 /** A salvaged partition may name replicas that the salvaged metadata has not heard of, so their ids are skipped. */
@@ -41,7 +42,7 @@ export function restoredMetadata(
   { cutTimeMs, restoreTimeMs }: RestoreTimes,
 ): MetadataMachine {
   const calendarJumpMs = Math.max(0, restoreTimeMs - cutTimeMs)
-  // The elapsed seconds separate two restores of the same backup.
+  // Adding the elapsed seconds makes two restores of the same backup continue at different indexes.
   const index = old.applied.index + indexAdvance + Math.floor(calendarJumpMs / 1000)
   const term = old.applied.term + termAdvance
   const nextProducerId = restoreTimeMs * 1000
@@ -113,6 +114,7 @@ function groupsAfterJump(fields: GroupFields, jumpMs: number): GroupFields {
   }
 }
 
+/** Returns the state of a log without entries that starts at `index`. Its hash chain continues the old log's. */
 function emptyLogAt(
   old: MetadataMachine,
   index: number,

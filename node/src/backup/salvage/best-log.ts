@@ -1,4 +1,4 @@
-// Chooses the most up-to-date version of one log, among the survivor's replicas and the latest backup, and copies it.
+// Chooses the most up-to-date version of one log, among the survivor's replicas and the earlier backups, and copies it.
 // It compares logs as Raft's election does, so the winner has every committed entry that any of the others has.
 import { decodeLogStart } from '../../replication/log-start.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
@@ -18,7 +18,7 @@ export interface LogSources {
   readonly topic: string | undefined
   readonly node: string
   readonly replicas: readonly SurvivingReplica[]
-  /** The log in the latest backup, if that has one. */
+  /** The newest version of the log in the backup directory, if there is one. */
   readonly earlier: FoundLog | undefined
   /** Returns true if the log refers to held records that lie before its start. */
   lacksHeldRecords(shard: BackupShard): boolean
@@ -35,7 +35,7 @@ export function bestLog(sources: LogSources): FoundLog | undefined {
   let best = earlier
   const damaged: { readonly replica: SurvivingReplica; readonly reason: string }[] = []
   for (const replica of sources.replicas) {
-    // The replica wins a tie, which shows that the backup was not out of date.
+    // The replica wins a tie. The report then names the node as the source, which shows that the log is current.
     const isBehind = best !== undefined && isAhead(best.shard.end, replica.last)
     const { shard, fault } = isBehind ? {} : new ReplicaCopy(sources, replica).run()
     const reason = fault ?? replica.unknownTail
@@ -70,14 +70,17 @@ function withEarlierStart(shard: BackupShard, other: FoundLog | undefined): Back
   return other.shard.start.index < shard.start.index ? other.shard : shard
 }
 
-/** Returns true if the log makes up for the damage of a replica. Only another replica can, if the end is unknown. */
+/**
+ * Returns true if the log has everything that a damaged replica is known to have had. If that replica's end is unknown,
+ * the log must also come from an intact replica, because an earlier backup may be much older.
+ */
 function replaces({ shard, origin }: FoundLog, { last, unknownTail }: SurvivingReplica): boolean {
   if (isAhead(last, shard.end)) return false
   return unknownTail === undefined || (origin.state === 'whole' && origin.node !== undefined)
 }
 
 interface Copied {
-  /** What could be read, unless that is nothing that can be restored. */
+  /** The part of the log that could be read. It is absent if that part cannot be restored. */
   readonly shard?: BackupShard
   /** Why the log could not be read to its end. */
   readonly fault?: string

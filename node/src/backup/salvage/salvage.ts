@@ -42,7 +42,7 @@ export interface SalvageResult {
   readonly pruned: Pruned | undefined
 }
 
-/** A log is missing or damaged. The advice depends on what else has survived. */
+/** The error for a missing or damaged log. `advice` says what to do, which depends on what else has survived. */
 export class IncompleteSalvageError extends QuorateError {
   readonly advice: string
 
@@ -58,7 +58,7 @@ interface Wanted {
   readonly shard: ShardId
 }
 
-/** The number of logs that an error names. */
+/** The maximum number of logs that an error message names. */
 const namedMax = 5
 
 /** Writes a salvaged backup, and never changes the data directory. Throws QUORATE_BACKUP_INCOMPLETE, among others. */
@@ -170,7 +170,7 @@ class Salvage {
     }
   }
 
-  /** A stray replica counts only if the metadata says that the node should still have it. */
+  /** Returns the node's replicas of a log. One without a term and vote counts only if the metadata still assigns it. */
   #replicasOf(metadata: MetadataMachine, shard: ShardId): SurvivingReplica[] {
     const { replicas, strays } = this.#survivor
     const assignedId = metadata.assignmentOf(shard, this.#node)?.replicaId
@@ -199,7 +199,10 @@ class Salvage {
     })
   }
 
-  /** A replica that the node was about to create is not missing. It is empty, like any replica that is far behind. */
+  /**
+   * Returns true if neither the node nor a backup has the partition. A replica that the node was about to create counts
+   * as empty instead, like any replica that is far behind.
+   */
   #isMissing(metadata: MetadataMachine, { topic, shard }: Wanted): boolean {
     if (this.#replicasOf(metadata, shard).length > 0 || this.#earlier.has(shardKey(shard)))
       return false

@@ -29,7 +29,7 @@ export interface Survivor {
   readonly executedIndex: number
   /** The replicas of each log. A node has more than one while it has not yet deleted a replica that was replaced. */
   readonly replicas: ReadonlyMap<ShardKey, readonly SurvivingReplica[]>
-  /** The replicas that have segments but no hard state. Each was either being deleted, or has lost that state. */
+  /** The replicas that have segments but no term and vote. Each was being deleted, or has lost them through damage. */
   readonly strays: readonly SurvivingReplica[]
 }
 
@@ -46,7 +46,7 @@ interface ReplicaParts {
 
 type ReplicaName = Pick<SegmentOwner, 'shard' | 'replicaId'>
 
-/** Stands for the place of a hard state that is lost. */
+/** Stands in for the replica's position in the hard state files, if its hard state is lost. */
 const noPair = -1
 const readBytes = 256 * 1024
 
@@ -87,18 +87,20 @@ function partsOf({ identity }: RecoveredStore, replica: RecoveredReplica): Repli
     start: log.start,
     segments: log.segmentList,
     tail: torn === -1 ? tail : tail.slice(0, torn),
-    unknownTail: tailUnknown ? 'a part of the WAL is lost, so its last entries may be' : undefined,
+    unknownTail: tailUnknown
+      ? 'a part of the WAL is lost, so its last entries may be missing'
+      : undefined,
   }
 }
 
-/** Recovery does not replay the WAL for a replica that has lost its term and vote, but its segments are readable. */
+/** Returns the segments of a replica that has lost its term and vote. Recovery does not replay the WAL for it. */
 function partsOfLost(data: DataFolder, store: RecoveredStore, lost: ReplicaName): ReplicaParts {
   const { identity } = store
   const { shard, replicaId } = lost
   const folder = replicaFolder(data.folder, shardKey(shard), replicaId)
   const listed = store.found.manifest.shards.find((each) => replicaName(each) === replicaName(lost))
   const { start, segments } = findReplica(data.disk, folder, identity, noPair, lost, listed)
-  const unknownTail = 'its term and vote are lost, and with them its entries in the WAL'
+  const unknownTail = 'its term and vote are lost, so its entries in the WAL cannot be recovered'
   return { owner: { identity, shard, replicaId }, folder, start, segments, tail: [], unknownTail }
 }
 
@@ -161,7 +163,7 @@ export class SurvivingReplica {
     return segments.find(({ last }) => last.index >= index)?.path ?? 'the WAL'
   }
 
-  /** Yields unverified entries, from one at or before `index + 1` on. What is unreadable is left out. */
+  /** Yields the stored entries after `index`, and possibly some before. It skips unreadable ones, and verifies none. */
   *#storedAfter(index: number): Generator<LogEntry> {
     for (const segment of this.#parts.segments) {
       if (segment.last.index > index) yield* this.#entriesIn(segment, index + 1)

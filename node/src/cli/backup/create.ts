@@ -35,9 +35,16 @@ const salvageFlags = ['data', 'keep', 'partial', 'output']
 export function defineCreate(backup: CliCommand): void {
   backup
     .command('create <dir>')
-    .description('back up a running cluster at one instant, reading only what the directory lacks')
-    .option('--keep <count>', 'afterwards remove all but this many of the newest backups')
-    .option('--rate <size>', 'most bytes to read from each node per second, or unlimited', '32MiB')
+    .description('add a consistent, incremental backup of a running cluster to a directory')
+    .option(
+      '--keep <count>',
+      'number of backups to keep; older ones are removed after a successful run',
+    )
+    .option(
+      '--rate <size>',
+      'maximum bytes per second to read from each node, or unlimited',
+      '32MiB',
+    )
     .option(
       '--partial',
       'keep what can be read of a partition that has no leader, is damaged or is not on the node, and label the backup salvaged',

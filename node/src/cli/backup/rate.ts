@@ -1,4 +1,4 @@
-// Reads the value of `--rate`. People bring rates from other backup tools, so it takes more forms than other sizes do.
+// Reads the value of `--rate`. It accepts more forms than other sizes do, because people copy rates from other tools.
 import { UsageError } from '../common/errors.ts'
 
 const rateForm = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?b?)|b)(?:\/s)?$/i

@@ -31,7 +31,7 @@ export function reportLines(report: SalvageReport): string[] {
   ]
 }
 
-/** The partitions that need attention come first, in case the table is cut short. */
+/** Returns the table of partitions. If it must be cut short, it keeps the partitions that need attention. */
 function partitionTable(partitions: readonly ReportedPartition[]): string[] {
   if (partitions.length === 0) return []
   const rank = ({ state, node }: ReportedLog): number => {
@@ -145,7 +145,7 @@ function problemText({ kind, problem, lacking, having }: ReportedTransaction): s
   }
 }
 
-/** A transaction can go unnoticed only if one of its logs ends before another begins. */
+/** Warns if an incomplete or old log ends before another log starts, because that can hide a torn transaction. */
 function retentionLines({ partitions, retiredUntilMs }: SalvageReport): string[] {
   const isOlder = ({ state, node, lastTimeMs }: ReportedLog): boolean =>
     (state !== 'whole' || node === undefined) && lastTimeMs < retiredUntilMs

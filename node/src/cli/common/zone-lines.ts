@@ -14,7 +14,7 @@ const remedies: Readonly<Record<ZoneRisk['remedy'], readonly [mark: string, advi
   'start-nodes': ['!', 'start the nodes that are down, and the voters move by themselves'],
   rebalance: ['!', 'run quorate cluster rebalance while all nodes are up'],
   'three-replicas': ['~', 'run quorate topic alter TOPIC --replicas 3'],
-  'add-zones': ['~', 'that needs nodes in at least three zones'],
+  'add-zones': ['~', 'run nodes in at least three zones'],
 }
 
 /** Returns no lines for a cluster without zones. */

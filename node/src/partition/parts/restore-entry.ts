@@ -1,6 +1,6 @@
 // Encodes the payload of a restore entry, which marks where the log of a backup ends and that of a restored cluster
-// begins. ../restore/restore-entries.ts writes it, and each part of the state applies its own share. The payload is
-// JSON, because the entry is rare.
+// begins. ../restore/restore-entries.ts writes it, and each part of the state applies the fields that concern it. The
+// payload is JSON, because the entry is rare.
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import { z } from 'zod'
 

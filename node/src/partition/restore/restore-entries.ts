@@ -29,7 +29,7 @@ export interface PartitionRestore {
   readonly cutTimeMs: number
   /** The index after which the backup's log begins. The default is the log start that the machine knows. */
   readonly startIndex?: number
-  /** What the other partitions of a salvaged backup know. A backup with a cut is consistent and needs none. */
+  /** The result of comparing the partitions of a salvaged backup. It is undefined for a consistent backup. */
   readonly salvage?: SalvageFacts | undefined
 }
 

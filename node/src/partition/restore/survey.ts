@@ -26,7 +26,7 @@ export interface SalvageFacts {
  */
 export interface DeadLetterMismatch extends ShardId {
   readonly groupId: number
-  /** The number of dead letters that the partition has given away. */
+  /** The number of dead letters that have left the partition. */
   readonly moved: number
   /** The number of them that the dead-letter queue has received, or holds for a committed move. */
   readonly arrived: number
