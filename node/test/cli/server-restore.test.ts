@@ -1,14 +1,17 @@
 // `server format --backup` on real files. The backups come from a simulated cluster.
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
+import { openBackup } from '../../src/backup/files/reader.ts'
+import { reportIn } from '../../src/backup/replay/report.ts'
 import { runFormat } from '../../src/cli/server/server.ts'
 import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
 import { verifyStorage } from '../../src/storage/offline/verify.ts'
 import { salvageAll } from '../backup/restore-rig.ts'
+import { writerOf } from '../backup/source-logs.ts'
 import { takeBackup } from '../backup/take-backup.ts'
 import { TestCluster } from '../node/cluster.ts'
 
@@ -86,6 +89,21 @@ test('a salvaged backup is restored only after a confirmation', async () => {
   expect(printed).toContain('! the backup was salvaged')
   expect(printed).not.toContain('cannot survive')
   await format({ plan, node: 'n1', data: join(root, 'salvaged'), backup })
+})
+
+test('the report before the confirmation escapes control characters', async () => {
+  const from = { disk: createNodeDisk(), folder: join(root, 'odd') }
+  cpSync(backup, from.folder, { recursive: true })
+  const { manifest } = openBackup(from)
+  const report = reportIn(manifest)!
+  // A reason contains the path of a data directory, which its owner has chosen.
+  const metadata = { ...report.metadata, state: 'partial', reason: '/data/\x1b[2J' }
+  const writer = writerOf(from, { clusterId: oldClusterId })
+  writer.publish({ ...manifest, report: { ...report, metadata } })
+  writer.close()
+  const options = { newPlan: join(root, 'odd.json'), nodes, backup: from.folder }
+  await expect(format(options)).rejects.toThrow('is salvaged')
+  expect(process.stderr.write).toHaveBeenCalledWith(expect.stringContaining('/data/\\u001b[2J'))
 })
 
 test('the suggested commands quote paths, and a plan without a backup is called the wrong one', async () => {

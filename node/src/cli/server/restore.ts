@@ -44,7 +44,8 @@ export async function withBackup(
   if (summary.isSalvaged && !yes) {
     const { manifest } = openBackup({ disk, folder: request.backupFolder }, summary.backupId)
     const report = reportIn(manifest)
-    if (report !== undefined) process.stderr.write(`${reportLines(report).join('\n')}\n\n`)
+    if (report !== undefined)
+      process.stderr.write(`${reportLines(report).map(printable).join('\n')}\n\n`)
     const question = `Backup ${summary.backupId} was salvaged, so ${salvagedMeans}. Restore it?`
     await confirmByName(
       question,
