@@ -77,7 +77,13 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate cancel': { ...findTopic, ...upgrade },
   'quorate delayed ls': { ...findTopic, ...upgrade },
   'quorate consume': upgrade,
-  'quorate backup create': upgrade,
+  'quorate backup create': {
+    ...upgrade,
+    QUORATE_STORAGE_FAILED:
+      'check that path and its disk, then run the command again; earlier backups are not changed',
+    QUORATE_BACKUP_DAMAGED:
+      'copy the named file back from another copy of the backup directory, or give the command a new, empty one',
+  },
   'quorate backup ls': {
     QUORATE_BACKUP_NOT_FOUND:
       'give the directory that you gave to quorate backup create; a run that failed or was interrupted adds no backup',

@@ -16,7 +16,8 @@ export async function backup(...words: string[]) {
     await (await createProgram({}, undefined, line)).parseAsync(line, { from: 'user' })
     return { ...printed, exitCode: process.exitCode ?? 0 }
   } catch (error) {
-    const { text, exitCode } = describeFailure(error, { command: 'quorate backup', verbose: false })
+    const command = `quorate backup ${words[0]}`
+    const { text, exitCode } = describeFailure(error, { command, verbose: false })
     return { out: printed.out, err: text, exitCode }
   } finally {
     process.exitCode = undefined

@@ -89,6 +89,12 @@ describe('ls and verify', () => {
     expect(text).toContain('next: give the directory that you gave to quorate backup create')
   })
 
+  test('create does not advise --backup-id, which it does not have', () => {
+    const error = new QuorateError('QUORATE_BACKUP_DAMAGED', '/backups/catalog is missing')
+    const { text } = describeFailure(error, { command: 'quorate backup create', verbose: false })
+    expect(text).toMatch(/next: copy the named file back .* a new, empty one\n/)
+  })
+
   test('--all and --backup-id exclude each other', async () => {
     expect(await backup('verify', root, '--all', '--backup-id', '1')).toMatchObject({ exitCode: 2 })
   })

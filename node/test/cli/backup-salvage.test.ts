@@ -94,6 +94,12 @@ test('--keep says how to go on when a damaged manifest keeps it from removing ba
   expect(manifests()).toHaveLength(1)
 })
 
+test('the advice for an unusable backup directory is about that directory, and not about a node', async () => {
+  fs.symlinkSync(join(root, 'not-mounted'), join(root, 'dangling'))
+  const { err } = await backup('create', join(root, 'dangling/prod'), '--data', data)
+  expect(err).toMatch(/dangling\/prod.*\nnext: check that path and its disk/s)
+})
+
 test('no backup is written into a data directory, whether it reads a cluster or a stopped node', async () => {
   fs.symlinkSync(join(data, 'wal'), join(root, 'link'))
   const before = fs.readdirSync(data, { recursive: true })

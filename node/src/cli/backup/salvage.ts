@@ -53,6 +53,4 @@ const advice: Readonly<Partial<Record<QuorateError['code'], string>>> = {
   QUORATE_DATA_FOREIGN: 'give --data the data directory of a node that has survived',
   QUORATE_STORAGE_DAMAGED:
     'keep this data directory, and run the command on another surviving node or restore the latest backup',
-  QUORATE_BACKUP_DAMAGED:
-    'copy the named file back from another copy of the backup directory, or give the command a new, empty one',
 }
