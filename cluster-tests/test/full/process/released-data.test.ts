@@ -101,14 +101,14 @@ async function succeed(...words: string[]): Promise<string> {
 }
 
 /**
- * Merges the stopped nodes into one backup directory, and returns its path. One node has everything, unless the
- * transactions have left partitions with a single replica.
+ * Merges the stopped nodes into one backup directory, and returns its path. They were killed together, so any one of
+ * them may lack the last acknowledged records. Each has every log, unless the transactions have left partitions with a
+ * single replica.
  */
 async function salvage(cluster: PlannedCluster, { transactions }: Unfinished): Promise<string> {
   const backup = join(cluster.folder, 'backup')
-  const survivors = cluster.nodes.slice(0, transactions === undefined ? 1 : 3)
-  for (const node of survivors) {
-    const partial = node === survivors.at(-1) ? [] : ['--partial']
+  for (const node of cluster.nodes) {
+    const partial = transactions === undefined || node === cluster.nodes.at(-1) ? [] : ['--partial']
     await succeed('backup', 'create', backup, '--data', node.data, ...partial)
   }
   return backup
