@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { connect } from '@quorate/client'
 import { kill, say, scene, servers, startService, until } from '../stage/story.ts'
 import { database, query } from './database.ts'
-import { type Order, reports, timeouts } from './topics.ts'
+import { type Order, orders, reports, timeouts } from './topics.ts'
 import './setup.ts'
 
 const start = (file: string) => startService(import.meta.resolve(file))
@@ -65,10 +65,12 @@ say(`Bob's order is ${unpaid.status}, but he does not pay`)
 
 scene('The workers return. They catch up, cancel the unpaid order and put its coffee back.')
 const restarted = await start('./workers.ts')
-const cancelled = `select id from shop_orders where id = $1 and status = 'cancelled'`
-const isCancelled = async () => (await query(database, cancelled, [unpaid.id])).length > 0
-await until('the order is cancelled', isCancelled)
-for (const group of ['cancel', 'stock', 'mail']) await handled(group)
+// The event follows the change in the database, and the groups have no lag until it arrives.
+const ofUnpaid = { key: unpaid.id, from: 'earliest', signal: AbortSignal.timeout(60_000) } as const
+for await (const { value } of client.stream(orders, ofUnpaid)) {
+  if (value.status === 'cancelled') break
+}
+for (const group of ['stock', 'mail']) await handled(group)
 say(`Bob pays too late: status ${(await post('/payments', 'bob', { id: unpaid.id })).status}`)
 
 const [nightly] = await client.admin.listDelayed(reports, { timer: 'nightly' })

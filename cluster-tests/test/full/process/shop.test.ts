@@ -174,7 +174,7 @@ async function takeOrders(shop: Shop, cluster: LocalCluster): Promise<Purchase[]
   return Promise.all(purchases)
 }
 
-/** Whether no timer is pending, no transaction is open, and every group has handled everything. */
+/** Whether no timer is pending, both events of each order are readable, and every group has handled everything. */
 async function isIdle({ admin }: Client): Promise<boolean> {
   // The checks follow the path of a record, so that none can slip between two of them.
   const isDecided = async () => (await admin.listTransactions()).length === 0
@@ -182,6 +182,9 @@ async function isIdle({ admin }: Client): Promise<boolean> {
     (await admin.describeGroup(group)).every(({ lag }) => lag === 0)
   if (!(await isDecided()) || (await admin.listDelayed('payment-timeouts')).length > 0) return false
   if (!(await isHandled('cancel')) || !(await isDecided())) return false
+  // A committed transaction is no longer listed, but the lag counts its records only once they are released.
+  const ends = await admin.offsets('orders', { at: 'latest' })
+  if (ends.reduce((sum, { offset }) => sum + offset, 0) < 2 * orderCount) return false
   return (await isHandled('stock')) && (await isHandled('mail'))
 }
 
