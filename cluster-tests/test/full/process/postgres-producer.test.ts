@@ -39,6 +39,11 @@ describe('a producer with postgresStore', needs('postgres'), () => {
   async function delivered(from: Topic<never, unknown> = things): Promise<unknown[]> {
     const isDecided = async () => (await client.admin.listTransactions()).length === 0
     await cluster.waitUntil('all are decided', isDecided, { timeoutMs: 60_000, everyMs: 200 })
+    // The commit of a half message waits only briefly for its records to become readable.
+    for (const node of cluster.nodes) {
+      const holdsNothing = async () => (await node.metric('quorate_held_bytes')) === 0
+      await cluster.waitUntil(`${node.id} has released everything`, holdsNothing)
+    }
     const values: unknown[] = []
     for await (const { value } of client.stream(from, { from: 'earliest', until: 'end' }))
       values.push(value)
