@@ -25,17 +25,20 @@ test('six nodes in three zones lose a zone under load: every partition keeps tak
   const load = new RecordedLoad(client, { topic: 'orders', partitions, producers: 1, everyMs: 100 })
   load.start()
   await cluster.waitUntil('records flow', () => load.ackedSince(0) >= 5)
-  const canStop = async (zone: string) => (await client.admin.canStopZone(zone)).canStop
-  await cluster.waitUntil('zone a can be stopped', () => canStop('a'))
-  expect(await cluster.command('status', '--check')).toMatch(/NODE +ZONE.*n6 +c /s)
-  await cluster.command('can-stop', '--zone', 'a')
+  // n6 may still be replacing a metadata voter. If that voter is the leader, both commands fail during the handover.
+  const untilSucceeds = (...words: string[]) =>
+    cluster.waitUntil(`${words[0]} succeeds`, () => cluster.command(...words), {
+      timeoutMs: 30_000,
+    })
+  expect(await untilSucceeds('status', '--check')).toMatch(/NODE +ZONE.*n6 +c /s)
+  await untilSucceeds('can-stop', '--zone', 'a')
 
   await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).kill('SIGKILL')))
   const lostMs = performance.now()
   await cluster.waitUntil('every partition takes writes', () => load.ackedSince(lostMs) >= 10)
   // The metadata log has survived too.
   await client.admin.createTopic('later', { partitions: 1 })
-  expect(await canStop('b')).toBe(false)
+  expect((await client.admin.canStopZone('b')).canStop).toBe(false)
   await load.stop()
   expect(load.acked).toBe(load.sent)
   expect(await load.problems()).toEqual([])
