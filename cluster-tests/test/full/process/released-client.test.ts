@@ -46,7 +46,8 @@ describe('with current nodes', needs('git-history'), () => {
     await restoreInPlace(cluster)
     for (const release of releases) {
       const name = nameOf(release)
-      const released = await ReleasedClient.connect(release, cluster.servers)
+      // The ports of the other nodes are free now, so another test's cluster may have them.
+      const released = await ReleasedClient.connect(release, cluster.servers.slice(0, 1))
       onTestFinished(() => released.stop())
       expect(await released.call('read', name)).toEqual(['before'])
       await released.call('send', name, 'later')
