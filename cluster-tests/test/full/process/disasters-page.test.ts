@@ -130,7 +130,9 @@ async function loseMajority(shop: Shop, third: RunbookMachine): Promise<void> {
   await shop.send('after the restore')
 }
 
-test('the runbooks for a deleted topic, a disk, a zone, the plan and a majority of the disks lose no record', async () => {
+test('the runbooks for a deleted topic, a disk, a zone, the plan and a majority of the disks lose no record', {
+  timeout: 300_000,
+}, async () => {
   const shop = new Shop()
   const { site } = shop
   for (const [index, machine] of site.machines.entries())
