@@ -1,7 +1,7 @@
 // A stand-in for one of the machines in docs/start/installing.md: a temporary directory and a loopback
 // address. The user `nobody` plays the user `quorate`. `useradd` is not run, and this class plays
 // systemd by running the unit's ExecStart as that user. All other commands are real.
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,6 +20,19 @@ export interface Site {
 }
 
 const standIns = 'useradd() { :; }; systemctl() { echo "systemctl $*"; }\n'
+
+/** Waits until a service has been spawned, appends its log to the machine's journal, and ends it with the test's worker. */
+export async function superviseService(
+  service: ChildProcessWithoutNullStreams,
+  machine: { journal: string },
+): Promise<void> {
+  service.stderr.on('data', (text) => {
+    machine.journal += text
+  })
+  await once(service, 'spawn')
+  ownProcess(service.pid!)
+  service.once('exit', () => disownProcess(service.pid!))
+}
 
 export class Machine {
   readonly folder: string
@@ -74,12 +87,7 @@ export class Machine {
     const env = { PATH: `${this.#site.prefix}/bin` }
     const service = spawn(file!, words, { ...ownerOfServer(), cwd: '/', env })
     this.#service = service
-    service.stderr.on('data', (text) => {
-      this.journal += text
-    })
-    await once(service, 'spawn')
-    ownProcess(service.pid!)
-    service.once('exit', () => disownProcess(service.pid!))
+    await superviseService(service, this)
   }
 
   #run(before: readonly string[], script: string): Promise<CommandResult> {

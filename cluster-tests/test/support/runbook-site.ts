@@ -15,14 +15,9 @@ import {
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { type Client, connect, type Topic } from '@quorate/client'
-import {
-  type CommandResult,
-  disownProcess,
-  ownProcess,
-  runCommand,
-  waitUntil,
-} from 'quorate/laboratory'
+import { type CommandResult, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished } from 'vitest'
+import { superviseService } from './machine.ts'
 import { block } from './page-blocks.ts'
 import { testFolder } from './small-servers.ts'
 
@@ -230,12 +225,7 @@ export class RunbookMachine {
     const words = ['--norc', '-c', `exec ${this.#local(command)}`]
     const service = spawn('bash', words, { cwd: this.#folder, env })
     this.#service = service
-    service.stderr.on('data', (text) => {
-      this.journal += text
-    })
-    await once(service, 'spawn')
-    ownProcess(service.pid!)
-    service.once('exit', () => disownProcess(service.pid!))
+    await superviseService(service, this)
   }
 
   /** Sends the signal before it returns its promise, so that several machines can fail at the same moment. */
