@@ -99,7 +99,7 @@ export class PartitionLeader implements Leadership {
     this.runLater = dependencies.runLater
     this.config = dependencies.config
     this.clusterTimeMs = shared.held.clusterTimeMs
-    this.#writes = new WriteService(this, shared.pins, shared.senders)
+    this.#writes = new WriteService(this, shared.pins, shared.senders, event)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
     this.delivery = new DeliveryService(this, shared, event)

@@ -8,11 +8,12 @@ import { limits } from '../limits/limits.ts'
 import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
+import type { TellEvent } from '../replication/replica-events.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RetentionPins } from './delivery/retention-pins.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
-import { overtakesTicks } from './held/schedule-rules.ts'
+import { overdueSchedulesOf } from './held/schedule-rules.ts'
 import type { Senders } from './inspection/senders.ts'
 import type { LeaderAddress, LeaderService, Leadership } from './leader/leader-service.ts'
 import type { Admission, Admitted } from './machine/admission.ts'
@@ -20,6 +21,7 @@ import type { ApplyResult } from './machine/machine.ts'
 import type { WriteCommand } from './partition-message.ts'
 import { producers } from './parts/producers.ts'
 import { receipts } from './parts/receipts.ts'
+import { schedules } from './parts/schedules.ts'
 
 /** The probes that record rare refusals, so that simulations can show that they reached them. */
 const refusals = new Map<ErrorCode, Parameters<NodeProbe['reached']>[0]>([
@@ -33,8 +35,10 @@ export class WriteService implements LeaderService {
   readonly #queue: WriteQueue
   readonly #pins: RetentionPins
   readonly #senders: Senders
+  readonly #event: TellEvent
 
-  constructor(leadership: Leadership, pins: RetentionPins, senders: Senders) {
+  constructor(leadership: Leadership, pins: RetentionPins, senders: Senders, event: TellEvent) {
+    this.#event = event
     this.#pins = pins
     this.#senders = senders
     this.#leadership = leadership
@@ -131,7 +135,8 @@ export class WriteService implements LeaderService {
     }
     const isResend = decision.kind === 'duplicate'
     const nowMs = clusterTimeMs()
-    if (!isResend && overtakesTicks(bundle, draft, nowMs)) {
+    const overdue = isResend ? [] : overdueSchedulesOf(bundle, draft, nowMs)
+    if (overdue.some(({ isStalled }) => !isStalled)) {
       this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, overdueTicksDetail)
       return
     }
@@ -143,8 +148,13 @@ export class WriteService implements LeaderService {
       retentionMs: config.retentionMs,
       idempotencyWindowMs: idempotencyWindowOf(config),
     }
-    const respond = (answer: WriteResult): void =>
+    const replaced = overdue.filter(({ number }) => !draft.part(schedules).get(number))
+    const respond = (answer: WriteResult): void => {
+      // Without its time zone, a stalled schedule's ticks cannot be counted. Only the one at `dueMs` is known.
+      for (const { timer, dueMs } of answer.error ? [] : replaced)
+        this.#event('schedule.ticks-skipped', { timer, ticks: 1, fromMs: dueMs, untilMs: nowMs })
       write.respond(answer.error ? answer : { ...answer, bundle: result })
+    }
     if (index > host.applied) this.#queue.await(index, { ...write, respond })
     else this.#queue.succeed({ ...write, respond }, -1)
   }

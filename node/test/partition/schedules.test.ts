@@ -219,6 +219,28 @@ test("a leader that does not know a schedule's zone says so once, and serves the
   expect(rig.led.leadership.machine.part(delays).get(1)!.dueMs).toBe(120_000)
 })
 
+test('a schedule whose zone the leader does not know can be changed, which skips its overdue ticks', () => {
+  const rig = new ScheduleRig()
+  const unknown = { cron: '* * * * *', timeZone: 'Asia/Manila' }
+  rig.bundle([schedule('a', unknown)])
+  const skips = () => rig.events.filter((name) => name === 'schedule.ticks-skipped').length
+  const format = vi.spyOn(Intl.DateTimeFormat.prototype, 'formatToParts')
+  format.mockImplementation(() => {
+    throw new RangeError('unknown zone')
+  })
+  rig.run(25_000)
+  expect(rig.writeBundle([schedule('b', unknown), schedule('a', unknown)])).toMatchObject({
+    bundle: { receipts: [{ error: 'QUORATE_INVALID_ARGUMENT' }, { duplicate: true }] },
+  })
+  expect(skips()).toBe(0)
+  expect(rig.bundle([schedule('b', { ...unknown, timeZone: 'UTC' })])).toMatchObject([
+    { error: undefined, dueMs: 180_000 },
+  ])
+  rig.run(60_000)
+  format.mockRestore()
+  expect([rig.ticks(), skips(), rig.failures]).toEqual([['b@180'], 1, []])
+})
+
 test('each tick is written once while replaced timers make the leader rebuild its heap', () => {
   const rig = new ScheduleRig()
   rig.bundle([schedule('a')])

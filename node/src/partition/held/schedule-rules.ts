@@ -53,18 +53,35 @@ export function admitSchedule(
   return { error: undefined, duplicate: false, offset: -1, number, dueMs }
 }
 
+/** A schedule whose ticks from `dueMs` on are overdue. */
+interface OverdueSchedule {
+  readonly timer: string
+  readonly number: number
+  readonly dueMs: number
+  /** True if this node does not know the schedule's time zone, and so can never write those ticks. */
+  readonly isStalled: boolean
+}
+
 /**
- * Returns whether the bundle would change a schedule that has overdue ticks. It must then wait, because those ticks
- * belong to the old definition.
+ * Returns the schedules with overdue ticks whose definitions the bundle would change. Those ticks belong to the old
+ * definitions, so the bundle must wait until they are written, unless the schedules are stalled.
  */
-export function overtakesTicks({ records }: Bundle, draft: CompoundDraft, nowMs: number): boolean {
-  return records.some(({ batch, timer, recurrence }) => {
-    if (timer === undefined || recurrence === undefined) return false
+export function overdueSchedulesOf(
+  { records }: Bundle,
+  draft: CompoundDraft,
+  nowMs: number,
+): OverdueSchedule[] {
+  const found = new Map<string, OverdueSchedule>()
+  for (const { batch, timer, recurrence } of records) {
+    if (timer === undefined || recurrence === undefined) continue
     const old = scheduleNamed(draft, timerHash(timer))
-    if (old === undefined || old.dueMs > nowMs) return false
+    if (old === undefined || old.dueMs > nowMs) continue
     const template = templateOf(batch, recurrence)
-    return template !== undefined && definitionOf(template, recurrence) !== old.definition
-  })
+    if (template === undefined || definitionOf(template, recurrence) === old.definition) continue
+    const isStalled = !isValidRecurrence(old.recurrence, nowMs)
+    found.set(timer, { timer, number: old.number, dueMs: old.dueMs, isStalled })
+  }
+  return [...found.values()]
 }
 
 function scheduleNamed(
