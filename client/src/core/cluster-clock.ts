@@ -24,6 +24,8 @@ export class ClusterClock {
   readonly #calls: Calls
   readonly #waiters: Waiters<Waiter>
   readonly #level: ClusterLevel
+  /** The monotonic times at which the last reading was requested and at which it arrived. */
+  #sentMs = 0
   #readMs = 0
   /**
    * What to add to the monotonic clock to get cluster time (`#offsetMs`) and wall-clock time
@@ -31,8 +33,6 @@ export class ClusterClock {
    */
   #offsetMs = 0
   #wallOffsetMs = 0
-  /** How long the last reading took. The estimate of cluster time lags by at most this much. */
-  #roundTripMs = 0
   #isDoubted = true
   #isReading = false
 
@@ -56,6 +56,22 @@ export class ClusterClock {
     if (this.#isDoubted || nowMs - this.#readMs >= transactLimits.clockAgeMs) this.#read()
     if (this.#isDoubted) this.#waiters.add({ untilMs, done })
     else done()
+  }
+
+  /**
+   * Works like `whenKnown`, but waits for a new reading if the last one was slow and began before the monotonic time
+   * `sinceMs`. `latestMs` would otherwise be too far ahead for a delay that counts from `sinceMs`, and nodes would
+   * refuse a delay that equals the topic's limit. A slow reading that began later does no such harm, because the time
+   * that it took has already passed when the nodes check the delay.
+   */
+  whenKnownSince(sinceMs: number, untilMs: number, done: (error?: QuorateError) => void): void {
+    this.whenKnown(untilMs, (error) => {
+      const isSlow = this.#roundTripMs > transactLimits.clockErrorMs
+      if (error === undefined && isSlow && this.#sentMs < sinceMs) {
+        this.doubt()
+        this.whenKnownSince(sinceMs, untilMs, done)
+      } else done(error)
+    })
   }
 
   /** See `ClusterLevel.when`. */
@@ -100,6 +116,11 @@ export class ClusterClock {
     if (ageMs >= 2 * transactLimits.clockAgeMs) this.doubt()
   }
 
+  /** How long the last reading took. The estimate of cluster time lags by at most this much. */
+  get #roundTripMs(): number {
+    return this.#readMs - this.#sentMs
+  }
+
   readonly #draw = (): number =>
     this.#parts.environment.random.integer('client/transaction-id', 2 ** 32)
 
@@ -122,7 +143,7 @@ export class ClusterClock {
   #set({ nowMs, nodes }: ClockReply, sentMs: number): void {
     const { host } = this.#parts.environment
     this.#readMs = host.monotonicMs()
-    this.#roundTripMs = this.#readMs - sentMs
+    this.#sentMs = sentMs
     this.#offsetMs = nowMs - this.#readMs
     this.#wallOffsetMs = host.wallMs() - this.#readMs
     this.#isDoubted = false

@@ -1,6 +1,7 @@
 // `delay` and `timer` in transactions and half messages, through the client library. The forms with a store are in
 // testing/database-producer.test.ts and consuming/store.test.ts.
 import { TerminalError, topic } from '@quorate/client'
+import { apiSubject } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { jobs, never, range } from '../consuming/support/scene.ts'
 import { credits, debits, ledgerOf, refusal } from './support/ledger.ts'
@@ -56,6 +57,38 @@ test('a delay may be as long as the retention, and a longer one aborts everythin
   expect([await read(debits), await client.admin.listDelayed(credits)]).toEqual([['1h'], pending])
   expect(await client.admin.listTransactions()).toEqual([])
 })
+
+test.each([
+  ['has ended', 0],
+  ['continues', 1500],
+])(
+  'a delay may equal the retention after a slow clock reading, if the slowness %s',
+  (_, laterMs) => {
+    const sender = senderOf()
+    const { host } = sender.core.environment
+    sender.call('create', 'short', { partitions: 1, retentionMs: 3_600_000 })
+    // Only the request is slow, so the time in the reply is recent, but the client cannot know that.
+    let slowMs = 1500
+    for (const link of sender.links) {
+      const request = link.request.bind(link)
+      link.request = (...given) => {
+        if (given[0] === apiSubject('clock')) host.setTimer(() => request(...given), slowMs)
+        else request(...given)
+      }
+    }
+    const sending = (name: string, afterMs: number) => {
+      const delay = { terms: { delay: { afterMs } }, delayFromMs: host.monotonicMs() }
+      sender.begin(name, 10_000, [{ ...recordOf(name, 0, 'short'), ...delay }])
+      return sender.end(name)
+    }
+    expect(sending('first', 3_600_000)).toBe('committed')
+    sender.core.clock.doubt()
+    sender.commit('reads the clock slowly')
+    slowMs = laterMs
+    expect(sending('equal', 3_600_000)).toBe('committed')
+    expect(sending('longer', 3_610_000)).toBe('QUORATE_DELAY_TOO_LONG not-applied')
+  },
+)
 
 test.each([
   ['commit', true],

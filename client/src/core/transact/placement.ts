@@ -63,10 +63,12 @@ export class Placement {
       this.#clock.whenKnown(untilMs, whenReady)
       return
     }
+    // The delays of a transaction all count from the same time. Records from a mark have their due times already.
+    const fromMs = records.find(isDelayed)?.delayFromMs ?? Number.NEGATIVE_INFINITY
     this.#clock.doubtIfOld()
     this.#clock.whenLevel(timersLevel, untilMs, (error) => {
       if (error !== undefined) done(error)
-      else this.#clock.whenKnown(untilMs, whenReady)
+      else this.#clock.whenKnownSince(fromMs, untilMs, whenReady)
     })
   }
 
