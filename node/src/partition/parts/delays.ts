@@ -9,6 +9,7 @@
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
+import type { Rows } from '../tables/table.ts'
 import { placeBytes, readPlace, writePlace } from './change-codec.ts'
 import {
   type BatchPlace,
@@ -124,6 +125,16 @@ const cancelledFormat: RowFormat<number, number> = {
     fields.uint64(timeMs)
   },
   read: (fields) => [fields.uint64(), fields.uint64()],
+}
+
+/**
+ * Returns whether the oldest cancellation must be forgotten, because it is too old or there are too many. Each row's
+ * value is the time of its cancellation, which like `steadyMs` is log time without clock jumps.
+ */
+export function hasExpiredCancellation<Key>(rows: Rows<Key, number>, steadyMs: number): boolean {
+  const oldest = rows.oldest()
+  if (oldest === undefined) return false
+  return rows.size > limits.decisionsMax || steadyMs - oldest.value >= limits.decisionMemoryMs
 }
 
 export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
@@ -244,12 +255,7 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
   }
 
   hasExpired(logTimeMs: number): boolean {
-    const oldest = this.#cancelled.oldest()
-    if (oldest === undefined) return false
-    return (
-      this.#cancelled.size > limits.decisionsMax ||
-      this.steadyMs(logTimeMs) - oldest.value >= limits.decisionMemoryMs
-    )
+    return hasExpiredCancellation(this.#cancelled, this.steadyMs(logTimeMs))
   }
 
   protected sweep(): void {

@@ -7,9 +7,9 @@
 //   numbers   = page:uint64 count:uint8 *(slot:uint16 bucket:uint16)
 //   cancelled = hash time:uint64
 
-import { limits } from '../../limits/limits.ts'
 import { invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
+import { hasExpiredCancellation } from './delays.ts'
 import type { HeldChange } from './held-change.ts'
 import type { ChangeStep, PartKind } from './part.ts'
 import { type RowFormat, TabledPart } from './tabled-part.ts'
@@ -215,12 +215,7 @@ export class Timers extends TabledPart<'size'> {
   }
 
   hasExpired(logTimeMs: number): boolean {
-    const oldest = this.#cancelled.oldest()
-    if (oldest === undefined) return false
-    return (
-      this.#cancelled.size > limits.decisionsMax ||
-      this.steadyMs(logTimeMs) - oldest.value >= limits.decisionMemoryMs
-    )
+    return hasExpiredCancellation(this.#cancelled, this.steadyMs(logTimeMs))
   }
 
   protected sweep(): void {
