@@ -135,6 +135,16 @@ const delayedRequestFields = {
 export interface DelayedRequest extends Shape<typeof delayedRequestFields> {}
 export const delayedRequest = closed(object<DelayedRequest>(delayedRequestFields, 'DelayedRequest'))
 
+export const scheduleFields = {
+  cron: optional(text),
+  timeZone: optional(text),
+  everyMs: optional(count),
+  /** The time to live of each tick's record, counted from its scheduled time. */
+  ttlMs: optional(count),
+  /** The scheduled time of the latest tick. It is absent before the first tick. */
+  lastTickMs: optional(number),
+}
+
 const delayedRecordFields = {
   /** The id that `cancel` takes. */
   id: text,
@@ -144,17 +154,7 @@ const delayedRecordFields = {
   /** The name of the timer or schedule. It is absent for a delayed record without a name. */
   timer: optional(text),
   /** Set for a schedule, whose `deliverAtMs` is the time of its next tick. It has either `cron` or `everyMs`. */
-  schedule: optional(
-    inline({
-      cron: optional(text),
-      timeZone: optional(text),
-      everyMs: optional(count),
-      /** The time to live of each tick's record, counted from its scheduled time. */
-      ttlMs: optional(count),
-      /** The scheduled time of the latest tick. It is absent before the first tick. */
-      lastTickMs: optional(number),
-    }),
-  ),
+  schedule: optional(inline(scheduleFields)),
   /**
    * Set if the value is left out because it is larger than 64 KiB. If the key and the headers together exceed that
    * size, they are left out as well as the value.

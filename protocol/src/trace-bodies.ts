@@ -17,6 +17,7 @@ import {
   type Shape,
   text,
 } from './schema.ts'
+import { scheduleFields } from './send-bodies.ts'
 
 const traceRequestFields = { partition: count, offset: count }
 export interface TraceRequest extends Shape<typeof traceRequestFields> {}
@@ -98,6 +99,8 @@ const traceFields = {
   deliverAtMs: optional(number),
   /** The name of a pending timer or schedule. */
   timer: optional(text),
+  /** Set for a schedule, whose `deliverAtMs` is the time of its next tick. It has either `cron` or `everyMs`. */
+  schedule: optional(inline(scheduleFields)),
   /** The first 256 bytes of the key. If they are not UTF-8, they are in `keyBase64` instead. */
   key: optional(text),
   keyBase64: optional(text),

@@ -78,6 +78,7 @@ export async function findTraced(
       partition: record.partition,
       deliverAtMs: record.deliverAtMs,
       ...(record.timer !== undefined && { timer: record.timer }),
+      ...(record.schedule !== undefined && { schedule: record.schedule }),
       groups: [],
     }))
   }

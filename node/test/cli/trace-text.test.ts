@@ -1,6 +1,7 @@
 import type { GroupTrace } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { groupLines } from '../../src/cli/records/trace.ts'
+import { timeText } from '../../src/cli/common/text.ts'
+import { groupLines, pendingText } from '../../src/cli/records/trace.ts'
 
 const linesOf = (trace: Partial<GroupTrace>): string[] =>
   groupLines({ group: 'mail', failures: [], ...trace })
@@ -22,4 +23,16 @@ test('a trace says behind which record another is blocked, and why that one is n
 
 test('a trace says so if it cannot tell whether a record is blocked', () => {
   expect(linesOf({ attempts: 0 })).toEqual([expect.stringMatching(/^ {2}mail: ready or blocked; /)])
+})
+
+test('the trace of a schedule shows its rule and its ticks, and that of a timer its due time', () => {
+  const pending = { id: 'jobs/0/h1-a', topic: 'jobs', partition: 0, timer: 'daily', groups: [] }
+  const schedule = { cron: '0 9 * * *', timeZone: 'Asia/Tokyo', ttlMs: 3_600_000, lastTickMs: 0 }
+  const [last, next] = [timeText(0), timeText(86_400_000)]
+  const traces = [{ ...pending, schedule }, { ...pending, schedule: { everyMs: 10_000 } }, pending]
+  expect(traces.map((trace) => pendingText(trace, 86_400_000))).toEqual([
+    `jobs/0/h1-a, schedule daily: 0 9 * * * in Asia/Tokyo, ttl 1h\n  next tick ${next}, last tick ${last}\n`,
+    `jobs/0/h1-a, schedule daily: every 10s\n  next tick ${next}\n`,
+    `jobs/0/h1-a, timer daily: delayed until ${next}\n`,
+  ])
 })

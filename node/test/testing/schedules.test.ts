@@ -71,9 +71,9 @@ test('a bad expression, zone, name or option is refused with the reason, and fai
     }),
   )
   await Promise.all([...refusals, producer.schedule(jobs, 'a', daily), producer.send(jobs, 'b')])
-  expect(await client.admin.listDelayed(jobs)).toMatchObject([
-    { timer: 'daily', schedule: { cron: daily.cron, timeZone: daily.timeZone } },
-  ])
+  const kept = [{ timer: 'daily', schedule: { cron: daily.cron, timeZone: daily.timeZone } }]
+  expect(await client.admin.listDelayed(jobs)).toMatchObject(kept)
+  expect(await client.admin.trace(jobs, { timer: 'daily' })).toMatchObject(kept)
 })
 
 test('ticks wait at the backlog limit, and none is lost', async () => {

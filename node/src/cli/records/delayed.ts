@@ -73,7 +73,8 @@ export function rowsFor(records: readonly DelayedRecord[]): (record: DelayedReco
   }
 }
 
-function scheduleText(schedule: NonNullable<DelayedRecord['schedule']>): string {
+/** Says when a schedule ticks, and what its ttl is. */
+export function scheduleText(schedule: NonNullable<DelayedRecord['schedule']>): string {
   const { cron, timeZone, everyMs, ttlMs } = schedule
   const rule = everyMs === undefined ? `${cron} in ${timeZone}` : `every ${durationText(everyMs)}`
   return printable(ttlMs === undefined ? rule : `${rule}, ttl ${durationText(ttlMs)}`)

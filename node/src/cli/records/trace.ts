@@ -8,6 +8,7 @@ import { type ClientOptions, searchSettings, withClient } from '../common/connec
 import { UsageError } from '../common/errors.ts'
 import { printRows, rowFormat } from '../common/output.ts'
 import { errorLine, keyText, printable, timeText } from '../common/text.ts'
+import { scheduleText } from './delayed.ts'
 
 interface TraceFlags extends ClientOptions {
   readonly key?: string
@@ -81,12 +82,18 @@ function wantedOf(
   })
 }
 
+/** Describes a delayed record or a schedule. Neither has an offset, so no group has seen it. */
+export function pendingText({ id, timer, schedule }: RecordTrace, dueMs: number): string {
+  const name = timer === undefined ? '' : `, ${schedule ? 'schedule' : 'timer'} ${printable(timer)}`
+  if (schedule === undefined) return `${id}${name}: delayed until ${timeText(dueMs)}\n`
+  const { lastTickMs } = schedule
+  const last = lastTickMs === undefined ? '' : `, last tick ${timeText(lastTickMs)}`
+  return `${id}${name}: ${scheduleText(schedule)}\n  next tick ${timeText(dueMs)}${last}\n`
+}
+
 function traceText(trace: RecordTrace): string {
-  const { id, deliverAtMs, timer, storedTimestampMs, timestampMs, origin, groups } = trace
-  if (deliverAtMs !== undefined) {
-    const name = timer === undefined ? '' : `, timer ${printable(timer)}`
-    return `${id}${name}: delayed until ${timeText(deliverAtMs)}\n`
-  }
+  const { id, deliverAtMs, storedTimestampMs, timestampMs, origin, groups } = trace
+  if (deliverAtMs !== undefined) return pendingText(trace, deliverAtMs)
   const key = keyText(trace)
   const own = timestampMs === undefined ? '' : `, timestamp ${timeText(timestampMs)}`
   const lines = [
