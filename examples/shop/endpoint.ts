@@ -65,8 +65,10 @@ function refusal(error: unknown): [status: number, body: object] {
   if (error instanceof z.ZodError) return [400, { error: z.prettifyError(error) }]
   if (error instanceof SyntaxError) return [400, { error: error.message }]
   const code = error instanceof QuorateError ? error.code : undefined
-  if (code === 'QUORATE_IDEMPOTENCY_MISMATCH') return [422, { error: 'key of another order' }]
-  if (code === 'QUORATE_IN_PROGRESS') return [409, { error: 'in progress, please repeat' }]
+  if (code === 'QUORATE_IDEMPOTENCY_MISMATCH')
+    return [422, { error: 'this idempotency key was used for a different order' }]
+  if (code === 'QUORATE_IN_PROGRESS')
+    return [409, { error: 'this order is still in progress; try again later' }]
   console.error(error)
   return [503, { error: 'please repeat the request' }]
 }

@@ -1,4 +1,4 @@
-// Starts two endpoints and the workers, plays two customers, and checks the database.
+// Starts two endpoints and the workers, sends the requests of two customers, and checks the database.
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { connect } from '@quorate/client'
@@ -17,7 +17,7 @@ const client = await connect(servers)
 let endpoints = [first.said, second.said]
 let requests = 0
 
-/** The endpoints take turns, as behind a load balancer. */
+/** Sends a request to the next endpoint in turn, as a load balancer would. */
 async function post(path: string, customer: string, body: object, key = '') {
   const reply = await fetch(endpoints[requests++ % endpoints.length] + path, {
     method: 'POST',
@@ -53,7 +53,7 @@ assert.equal((await post('/payments', 'ada', { id })).status, 200)
 say(`timers after the payment: ${await timers()}`)
 await handled('mail')
 
-scene('All processes are killed. Only an endpoint returns, and it allows 1 second for a payment.')
+scene('All processes are killed. Only one endpoint restarts, and it allows 1 second for a payment.')
 await Promise.all([first, second, workers].map(({ child }) => kill(child)))
 process.env['PAY_WITHIN'] = '1s'
 const third = await start('./endpoint.ts')
@@ -63,7 +63,7 @@ say('Ada repeats her request, and gets the same order again')
 const { body: unpaid } = await post('/orders', 'bob', { product: 'coffee', quantity: 5 }, key)
 say(`Bob's order is ${unpaid.status}, but he does not pay`)
 
-scene('The workers return. They catch up, cancel the unpaid order and put its coffee back.')
+scene('The workers restart. They catch up, cancel the unpaid order and put its coffee back.')
 const restarted = await start('./workers.ts')
 // The event follows the change in the database, and the groups have no lag until it arrives.
 const ofUnpaid = { key: unpaid.id, from: 'earliest', signal: AbortSignal.timeout(60_000) } as const

@@ -9,7 +9,7 @@ export interface Order {
   readonly status: 'placed' | 'paid' | 'cancelled'
 }
 
-/** Has one record for each change of an order's status. */
+/** Receives a record for each change of an order's status. */
 export const orders = topic<Order>('orders', { key: (order) => order.id })
 /** Receives a record when the time to pay for an order has run out. */
 export const timeouts = topic<{ id: string }>('payment-timeouts')

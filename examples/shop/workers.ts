@@ -33,7 +33,8 @@ await client.consume(reports, { group: 'report', store }, async (_message, tx) =
   say(`report: ${rows.map(({ status, count }) => `${count} ${status}`).join(', ')}`)
 })
 
-// Every process sets the same schedule, and the cluster keeps it once. The ttl skips a stale report.
+// Every worker sets the same schedule, and only the first call changes anything. Because of the ttl, a report that is
+// more than 12 hours late is skipped.
 const nightly = {
   timer: 'nightly',
   cron: '30 2 * * *',

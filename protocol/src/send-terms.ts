@@ -130,7 +130,7 @@ export function timerName(given: unknown): string {
   )
 }
 
-/** Returns the hash by which a partition knows a timer's name. Never change it, because partitions store it. */
+/** Returns the hash under which a partition indexes a timer's name. Never change it, because partitions store it. */
 export function timerHash(name: string): string {
   return hashOf(name)
 }

@@ -17,8 +17,8 @@ export interface TimerSelector {
 }
 
 /**
- * A topic or its name. While `Target` is not inferred, this type counts as a string, so the first parameter of a
- * mock of `cancel` keeps the type that it has for an id.
+ * A topic or its name. The unusual form keeps existing mocks of `cancel` compiling: where TypeScript cannot infer
+ * `Target`, it treats this type as a string, like the `id` of the other overloads.
  */
 export type TopicArgument<Target> = Target &
   // biome-ignore lint/suspicious/noExplicitAny: TypeScript ignores only an `any` branch in the constraint.

@@ -1,4 +1,4 @@
-// The options of `producer.schedule`. A schedule travels like a delayed send (send.ts), with a recurrence in place of
+// The options of `producer.schedule`. A schedule is sent like a delayed record (send.ts), with a recurrence in place of
 // the delay.
 import { recurrenceOf, timerName } from '@quorate/protocol/private'
 import { checkSignal, invalid, isGiven } from '../common/arguments.ts'
@@ -17,11 +17,14 @@ export interface ScheduleOptions extends Pick<SendOptions, 'headers' | 'signal'>
   readonly cron?: string
   /** The IANA name of the time zone in which `cron` is read, such as `'Europe/Berlin'`. Default: `'UTC'`. */
   readonly timeZone?: string
-  /** An interval of at least one second. Ticks fall on its multiples since 1970, so `'1h'` ticks on the hour. */
+  /**
+   * An interval of at least one second. Ticks fall on multiples of the interval, counted from 1970 in UTC, so `'1h'`
+   * ticks on the hour.
+   */
   readonly every?: Duration
   /**
-   * How long after its scheduled time a tick may be delivered. A later tick is skipped or expires. By default ticks
-   * never expire.
+   * How long after its scheduled time a tick may be delivered. After that, the cluster skips the tick, or its record
+   * expires. By default ticks never expire.
    */
   readonly ttl?: Duration
 }

@@ -25,7 +25,9 @@ export interface Row {
   readonly result: string | null
 }
 
-/** The row by which a producer's transaction counts as committed. Every released producer reads it that way. */
+/**
+ * The row that marks a producer's transaction as committed. Do not change it, because released producers read it too.
+ */
 export const committedFence = { signature: '', result: '' } as const
 
 export interface Steps<Tx> {
@@ -36,8 +38,9 @@ export interface Steps<Tx> {
   /** The work runs only if the database still has this id. */
   readonly databaseId?: string | undefined
   /**
-   * The key of a producer's transaction, if the entry has a key of its own. When the work has succeeded, the
-   * transaction inserts a second row with this key, before `beforeCommit`. The key must never have been used.
+   * The key of the row that marks a producer's transaction as committed. Only `producer.runOnce` sets it, because its
+   * entry's key identifies the call and not the transaction. When the work has succeeded, the transaction inserts a
+   * second row with this key, before `beforeCommit`. The key must never have been used.
    */
   readonly fenceKey?: string | undefined
   work(tx: Tx): Promise<string>

@@ -55,7 +55,10 @@ export class ProcessSpan {
     this.#failure ??= { thrown }
   }
 
-  /** Ends the span if timeouts or lost leases have left it no message, because its handler may never return. */
+  /**
+   * Ends the span if no message of the attempt is still being handled, after timeouts or lost leases. The span cannot
+   * wait for the handler, which may never return.
+   */
   endIfAborted(leases: readonly Lease[]): void {
     const isRunning = ({ state, abortReason }: Lease) => state === 'started' && !abortReason
     if (!leases.some(isRunning)) this.end()

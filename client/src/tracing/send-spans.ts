@@ -17,7 +17,10 @@ export function traceSend(tracing: Tracing, send: Send): void {
   )
 }
 
-/** Traces a send whose arguments were refused. There is no span if `topic` has no name to put into it. */
+/**
+ * Traces a send whose arguments were refused. A span's name contains the topic's name, so there is no span if `topic`
+ * has none.
+ */
 export function traceRefusal(tracing: Tracing, topic: unknown, thrown: unknown): void {
   const { name } = Object(topic) as { readonly name?: unknown }
   const started = typeof name === 'string' ? tracing.start('send', name) : undefined
@@ -51,8 +54,8 @@ export class TransactionSpans {
   }
 
   /**
-   * Writes the contexts into the records, as far as they fit into the `roomBytes` that the transaction has left.
-   * That room is known only after the last send.
+   * Adds each span's trace context to its record's headers. `roomBytes` is how much the transaction may still grow, and
+   * a record whose context does not fit keeps its headers. Call it after the last send, when that size is known.
    */
   writeHeaders(roomBytes: number): void {
     let leftBytes = roomBytes

@@ -1,6 +1,6 @@
 // Makes all of a client's calls into OpenTelemetry. Tracers, span processors and propagators are the program's code,
-// so every call is guarded: an error costs a span or a header, but never a message. A client without the option
-// `openTelemetry` has no `Tracing` object, and runs none of the code in this folder.
+// so every call is guarded: if one throws, a span or a header may be missing, but the message is not affected. A client
+// without the option `openTelemetry` has no `Tracing` object, and runs none of the code in this folder.
 import { type ErrorCode, QuorateError, type RecordHeader } from '@quorate/protocol'
 import { isGiven, shown } from '../common/arguments.ts'
 import type { InContext } from '../common/callback.ts'
@@ -34,7 +34,7 @@ interface SpanStart {
   readonly links?: readonly object[]
 }
 
-/** The parts of a client that concern tracing. */
+/** The client's settings for tracing. */
 export interface TracingParts {
   /** Turns on tracing, like the option of `connect`. */
   readonly openTelemetry?: OpenTelemetryApi | undefined
@@ -210,7 +210,10 @@ const headerGetter = {
   },
 }
 
-/** Returns the code of a `QuorateError`, the name or class of any other error, and `_OTHER` for all else. */
+/**
+ * Returns the code of a `QuorateError`, the name or class of any other error, and `_OTHER` for a value that is not an
+ * error.
+ */
 function errorType(thrown: unknown): string {
   if (thrown instanceof QuorateError) return thrown.code
   const { name, stack } = Object(thrown) as Partial<Error>

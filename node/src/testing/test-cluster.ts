@@ -603,7 +603,8 @@ class TestWaits {
   #stuck(wallMs: number): void {
     const world = this.#world
     if (world.history.delayed.firstDueAfter(wallMs - stuckMs) - wallMs <= delayedMsMax) return
-    // A schedule always has a next tick, so the records that only the cluster knows of excuse just the first hour.
+    // The cluster may hold other delayed records, such as ticks. A schedule always has a next tick, so these records
+    // keep a wait from counting as stuck only during its first hour.
     const [waitedMs, leftMs] = [world.nowMs - this.#settledMs, world.nextDueInMs()]
     if (waitedMs + leftMs <= delayedMsMax + stuckMs) return
     const hint = Number.isFinite(leftMs)

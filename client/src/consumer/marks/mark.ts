@@ -46,7 +46,8 @@ interface KeptRecord extends Pick<TransactionRecord, 'topic' | 'partition' | 'ti
 
 /**
  * The JSON value of a mark. Clients of version 0.2.0 would ignore `dueMs` and send the record early. A mark with a
- * delayed record therefore has a text in `sends`, which makes them fail the attempt and quote the text in their error.
+ * delayed record therefore keeps its records in `records`, and has a string in `sends`. Those clients then fail the
+ * attempt, and quote the string in their error.
  */
 type KeptMark = Maker &
   (

@@ -116,7 +116,8 @@ export class MarkedAttempt<Value> {
     await this.#call
     let sends = await collector.end()
     if (sends.length > 0 && lease.state === 'started') sends = await this.#checked(sends)
-    // An attempt that has ended skips the checks, and so has no due times to save.
+    // The due times come from `#checked`, which is skipped after the lease is lost. A mark cannot be saved without
+    // them.
     else if (sends.some(isDelayed)) throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
     return encodeMark({ ...this.#names.maker, sends })
   }

@@ -129,7 +129,7 @@ export class DatabaseTransactions<Tx> {
     const entry = checkOnce(options, work)
     if (!this.#isBuiltIn) {
       const reason =
-        'a custom store writes one row in a transaction, and producer.runOnce needs two'
+        'producer.runOnce does not support a custom store, which can write only one of the two rows that it needs'
       const advice = 'pass the result of postgresStore or sqliteStore itself, without a wrapper'
       throw new QuorateError('QUORATE_UNSUPPORTED', `${reason}; ${advice}`)
     }

@@ -4,9 +4,10 @@
 // find out whether the database committed. Each attempt has its own key, so a later attempt never commits the
 // records of an earlier one.
 //
-// For `producer.runOnce`, the attempt first locks the key of the call instead, which also receives the result.
-// It inserts its own key as a second row after the work, and still before the broker holds the records. That row
-// alone says whether this attempt has committed, because another attempt may have written the call's row.
+// For `producer.runOnce`, the attempt writes two rows. It first locks the row of the call's idempotency key, which
+// later stores the result. After the work, and before the broker holds the records, it inserts the row of its own key.
+// Only this second row says whether this attempt has committed, because another attempt may have written the call's
+// row.
 import { type Compression, QuorateError } from '@quorate/protocol'
 import { abortable } from '../../common/abort.ts'
 import type { Half } from '../../core/half/half.ts'

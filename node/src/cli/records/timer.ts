@@ -50,7 +50,10 @@ export function timerOf(flags: TimerFlags): Timer | undefined {
   throw new UsageError('--timer needs --delay, or --cron or --every for a schedule')
 }
 
-/** Applies the library's rules at once, so that a mistake is reported before the user types the input. */
+/**
+ * Validates the schedule as the library will, but earlier, so that a mistake is reported before the user types the
+ * input.
+ */
 function checked(schedule: Timer): Timer {
   recurrenceOf<number>(schedule, (_name, ms) => ms)
   return schedule
@@ -69,7 +72,7 @@ export function setTimer(
   if (options.key !== undefined && !Buffer.from(options.key).equals(Buffer.from(timer.timer)))
     throw new UsageError("the name of a timer is its record's key, so give no other key")
   if ('delay' in timer) return producer.send(target, value, { ...options, ...timer })
-  // The timestamp of each tick is its scheduled time, so that of a line of `--input jsonl` is left out.
+  // The timestamp of each tick is its scheduled time, so a timestamp from `--input jsonl` is ignored.
   const { headers } = options
   return producer.schedule(target, value, { ...timer, ...(headers && { headers }) })
 }

@@ -229,9 +229,9 @@ function scheduleAhead({ topic, ahead }: Facts): Finding | undefined {
       ? `; in all, ${counted(ahead.schedules, 'schedule')} are ahead of the clock`
       : ''
   return finding('schedule-ahead', {
-    cause: `the schedule ${ahead.id} last ticked or was set ${roughDurationText(ahead.aheadMs)} in the future, and writes no tick until then${others}`,
+    cause: `the schedule ${ahead.id} is ${roughDurationText(ahead.aheadMs)} ahead of the cluster's clock, and writes no tick until the clock catches up${others}`,
     advice:
-      "the cluster's clock was ahead; check that it is right now, and then cancel each such schedule and set it again",
+      'the clock was too far ahead when the schedule last ticked or was set; make sure that the clock is correct, and then cancel each such schedule and set it again',
     look: command('delayed ls', topic.name, ...option('--id', ahead.id)),
   })
 }

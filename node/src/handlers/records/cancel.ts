@@ -1,6 +1,7 @@
 // `cancel` cancels a delayed record by its id or its name, at any node. It uses the same operation of `transact` as the
 // library, which is safe to repeat. A name is resolved to a record only once, so a repeated attempt never removes a
-// timer that was set in the meantime. The library asks only for that first step, with `dryRun`.
+// timer that was set in the meantime. The library sends `dryRun` to resolve the name only, and then cancels the id
+// itself.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
 import { delayedId, invalid, shown, timerName } from '@quorate/protocol/private'

@@ -87,8 +87,8 @@ function naming<Result>(at: number, count: number, check: () => Result): Result 
 }
 
 /**
- * Returns the recurrence of a record that sets a schedule. It also refuses a name without a time, which the library
- * ignores only because its released versions did.
+ * Returns the recurrence of a record that sets a schedule. It throws if `timer` comes without `delay`, `cron` or
+ * `every`. The library only warns about that, to stay compatible with its released versions.
  */
 function scheduleOf(given: SendRecord): Recurrence | undefined {
   const { timer, delay, cron, every, timeZone } = given

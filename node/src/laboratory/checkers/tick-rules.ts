@@ -1,6 +1,7 @@
-// Judges the ticks of the schedules that one name has had. Each tick promises the next one, and so does the
-// acknowledgement of a definition. A promised tick may be absent only if it may be skipped, or if the schedule may have
-// ended before it. timer-rules.ts checks that ticks are not early, and that they stop when their schedule ends.
+// Judges the ticks of the schedules that one name has had. Each tick implies that the next one must follow, and the
+// acknowledgement of a definition names its first tick. These expected ticks are called promised. A promised tick may
+// be absent only if it may be skipped, or if the schedule may have ended before it. timer-rules.ts checks that ticks
+// are not early, and that they stop when their schedule ends.
 import {
   mayRemove,
   type NameHistory,

@@ -4,9 +4,9 @@
 
 export interface PlanTimers {
   /**
-   * The interval at which each of two clients sets or cancels a timer, or 0 for never. Any other number of clients
-   * shares the same load. The next three fields are the intervals
-   * for setting or cancelling a schedule, for transactions with timers, and for half messages with timers.
+   * The interval at which each of two clients sets or cancels a timer, or 0 for never. With more or fewer clients, the
+   * interval is scaled so that the total load stays the same. The next three fields are the intervals for setting or
+   * cancelling a schedule, for transactions with timers, and for half messages with timers.
    */
   readonly timerEveryMs: number
   readonly scheduleEveryMs: number

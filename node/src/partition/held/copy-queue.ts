@@ -191,7 +191,8 @@ export class Carrier {
     this.#prepared = wanted
     const { rolls } = this.#leadership.machine
     if (before === undefined || !rolls.some(({ index }) => index === before.index)) return undefined
-    // A queued batch misses its copy if a commit turns it into a delayed record, which has another name.
+    // A commit may have turned a queued batch into a delayed record. That changes its `HeldName`, so it has not been
+    // copied.
     const isClear = names.every((name) => placeIn(end, name)!.index > before.index)
     return isClear ? before : undefined
   }

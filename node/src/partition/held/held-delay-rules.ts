@@ -32,7 +32,7 @@ export function unlessDueInTime(
 
 /**
  * Returns an error if the partition may not hold this delayed record. A timer needs room even if it will replace
- * another, because that one may fire and give its room to a third before the commit.
+ * another, because the old timer may fire before the commit, and an unrelated record may then take its place.
  */
 export function unlessDelayFits(
   { dueMs, timer }: NonNullable<HeldPart['delay']>,
@@ -60,9 +60,9 @@ export function holdDelay({ id, part, delay }: HeldPart, draft: CompoundDraft): 
 }
 
 /**
- * Turns the delayed records of a transaction into ordinary ones, in the entry that has just logged its commit. A
- * timer is discarded if a set of its name that arrived later has taken effect. A participant hears of a commit
- * late, so the sender of that set may already have seen the transaction's other effects.
+ * Turns the delayed records of a transaction into ordinary ones, in the entry that has just logged its commit. A timer
+ * is discarded if a send that arrived later has already set the same name. That send must win, because a participant
+ * learns of a commit late, and the sender may already have seen the transaction's other effects.
  */
 export function activateDelays(id: string, draft: CompoundDraft): void {
   const held = draft.part(heldDelays)

@@ -33,7 +33,8 @@ export function admitSchedule(
   const definition = definitionOf(template, recurrence)
   const old = scheduleNamed(draft, hash)
   if (old?.definition === definition) {
-    // This is still the latest set of the name, so a timer that a transaction held earlier must not replace it.
+    // Although nothing changes, this is the latest request to set the name. A timer that a transaction has held since
+    // earlier must therefore not replace the schedule at its commit.
     const held = draft.part(heldDelays)
     if (held.holdsName(hash)) draft.add({ kind: 'supersede', hash, order: held.lastOrder })
     return { error: undefined, duplicate: true, offset: -1, number: old.number, dueMs: old.dueMs }

@@ -154,7 +154,7 @@ export class Ticks {
     })
   }
 
-  /** Takes the next step for one schedule. Returns true if that has ended the schedule's turn. */
+  /** Does one search or writes one tick for a schedule. Returns true if there is no more to do for it now. */
   #step(loaded: Loaded, draft: CompoundDraft, proposal: Proposal): boolean {
     const { number, batch } = loaded
     const schedule = draft.part(schedules).get(number)
@@ -192,7 +192,7 @@ export class Ticks {
 
   /**
    * Continues to compute the schedule's overdue ticks. When they are known, it logs which of them are skipped. Returns
-   * false if this node cannot compute them. The schedule then stays taken, and waits for another leader.
+   * false if this node cannot compute them. The schedule then stays in `#taken`, so this leader never tries it again.
    */
   #search(number: number, turn: Turn, draft: CompoundDraft, proposal: Proposal): boolean {
     let result: IteratorResult<void, DueTicks>

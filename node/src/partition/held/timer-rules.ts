@@ -1,6 +1,6 @@
 // The rules for storing delayed records, and for setting and finding named ones (timers). A timer replaces the
-// pending one of its name in the same log entry, so a name never has two timers, and never none in between.
-// Requests are judged at the end of the log. This file does no IO.
+// pending one of its name in the same log entry, so there is no moment at which the name has two timers or none. The
+// rules read the state at the end of the log, which includes uncommitted entries. This file does no IO.
 
 import type { Chunks, TransactResult } from '@quorate/protocol'
 import { topicOptions } from '@quorate/protocol/private'
@@ -59,8 +59,9 @@ export function addDelayed(
 }
 
 /**
- * Gives a name to a delayed record that has none, and removes the record that had this name before. It also replaces
- * the timers of this name that transactions hold, up to `heldOrder`, which by default includes them all.
+ * Gives a name to a delayed record that has none, and removes the record that had this name before. Undecided
+ * transactions may also hold timers of this name. Those whose `order` is at most `heldOrder` are marked as superseded,
+ * so that their commit discards them. By default, all of them are marked.
  */
 export function nameDelayed(
   draft: CompoundDraft,

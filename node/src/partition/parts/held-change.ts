@@ -83,13 +83,13 @@ export type HeldChange =
   | { readonly kind: 'cancel'; readonly number: number }
   /** Gives a delayed record the name with this `timerHash`. No other record may have that name. */
   | { readonly kind: 'timer'; readonly hash: string; readonly number: number }
-  /** Removes a named record whose name passes to a newer one. Unlike a cancellation, it is not remembered. */
+  /** Removes a timer that a newer one of the same name replaces. The partition does not remember it as cancelled. */
   | { readonly kind: 'replace'; readonly number: number }
   /** Makes a named delayed record recur. */
   | { readonly kind: 'schedule'; readonly schedule: Schedule }
   /** Appends the readable record of the tick that was scheduled for `throughMs`. */
   | ({ readonly kind: 'tick'; readonly batch: ChangeBatch } & ScheduleStep)
-  /** Passes over the overdue ticks before `nextMs` without writing them. */
+  /** Skips the overdue ticks before `nextMs` without writing them. */
   | ({ readonly kind: 'skip' } & ScheduleStep)
   /** Remembers the idempotency key of the preceding `records` or `delay`. */
   | {
@@ -130,7 +130,7 @@ export type HeldChange =
       readonly dueMs: number
       readonly place: BatchPlace
     }
-  /** Drops a timer of a committed transaction, because a later set of its name has replaced it. */
+  /** Drops a timer of a committed transaction, because a later send has set the same name. */
   | { readonly kind: 'discard'; readonly id: string; readonly part: number }
   /** Marks the timers of this name that transactions hold as replaced, up to this `HeldDelay.order`. */
   | { readonly kind: 'supersede'; readonly hash: string; readonly order: number }

@@ -25,7 +25,7 @@ export interface HeldDelay {
 interface NameRow {
   /** The number of held records with this name. Invariant: it is at least 1. */
   readonly holders: number
-  /** A later set of the name has replaced the held records up to this `order`. */
+  /** The held records up to this `order` are superseded, because a later send has set the same name. */
   readonly supersededOrder: number
 }
 
@@ -107,7 +107,7 @@ class HeldDelays extends TabledPart<'lastOrder' | 'size'> {
     return this.#names.get(hash) !== undefined
   }
 
-  /** Returns whether a set of the same name that arrived after this record has taken effect. */
+  /** Returns whether a send that arrived after this record has already set the same timer name. */
   isSuperseded({ hash, order }: HeldDelay): boolean {
     return hash !== undefined && order <= (this.#names.get(hash)?.supersededOrder ?? 0)
   }
@@ -186,7 +186,7 @@ class HeldDelays extends TabledPart<'lastOrder' | 'size'> {
     else this.#names.set(hash, { ...name, holders: name.holders - 1 })
   }
 
-  /** Rows end only with their transaction. */
+  /** Rows never expire. They are removed when their transaction is decided. */
   hasExpired(): boolean {
     return false
   }

@@ -1,7 +1,7 @@
 // The part of the partition machine that remembers which delayed record (delays.ts) has which name. It also
 // remembers for a while which names were cancelled. It stores only 112 bits of each name's hash, because the name
-// itself is the record's key. A partition may have a million names, so many of them share each row. The leader
-// sets and looks up timers in ../held/timer-rules.ts. The rows are big-endian:
+// itself is the record's key. A partition may have a million names, so each row stores several of them to save memory.
+// The leader sets and looks up timers in ../held/timer-rules.ts. The rows are big-endian:
 //
 //   names     = key:uint32 count:uint8 *(high:uint64 low:uint64 number:uint64)
 //   numbers   = page:uint64 count:uint8 *(slot:uint16 bucket:uint16)
@@ -42,7 +42,10 @@ function keyOf([bucket, high, low]: Name): string {
   return [hex(bucket, 4), hex(high, 12), hex(low, 12), '0000'].join('')
 }
 
-/** Avoids `toSpliced` and `filter`, whose results take several times as much memory. */
+/**
+ * Returns a copy without the `count` values from `at` on. It avoids `toSpliced` and `filter`, whose results take
+ * several times as much memory.
+ */
 function without(values: readonly number[], at: number, count: number): readonly number[] {
   return values.slice(0, at).concat(values.slice(at + count))
 }

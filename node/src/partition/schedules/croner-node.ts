@@ -23,7 +23,7 @@ let croner: typeof Croner | undefined
 /** `cron` must be valid. The methods of the result throw if this version of Node.js does not know the zone. */
 export function cronTimes(cron: string, timeZone: string): CronTimes {
   croner ??= createRequire(import.meta.url)('croner') as typeof Croner
-  // croner keeps a formatter for each spelling of a zone for ever, so it gets only one spelling.
+  // croner caches a formatter for each spelling of a zone and never frees it, so always pass the name in lower case.
   const timezone = timeZone.toLowerCase()
   // A fixed offset needs no time zone data, and is much faster.
   const zone = timezone === 'utc' ? { utcOffset: 0 } : { timezone }

@@ -7,7 +7,9 @@ import { type CronTimes, cronTimes } from './croner-node.ts'
 const overdueTicksMax = 1000
 /** The skipped ticks of a cron schedule must be counted one by one, so the count stops here. */
 const countedTicksMax = 2000
-/** The number of expressions that are kept parsed. Each takes about 100 KB, and its remembered results up to 300 KB. */
+/**
+ * The number of expressions that are kept parsed. Each takes about 100 KB, plus up to 300 KB for its cached results.
+ */
 const cachedExpressionsMax = 32
 const cachedResultsMax = 4096
 
@@ -21,7 +23,7 @@ export interface DueTicks {
   readonly nextMs: number
 }
 
-/** Returns whether a sender may have given this recurrence, and whether this node knows its time zone. */
+/** Returns whether the recurrence is valid and in normalised form, and this node knows its time zone. */
 export function isValidRecurrence(recurrence: Recurrence, nowMs: number): boolean {
   const options = 'everyMs' in recurrence ? { every: recurrence.everyMs } : recurrence
   try {

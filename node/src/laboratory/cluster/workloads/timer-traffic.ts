@@ -142,7 +142,8 @@ export class TimerTraffic {
       run()
       sender.host.setTimer(() => every(everyMs, run), everyMs)
     }
-    // The intervals are those of two clients, so that the load does not depend on their number.
+    // The fault plan gives the intervals for two clients. They are scaled, so that the total load does not depend on
+    // the number of clients.
     const share = this.#workload.clients.length / 2
     this.#senders.set(client, sender)
     every(plan.timerEveryMs * share, () => sender.changeTimer())
