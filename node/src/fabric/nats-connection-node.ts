@@ -138,9 +138,10 @@ function connectError(
   if (error instanceof QuorateError) return error
   const server = `the NATS server at ${urls.join(' or ')}`
   const { message = 'it closed the connection', code = '' } = Object(error) as NodeJS.ErrnoException
-  const isRefusal =
+  const isLoginError =
     error instanceof nats.AuthorizationError || error instanceof nats.UserAuthenticationExpiredError
-  if (isRefusal) {
+  // A server that has waited too long for the login has not judged the credentials, so another attempt may succeed.
+  if (isLoginError && !/authentication timeout/i.test(message)) {
     const source = credsFile ?? (login === undefined ? undefined : 'the URL')
     const detail =
       source === undefined
