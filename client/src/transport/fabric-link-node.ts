@@ -11,7 +11,7 @@ export class FabricLink extends SocketLink {
   readonly closed: Promise<void>
 
   constructor(stream: FabricStream, address: string, handlers: ByteLinkHandlers) {
-    const socket = new StreamSocket(stream)
+    const socket = new BufferingSocket(stream)
     super(socket, address, handlers)
     this.closed = socket.streamClosed
   }
@@ -33,8 +33,11 @@ export class FabricLink extends SocketLink {
   }
 }
 
-/** It has no `remoteAddress`, so the other end never counts as being on loopback. */
-class StreamSocket extends Duplex {
+/**
+ * A socket without backpressure: it accepts every write at once and never pauses the stream, because a client's link
+ * has no way to wait. It has no `remoteAddress`, so the other end never counts as being on loopback.
+ */
+class BufferingSocket extends Duplex {
   readonly streamClosed: Promise<void>
   readonly #stream: FabricStream
 

@@ -9,7 +9,7 @@ import type { StreamLink } from './fabric-options.ts'
 const sendBufferBytes = 256 * 1024
 
 export function linkOfStream(stream: FabricStream, peer: string): StreamLink {
-  const socket = new StreamSocket(stream)
+  const socket = new BackpressureSocket(stream)
   const link = new TcpLink(socket, peer)
   return {
     link,
@@ -20,7 +20,8 @@ export function linkOfStream(stream: FabricStream, peer: string): StreamLink {
   }
 }
 
-class StreamSocket extends Duplex {
+/** A socket that delays writes while its send buffer is full, and pauses the stream while its reader does not read. */
+class BackpressureSocket extends Duplex {
   readonly #stream: FabricStream
   /** Completes the write that has filled the send buffer, if there is one. */
   #written: (() => void) | undefined
