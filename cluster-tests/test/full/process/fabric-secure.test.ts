@@ -122,6 +122,15 @@ function until(node: LocalNode, what: string, condition: () => boolean | Promise
 
 const untilReady = (node: LocalNode) => until(node, 'is ready', () => node.ready())
 
+/** A node is ready with one of its two peers, but its cluster status lists the other as down until that is linked too. */
+async function untilLinked(node: LocalNode): Promise<void> {
+  await until(node, 'has all three channels to both peers', () => {
+    const links = eventsOf(node, 'mesh.link-up').map(({ peer, channel }) => `${peer} ${channel}`)
+    return new Set(links).size === 6
+  })
+  await untilReady(node)
+}
+
 async function untilLogged(node: LocalNode, name: string, count = 1) {
   await until(node, `logs ${name}`, () => eventsOf(node, name).length >= count)
   return eventsOf(node, name)[count - 1]
@@ -144,7 +153,7 @@ test(
     for (const node of nodes) await untilLogged(node, 'node.started')
     expect([await statusOf(n1, '/livez'), await statusOf(n1, '/readyz')]).toEqual([200, 503])
     await site.nats.restart()
-    for (const node of nodes) await untilReady(node)
+    for (const node of nodes) await untilLinked(node)
     expect(await statusOf(n1, '/healthz')).toBe(200)
     expect(eventsOf(n1, 'fabric.connect-failed')).toMatchObject([
       {
