@@ -34,7 +34,8 @@ export async function sendAsFastAsPossible(
     settled += 1
     if (sent - settled < outstandingMax / 2) wake()
   }
-  while (performance.now() < untilMs && failure === undefined) {
+  // A run sends at least once, even if this process was preempted for its whole time.
+  while ((sent === 0 || performance.now() < untilMs) && failure === undefined) {
     for (let index = 0; index < 100; index++) {
       sent += 1
       producer.send(target, value).then(acknowledged, failed)

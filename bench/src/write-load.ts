@@ -134,7 +134,8 @@ class Run {
     const drained = Promise.withResolvers<void>()
     this.#fill = () => {
       const elapsed = (performance.now() - this.#startMs) / 1000
-      this.#over = elapsed >= seconds || this.#begun >= count
+      // A run begins at least one batch, even if this process was preempted for its whole time.
+      this.#over = (elapsed >= seconds && this.#begun > 0) || this.#begun >= count
       const allowed = perSecond === undefined ? count : Math.min(count, elapsed * perSecond)
       while (!this.#over && this.#inFlight < window && this.#begun < allowed) this.#begin()
       if (this.#over && this.#inFlight === 0) drained.resolve()
