@@ -251,7 +251,7 @@ async function workAndLoseEverything(site: RunbookSite, teller: Teller, pool: Po
 
 test(
   'backups taken under load, a kill and a power cut restore balanced books, and a store neither skips nor repeats a restored message',
-  needs('postgres', 'power-cut'),
+  { ...needs('postgres', 'power-cut'), timeout: 300_000 },
   async () => {
     await using postgres = await PostgresServer.start()
     const pool = postgres.pool()
@@ -268,8 +268,10 @@ test(
     expect(await site.restore()).toContain('restored users: ada, backup')
     expect((await desk.paste(backups('quorate user ls'))).stdout).toContain(', locked')
     const client = await site.connect()
-    const [ledger] = await client.admin.describeGroup('ledger')
-    expect(ledger!.lag).toBeGreaterThan(0)
+    // A group's lag is unknown until all its partitions have a leader.
+    const lag = async () => (await client.admin.describeGroup('ledger'))[0]!.lag
+    await waitUntil('the lag is known', async () => (await lag()) !== undefined, patiently)
+    expect(await lag()).toBeGreaterThan(0)
     await Promise.all([post(client), keepLedger(client, pool)])
     const later = teller.told.size
     teller.start(client)
