@@ -10,7 +10,7 @@ import {
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { PartitionMachine } from '../../partition/machine/machine.ts'
 import { batchesOf } from '../../storage/log/compound-entry.ts'
-import { type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import { type LogEntry, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import { type EntryFacts, factsOf } from './commit-history.ts'
 
 export interface ImageRecord {
@@ -44,19 +44,8 @@ export function imageOf(backup: Backup): BackupImage {
     const records: ImageRecord[] = []
     const machine = replayPartition(backup, partition, {
       entry: (entry) => {
-        const { appendTimeMs } = entry
         entries.push(factsOf(entry))
-        for (const { payload } of batchesOf(entry)) {
-          for (const { offset, value, headers } of decodeBatch(payload)) {
-            const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
-            records.push({
-              offset,
-              value: decoder.decode(value ?? undefined),
-              appendTimeMs,
-              hasTtl,
-            })
-          }
-        }
+        for (const record of recordsIn(entry)) records.push(record)
       },
     })
     const { shard } = partition.shard
@@ -64,4 +53,14 @@ export function imageOf(backup: Backup): BackupImage {
     return [shardKey(shard), { ...partition, name, machine, entries, records }] as const
   })
   return { backup, metadata, partitions: new Map(partitions) }
+}
+
+export function recordsIn(entry: LogEntry): ImageRecord[] {
+  const { appendTimeMs } = entry
+  return [...batchesOf(entry)].flatMap(({ payload }) =>
+    decodeBatch(payload).map(({ offset, value, headers }) => {
+      const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
+      return { offset, value: decoder.decode(value ?? undefined), appendTimeMs, hasTtl }
+    }),
+  )
 }

@@ -56,6 +56,8 @@ export class CommitHistory {
   metadataIndex = 0
   /** The latest append time of any entry. A wrong clock may have put it ahead of the true time. */
   latestMs = 0
+  /** If set, it is called once for each committed entry of a partition. */
+  onCommitted: ((shard: ShardKey, entry: LogEntry) => void) | undefined
   /** For each partition, the rising indexes that its leaders have applied. */
   readonly #effects = new Map<ShardKey, { readonly index: number; readonly at: Moment }[]>()
   #moments = 0
@@ -82,6 +84,7 @@ export class CommitHistory {
     this.logs.set(shard, log)
     if (log.has(index)) return
     log.set(index, factsOf(entry))
+    this.onCommitted?.(shard, entry)
     this.latestMs = Math.max(this.latestMs, entry.appendTimeMs)
     for (const { baseOffset, nextOffset } of batchesOf(entry))
       this.issue(`offsets of ${shard}`, baseOffset, nextOffset - 1)

@@ -11,7 +11,7 @@ import { deadLetters } from '../../partition/parts/dead-letters.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
-import type { BackupImage, PartitionImage } from './backup-image.ts'
+import type { BackupImage, ImageRecord, PartitionImage } from './backup-image.ts'
 import type { CommitHistory, TransactionStep } from './commit-history.ts'
 
 /** What the clients of a restored cluster have seen. */
@@ -37,6 +37,8 @@ export interface Restore {
   /** The histories of earlier restores of the same backup. */
   readonly siblings: readonly CommitHistory[]
   readonly own: CommitHistory
+  /** The records that the new cluster has committed, including those that retention has deleted since. */
+  readonly committed: readonly (ImageRecord & { readonly shard: ShardKey })[]
   count(what: string, times?: number): void
 }
 
@@ -81,12 +83,24 @@ export function checkRestore(restore: Restore): string[] {
     for (const group of is ? before.metadata.groupsOfTopic(was.topic.id) : [])
       wrong.push(...checkGroup(restore, group, was, is!), ...checkDeadLetters(after, group, is!))
   }
-  const stored = [...after.partitions.values()].flatMap(({ records }) => records)
+  const kept = [...after.partitions.values()].flatMap(({ records }) => records)
+  const stored = [...kept, ...expiredRecords(restore)]
   for (const value of observed.acked) {
     const copies = stored.filter((record) => record.value === value).length
     if (copies !== 1) wrong.push(`${value} was acknowledged, and is stored ${copies} times`)
   }
   return wrong
+}
+
+/** Returns the records of the new cluster that retention has deleted, as far as the topic's options allow that. */
+function expiredRecords({ after, committed }: Restore): ImageRecord[] {
+  return committed.filter(({ shard, offset, appendTimeMs }) => {
+    const partition = after.partitions.get(shard)
+    if (partition === undefined || offset >= partition.shard.start.endOffset) return false
+    const { config } = partition.topic
+    const isOld = after.backup.manifest.timeMs - appendTimeMs > topicOption(config, 'retentionMs')
+    return isOld || topicOption(config, 'retentionBytes') >= 0
+  })
 }
 
 /**

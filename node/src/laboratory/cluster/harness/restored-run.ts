@@ -3,7 +3,7 @@
 import { simulatedEpochMs } from '@quorate/actors/testing'
 import { restoreNode } from '../../../backup/restore/restore-node.ts'
 import { planRestore } from '../../../backup/restore/restore-plan.ts'
-import { type BackupImage, imageOf } from '../../checkers/backup-image.ts'
+import { type BackupImage, imageOf, recordsIn } from '../../checkers/backup-image.ts'
 import { checkRestore, type Restore, unfinishedWork } from '../../checkers/restore-rules.ts'
 import type { Plan } from '../../plan/plan.ts'
 import { type Origin, SimulatedCluster } from '../cluster.ts'
@@ -39,6 +39,11 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   if (cluster.clusterId === old.clusterId) alarms.push('it has the id of the old cluster')
   const machine = new BackupMachine(cluster, () => {})
   const traffic = new RestoredTraffic(cluster, before)
+  const own = cluster.backups.history
+  const committed: Restore['committed'][number][] = []
+  own.onCommitted = (shard, entry) => {
+    for (const record of recordsIn(entry)) committed.push({ ...record, shard })
+  }
   cluster.start()
   machine.client.connect()
   traffic.start()
@@ -59,8 +64,8 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   if (finished !== undefined) traffic.readBack(finished)
   const after = cluster.violated ? undefined : imageNow(cluster, machine)
   if (after === undefined) return cluster
-  const [own, elapsedMs] = [cluster.backups.history, simulation.nowMs - startMs]
-  alarms.push(...checkRestore({ ...order, after, own, elapsedMs, observed: traffic.observed }))
+  const [{ observed }, elapsedMs] = [traffic, simulation.nowMs - startMs]
+  alarms.push(...checkRestore({ ...order, after, own, committed, elapsedMs, observed }))
   return cluster
 }
 
