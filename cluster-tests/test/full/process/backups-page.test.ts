@@ -249,56 +249,54 @@ async function workAndLoseEverything(site: RunbookSite, teller: Teller, pool: Po
   return { before, lost: [...teller.told.keys()].slice(firstLost) }
 }
 
-test(
-  'backups taken under load, a kill and a power cut restore balanced books, and a store neither skips nor repeats a restored message',
-  { ...needs('postgres', 'power-cut'), timeout: 300_000 },
-  async () => {
-    await using postgres = await PostgresServer.start()
-    const pool = postgres.pool()
-    await pool.query('create table ledger (name text)')
-    const [site, teller] = [new RunbookSite(), new Teller()]
-    const { desk } = site
-    for (const machine of site.machines) machine.variables = cuttable(machine.data)
-    await site.install()
-    await desk.paste(backups('user add backup'))
-    const { before, lost } = await workAndLoseEverything(site, teller, pool)
-    const oldRows = await ledgerRows(pool)
+test('backups taken under load, a kill and a power cut restore balanced books, and a store neither skips nor repeats a restored message', {
+  ...needs('postgres', 'power-cut'),
+  timeout: 300_000,
+}, async () => {
+  await using postgres = await PostgresServer.start()
+  const pool = postgres.pool()
+  await pool.query('create table ledger (name text)')
+  const [site, teller] = [new RunbookSite(), new Teller()]
+  const { desk } = site
+  for (const machine of site.machines) machine.variables = cuttable(machine.data)
+  await site.install()
+  await desk.paste(backups('user add backup'))
+  const { before, lost } = await workAndLoseEverything(site, teller, pool)
+  const oldRows = await ledgerRows(pool)
 
-    await desk.paste(disasters('rclone copy') + disasters('backup ls'))
-    expect(await site.restore()).toContain('restored users: ada, backup')
-    expect((await desk.paste(backups('quorate user ls'))).stdout).toContain(', locked')
-    const client = await site.connect()
-    // A group's lag is unknown until all its partitions have a leader.
-    const lag = async () => (await client.admin.describeGroup('ledger'))[0]!.lag
-    await waitUntil('the lag is known', async () => (await lag()) !== undefined, patiently)
-    expect(await lag()).toBeGreaterThan(0)
-    await Promise.all([post(client), keepLedger(client, pool)])
-    const later = teller.told.size
-    teller.start(client)
-    await teller.untilMore(10)
-    await teller.stop()
+  await desk.paste(disasters('rclone copy') + disasters('backup ls'))
+  expect(await site.restore()).toContain('restored users: ada, backup')
+  expect((await desk.paste(backups('quorate user ls'))).stdout).toContain(', locked')
+  const client = await site.connect()
+  // A group's lag is unknown until all its partitions have a leader.
+  const lag = async () => (await client.admin.describeGroup('ledger'))[0]!.lag
+  await waitUntil('the lag is known', async () => (await lag()) !== undefined, patiently)
+  expect(await lag()).toBeGreaterThan(0)
+  await Promise.all([post(client), keepLedger(client, pool)])
+  const later = teller.told.size
+  teller.start(client)
+  await teller.untilMore(10)
+  await teller.stop()
 
-    // Transfers that ended during the last backup may be on either side of its cut.
-    const told = new Map([...teller.told].filter(([, outcome]) => outcome === 'not-applied'))
-    for (const name of before) told.set(name, 'applied')
-    for (const name of lost) told.set(name, 'not-applied')
-    for (const [name, outcome] of [...teller.told].slice(later)) told.set(name, outcome)
-    await expect
-      .poll(
-        async () =>
-          audit(told, await recordsOf(client, entries), await recordsOf(client, postings)),
-        { timeout: 60_000, interval: 200 },
-      )
-      .toEqual([])
-    await untilHandled(client, 'ledger')
-    await expectLedgerContinued(client, pool, oldRows)
+  // Transfers that ended during the last backup may be on either side of its cut.
+  const told = new Map([...teller.told].filter(([, outcome]) => outcome === 'not-applied'))
+  for (const name of before) told.set(name, 'applied')
+  for (const name of lost) told.set(name, 'not-applied')
+  for (const [name, outcome] of [...teller.told].slice(later)) told.set(name, outcome)
+  await expect
+    .poll(
+      async () => audit(told, await recordsOf(client, entries), await recordsOf(client, postings)),
+      { timeout: 60_000, interval: 200 },
+    )
+    .toEqual([])
+  await untilHandled(client, 'ledger')
+  await expectLedgerContinued(client, pool, oldRows)
 
-    await expectRefundsReplayed(site, client, pool)
-    await expectStockClientCrossesGap(site)
-    await expectOldNodeReported(site)
-    await desk.paste(backups('prod-old') + linesOf(backups('[Service]')).join('\n'))
-    expect(readdirSync(`${site.folder}/offsite`)).toEqual(['prod', 'prod-old'])
-    const lines = blocks('docs/operating/backups.md').flatMap(linesOf)
-    expect(lines.filter((line) => !site.pasted.has(line))).toEqual([])
-  },
-)
+  await expectRefundsReplayed(site, client, pool)
+  await expectStockClientCrossesGap(site)
+  await expectOldNodeReported(site)
+  await desk.paste(backups('prod-old') + linesOf(backups('[Service]')).join('\n'))
+  expect(readdirSync(`${site.folder}/offsite`)).toEqual(['prod', 'prod-old'])
+  const lines = blocks('docs/operating/backups.md').flatMap(linesOf)
+  expect(lines.filter((line) => !site.pasted.has(line))).toEqual([])
+})
