@@ -25,6 +25,9 @@ jobs:
         with:
           node-version: 24
           cache: npm
+      # A test that lacks a program is skipped, which fails a run in CI.
+      - run: .ci/install helm
+      - run: sudo .ci/install prometheus
       - run: npm ci
       - name: Run the property tests with PROPERTY_SEED=${{ env.PROPERTY_SEED }}
         run: npx vitest run --project quick --project full
@@ -48,6 +51,7 @@ jobs:
           - sim-combined
           - sim-fabric
           - sim-timers
+          - sim-mistakes
           - sim-zones
           - sim-backup
     env:

@@ -51,6 +51,7 @@ jobs:
       - run: sudo .ci/install prometheus
       - run: sudo .ci/install packages
       - run: .ci/install schemathesis
+      - run: .ci/install generators
       - run: .ci/install helm
       - run: npm ci
       # The tests of full disks mount a small file system, which needs root.

@@ -5,16 +5,16 @@ import { checkSignal } from './common/arguments.ts'
 import { checkOptions, type KnownOptions } from './common/options.ts'
 import { parseServers } from './common/servers.ts'
 import { type ClientParts, connectWith, startedCore } from './connect-with.ts'
-import { Fabric, isFabricConnection, viaNetwork } from './fabric-node.ts'
-import { nodeHost, nodeInboxToken, nodeProcessName, nodeRandom } from './host/host-node.ts'
-import { nodeInsight } from './host/insight-node.ts'
-import { warn } from './host/warning-node.ts'
-import { securityOf } from './security-node.ts'
+import { Fabric, isFabricConnection, viaNetwork } from './fabric.io.ts'
+import { nodeHost, nodeInboxToken, nodeProcessName, nodeRandom } from './host/host.io.ts'
+import { nodeInsight } from './host/insight.io.ts'
+import { warn } from './host/warning.io.ts'
+import { securityOf } from './security.io.ts'
 import type { OpenTelemetryApi } from './tracing/api.ts'
 import { type ByteNetwork, byteLinkOpener } from './transport/byte-link.ts'
 import type { LinkSecurity } from './transport/handshake.ts'
-import type { FabricConnection } from './transport/nats-bus-node.ts'
-import { nodeNetwork } from './transport/network-node.ts'
+import type { FabricConnection } from './transport/nats-bus.io.ts'
+import { nodeNetwork } from './transport/network.io.ts'
 
 /** Options of `connect`. */
 export interface ConnectOptions {
@@ -79,11 +79,13 @@ const pingIntervalMs = 10_000
  * to each node, inside the NATS messages, and needs the cluster's authority in `credentials` or `tls.ca`.
  *
  * Rejects with QUORATE_CONNECTION_FAILED if no node answers or a NATS permission is missing, with
- * QUORATE_WRONG_CLUSTER if several clusters answer, and with QUORATE_AUTHENTICATION if the login is refused.
+ * QUORATE_WRONG_CLUSTER if several clusters answer and the credentials name none of them, and with
+ * QUORATE_AUTHENTICATION if the login is refused.
  *
  * @example
  * import { connect as connectNats } from '@nats-io/transport-node'
- * const nats = await connectNats({ servers: 'tls://nats.example:4222', maxReconnectAttempts: -1 })
+ * // The NATS client ignores the scheme tls://. It insists on TLS only if it has the option `tls`.
+ * const nats = await connectNats({ servers: 'nats.example:4222', tls: {}, maxReconnectAttempts: -1 })
  * const client = await connect(nats, { credentials: 'shop.json' })
  */
 export function connect<Connection extends FabricConnection>(
@@ -143,7 +145,7 @@ async function connectOverFabric(
   const security = securityOf({ isTls: false, login: undefined }, options)
   const fabric = new Fabric(connection, options.fabricName)
   try {
-    const { addresses } = await fabric.discover(options.signal ?? undefined)
+    const { addresses } = await fabric.discover(options.signal ?? undefined, security())
     const core = await startedCore(realParts(fabric.network, addresses, security, options))
     return new Client(core, () => fabric.close())
   } catch (error) {

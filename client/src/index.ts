@@ -128,4 +128,4 @@ export type {
 export type { StreamFrom, StreamOptions } from './stream/stream.ts'
 export { RecordStream } from './stream/stream.ts'
 export type { StreamRecord } from './stream/stream-record.ts'
-export type { FabricConnection } from './transport/nats-bus-node.ts'
+export type { FabricConnection } from './transport/nats-bus.io.ts'

@@ -54,11 +54,12 @@ const alterable = {
   maxBacklog: `${wholes} negative`,
   whenFull: 'null',
   replicas: wholes,
-  retention: durations,
-  retentionBytes: `${counts} negative`,
-  segmentBytes: wholes,
-  segmentTime: durations,
-  idempotencyWindow: durations,
+  // All numbers of the table are below the ranges of these options.
+  retention: 'null',
+  retentionBytes: 'null negative',
+  segmentBytes: 'null',
+  segmentTime: 'null',
+  idempotencyWindow: 'null',
   ...settings,
 }
 const names: Call['arguments'] = [['name', 'digits text']]
@@ -395,7 +396,7 @@ const calls: Readonly<Record<string, Call>> = {
     run: (rig, given, options) =>
       admin('resetGroup', ['a', 'orders'])(rig, given, { to: 'latest', ...options }),
     arguments: [...groups, ...names],
-    options: { to: '', orderBy: 'null', dryRun: 'null true', ...settings },
+    options: { to: '', orderBy: 'null', keepMarks: 'null true', dryRun: 'null true', ...settings },
   },
   'Admin.listDeadLetters': {
     run: admin('listDeadLetters', ['a']),
@@ -405,6 +406,7 @@ const calls: Readonly<Record<string, Call>> = {
       topic: 'null digits text',
       key: 'null digits text empty',
       error: 'null digits text empty',
+      errorLine: 'null digits text empty',
       limit: wholes,
       ...settings,
     },
@@ -417,6 +419,7 @@ const calls: Readonly<Record<string, Call>> = {
       topic: 'null digits text',
       key: 'null digits text empty',
       error: 'null digits text empty',
+      errorLine: 'null digits text empty',
       dryRun: 'null true',
       ...settings,
     },
@@ -429,6 +432,7 @@ const calls: Readonly<Record<string, Call>> = {
       topic: 'digits text',
       key: 'digits text empty',
       error: 'digits text',
+      errorLine: 'digits text empty',
       dryRun: 'null true',
       ...settings,
     },

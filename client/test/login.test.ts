@@ -1,14 +1,17 @@
 // How a client logs in and when it uses TLS, against a scripted node in simulated time.
+
+import { X509Certificate } from 'node:crypto'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { rootCertificates } from 'node:tls'
 import { Simulation } from '@quorate/actors/testing'
 import { clusterIdField, joinChunks, type QuorateError } from '@quorate/protocol'
 import { readCredentials, type SecretLogin } from '@quorate/protocol/private'
 import { afterAll, describe, expect, test, vi } from 'vitest'
 import { parseServers } from '../src/common/servers.ts'
 import { clientCore } from '../src/connect-with.ts'
-import { securityOf } from '../src/security-node.ts'
+import { securityOf } from '../src/security.io.ts'
 import { type ByteNetwork, byteLinkOpener } from '../src/transport/byte-link.ts'
 import type { LinkSecurity } from '../src/transport/handshake.ts'
 import type { Link } from '../src/transport/link.ts'
@@ -16,7 +19,7 @@ import { bytesOf, textOf } from './support/world.ts'
 
 const folder = fs.mkdtempSync(join(tmpdir(), 'quorate-login-'))
 afterAll(() => fs.rmSync(folder, { recursive: true }))
-const ca = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'
+const ca = String(new X509Certificate(rootCertificates[0]!))
 
 function saved(content: string | Uint8Array | object): string {
   const path = join(folder, 'shop.json')

@@ -371,7 +371,7 @@ describe('outcomes', () => {
       code: 'QUORATE_DELIVERY_TIMEOUT',
       outcome: 'not-applied',
       retriable: false,
-      message: expect.stringContaining('orders/0 after 1000 ms; last error: no leader is known'),
+      message: expect.stringContaining('orders/0 after 1s; last error: no leader is known'),
     })
     cluster.moveLeader(topic, 0, 'n1')
     world.run(5_000)

@@ -120,9 +120,18 @@ const wrong: readonly (readonly [string, ...Told[]])[] = [
   ['is not aborted', (it) => it.ledger.disowned(it.start(it.send(0)))],
   [
     'later term',
+    (it) => {
+      const delayed = it.send(0)
+      it.failOver()
+      it.pass(0)
+      it.start(delayed)
+    },
+  ],
+  [
+    'successor already delivers',
     (it) => it.failOver(),
-    (it) => it.pass(0),
-    (it) => it.start(it.send(0, { term: 1 })),
+    (it) => it.send(0),
+    (it) => it.send(2, { term: 1 }),
   ],
   ['starts more often', (it) => it.handle(it.send(0), 'give-back'), (it) => it.pass(0)],
   ['in no state or in two', (it) => it.describe({ lag: 3 })],

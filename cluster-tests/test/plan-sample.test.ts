@@ -15,6 +15,7 @@ const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-fabric': 1014,
   'sim-timers': 1020,
   'sim-backup': 1060,
+  'sim-mistakes': 1068,
 }
 const usualFirstSeed = 1009
 const seedsTried = 200
@@ -45,6 +46,7 @@ test.each(planKinds)(
     if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
     if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
     if (kind === 'sim-backup') expect(result.backup?.['records read']).toBeGreaterThan(0)
+    if (kind === 'sim-mistakes') expect(result.mistake?.['second histories']).toBe(1)
     if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
     if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
   },

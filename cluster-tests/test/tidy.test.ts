@@ -275,9 +275,17 @@ describe('rules', () => {
     },
   )
 
+  test.each(['replication/raft-host.ts', 'laboratory/cluster/simulated-node.ts'])(
+    'the name of %s does not allow it to read the real clock',
+    (path) => {
+      const found = tidy(addToNode(path, 'const now = Date.now()'))
+      expect(found).toContainEqual(expect.stringContaining('no Date here'))
+    },
+  )
+
   test('what is banned for deciding code is free where the real world is', () => {
     const real = 'setImmediate(run)\nconst now = Date.now() + process.pid'
-    expect(tidy(addToNode('storage/disk/disk-node.ts', real))).toEqual([])
+    expect(tidy(addToNode('storage/disk/disk.io.ts', real))).toEqual([])
     expect(tidy(addToNode('main.ts', real))).toEqual([])
     expect(tidy(addToNode('partition/raft-hosting.ts', '// Math.random() is not used'))).toEqual([])
     expect(tidy(addToNode('doors/http/x.ts', "const words = line.split(' ')"))).toEqual([])
@@ -397,7 +405,7 @@ describe('files that comments name', () => {
 
   test('base names, ends of paths, patterns and strings pass', () => {
     expect(check('// See used.ts, src/used.ts, ./x.ts and protocol/src/used.ts.')).toEqual([])
-    expect(check('// Runs *.test.ts and …-node.ts files.')).toEqual([])
+    expect(check('// Runs *.test.ts and ….io.ts files.')).toEqual([])
     expect(check("const name = 'gone.ts'")).toEqual([])
   })
 })

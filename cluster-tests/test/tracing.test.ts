@@ -368,6 +368,82 @@ test('a message without a valid context starts a trace, in the context of consum
   expect(errorsOf(spans('process', jobs))).toEqual([undefined, undefined, 'QUORATE_DECODE_FAILED'])
 })
 
+const tenantNow = () => propagation.getActiveBaggage()?.getEntry('tenant')?.value
+const asTenant = <Result>(value: string, run: () => Promise<Result>) =>
+  context.with(
+    propagation.setBaggage(ROOT_CONTEXT, propagation.createBaggage({ tenant: { value } })),
+    () => inSpan('start', run),
+  )
+
+test.each([
+  ['without a store', () => ({})],
+  ['with a store', () => ({ store: sqliteStore(new DatabaseSync(':memory:')) })],
+])('a handler %s has the baggage and the span of its own message only', async (_name, options) => {
+  const [jobs, results] = [await newTopic(), await newTopic()]
+  const producer = untraced.producer()
+  await producer.send(jobs, 'a', { headers: { baggage: 'tenant=second' } })
+  await producer.send(jobs, 'b')
+  const tenants: unknown[] = []
+  const settings = { group: 'g', orderBy: 'partition', ...options() } as const
+  await asTenant('first', () =>
+    client.consume(jobs, settings, ({ value, send }) => {
+      tenants.push(tenantNow())
+      send(results, value)
+    }),
+  )
+  await cluster.until(() => spans('send', results).length === 2)
+  expect(tenants).toEqual(['second', undefined])
+  expect((await headersIn(results)).map(({ baggage }) => baggage)).toEqual([
+    'tenant=second',
+    undefined,
+  ])
+  expect(spans('send', results).map(parentOf)).toEqual(spans('process', jobs).map(idOf))
+})
+
+test('a batch handler, onError and check have neither the baggage nor the span of the call that registered them', async () => {
+  const jobs = await newTopic()
+  await untraced.producer().send(jobs, 'a')
+  const seen: Record<string, unknown> = {}
+  const note = (name: string) => {
+    seen[name] = [tenantNow(), (trace.getActiveSpan() as ReadableSpan | undefined)?.name]
+  }
+  const onError = () => note('onError')
+  const check = () => {
+    note('check')
+    return 'rollback' as const
+  }
+  await using halves = await asTenant('first', async () => {
+    await client.consume(jobs, { group: 'g', batch: 2, onError }, () => {
+      note('batch')
+      throw new TerminalError('bad')
+    })
+    return client.halfMessages(jobs, { producerGroup: 'tenants', check })
+  })
+  await halves.send('b', () => Promise.reject(new Error('unsure'))).catch(() => {})
+  await cluster.until(() => 'check' in seen && 'onError' in seen)
+  const nothing = [undefined, undefined]
+  expect(seen).toEqual({
+    batch: [undefined, `process ${jobs.name}`],
+    onError: nothing,
+    check: nothing,
+  })
+})
+
+test("a value of another propagator does not reach a handler's records from the call of consume", async () => {
+  const [jobs, results] = [await newTopic(), await newTopic()]
+  const key = openTelemetry.createContextKey('region')
+  const inject = vi.spyOn(propagation, 'inject').mockImplementation((from, carrier) => {
+    if (from.getValue(key)) Object.assign(carrier as object, { region: from.getValue(key) })
+  })
+  onTestFinished(() => inject.mockRestore())
+  await context.with(ROOT_CONTEXT.setValue(key, 'eu'), () =>
+    client.consume(jobs, { group: 'g' }, ({ value, send }) => send(results, value)),
+  )
+  await untraced.producer().send(jobs, 'a')
+  await cluster.until(() => spans('send', results).length === 1)
+  expect(await headersIn(results)).toEqual([{}])
+})
+
 test('a simulated process can trace, although its exporter uses real timers', async () => {
   const jobs = await newTopic()
   cluster.process('worker', async ({ connect }) => {

@@ -3,9 +3,11 @@ import { execFileSync } from 'node:child_process'
 import { globSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import type { Diagnosis } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { command, parseCommand, shellWord } from '../src/text/command.ts'
+import { shownFindings } from '../src/text/findings.ts'
 import {
   exactAmount,
   formatBytes,
@@ -13,7 +15,7 @@ import {
   parseAmount,
   sentence,
 } from '../src/text/format.ts'
-import { beginning, indentJson, visible } from '../src/text/user-text.ts'
+import { beginning, indentJson, visible, visibleLine } from '../src/text/user-text.ts'
 
 test('indented JSON is what JSON.stringify gives, without parsing a value', () => {
   fc.assert(
@@ -33,6 +35,20 @@ test('hidden characters become visible, and other text stays as it is', () => {
   expect(visible('a\u202eb\u0000\ud800\n')).toBe('a⟨U+202E⟩b⟨U+0000⟩⟨U+D800⟩↵')
   expect(visible('größe 👩‍💻 שלום\n\t', true)).toBe('größe 👩‍💻 שלום\n\t')
   expect(beginning('a😀', 2)).toBe('a')
+})
+
+test('spaces at the ends of a key are shown', () => {
+  const keys = [' a b  ', '  ', 'a\u00a0', 'a b', '']
+  expect(keys.map(visibleLine)).toEqual(['␣a b␣␣', '␣␣', 'a⟨U+00A0⟩', 'a b', ''])
+})
+
+test('the overview leaves out the findings that ask for no action', () => {
+  const diagnoses = ['nothing to do: delayed records are delivered', 'fix its cause'].map(
+    (advice) =>
+      ({ verdict: 'scheduled-only', advice, also: [], evidence: {} }) as unknown as Diagnosis,
+  )
+  expect(shownFindings(diagnoses, true)).toMatchObject([{ finding: { advice: 'fix its cause' } }])
+  expect(shownFindings(diagnoses, false)).toHaveLength(2)
 })
 
 test('a shell reads each quoted word as it was given', () => {

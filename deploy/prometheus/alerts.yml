@@ -1,5 +1,6 @@
 # Prometheus alert rules for quorate. docs/operating/monitoring.md explains them.
-# Each cluster must be one job whose name begins with `quorate`.
+# Each cluster must be one job whose name begins with `quorate`. Jobs in different namespaces may share a name.
+# Aggregations list the labels that they keep, because Kubernetes adds others, such as `pod`, that differ between nodes.
 # The severity `critical` means that requests fail or data is at risk now. A `warning` can wait for working hours.
 groups:
   - name: quorate
@@ -32,8 +33,8 @@ groups:
       # used only if no node sees a quorum.
       - alert: QuorateLeaderlessPartitions
         expr: >
-          (max by (job) (quorate_leaderless_partitions and quorate_has_quorum == 1)
-          or max by (job) (quorate_leaderless_partitions)) > 0
+          (max by (job, namespace) (quorate_leaderless_partitions and quorate_has_quorum == 1)
+          or max by (job, namespace) (quorate_leaderless_partitions)) > 0
         for: 1m
         labels:
           severity: critical
@@ -44,7 +45,7 @@ groups:
             down. `quorate topic describe TOPIC` shows which partitions of a topic are affected.
 
       - alert: QuorateUnderReplicatedPartitions
-        expr: sum by (job) (quorate_under_replicated_partitions) > 0
+        expr: sum by (job, namespace) (quorate_under_replicated_partitions) > 0
         for: 1m
         labels:
           severity: warning
@@ -55,7 +56,7 @@ groups:
             node. Run `quorate cluster can-stop NODE` before you stop any other node.
 
       - alert: QuorateDegraded
-        expr: max by (job) (quorate_degraded) > 0
+        expr: max by (job, namespace) (quorate_degraded) > 0
         labels:
           severity: warning
         annotations:
@@ -66,7 +67,7 @@ groups:
 
       # Consumer groups
       - alert: QuorateGroupBehind
-        expr: max by (job, group) (quorate_group_lag_seconds) > 600
+        expr: max by (job, namespace, group) (quorate_group_lag_seconds) > 600
         labels:
           severity: warning
         annotations:
@@ -77,7 +78,7 @@ groups:
             fill.
 
       - alert: QuorateGroupWindowFull
-        expr: max by (job, group) (quorate_group_window_full) > 0
+        expr: max by (job, namespace, group) (quorate_group_window_full) > 0
         for: 1m
         labels:
           severity: warning
@@ -87,7 +88,7 @@ groups:
             Too many of its records are unsettled. Run `quorate doctor {{ $labels.group }}` to see what they wait for.
 
       - alert: QuorateDeadLetters
-        expr: sum by (job, group) (quorate_group_dead_letters) > 0
+        expr: sum by (job, namespace, group) (quorate_group_dead_letters) > 0
         labels:
           severity: warning
         annotations:
@@ -100,10 +101,12 @@ groups:
       # appears with a value above zero, and moves to another node when the leader changes.
       - alert: QuorateRecordsUnhandled
         expr: >
-          count by (job, group, reason) (
-            max without (instance) (quorate_group_unhandled_records_total{reason=~"lost|expired"})
-            > (max without (instance) (max_over_time(quorate_group_unhandled_records_total[1h] offset 15m))
-              or 0 * max without (instance) (quorate_group_unhandled_records_total)))
+          count by (job, namespace, group, reason) (
+            max by (job, namespace, group, topic, partition, reason) (
+              quorate_group_unhandled_records_total{reason=~"lost|expired"})
+            > max by (job, namespace, group, topic, partition, reason) (
+              max_over_time(quorate_group_unhandled_records_total[1h] offset 15m)
+              or 0 * quorate_group_unhandled_records_total))
         labels:
           severity: warning
         annotations:
@@ -113,7 +116,7 @@ groups:
             Run `quorate group describe {{ $labels.group }}` for the counts.
 
       - alert: QuorateHalfMessagesUnanswered
-        expr: sum by (job) (quorate_half_messages_unanswered) > 0
+        expr: sum by (job, namespace) (quorate_half_messages_unanswered) > 0
         labels:
           severity: warning
         annotations:
@@ -130,14 +133,17 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is full.
           description: >-
-            The node refuses records for the partitions that it leads. Free some space, or lower a topic's retention
-            with `quorate topic alter`. Run `quorate doctor` to see whether a group keeps old records on disk.
+            The node hands its partitions to other replicas. Partitions without a quorum that has room refuse records.
+            Free some space, or lower a topic's retention with `quorate topic alter`.
+            Run `quorate doctor` to see whether a group keeps old records on disk.
 
-      # The rule waits for an hour of history, because a new node allocates its WAL files all at once.
+      # The rule waits for an hour of history, because a new node allocates its WAL files all at once. It demands a
+      # current sample too, because the history of a pod outlasts the pod.
       - alert: QuorateDiskFillingUp
         expr: >
           predict_linear(quorate_disk_free_bytes[1h], 4 * 3600) < 0
-          and quorate_disk_free_bytes offset 1h
+          and quorate_disk_free_bytes
+          and on (job, namespace, instance) quorate_disk_free_bytes offset 1h
         for: 10m
         labels:
           severity: warning
@@ -171,14 +177,30 @@ groups:
       # This rule needs 14 days of history. Prometheus keeps 15 days by default.
       - alert: QuorateScrubOverdue
         expr: >
-          time() - max_over_time(quorate_scrub_cycle_start_seconds[14d]) > 14 * 86400
-          and quorate_scrub_cycle_start_seconds offset 14d
+          quorate_scrub_cycle_start_seconds
+          and on (job, namespace, instance) quorate_scrub_cycle_start_seconds offset 14d
+          and on (job, namespace, instance)
+            time() - max by (job, namespace, instance) (max_over_time(quorate_scrub_cycle_start_seconds[14d])) > 14 * 86400
         labels:
           severity: warning
         annotations:
           summary: The files of {{ $labels.instance }} have not been checked for 14 days.
           description: >-
             Damage may go unnoticed. Restart the node with a higher `quorate server start --scrub-bytes-per-second`.
+
+      # The limit of 26 hours suits daily backups. The metric is 0 if the cluster has never been backed up, and the rule
+      # then waits until the cluster has existed for that long.
+      - alert: QuorateBackupOverdue
+        expr: >
+          time() - max by (job, namespace) (quorate_last_backup_seconds > 0) > 26 * 3600
+          or (max by (job, namespace) (quorate_last_backup_seconds) == 0
+            and on (job, namespace) quorate_last_backup_seconds offset 26h)
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster has no complete backup from the last 26 hours.
+          description: >-
+            Check that the scheduled job runs, and read its log. Run `quorate backup create` by hand to see the error.
 
       # The process
       - alert: QuorateEventLoopDelayed
@@ -193,8 +215,26 @@ groups:
             short of CPU or memory. Run `quorate cluster rebalance --dry-run` to see whether the node has more than its
             share of the partitions.
 
+      # The nodes cannot notice an error that all their clocks share, so the rule also compares them with Prometheus's own
+      # clock. That limit is wider, because a sample's timestamp is the start of a scrape, which may be slow.
+      - alert: QuorateClockWrong
+        expr: >
+          abs(quorate_clock_skew_seconds) > 10
+          or abs(quorate_clock_time_seconds - timestamp(quorate_clock_time_seconds)) > 30
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.instance }} disagrees with the other nodes or with Prometheus.
+          description: >-
+            Timers, deadlines and retention follow the clocks of most nodes. Run `quorate cluster status` to compare
+            the nodes, and check the time synchronisation of their machines and of Prometheus.
+
       - alert: QuorateCertificateExpires
-        expr: quorate_tls_expiry_seconds - time() < 30 * 86400
+        # A short-lived certificate is reported only in the last quarter of its lifetime.
+        expr: >-
+          quorate_tls_expiry_seconds - time() < 30 * 86400
+          unless quorate_tls_expiry_seconds - time() > (quorate_tls_expiry_seconds - quorate_tls_valid_from_seconds) / 4
         labels:
           severity: warning
         annotations:

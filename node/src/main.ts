@@ -8,26 +8,27 @@ import { join } from 'node:path'
 import type { Host, Random } from '@quorate/actors'
 import type { ErrorCode, QuorateError } from '@quorate/protocol'
 import { passwordIterations } from './access/verifiers.ts'
-import { CertificateFiles } from './assembly/certificate-node.ts'
+import { CertificateFiles } from './assembly/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './assembly/config.ts'
-import { tuneGarbageCollection } from './assembly/garbage-collection-node.ts'
+import { tuneGarbageCollection } from './assembly/garbage-collection.io.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
 import { version } from './assembly/version.ts'
-import { type HttpDoor, openHttpDoor } from './doors/http/http-node.ts'
+import { type HttpDoor, openHttpDoor } from './doors/http/http.io.ts'
 import type { NatsPages } from './doors/http/routes.ts'
-import type { FabricConnections } from './fabric/fabric-connections-node.ts'
+import type { FabricConnections } from './fabric/fabric-connections.io.ts'
 import type { FabricOptions } from './fabric/fabric-options.ts'
+import { networkOfNode } from './mesh/network.io.ts'
 import type { Certificate, Network } from './mesh/network.ts'
-import { networkOfNode } from './mesh/network-node.ts'
+import { pinoLog } from './observe/log.io.ts'
 import type { EventLog } from './observe/log.ts'
-import { pinoLog } from './observe/log-node.ts'
 import { metricsContentType } from './observe/metrics.ts'
-import { registerProcessMetrics, watchEventLoop } from './observe/process-metrics-node.ts'
-import { memoryAllowedBytes, processUsage } from './observe/process-usage-node.ts'
-import { createNodeDisk } from './storage/disk/disk-node.ts'
+import { registerProcessMetrics, watchEventLoop } from './observe/process-metrics.io.ts'
+import { memoryAllowedBytes, processUsage } from './observe/process-usage.io.ts'
+import { inflater } from './partition/leader/inflater.io.ts'
+import { createNodeDisk } from './storage/disk/disk.io.ts'
 import { type Identity, readIdentitySync } from './storage/folder/identity.ts'
-import { lockDataFolder } from './storage/folder/lock-node.ts'
+import { lockDataFolder } from './storage/folder/lock.io.ts'
 import { planNode } from './storage/folder/plan.ts'
 import { formatAddress, parseAddress } from './text/address.ts'
 
@@ -83,13 +84,14 @@ export async function runServer(
 
 /** Opens the connections to NATS if the node uses a fabric. A node that does not loads none of their code. */
 async function connectToFabric(
-  { fabric: urls, fabricCreds: credsFile, fabricCa: caFile }: ServerConfig,
+  config: ServerConfig,
   { nodeId }: Identity,
   log: EventLog,
 ): Promise<FabricConnections | undefined> {
+  const { fabric: urls } = config
   if (urls === undefined) return undefined
-  const { openFabricConnections } = await import('./fabric/fabric-connections-node.ts')
-  return openFabricConnections({ urls, credsFile, caFile, name: `quorate ${nodeId}` }, log)
+  const { openFabricConnections } = await import('./fabric/fabric-connections.io.ts')
+  return openFabricConnections({ ...config, urls, name: `quorate ${nodeId}` }, log)
 }
 
 function fabricOptions(config: ServerConfig, { buses, linkOf }: FabricConnections): FabricOptions {
@@ -158,6 +160,7 @@ class ServerProcess {
       log: this.#log,
       auditLog: this.#auditLog,
       certificate: this.#tls.certificate,
+      inflater,
       hashPassword: (password, salt, done) =>
         pbkdf2(
           password,

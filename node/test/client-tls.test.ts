@@ -1,16 +1,24 @@
 // The client's TLS over real sockets, with the certificates that quorate issues and a node that only shakes hands.
+import { X509Certificate } from 'node:crypto'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { createSecureContext, TLSSocket } from 'node:tls'
 import { inspect } from 'node:util'
 import { type ConnectOptions, connect } from '@quorate/client'
+import { pemText } from '@quorate/protocol/private'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { isNkeySignature } from '../src/access/verifiers.ts'
 import { newAuthority, newNodeCertificate } from '../src/cli/common/authority.ts'
+import { rsaChain } from './certificate-chain.ts'
 
 const longAgoMs = Date.now() - 1_000 * 86_400_000
 const authority = await newAuthority('a', longAgoMs)
 const ca = authority.certificates.join('')
+const chain = await rsaChain()
 const pairs = {
+  chained: chain.own + chain.middle + chain.key.export({ type: 'pkcs8', format: 'pem' }),
   address: await newNodeCertificate(authority, 'n1', ['127.0.0.1']),
   name: await newNodeCertificate(authority, 'n1', ['localhost']),
   expired: await newNodeCertificate(authority, 'n1', ['127.0.0.1'], longAgoMs),
@@ -74,6 +82,70 @@ test.each([
     message: expect.stringContaining(says),
   })
   expect(inspect(error, { depth: null }) + received()).not.toContain('hunter2')
+})
+
+/** Returns options whose credentials file trusts `ca`. */
+function credentialsWith(ca: string): ConnectOptions {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-client-tls-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const credentials = join(folder, 'shop.json')
+  writeFileSync(credentials, JSON.stringify({ ...login, ca }))
+  return { credentials }
+}
+
+test.each(['top', 'middle'] as const)('the %s authority of a chain is enough', async (name) => {
+  const { dial } = await node('chained')
+  for (const options of [{ tls: { ca: chain[name] } }, credentialsWith(chain[name])])
+    await expect(
+      dial('localhost', options).then((client) => client.close()),
+    ).resolves.toBeUndefined()
+})
+
+test('an intermediate authority vouches only for the certificates that it has signed', async () => {
+  const { dial } = await node('chained')
+  const { middle } = await rsaChain()
+  await expect(dial('localhost', { tls: { ca: middle } })).rejects.toThrow('unknown authority')
+})
+
+test("an authority that OpenSSL's trust settings reject stays rejected", async () => {
+  const { dial } = await node('address')
+  const rejectServers = Buffer.from('300ca00a06082b06010505070301', 'hex')
+  const der = Buffer.concat([new X509Certificate(ca).raw, rejectServers])
+  const tls = { ca: pemText('TRUSTED CERTIFICATE', der) }
+  await expect(dial('127.0.0.1', { tls })).rejects.toThrow('the TLS handshake failed')
+})
+
+test.each([
+  ['indented', ca.replace(/^/gm, '    ')],
+  ['on one line', ca.replaceAll('\n', ' ')],
+  ['with escaped line breaks', JSON.stringify(ca)],
+  ['in UTF-16', Buffer.from(`\ufeff${ca}`, 'utf16le')],
+  ['with another label', ca.replaceAll('CERTIFICATE', 'X509 CERTIFICATE')],
+  ['after another, without a line break', chain.top.trim() + ca],
+])('an authority %s is trusted', async (_form, ca) => {
+  const warned = vi.spyOn(process, 'emitWarning').mockClear()
+  const { dial } = await node('address')
+  for (const options of [{ tls: { ca } }, credentialsWith(String(ca).replaceAll('\0', ''))])
+    await (await dial('127.0.0.1', options)).close()
+  expect(warned).not.toHaveBeenCalled()
+})
+
+test.each([
+  ['is damaged: certificate number 1', ca.replace(/\n.{64}/, '')],
+  ['is incomplete', ca.slice(0, 200)],
+  ['has a PKCS#7 bundle', ca.replaceAll('CERTIFICATE', 'PKCS7')],
+])('a ca that %s is refused alone, and reported beside a good one', async (why, bad) => {
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const { dial } = await node('address')
+  for (const optionsWith of [(ca: string) => ({ tls: { ca } }), credentialsWith]) {
+    await expect(dial('127.0.0.1', optionsWith(bad))).rejects.toMatchObject({
+      code: 'QUORATE_INVALID_ARGUMENT',
+      message: expect.stringContaining(why),
+    })
+    warned.mockClear()
+    await (await dial('127.0.0.1', optionsWith(bad + ca))).close()
+    expect(warned.mock.calls).toEqual([[expect.stringContaining(why), expect.anything()]])
+  }
 })
 
 test('an NKey login sends the public key and a signature of the nonce, and not the seed', async () => {

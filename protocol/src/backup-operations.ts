@@ -4,7 +4,7 @@
 import { next, option, pageRequest } from './body-fields.ts'
 import { nothing } from './changes.ts'
 import type { Chunks } from './chunks.ts'
-import { backupLevel } from './feature-levels.ts'
+import { backupLevel, backupTimeLevel } from './feature-levels.ts'
 import { encoded, operation } from './operation.ts'
 import { takesBackups } from './rights.ts'
 import {
@@ -96,12 +96,22 @@ export const backupOperations = {
   }),
   'backup-cut': operation({
     meaning: 'Pauses all partitions for a moment, and returns the index at which each stood.',
-    request: closed(inline({ partial: option }, 'BackupCutRequest')),
+    request: closed(inline({ partial: option, pauseMs: optional(count) }, 'BackupCutRequest')),
     reply: object<BackupCutReply>(cutFields, 'BackupCutReply'),
     needs: takesBackups,
     changes: ({ body }) => `backup, cut${body.partial ? ', partial' : ''}`,
-    level: backupLevel,
+    level: ({ pauseMs }) => (pauseMs === undefined ? backupLevel : backupTimeLevel),
     retry: 'safe',
     servedBy: 'all',
+  }),
+  'backup-done': operation({
+    meaning: 'Records that the backup with the cut at this time is complete.',
+    request: closed(inline({ timeMs: count }, 'BackupDoneRequest')),
+    reply: inline({}, 'BackupDoneReply'),
+    needs: takesBackups,
+    changes: () => 'backup, complete',
+    level: backupTimeLevel,
+    retry: 'safe',
+    servedBy: 'any',
   }),
 }

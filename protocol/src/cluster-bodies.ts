@@ -68,6 +68,10 @@ const tlsFields = {
   chainExpiresMs: optional(integer),
   /** The common name of the authority that has signed the certificate. */
   issuer: optional(text),
+  /** The time from which the node's certificate is valid. Older nodes do not report it. */
+  validFromMs: optional(integer),
+  /** The time from which the issuer's certificate that expires at `chainExpiresMs` is valid. */
+  chainValidFromMs: optional(integer),
 }
 
 const nodeFields = {
@@ -102,6 +106,11 @@ const nodeFields = {
   peersUp: texts,
   /** This is present if the last entries of some logs have timestamps far ahead of the node's clock. */
   timeAhead: optional(object<TimeAhead>(timeAheadFields)),
+  /**
+   * This is present if the node's clock is more than 10 seconds from those of the other nodes. `skewMs` is negative if
+   * it is behind. `disputed` is true if no majority of the clocks agrees, so that this clock may be the right one.
+   */
+  clockSkew: optional(inline({ skewMs: number, disputed: flag })),
   /** This is present if the node has a certificate, and therefore accepts TLS. */
   tls: optional(inline(tlsFields)),
   /** The zone with which the node was started. It is absent if the node has none. */
@@ -110,6 +119,10 @@ const nodeFields = {
   fabric: optional(flag),
   /** In a restored cluster, this lists the nodes of the old cluster that have tried to connect in the last 30 seconds. */
   oldNodes: optional(list(inline({ clusterId: text, node: text, address: text }))),
+  /** Says why a peer has refused this node's data directory as out of date, and which node has the data. */
+  outOfDate: optional(text),
+  /** Lists the peers that run, but with which this node has no link because one of the two refuses the other. */
+  refusals: optional(list(inline({ node: text, reason: text }))),
 }
 /** Describes a node as it reports itself. */
 export interface NodeState extends Shape<typeof nodeFields> {}
@@ -201,6 +214,14 @@ const statusFields = {
    */
   zoneRisks: optional(list(inline(zoneRiskFields))),
   zoneRisksCount: optional(count),
+  /**
+   * Lists the topics and dead-letter queues that have fewer replicas than before a restore into fewer nodes. It may be
+   * truncated, and `reducedTopicsCount` is the total. Both are absent if there is no such topic.
+   */
+  reducedTopics: optional(
+    list(inline({ topic: text, replicas: count, replicasBeforeRestore: count })),
+  ),
+  reducedTopicsCount: optional(count),
 }
 /** Describes the cluster: its nodes, its metadata log, and the replicas that are moving or missing. */
 export interface ClusterStatus extends DegradeReply, Shape<typeof statusFields> {}

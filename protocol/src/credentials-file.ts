@@ -2,6 +2,7 @@
 // use it. No error quotes the content of the file, because any part of it may be a secret.
 import { QuorateError } from './error.ts'
 import { decodeNkeySeed } from './nkey.ts'
+import { splitPem, whyNoCertificate } from './pem.ts'
 
 /** Identifies a user. Invariant: at most one of the three secrets is present, and a password has a user. */
 export interface Login {
@@ -16,6 +17,8 @@ export interface CredentialsFile extends Login {
   readonly servers?: readonly string[]
   /** The certificates of the authorities to trust, in PEM format. */
   readonly ca?: string
+  /** The cluster for which the file was written. It only chooses among several clusters on a fabric. */
+  readonly clusterId?: string
 }
 
 /** The functions of node:fs that the reader needs. */
@@ -47,19 +50,22 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   if ('secret' in fields && 'nodes' in fields) {
     throw refused(`is a cluster plan, which commands take with --plan; ${remedy}`)
   }
-  const { servers, ca } = fields
+  const { servers, ca, clusterId } = fields
   const login = loginOf(fields, (problem) => refused(`is not valid: ${problem}`))
   if (login === undefined) throw refused(`has no password, token or nkeySeed; ${remedy}`)
   if (isGiven(servers) && !(Array.isArray(servers) && servers.every(isText))) {
     throw refused('is not valid: servers must be an array of addresses')
   }
-  if (isGiven(ca) && !(isText(ca) && ca.includes('-----BEGIN CERTIFICATE-----'))) {
-    throw refused('is not valid: ca must be a certificate in PEM format')
+  // The client decodes the certificates when it needs them, and then reports a damaged one.
+  if (isGiven(ca) && !(isText(ca) && /-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(ca))) {
+    const why = isText(ca) ? `, but it ${whyNoCertificate(splitPem(ca))}` : ''
+    throw refused(`is not valid: ca must be a certificate in PEM format${why}`)
   }
   return {
     ...login,
     ...(Array.isArray(servers) && servers.length > 0 && { servers }),
     ...(isText(ca) && { ca }),
+    ...(isText(clusterId) && { clusterId }),
   }
 }
 

@@ -9,6 +9,7 @@ import {
   positive,
   requestLimits,
 } from './body-fields.ts'
+import { errorLineLevel, heldLevel } from './feature-levels.ts'
 import { headerFilter } from './group-bodies.ts'
 import { contentFields } from './record-bodies.ts'
 import {
@@ -81,9 +82,16 @@ const filterFields = {
   key: optional(argument(refined(text, { maxLength: 65_536 }))),
   /** Selects the dead letters whose error contains this text. */
   error: optional(argument(refined(text, { maxLength: 512 }))),
+  /** Selects the dead letters whose error has exactly this first line. It needs feature level 7. */
+  errorLine: optional(argument(refined(text, { maxLength: 512, checkSpelling: false }))),
 }
 /** Selects the dead letters that match every given field. An empty filter selects all of them. */
 export interface DeadLetterFilter extends Shape<typeof filterFields> {}
+
+/** Returns the feature level that a filter needs. An older node would ignore `errorLine`, and select too much. */
+export function levelOfFilter({ errorLine }: DeadLetterFilter): number {
+  return errorLine === undefined ? heldLevel : errorLineLevel
+}
 
 const limitFields = {
   /** The maximum number of dead letters in one page. The default is 100. */

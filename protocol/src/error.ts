@@ -341,14 +341,23 @@ export interface ErrorBody {
   }
 }
 
+/** The bodies of the errors whose code this version does not know. A node that forwards such an error must not change it. */
+const unknownBodies = new WeakMap<QuorateError, ErrorBody>()
+
 export function errorBody(error: QuorateError): ErrorBody {
   const { code, detail, retriable, outcome } = error
-  return { error: { code, message: fullText(code, detail), retriable, outcome } }
+  return (
+    unknownBodies.get(error) ?? {
+      error: { code, message: fullText(code, detail), retriable, outcome },
+    }
+  )
 }
 
 function fullText(code: ErrorCode, detail: string | undefined): string {
   const { message } = errorByCode(code)
-  return detail === undefined ? message : `${message}: ${detail}`
+  if (detail === undefined) return message
+  // The detail may be the whole message of another error with the same code.
+  return detail.startsWith(`${message}: `) ? detail : `${message}: ${detail}`
 }
 
 const outcomes: readonly string[] = ['applied', 'not-applied', 'unknown', 'none']
@@ -367,7 +376,9 @@ export function errorOfBody(body: unknown): QuorateError | undefined {
   const text = typeof message === 'string' ? message : ''
   const stated = outcomes.includes(outcome as string) ? (outcome as Outcome) : undefined
   const detail = known === code ? detailOf(known, text) : `${code} ${text}`
-  return new QuorateError(known, detail, { outcome: stated })
+  const decoded = new QuorateError(known, detail, { outcome: stated })
+  if (known !== code) unknownBodies.set(decoded, { error } as ErrorBody)
+  return decoded
 }
 
 function detailOf(code: ErrorCode, message: string): string | undefined {

@@ -268,6 +268,11 @@ const atOffsets = closed(inline({ offsets }))
 const resetRequestFields = {
   to: optional<GroupStart | ValueOf<typeof atOffsets>>(argument(anyOf(...starts, atOffsets))),
   orderBy: optional(argument(orderBy)),
+  /**
+   * If true, a consumer with a store skips the repeated records for which it still has marks. It needs feature level 7.
+   * Earlier versions ignore the field, so first check that the reply to a dry run has `keepsMarks`.
+   */
+  keepMarks: option,
   dryRun: option,
 }
 export interface GroupResetRequest extends Shape<typeof resetRequestFields> {}
@@ -289,6 +294,10 @@ type MovedPartition = Shape<typeof movedFields>
 const resetFields = {
   /** Lists the partitions in which the reset moved the group's offset. */
   partitions: list(object<MovedPartition>(movedFields)),
+  /** Whether a connected member of the group has a store. It is absent if that is unknown, as when none is connected. */
+  usesStore: optional(flag),
+  /** True if the request has set `keepMarks`. */
+  keepsMarks: optional(flag),
 }
 /** Describes the effect of resetting a group or, in a dry run, the effect that it would have. */
 export interface GroupReset extends Shape<typeof resetFields> {}

@@ -1,9 +1,11 @@
 // Encodes and decodes a dead letter as a record of `$dlq.<group>`: the original record with eight
 // extra headers. These are identified by their position at the end, so they cannot be confused with
 // the record's own. Nodes create the copies, and the receiver of a replay extracts the original.
+// If the original has an identity, one more header precedes the eight. Earlier versions treat that header as
+// one of the record's own.
 
 import { validGroupName } from './group-settings.ts'
-import type { DecodedRecord, RecordInput } from './record-codec.ts'
+import type { DecodedRecord, RecordHeader, RecordInput } from './record-codec.ts'
 import type { TakenRecord } from './take-codec.ts'
 
 const topicPrefix = '$dlq.'
@@ -40,6 +42,8 @@ export interface LetterCopy extends PlacedRecord {
    * find the record's mark, the row in the consumer's store that says that it was handled.
    */
   readonly resets: number
+  /** The identity of the original record, which record-identity.ts defines. A replay needs it to find the mark. */
+  readonly identity?: string | undefined
   readonly cause: DeathCause
   readonly attempts: number
   readonly failedTimestampMs: number
@@ -49,6 +53,8 @@ export interface LetterCopy extends PlacedRecord {
 const names = ['id', 'group-id', 'home', 'resets', 'cause', 'attempts', 'timestamp', 'error'].map(
   (name) => `q-dead-${name}`,
 )
+/** The header's value is the message id, a space and the identity. The id shows that no sender has copied the header. */
+const identityHeader = 'q-dead-identity'
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
@@ -81,6 +87,12 @@ export function encodeLetterCopy(copy: LetterCopy): RecordInput {
     failedTimestampMs,
     error,
   ].map((field, at) => ({ key: names[at]!, value: encoder.encode(`${field}`) }))
+  if (copy.identity !== undefined) {
+    added.unshift({
+      key: identityHeader,
+      value: encoder.encode(`${messageIdOf(copy)} ${copy.identity}`),
+    })
+  }
   return { key, value, headers: headers.concat(added), timestampMs: Math.max(0, timestampMs) }
 }
 
@@ -90,10 +102,13 @@ export function decodeLetterCopy(stored: DecodedRecord): LetterCopy {
     .slice(-names.length)
     .map(({ value }) => decoder.decode(value ?? undefined))
   const [topic = '', partition, offset] = id.split('/')
+  const identity = identityIn(stored.headers.at(-names.length - 1), id)
+  const headers = stored.headers.slice(0, -names.length - (identity === undefined ? 0 : 1))
   return {
     topic,
     partition: Number(partition),
-    record: { ...stored, offset: Number(offset), headers: stored.headers.slice(0, -names.length) },
+    record: { ...stored, offset: Number(offset), headers },
+    identity,
     groupId: Number(groupId),
     homeId: Number(homeId),
     resets: Number(resets),
@@ -102,6 +117,12 @@ export function decodeLetterCopy(stored: DecodedRecord): LetterCopy {
     failedTimestampMs: Number(failed),
     error,
   }
+}
+
+function identityIn(header: RecordHeader | undefined, id: string): string | undefined {
+  if (header?.key !== identityHeader) return undefined
+  const [owner, identity] = decoder.decode(header.value ?? undefined).split(' ')
+  return owner === id ? identity : undefined
 }
 
 /** Returns a delivered record as its handler sees it. For a replay, that is the original record. */

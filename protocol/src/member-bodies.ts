@@ -158,6 +158,11 @@ const sessionMemberFields = {
    * marks, the rows that record which messages it has handled.
    */
   marks: optional(flag),
+  /**
+   * If true, deliveries to this member include the identities of ticks and of records that were held. A consumer with
+   * a store recognises them by that after a restore, which gives them new offsets.
+   */
+  identities: optional(flag),
   /** The member also accepts replayed dead letters. */
   replays: optional(flag),
 }

@@ -41,6 +41,7 @@ export {
   type RequestNode,
   requesterOf,
 } from './call-operation.ts'
+export { nearExpiry } from './certificate-life.ts'
 export { type CredentialsFile, type Login, loginOf, readCredentials } from './credentials-file.ts'
 export { cronLengthMax } from './cron-expression.ts'
 export { deadLetter } from './dead-letter-bodies.ts'
@@ -73,10 +74,13 @@ export {
   accessLevel,
   backlogLevel,
   backupLevel,
+  backupTimeLevel,
   firstLevel,
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
+  keptMarksLevel,
+  reducedTopicsLevel,
   sendLevel,
   timersLevel,
   zonesLevel,
@@ -104,6 +108,16 @@ export {
   type RequestOf,
 } from './operations.ts'
 export {
+  isCertificateBlock,
+  type PemBlock,
+  type PemContent,
+  pemLabels,
+  pemText,
+  readPem,
+  splitPem,
+  whyNoCertificate,
+} from './pem.ts'
+export {
   leaseName,
   type NextRequest,
   type PlainAck,
@@ -117,10 +131,12 @@ export { refusalText } from './receipt-text.ts'
 export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
 export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
 export { recordContent } from './record-content.ts'
+export { identityOf, isOfPartition, tagBatch, tagOf, tickIdentity } from './record-identity.ts'
 export {
   type GroupUse,
   type Invocation,
   type Need,
+  onGroup,
   onTopic,
   onTopicId,
   type TopicUse,
@@ -215,4 +231,5 @@ export type SecretLogin = (
 /** The label and length with which both ends of a TLS session compute its exporter value (RFC 9266). */
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
 export { withExpiry } from './expiry.ts'
+export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

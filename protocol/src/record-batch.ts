@@ -252,10 +252,15 @@ export function writeBatchHeader(
   view.setInt32(at.lastOffsetDelta, header.lastOffsetDelta)
   writeInt64(view, at.baseTimestamp, header.baseTimestampMs)
   writeInt64(view, at.maxTimestamp, header.maxTimestampMs)
-  writeInt64(view, at.producerId, header.producerId)
-  view.setInt16(at.producerEpoch, header.producerEpoch)
-  view.setInt32(at.baseSequence, header.baseSequence)
+  writeProducerFields(view, header)
   view.setInt32(at.recordCount, header.recordCount)
+}
+
+/** Writes the producer's id, epoch and sequence number into the header. The CRC covers them. */
+export function writeProducerFields(view: DataView, fields: ProducerFields): void {
+  writeInt64(view, at.producerId, fields.producerId)
+  view.setInt16(at.producerEpoch, fields.producerEpoch)
+  view.setInt32(at.baseSequence, fields.baseSequence)
 }
 
 /** Computes the CRC of a complete batch and writes it into the header. */

@@ -237,11 +237,15 @@ export function decodeBatch(bytes: Chunks | Uint8Array): DecodedRecord[] {
   return records
 }
 
-/** Reads the record at the reader's position. Throws QUORATE_CORRUPT_BATCH if it is malformed. */
+/**
+ * Reads the record at the reader's position, with at most `headersMax` of its headers. Throws QUORATE_CORRUPT_BATCH if it
+ * is malformed.
+ */
 export function readRecord(
   reader: VarintReader,
   baseOffset: number,
   baseTimestampMs: number,
+  headersMax: number = Number.POSITIVE_INFINITY,
 ): DecodedRecord {
   const length = reader.varint()
   if (length < 0 || length > reader.remaining) throw corrupt(`record of ${length} bytes`)
@@ -252,7 +256,8 @@ export function readRecord(
   if (!Number.isSafeInteger(timestampMs)) throw corrupt(`record ${index} has no valid timestamp`)
   const key = copied(readField(reader))
   const value = readField(reader)
-  const headers = readHeaders(reader)
+  const headers = readHeaders(reader, headersMax)
+  if (headers.length === headersMax) reader.position = end
   if (reader.position !== end) throw corrupt(`record ${index} is not as long as it says`)
   return { offset: baseOffset + index, timestampMs, key, value, headers }
 }
@@ -268,8 +273,8 @@ function copied(field: Uint8Array | null): Uint8Array | null {
   return field === null ? null : new Uint8Array(field)
 }
 
-function readHeaders(reader: VarintReader): readonly RecordHeader[] {
-  const count = reader.varint()
+function readHeaders(reader: VarintReader, headersMax: number): readonly RecordHeader[] {
+  const count = Math.min(reader.varint(), headersMax)
   if (count === 0) return noHeaders
   if (count < 0) throw corrupt(`${count} headers`)
   const headers: RecordHeader[] = []

@@ -29,7 +29,10 @@ function headersAs(
   headers: DecodedRecord['headers'],
 ): Record<string, string> {
   return Object.fromEntries(
-    headers.map(({ key, value }) => [key, Buffer.from(value ?? []).toString(encoding)]),
+    headers.map(({ key, value }) => [
+      key,
+      value?.length ? Buffer.from(value).toString(encoding) : '',
+    ]),
   )
 }
 

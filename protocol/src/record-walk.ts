@@ -1,13 +1,11 @@
-// Indexes a stored batch in one pass, so that a leader can deliver its records one by one. It notes each record's
-// position and key hash without creating an object for it. It validates as strictly as `readRecord` in
-// record-codec.ts, so members can decode every accepted record.
+// A stored batch that has been decompressed and indexed (record-index.ts), so that a leader can deliver its records one
+// by one.
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
 import { decompress } from './compression.ts'
-import { QuorateError } from './error.ts'
 import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
-import { murmur2Between } from './partitioner.ts'
 import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
+import { RecordIndex, skipField } from './record-index.ts'
 import { VarintReader } from './varint.ts'
 
 /** Tests one header, given the positions of its name and value in `bytes`. */
@@ -30,24 +28,30 @@ export class WalkedBatch {
   readonly #holdsLetters: boolean
   readonly #recordBytesMax: number
   /** True if any record has an expiry header. */
-  #hasExpiry = false
+  readonly #hasExpiry: boolean
 
   /**
    * Decompresses and indexes a batch whose CRC the caller has checked. Throws QUORATE_CORRUPT_BATCH or
-   * QUORATE_UNSUPPORTED.
+   * QUORATE_UNSUPPORTED. `begun` is for the broker, which may have done some of that work already.
    */
-  constructor(batch: Chunks) {
+  constructor(batch: Chunks, begun?: RecordIndex) {
     const header = readBatchHeader(batch)
-    const { baseOffset, baseTimestampMs, compression, recordCount } = header
+    const { baseOffset, baseTimestampMs, compression } = header
     this.#holdsLetters = holdsLetters(header)
     this.#recordBytesMax = batchBytesMax(header)
     this.baseOffset = baseOffset
     this.baseTimestampMs = baseTimestampMs
-    this.bytes = decompress(joinChunks(sliceChunks(batch, batchHeaderBytes)), compression)
-    this.#index = new Int32Array(2 * recordCount + 1)
+    const index =
+      begun ??
+      new RecordIndex(
+        header,
+        decompress(joinChunks(sliceChunks(batch, batchHeaderBytes)), compression),
+      )
+    while (!index.step());
+    this.bytes = index.bytes
+    this.#index = index.entries
+    this.#hasExpiry = index.hasExpiry
     this.#reader = new VarintReader(this.bytes)
-    for (let record = 0; record < recordCount; record += 1) this.#walk(record)
-    if (this.#reader.remaining !== 0) throw corrupt('bytes after the last record')
   }
 
   /** Returns a record's position in `bytes`. For the offset after the batch, it returns the end. */
@@ -72,9 +76,10 @@ export class WalkedBatch {
     return this.#index[2 * (offset - this.baseOffset) + 1]!
   }
 
-  recordAt(offset: number): DecodedRecord {
+  /** Returns a record. With `headersMax`, the headers after that many are left out. */
+  recordAt(offset: number, headersMax?: number): DecodedRecord {
     this.#reader.position = this.positionOf(offset)
-    return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs)
+    return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs, headersMax)
   }
 
   /** Returns a record's expiry. A dead letter never expires, although it keeps the original header. */
@@ -109,40 +114,4 @@ export class WalkedBatch {
     }
     return false
   }
-
-  #walk(record: number): void {
-    const reader = this.#reader
-    const end = reader.varint() + reader.position
-    reader.byte()
-    const timestampMs = this.baseTimestampMs + reader.varlong()
-    if (!Number.isSafeInteger(timestampMs)) throw corrupt(`record ${record} has no valid timestamp`)
-    if (reader.varint() !== record) throw corrupt(`record ${record} has another offset delta`)
-    const keyFrom = skipField(reader)
-    const hash = keyFrom < 0 ? 0 : murmur2Between(this.bytes, keyFrom, reader.position) || 1
-    skipField(reader)
-    const headers = reader.varint()
-    if (headers < 0) throw corrupt(`${headers} headers`)
-    for (let left = headers; left > 0; left -= 1) {
-      const nameFrom = skipField(reader)
-      if (nameFrom < 0) throw corrupt('header without a name')
-      this.#hasExpiry ||= namesExpiry(this.bytes, nameFrom, reader.position)
-      skipField(reader)
-    }
-    if (reader.position !== end) throw corrupt(`record ${record} is not as long as it says`)
-    this.#index[2 * record + 1] = hash
-    this.#index[2 * record + 2] = end
-  }
-}
-
-/** Skips a field and returns the position of its bytes, or -1 if it is null. */
-function skipField(reader: VarintReader): number {
-  const length = reader.varint()
-  if (length === -1) return -1
-  if (length < 0 || length > reader.remaining) throw corrupt(`field of ${length} bytes`)
-  reader.position += length
-  return reader.position - length
-}
-
-function corrupt(detail: string): QuorateError {
-  return new QuorateError('QUORATE_CORRUPT_BATCH', detail)
 }

@@ -9,7 +9,7 @@ import type { TransactOperation } from './transact-types.ts'
  * What a request does with a topic. Besides the rights that can be granted, there are three uses:
  * - `ask` is a question to the coordinator of a transaction, and needs produce or consume.
  * - `acknowledge` commits a transaction with an ack, and needs consume.
- * - `decide` checks or decides a half message, and needs produce or manage.
+ * - `decide` checks or decides a half message, or cancels a delayed record, and needs produce or manage.
  *
  * At a dead-letter queue, `ask` and `acknowledge` need only consume on its group.
  */
@@ -113,9 +113,10 @@ export function transactNeeds(step: TransactOperation, topicId: number): Need[] 
     case 'half':
     case 'release':
     case 'drop':
-    case 'cancel':
     case 'check-delay':
       return [produce]
+    case 'cancel':
+      return [onTopicId('decide', topicId)]
     case 'commit': {
       const others = step.others.map((other) => onTopicId('produce', other.topicId))
       if (step.ack === undefined) return [produce, ...others]

@@ -143,6 +143,8 @@ export const scheduleFields = {
   ttlMs: optional(count),
   /** The scheduled time of the latest tick. It is absent before the first tick. */
   lastTickMs: optional(number),
+  /** The user who set the schedule. It is absent if that is unknown, or if the caller lacks the role `monitor`. */
+  setBy: optional(text),
 }
 
 const delayedRecordFields = {
@@ -175,3 +177,35 @@ const delayedFields = {
 }
 export interface DelayedReply extends Shape<typeof delayedFields> {}
 export const delayedReply = object<DelayedReply>(delayedFields, 'DelayedReply')
+
+export const scheduleListRequest = closed(
+  inline(
+    {
+      /** Returns only the schedules of this topic. */
+      topic: optional(text),
+      /** Returns only the schedules that this user has set. The user need not exist any more. */
+      setBy: optional(refined(text, { minLength: 1, maxLength: 64 })),
+      /** To get the following page, pass the `next` of the previous one. */
+      after: optional(text),
+    },
+    'ScheduleListRequest',
+  ),
+)
+
+const listedScheduleFields = {
+  /** The id that `cancel` takes. It changes when the schedule gets a different definition. */
+  id: text,
+  ...place,
+  /** The schedule's name. */
+  timer: text,
+  nextTickMs: number,
+  ...scheduleFields,
+}
+/** A schedule without its value and headers. */
+export interface ListedSchedule extends Shape<typeof listedScheduleFields> {}
+export const listedSchedule = object<ListedSchedule>(listedScheduleFields, 'ListedSchedule')
+
+export const scheduleListReply = inline(
+  { schedules: list(listedSchedule), next: optional(text) },
+  'ScheduleListReply',
+)

@@ -6,8 +6,9 @@
 //   take-reply   = version:uint8(1) answer:uint64 count:uint32 *ended
 //                  length:uint32 *delivery *record                     ; length of the deliveries
 //   ended        = member:uint32 partition:uint32 term:uint32 token:uint64
-//   delivery     = flags:uint8(1 batch, 2 ordered, 4 last, 8 isolated, 16 dedicated, 32 resets) [batch]
-//                  member:uint32 token:uint64 attempt:uint32 [key-hash:uint32] [resets:uint32]
+//   delivery     = flags:uint8(1 batch, 2 ordered, 4 last, 8 isolated, 16 dedicated, 32 resets, 64 identity)
+//                  [batch] member:uint32 token:uint64 attempt:uint32 [key-hash:uint32] [resets:uint32]
+//                  [identity:string]
 //   batch        = partition:uint32 term:uint32 base-offset:uint64 base-timestamp:int64
 //                                                                      ; applies until the next one
 import { ChunkCursor } from './chunk-cursor.ts'
@@ -65,6 +66,8 @@ export interface DeliveryFields extends RunName {
    * members that set `marks`.
    */
   readonly resets?: number | undefined
+  /** The record's identity, which record-identity.ts defines. It is sent only to members that set `identities`. */
+  readonly identity?: string | undefined
 }
 
 export interface TakenRecord extends DeliveryFields {
@@ -85,7 +88,7 @@ export interface TakeReply {
 }
 
 const [flagBatch, flagOrdered, flagLast, flagIsolated, flagDedicated] = [1, 2, 4, 8, 16]
-const flagResets = 32
+const [flagResets, flagIdentity] = [32, 64]
 const deliveryBytesMax = 45
 /** The sizes of a reply's fields before `ended`, and of one item of `ended`. */
 const [replyHeadBytes, runNameBytes] = [13, 20]
@@ -126,12 +129,13 @@ export class TakeReplyWriter {
    */
   add(delivery: DeliveryFields, batch: WalkedBatch, offset: number): void {
     const fields = this.#deliveries
-    const { keyHash, resets } = delivery
+    const { keyHash, resets, identity } = delivery
     const isNew = batch !== this.#batch
     const ofAttempt = (delivery.last ? flagLast : 0) | (delivery.isolated ? flagIsolated : 0)
     const ofKey =
       (keyHash === undefined ? 0 : flagOrdered) | (delivery.dedicated ? flagDedicated : 0)
-    fields.uint8((isNew ? flagBatch : 0) | ofKey | ofAttempt | (resets ? flagResets : 0))
+    const ofMark = (resets ? flagResets : 0) | (identity ? flagIdentity : 0)
+    fields.uint8((isNew ? flagBatch : 0) | ofKey | ofAttempt | ofMark)
     if (isNew) {
       fields.uint32(delivery.partition)
       fields.uint32(delivery.term)
@@ -143,6 +147,7 @@ export class TakeReplyWriter {
     fields.uint32(delivery.attempt)
     if (keyHash !== undefined) fields.uint32(keyHash >>> 0)
     if (resets) fields.uint32(resets)
+    if (identity) fields.string(identity)
     const from = batch.positionOf(offset)
     if (isNew || from !== this.#to) {
       this.#endPiece()
@@ -150,7 +155,8 @@ export class TakeReplyWriter {
       this.#from = from
     }
     this.#to = batch.positionOf(offset + 1)
-    this.#byteLength += deliveryBytesMax + (resets ? 4 : 0) + this.#to - from
+    const markBytes = (resets ? 4 : 0) + (identity ? 2 + identity.length : 0)
+    this.#byteLength += deliveryBytesMax + markBytes + this.#to - from
   }
 
   finish(answer: number, ended: readonly RunName[]): Chunks {
@@ -213,7 +219,7 @@ function readRecords(fields: FieldReader, pieces: RecordPieces): TakenRecord[] {
   let [partition, term, baseOffset, baseTimestampMs] = [0, 0, 0, 0]
   while (fields.remaining > 0) {
     const flags = fields.uint8()
-    if (flags >= 2 * flagResets) throw invalid(`flags ${flags}`)
+    if (flags >= 2 * flagIdentity) throw invalid(`flags ${flags}`)
     if ((flags & flagBatch) !== 0) {
       partition = fields.uint32()
       term = fields.uint32()
@@ -230,6 +236,7 @@ function readRecords(fields: FieldReader, pieces: RecordPieces): TakenRecord[] {
       attempt: fields.uint32(),
       keyHash: (flags & flagOrdered) === 0 ? undefined : fields.uint32() | 0,
       resets: (flags & flagResets) === 0 ? undefined : fields.uint32(),
+      identity: (flags & flagIdentity) === 0 ? undefined : fields.string(),
       last: (flags & flagLast) !== 0,
       isolated: (flags & flagIsolated) !== 0,
       dedicated: (flags & flagDedicated) !== 0,

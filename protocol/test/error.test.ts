@@ -106,6 +106,16 @@ describe('a QuorateError', () => {
     })
   })
 
+  test('of a newer version keeps its code when a node forwards it', () => {
+    const error = {
+      code: 'QUORATE_NEWER',
+      message: 'text',
+      retriable: true,
+      outcome: 'not-applied',
+    }
+    expect(errorBody(errorOfBody({ error })!)).toEqual({ error })
+  })
+
   test('is not seen in a reply that holds none', () => {
     for (const body of [
       null,

@@ -16,8 +16,8 @@ interface Ban {
 const product = /^(?:protocol|raft|actors|client|node)\/src\//
 const sansIo =
   /^(?:(?:protocol|raft|actors)\/src|node\/src\/(?:partition|metadata|replication|handlers|access|core-messaging|mesh|storage|simulation|laboratory\/(?:plan|cluster|checkers|history)))\//
-/** Files that may use real IO and clocks: entry points, hosts and `…-node.ts` adapters. */
-const realWorld = /(?:^|\/)(?:main\.ts|[\w-]*host[\w-]*\.ts|[\w-]+-node\.ts)$/
+/** Matches the files that may use real IO and clocks: the entry point `main.ts`, and those that end in `.io.ts`. */
+const realWorld = /(?:\/main|\.io)\.ts$/
 const cliOrRealWorld = new RegExp(
   `^node/src/cli/|^node/src/laboratory/(?:processes|runs)/|${realWorld.source}`,
 )
@@ -37,7 +37,7 @@ export const bans: readonly Ban[] = [
     pattern: /\bglobalThis\b/g,
     files: /\/src\//,
     // These files replace the real clocks and timers.
-    except: /^(?:cluster-tests\/src\/entropy\/|node\/src\/testing\/real-entropy-node\.ts$)/,
+    except: /^(?:cluster-tests\/src\/entropy\/|node\/src\/testing\/real-entropy\.io\.ts$)/,
     use: 'the interface that was passed in',
   },
   {
@@ -108,7 +108,7 @@ export const bans: readonly Ban[] = [
     pattern: /(?<![.#\w])process\.\w/g,
     files: product,
     except: cliOrRealWorld,
-    use: 'an option: only commands, main.ts, hosts and …-node.ts files read the process',
+    use: 'an option: only commands, main.ts and *.io.ts files read the process',
   },
   {
     name: 'Buffer.concat',

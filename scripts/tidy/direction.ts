@@ -24,7 +24,7 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
   },
   { files: /^console\//, packages: ['@quorate/protocol'] },
   {
-    files: /^node\/src\/fabric\/[\w-]+-node\.ts$/,
+    files: /^node\/src\/fabric\/[\w-]+\.io\.ts$/,
     packages: ['@quorate/protocol', '@quorate/client/private'],
   },
   { files: /^node\//, packages: ['@quorate/protocol', '@quorate/raft', '@quorate/actors'] },

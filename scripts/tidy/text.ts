@@ -67,7 +67,7 @@ export function checkHeaders(repository: Repository): Finding[] {
   return found
 }
 
-/** Matches a file name or a path, but not the end of a pattern such as `*.test.ts` or `…-node.ts`. */
+/** Matches a file name or a path, but not the end of a pattern such as `*.test.ts` or `….io.ts`. */
 const namedFile = /(?<![\w./*…>-])(?:\.{1,2}\/)*(\w[\w./-]*\.ts)\b/g
 
 /** A comment may name a file by its base name or by any longer end of its path. */

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn, setTimeout as pass } from 'node:timers/promis
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
-import { tuneGarbageCollection } from '../../../node/src/assembly/garbage-collection-node.ts'
+import { tuneGarbageCollection } from '../../../node/src/assembly/garbage-collection.io.ts'
 import type { ClusterLevel } from '../../../node/src/limits/level.ts'
 import { topicConfig } from '../../../node/src/metadata/topic-config.ts'
 import { Admission } from '../../../node/src/partition/machine/admission.ts'
@@ -18,7 +18,7 @@ import {
   checkCheckpointSync,
   writeCheckpoint,
 } from '../../../node/src/storage/checkpoints/checkpoint-file.ts'
-import { createNodeDisk } from '../../../node/src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../../node/src/storage/disk/disk.io.ts'
 import type { LogEntry } from '../../../node/src/storage/log/log-entry.ts'
 import { stateSize } from './size.ts'
 

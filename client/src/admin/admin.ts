@@ -49,6 +49,7 @@ import {
 import { type ListDelayedOptions, listDelayed } from './delayed.ts'
 import {
   byName,
+  checkKeepsMarks,
   describeGroup,
   describeMembers,
   groupName,
@@ -419,6 +420,8 @@ export class Admin {
    * Moves a group to another position in a topic, and returns the old and new offset of each partition.
    * The group may be running, but the results of its running handlers no longer count. The reset
    * discards the attempt counts, dead letters and parked records of the partitions that it moves.
+   *
+   * A consumer with a `store` does its database work again for every repeated message, unless you set `keepMarks`.
    */
   async resetGroup(
     group: string,
@@ -427,8 +430,15 @@ export class Admin {
   ): Promise<GroupReset> {
     const names = { group: groupName(group), topic: topicName(topic) }
     const body = resetRequest(options)
-    const repeatable = body.dryRun === true
-    return adminCall(this.#core, { verb: 'group-reset', ...names, body, repeatable }, options)
+    const leftMs = timeLeft(this.#core, options)
+    const reset = (dryRun: boolean, settings: CallSettings): Promise<GroupReset> => {
+      const request = { ...names, body: { ...body, dryRun }, repeatable: dryRun }
+      return adminCall(this.#core, { verb: 'group-reset', ...request }, settings)
+    }
+    if (body.keepMarks !== true) return reset(body.dryRun === true, options)
+    const preview = await reset(true, options)
+    checkKeepsMarks(preview)
+    return body.dryRun === true ? preview : reset(false, { ...options, timeout: leftMs() })
   }
 
   /**

@@ -26,7 +26,7 @@ export type DeadLetterActionOptions = DeadLetterFilter &
     readonly dryRun?: boolean
   }
 
-const filter = { ids: true, topic: true, key: true, error: true } as const
+const filter = { ids: true, topic: true, key: true, error: true, errorLine: 'exact' } as const
 
 export async function listDeadLetters(
   core: ClientCore,
@@ -45,6 +45,9 @@ export async function listDeadLetters(
     const timed = { ...options, timeout: leftMs() }
     const page = await adminCall(core, { ...request, body }, timed)
     for (const { large, copyOffset, ...letter } of page.deadLetters) {
+      // A node of an older version ignores `errorLine` in this request.
+      if (wanted.errorLine !== undefined && letter.error.split('\n', 1)[0] !== wanted.errorLine)
+        continue
       const whole = large
         ? await withContent(core, letter, copyOffset, leftMs(), options.signal)
         : letter
@@ -115,13 +118,16 @@ export function deadLetterDeletion(options: DeadLetterActionOptions): TakeDeadLe
   throw invalid(`${unset} has no value; to delete all dead letters leave it out`)
 }
 
-function filterOf({ ids, topic, key, error }: DeadLetterFilter): DeadLetterFilter {
+function filterOf({ ids, topic, key, error, errorLine }: DeadLetterFilter): DeadLetterFilter {
   if (isGiven(ids) && !Array.isArray(ids)) throw invalid(`ids is ${shown(ids)}, not a list`)
   return {
     ...(isGiven(ids) ? { ids: ids.map((id) => text('one of ids', id)) } : {}),
     ...(isGiven(topic) ? { topic: topicName(topic) } : {}),
     ...(isGiven(key) ? { key: key === '' ? key : text('key', key) } : {}),
     ...(isGiven(error) && error !== '' ? { error: text('error', error) } : {}),
+    ...(isGiven(errorLine)
+      ? { errorLine: errorLine === '' ? '' : text('errorLine', errorLine) }
+      : {}),
   }
 }
 

@@ -4,10 +4,12 @@ import { isMap } from 'node:util/types'
 import {
   type Diagnosis,
   type GroupDescription,
+  type GroupReset,
   type GroupResetRequest,
   type GroupSummary,
   groupNameRule,
   type MemberDescription,
+  QuorateError,
   validGroupName,
 } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
@@ -27,6 +29,12 @@ export interface ResetGroupOptions extends CallSettings {
     | { readonly offsets: ReadonlyMap<number, number> | Readonly<Record<number, number>> }
   /** Changes which messages are handled in order. The call fails if the group has members. */
   readonly orderBy?: 'key' | 'partition' | 'none'
+  /**
+   * Lets consumers with a `store` skip the repeated messages for which they still have marks. The records that those
+   * handlers passed to `message.send` are sent again. Default: false, so the handler runs again for every repeated
+   * message, and repeats its database work.
+   */
+  readonly keepMarks?: boolean
   /** Returns what the reset would do, without changing anything. Default: false. */
   readonly dryRun?: boolean
 }
@@ -44,8 +52,14 @@ export function groupName(group: unknown): string {
 }
 
 export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
-  checkOptions('resetGroup', options, { ...callSettings, to: true, orderBy: true, dryRun: true })
-  const { to, orderBy, dryRun } = options
+  checkOptions('resetGroup', options, {
+    ...callSettings,
+    to: true,
+    orderBy: true,
+    keepMarks: 'exact',
+    dryRun: true,
+  })
+  const { to, orderBy, keepMarks, dryRun } = options
   if (!isGiven(to) && !isGiven(orderBy)) {
     throw invalid("resetGroup needs the option `to` or `orderBy`, e.g. { to: 'earliest' }")
   }
@@ -55,8 +69,16 @@ export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
   return {
     ...(isGiven(to) ? { to: target(to) } : {}),
     ...(isGiven(orderBy) ? { orderBy } : {}),
+    ...(flag('keepMarks', keepMarks) ? { keepMarks: true } : {}),
     dryRun: flag('dryRun', dryRun),
   }
+}
+
+/** Throws unless the reply to a dry run confirms `keepMarks`. A node of version 0.2.0 ignores that option. */
+export function checkKeepsMarks({ keepsMarks }: GroupReset): void {
+  if (keepsMarks === true) return
+  const detail = 'a reset that keeps marks needs version 0.3.0 on every node; nothing was reset'
+  throw new QuorateError('QUORATE_UNSUPPORTED', detail, { outcome: 'not-applied' })
 }
 
 function target(to: NonNullable<ResetGroupOptions['to']>): NonNullable<GroupResetRequest['to']> {

@@ -6,10 +6,11 @@ import {
   collectTopicOptions,
   type TopicOption,
   topicOptionList,
+  unitsMs,
   unlimited,
 } from '@quorate/protocol/private'
 import { invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
-import { type Duration, durationMs } from '../common/duration.ts'
+import { type Duration, durationMs, durationText } from '../common/duration.ts'
 import type { KnownOptions } from '../common/options.ts'
 
 /** The settings of a topic, as `createTopic` and `alterTopic` take them. */
@@ -83,7 +84,7 @@ export function topicRequest(settings: TopicSettings): CreateRequest {
   }
 }
 
-/** Converts a setting to its value in a request. The node checks the range. */
+/** Converts a setting to its value in a request. */
 function requestValue(option: TopicOption, given: unknown): unknown {
   if (!isGiven(given)) return undefined
   const name = option.clientName
@@ -95,26 +96,77 @@ function requestValue(option: TopicOption, given: unknown): unknown {
     )
   }
   if (option.allowsUnlimited && given === 'unlimited') return unlimited
-  if (option.kind === 'duration') return durationMs(name, given as Duration)
+  if (option.kind === 'duration') return inRange(option, given, durationMs(name, given as Duration))
   // Accept -1 for unlimited too. A `TopicSummary` reports that value, and programs copy it to create new topics.
   if (option.allowsUnlimited && given === unlimited) return unlimited
   if (option.kind === 'count') return wholeNumber(name, given, option.min)
-  return wholeNumber(name, given, option.allowsUnlimited ? unlimited : 1)
+  return inRange(option, given, wholeNumber(name, given, option.allowsUnlimited ? unlimited : 1))
 }
 
-/** Throws QUORATE_TOPIC_EXISTS if the existing topic is being deleted, or differs from the request. */
-export function checkSame(found: TopicSummary, request: CreateRequest): void {
+/** Checks the range before the node does, because the node knows neither the option's name here nor the given unit. */
+function inRange(
+  option: Extract<TopicOption, { min: number }>,
+  given: unknown,
+  value: number,
+): number {
+  const { clientName, kind, min, max, allowsUnlimited } = option
+  if (value >= min && value <= max) return value
+  const text = (bound: number): string =>
+    kind === 'duration' ? `'${durationText(bound)}'` : `${bound} bytes`
+  const orUnlimited = allowsUnlimited ? ", or 'unlimited'" : ''
+  throw invalid(
+    `${clientName} is ${shown(given)}, but must be from ${text(min)} to ${text(max)}${orUnlimited}`,
+  )
+}
+
+/**
+ * Throws QUORATE_TOPIC_EXISTS if the existing topic is being deleted, or differs from the request. `settings` is what
+ * the request was made from, so that the error can use the program's own names and units.
+ */
+export function checkSame(
+  found: TopicSummary,
+  request: CreateRequest,
+  settings: TopicSettings,
+): void {
   if (found.closing) {
     const detail = `${found.topic} is closing; you can reuse its name when the deletion is complete`
     throw new QuorateError('QUORATE_TOPIC_EXISTS', detail)
   }
   const has = { unsettled: 'keep', ...found }
-  const said = (value: unknown): unknown => (value === unlimited ? 'unlimited' : value)
   const differences = (Object.keys(request) as (keyof CreateRequest)[])
-    .filter((name) => has[name] !== request[name])
-    .map((name) => `${name} ${said(has[name])}, not ${said(request[name])}`)
+    .filter((field) => has[field] !== request[field])
+    .map((field) => {
+      const option = topicOptionList.find(({ name }) => name === field)
+      const name = option?.clientName ?? (field as 'partitions' | 'replicas')
+      const given = settings[name]
+      return {
+        name,
+        wanted: literal(given),
+        actual: literal(writtenLike(given, has[field], option)),
+      }
+    })
   if (differences.length === 0) return
-  throw new QuorateError('QUORATE_TOPIC_EXISTS', `${found.topic} has ${differences.join('; ')}`)
+  const list = differences.map(({ name, actual, wanted }) => `${name} ${actual}, not ${wanted}`)
+  const changes = differences.map(({ name, wanted }) => `${name}: ${wanted}`).join(', ')
+  const next =
+    request.partitions !== undefined && request.partitions !== found.partitions
+      ? 'The number of partitions cannot be changed, so leave that option out or choose another name'
+      : `To change that, call admin.alterTopic('${found.topic}', { ${changes} })`
+  throw new QuorateError('QUORATE_TOPIC_EXISTS', `${found.topic} has ${list.join('; ')}. ${next}`)
+}
+
+/** Returns a topic's value in the form in which the program has given its own, and in the same unit if it fits. */
+function writtenLike(given: unknown, value: unknown, option: TopicOption | undefined): unknown {
+  if (value === unlimited) return 'unlimited'
+  if (option?.kind !== 'duration' || typeof value !== 'number' || typeof given !== 'string')
+    return value
+  const unit = /[a-z]+$/.exec(given)?.[0] ?? ''
+  const amount = value / (unitsMs[unit] ?? Number.NaN)
+  return Number.isInteger(amount) ? `${amount}${unit}` : durationText(value)
+}
+
+function literal(value: unknown): string {
+  return typeof value === 'string' ? `'${value}'` : String(value)
 }
 
 /**

@@ -10,7 +10,7 @@ import { checkSignal, invalid, isGiven, shown, timeMs } from '../common/argument
 import type { ClientCore } from '../core/client-core.ts'
 import { listMatching } from '../core/topic-pages.ts'
 import { adminCall, type CallSettings, timeLeft } from './call.ts'
-import { checkSame } from './topic-settings.ts'
+import { checkSame, type TopicSettings } from './topic-settings.ts'
 
 export function positionOf(
   at: 'earliest' | 'latest' | { readonly time: Date },
@@ -46,14 +46,14 @@ export async function findOrCreate(
   core: ClientCore,
   name: string,
   request: CreateRequest,
-  options: CallSettings,
+  options: CallSettings & TopicSettings,
 ): Promise<TopicSummary> {
   const { signal } = options
   const leftMs = timeLeft(core, options)
   const rest = (): CallSettings => ({ timeout: leftMs(), ...(isGiven(signal) && { signal }) })
   const find = async (): Promise<TopicSummary | undefined> => {
     const [found] = await matchingTopics(core, name, rest())
-    if (found !== undefined) checkSame(found, request)
+    if (found !== undefined) checkSame(found, request, options)
     return found
   }
   const known = await find()

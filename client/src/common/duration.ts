@@ -8,7 +8,7 @@ import {
   timestampText,
   unitsMs,
 } from '@quorate/protocol/private'
-import { warnOnce } from '../host/warning-node.ts'
+import { warnOnce } from '../host/warning.io.ts'
 
 export { durationText, looksLikeTimestamp, quietDurationMs, timestampText }
 

@@ -4,7 +4,7 @@
 import { isDate } from 'node:util/types'
 import { keptError } from '@quorate/protocol'
 import type { Verdict } from '../core/group/lease.ts'
-import { warnOnce } from '../host/warning-node.ts'
+import { warnOnce } from '../host/warning.io.ts'
 import { timeMs } from './arguments.ts'
 import { type Duration, looksLikeTimestamp, quietDurationMs, timestampText } from './duration.ts'
 

@@ -3,7 +3,7 @@
 // a process warning, because some programs pass a whole configuration object. `refuseUnknown` refuses every
 // unknown name.
 import { nearestName } from '@quorate/protocol'
-import { warnOnce } from '../host/warning-node.ts'
+import { warnOnce } from '../host/warning.io.ts'
 import { checkSignal, invalid, isGiven, shown } from './arguments.ts'
 
 /**

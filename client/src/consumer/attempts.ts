@@ -3,16 +3,17 @@
 // its attempt like any other error.
 import type { Clock } from '@quorate/actors'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { captureContext, type InContext } from '../common/callback.ts'
+import type { InContext } from '../common/callback.ts'
 import { pauseText } from '../common/duration.ts'
 import { DecodeFailedError } from '../common/errors.ts'
 import { errorText, verdictOf } from '../common/handler-errors.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
 import { idsOf, type Lease, type Settled, type Verdict, type Work } from '../core/group/lease.ts'
-import { printError } from '../host/warning-node.ts'
+import { printError } from '../host/warning.io.ts'
 import type { Collector } from '../producer/collector.ts'
 import { isLater, issuesText, type Topic } from '../records/topic.ts'
+import { captureDetached, type Tracing } from '../tracing/tracing.ts'
 import type { ConsumeOptions } from './group-options.ts'
 import { GivenMessage } from './message.ts'
 
@@ -26,7 +27,7 @@ export class Attempts<Value> {
   readonly #settings: ConsumerSettings
   readonly #onError: ConsumeOptions<Value>['onError']
   /** Runs user code in the asynchronous context of the call that joined the group. */
-  readonly inContext: InContext = captureContext()
+  readonly inContext: InContext
 
   constructor(
     core: ConsumerCore,
@@ -34,7 +35,9 @@ export class Attempts<Value> {
     topic: Topic<never, Value>,
     settings: ConsumerSettings,
     onError?: ConsumeOptions<Value>['onError'],
+    tracing?: Tracing,
   ) {
+    this.inContext = captureDetached(tracing)
     this.#core = core
     this.clock = clock
     this.#topic = topic

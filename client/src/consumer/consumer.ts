@@ -66,7 +66,7 @@ export class HandlerRunner<Value> {
     })
     const { core } = this.#lifecycle
     const { host, tracing } = home.client.environment
-    this.#attempts = new Attempts(core, host, topic, settings, options.onError)
+    this.#attempts = new Attempts(core, host, topic, settings, options.onError, tracing)
     const { inContext } = this.#attempts
     const traced = tracing && {
       tracing,

@@ -123,10 +123,14 @@ export interface ConsumeOptions<Value, Tx = undefined> extends GroupOptions {
   /**
    * Returns the string that identifies duplicates in a topic, such as `(payment) => payment.id` for a
    * sender that may send a payment twice. It requires `store`. A record with a known key but a different
-   * stored value becomes a dead letter with QUORATE_IDEMPOTENCY_MISMATCH. By default, duplicates are
-   * identified by the message's `id`.
+   * stored value becomes a dead letter with QUORATE_IDEMPOTENCY_MISMATCH. The function also gets the
+   * message, for its key, headers and timestamp.
+   *
+   * Without this option, the store recognises a message that is delivered again, even after a restore of the
+   * cluster. All ticks of a schedule have the same value, so a key that depends only on the value lets the
+   * handler run for the first tick only.
    */
-  readonly idempotencyKey?: (value: Value) => string
+  readonly idempotencyKey?: (value: Value, message: Message<Value>) => string
   /**
    * Called after each failed attempt, with `next` saying what happens to the message. If the error is
    * QUORATE_DECODE_FAILED, the message has no `value`. If `onError` throws or rejects, that error is

@@ -15,6 +15,8 @@ interface Waiter {
   readonly done: (error?: QuorateError) => void
 }
 
+const deadlineGrowth = 4
+
 export class ClusterClock {
   /** The nodes of the cluster, as of the last reading of the clock. */
   nodes: readonly NodeAddress[] = []
@@ -33,6 +35,8 @@ export class ClusterClock {
    */
   #offsetMs = 0
   #wallOffsetMs = 0
+  /** No deadline is set before this monotonic time. See `laterDeadlineMs`. */
+  #deadlineMinMs = Number.NEGATIVE_INFINITY
   #isDoubted = true
   #isReading = false
 
@@ -97,6 +101,29 @@ export class ClusterClock {
    */
   newId(untilMs: number): string {
     return transactionId(Math.floor(untilMs + this.#offsetMs), this.#draw)
+  }
+
+  /** Returns the deadline, in monotonic time, for the id of a transaction that times out at `untilMs`. */
+  deadlineMs(untilMs: number): number {
+    return Math.max(untilMs, this.#deadlineMinMs)
+  }
+
+  /**
+   * Returns the next deadline to try after a partition has refused `refusedMs` as passed, or undefined if none is left.
+   * A partition never reopens a deadline, so after the cluster's clocks were set back it refuses those of the next
+   * minutes. The deadline grows in steps, because a partition keeps a transaction's state until then.
+   */
+  laterDeadlineMs(refusedMs: number): number | undefined {
+    const { deadlineAheadMs, clockErrorMs } = transactLimits
+    const nowMs = this.#parts.environment.host.monotonicMs()
+    const aheadMs = Math.max(refusedMs - nowMs, clockErrorMs)
+    if (aheadMs >= deadlineAheadMs - clockErrorMs) return undefined
+    return nowMs + Math.min(deadlineGrowth * aheadMs, deadlineAheadMs)
+  }
+
+  /** Gives no later transaction a deadline before this one, which came from `laterDeadlineMs`. */
+  keepDeadline(deadlineMs: number): void {
+    this.#deadlineMinMs = this.deadlineMs(deadlineMs)
   }
 
   /**

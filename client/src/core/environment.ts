@@ -1,6 +1,6 @@
 // The dependencies of the client's core: time, scheduling, randomness and links. The core is
 // synchronous and uses nothing else, so the simulator can run it unchanged. The real
-// implementations are in host-node.ts and byte-link.ts.
+// implementations are in host.io.ts and byte-link.ts.
 import type { Host, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import type { ClientLimits } from '../common/limits.ts'

@@ -18,7 +18,10 @@ import { errorOfReply, isRoute, jsonBytes, parseJson } from './reply.ts'
 export interface Leader {
   /** The leader's address, or undefined while it is unknown. */
   readonly address: string | undefined
-  /** The highest known term. Invariant: it never decreases. */
+  /**
+   * The highest term in which a leader was known. A term without a leader does not count, because its candidate may
+   * stop before anybody else hears of it, and the old leader then goes on. Invariant: it never decreases.
+   */
   readonly term: number
 }
 
@@ -126,7 +129,9 @@ export class Routing {
     if (hint.term === known.term) {
       if (hint.address === undefined || known.address !== undefined) return false
     }
-    entry.route!.leaders[partition] = { address: hint.address, term: hint.term }
+    if (hint.address === undefined && known.address === undefined) return false
+    const term = hint.address === undefined ? known.term : hint.term
+    entry.route!.leaders[partition] = { address: hint.address, term }
     if (hint.address !== undefined) entry.backoff.reset()
     this.#listener.leaderChanged(topicId, partition)
     return true

@@ -6,7 +6,7 @@
 import { type Decision, decodeBatch, QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
 import { checkSignal, invalid, shown } from '../common/arguments.ts'
-import { captureContext, refuseGenerator } from '../common/callback.ts'
+import { refuseGenerator } from '../common/callback.ts'
 import { keptErrorText, verdictOf } from '../common/handler-errors.ts'
 import { checkOptions, endingSignal } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
@@ -15,6 +15,7 @@ import type { Asked, Checker, HalfMember } from '../core/half/half-member.ts'
 import { checkOneTopic, issuesText, type Topic } from '../records/topic.ts'
 import { type StreamRecord, streamRecord } from '../stream/stream-record.ts'
 import { transactionSpans } from '../tracing/send-spans.ts'
+import { captureDetached, type Tracing } from '../tracing/tracing.ts'
 import { Collector, type TransactionalSendOptions } from './collector.ts'
 import { abortReason } from './send.ts'
 
@@ -48,7 +49,11 @@ const decisions: readonly Decision[] = ['commit', 'rollback', 'unknown']
 const decisionsText = "'commit', 'rollback' or 'unknown'"
 
 /** Validates the options, and wraps `check` so that it always answers with a decision. */
-function checkerOf<Value>(topic: Topic<never, Value>, options: HalfMessageOptions<Value>): Checker {
+function checkerOf<Value>(
+  topic: Topic<never, Value>,
+  options: HalfMessageOptions<Value>,
+  tracing: Tracing | undefined,
+): Checker {
   checkOptions('halfMessages', options, { producerGroup: true, check: true })
   const { producerGroup, check } = options
   if (typeof producerGroup !== 'string' || !/^[\w.-]{1,128}$/.test(producerGroup)) {
@@ -60,7 +65,7 @@ function checkerOf<Value>(topic: Topic<never, Value>, options: HalfMessageOption
     throw invalid(`check is ${shown(check)}, not a function that returns ${decisionsText}`)
   }
   refuseGenerator('check', check)
-  const inContext = captureContext()
+  const inContext = captureDetached(tracing)
   const decide = async (asked: Asked): Promise<Decision> =>
     check.call(options, await messageOf(topic, asked))
   return async (asked, answer) => {
@@ -146,7 +151,7 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
     open: Open,
   ) {
     checkOneTopic('halfMessages', topic)
-    const checker = checkerOf(topic, options)
+    const checker = checkerOf(topic, options, core.environment.tracing)
     this.#core = core
     this.#topic = topic
     this.#member = core.halfMember(

@@ -407,7 +407,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   if (deliveryTimeoutMs < 1) throw invalid('deliveryTimeout is 0, but must be at least 1 ms')
   if (lingerMs >= deliveryTimeoutMs)
     throw invalid(
-      `linger is ${lingerMs} ms, but must be less than deliveryTimeout (${deliveryTimeoutMs} ms)`,
+      `linger is ${shown(options.linger)}, but must be less than deliveryTimeout, which is ${shown(options.deliveryTimeout ?? '30s')}`,
     )
   const wait = options.bufferTimeout ?? 'unlimited'
   const bufferTimeoutMs =

@@ -5,7 +5,7 @@ import { heldLimits, QuorateError } from '@quorate/protocol'
 import type { CallSettings } from '../admin/call.ts'
 import { checkSignal, invalid, shown } from '../common/arguments.ts'
 import { refuseGenerator } from '../common/callback.ts'
-import { durationMs } from '../common/duration.ts'
+import { durationMs, durationText } from '../common/duration.ts'
 import { checkOptions } from '../common/options.ts'
 import type { FlushSpan } from '../core/producer/batch.ts'
 import { FlushSpans } from '../core/producer/flush-spans.ts'
@@ -184,5 +184,7 @@ export function checkTransaction(
   if (options.signal?.aborted) throw abortReason(options.signal, true)
   const timeoutMs = durationMs('timeout', options.timeout ?? defaultMs)
   if (timeoutMs >= 1 && timeoutMs <= heldLimits.timeoutMs) return timeoutMs
-  throw invalid(`timeout is ${shown(options.timeout)}, not from 1 to ${heldLimits.timeoutMs} ms`)
+  throw invalid(
+    `timeout is ${shown(options.timeout)}, but must be from '1ms' to '${durationText(heldLimits.timeoutMs)}'`,
+  )
 }

@@ -24,6 +24,7 @@ interface Getter {
 
 /** The module `@opentelemetry/api`, as `import * as openTelemetry from '@opentelemetry/api'` returns it. */
 export interface OpenTelemetryApi {
+  readonly ROOT_CONTEXT?: Context
   readonly trace: {
     getTracer(name: string): {
       startSpan(name: string, options: object, context: Context): ApiSpan
@@ -40,6 +41,7 @@ export interface OpenTelemetryApi {
     inject(context: Context, carrier: object): void
     extract(context: Context, carrier: object, getter: Getter): Context
     fields(): string[]
+    deleteBaggage?(context: Context): Context
   }
 }
 
@@ -51,7 +53,7 @@ const functions = {
   trace: ['getTracer', 'getSpanContext', 'setSpan', 'deleteSpan'],
   context: ['active', 'with'],
   propagation: ['inject', 'extract', 'fields'],
-} satisfies { [Part in keyof OpenTelemetryApi]: (keyof OpenTelemetryApi[Part])[] }
+} satisfies { [Part in 'trace' | 'context' | 'propagation']: (keyof OpenTelemetryApi[Part])[] }
 
 /** Returns the name of the first function of the API that `given` lacks, or undefined if it has them all. */
 export function missingFunction(given: unknown): string | undefined {

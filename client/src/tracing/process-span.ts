@@ -13,7 +13,10 @@ export interface TracedConsumer {
   readonly isBatch: boolean
 }
 
-/** Runs an attempt in a new span. Returns or throws what `run` does, but returns any thenable as a promise. */
+/**
+ * Runs an attempt in a new span. Returns or throws what `run` does, but returns any thenable as a promise. It must be
+ * called in a context from `captureDetached`.
+ */
 export function traceAttempt(consumer: TracedConsumer, work: Work, run: () => unknown): unknown {
   const { tracing } = consumer
   const started = start(consumer, work.leases)
@@ -25,7 +28,7 @@ export function traceAttempt(consumer: TracedConsumer, work: Work, run: () => un
   }
   work.span = span
   try {
-    const result = tracing.within(started, () => {
+    const result = tracing.within(started.context, () => {
       const returned = run()
       // A query builder runs its query each time that `then` is called, so call it only once.
       return isLater(returned) ? Promise.resolve(returned) : returned
@@ -72,7 +75,7 @@ export class ProcessSpan {
 
 function start(consumer: TracedConsumer, leases: readonly Lease[]): StartedSpan | undefined {
   const { tracing, group, isBatch } = consumer
-  const base = tracing.detached()
+  const base = tracing.active()
   if (base === undefined) return undefined
   const messages = leases.map((lease) => {
     const { topic, partition, record } = lease.original

@@ -3,7 +3,7 @@
 // without the option `openTelemetry` has no `Tracing` object, and runs none of the code in this folder.
 import { type ErrorCode, QuorateError, type RecordHeader } from '@quorate/protocol'
 import { isGiven, shown } from '../common/arguments.ts'
-import type { InContext } from '../common/callback.ts'
+import { captureContext, type InContext } from '../common/callback.ts'
 import { errorText } from '../common/handler-errors.ts'
 import { takeBytes } from '../records/bytes.ts'
 import {
@@ -59,6 +59,15 @@ export function tracingOf(parts: TracingParts): Tracing | undefined {
       "Pass the whole module: import * as openTelemetry from '@opentelemetry/api'",
   )
   return undefined
+}
+
+/**
+ * Captures the asynchronous context for the callbacks of a consumer or a producer. They outlive the request during which
+ * they were registered, so they must not join its trace, or write its baggage into the records that they send.
+ */
+export function captureDetached(tracing: Tracing | undefined): InContext {
+  const context = tracing?.detached()
+  return tracing && context ? tracing.within(context, captureContext) : captureContext()
 }
 
 export class Tracing {
@@ -137,12 +146,22 @@ export class Tracing {
     return this.#guarded(({ propagation }) => without(headers, propagation.fields())) ?? headers
   }
 
+  active(): Context | undefined {
+    return this.#guarded(({ context }) => context.active())
+  }
+
   /**
-   * Returns the active context without its span. A consumer outlives the span in which it was created, so its
-   * messages must not join that trace.
+   * Returns the active context without anything that travels with a record: its span, its baggage, and the values of
+   * other propagators. Those values cannot be removed one by one, so if there are any, the result is the empty context.
    */
   detached(): Context | undefined {
-    return this.#guarded(({ trace, context }) => trace.deleteSpan(context.active()))
+    return this.#guarded(({ trace, context, propagation, ROOT_CONTEXT }) => {
+      const withoutSpan = trace.deleteSpan(context.active())
+      const rest = propagation.deleteBaggage?.(withoutSpan) ?? withoutSpan
+      const carrier = {}
+      propagation.inject(rest, carrier)
+      return Object.keys(carrier).length === 0 ? rest : (ROOT_CONTEXT ?? rest)
+    })
   }
 
   /** Adds the context in a record's headers to `base`. `sender` identifies the producer span, if there is one. */
@@ -156,8 +175,8 @@ export class Tracing {
     })
   }
 
-  /** Calls `run` exactly once with the span active, and returns or throws what it does, even if the context manager fails. */
-  within<Result>({ context }: StartedSpan, run: () => Result): Result {
+  /** Calls `run` exactly once in this context, and returns or throws what it does, even if the context manager fails. */
+  within<Result>(context: Context, run: () => Result): Result {
     let outcome: { readonly result: Result } | Failure | undefined
     try {
       this.#api.context.with(context, () => {

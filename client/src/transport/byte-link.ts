@@ -1,5 +1,5 @@
 // Implements `Link` on a byte stream, by speaking the client side of the NATS protocol. The stream is a TCP
-// socket (network-node.ts), a simulated connection, or any other `ByteLink`. At its other end is the node's
+// socket (network.io.ts), a simulated connection, or any other `ByteLink`. At its other end is the node's
 // NATS listener.
 import type { Host, Random, TimerHandle } from '@quorate/actors'
 import {

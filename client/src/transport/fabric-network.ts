@@ -47,16 +47,23 @@ export class FabricNetwork implements ByteNetwork {
 
   /**
    * Finds the cluster, whose addresses `connect` then accepts. It calls one of the handlers once, unless the returned
-   * function is called first.
+   * function is called first. `meantId` chooses among several clusters.
    */
-  discover({ found, failed }: DiscoveryHandlers): () => void {
-    return discoverCluster(this.#endpoint, this.#options.host, this.#subjects.who, {
+  discover({ found, failed }: DiscoveryHandlers, meantId?: string): () => void {
+    const handlers: DiscoveryHandlers = {
       found: (cluster) => {
         this.#clusterId = cluster.clusterId
         found(cluster)
       },
       failed,
-    })
+    }
+    return discoverCluster(
+      this.#endpoint,
+      this.#options.host,
+      this.#subjects.who,
+      handlers,
+      meantId,
+    )
   }
 
   connect(address: string, handlers: ByteLinkHandlers, open: (link: ByteLink) => void): void {

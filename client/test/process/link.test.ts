@@ -3,14 +3,14 @@ import { Simulation } from '@quorate/actors/testing'
 import type { Chunks } from '@quorate/protocol'
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { connect } from '../../src/connect.ts'
-import { nodeHost, nodeRandom } from '../../src/host/host-node.ts'
+import { nodeHost, nodeRandom } from '../../src/host/host.io.ts'
 import {
   type ByteLinkHandlers,
   type ByteNetwork,
   byteLinkOpener,
 } from '../../src/transport/byte-link.ts'
 import type { Link, LinkMessage, LinkOpener, RequestFailure } from '../../src/transport/link.ts'
-import { nodeNetwork } from '../../src/transport/network-node.ts'
+import { nodeNetwork } from '../../src/transport/network.io.ts'
 import { type MiniRequest, MiniServer } from '../support/mini-server.ts'
 import { bytesOf, textOf } from '../support/world.ts'
 

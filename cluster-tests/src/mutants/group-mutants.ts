@@ -144,6 +144,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     patches: [inDeadLetters('dead-letter-index')('this.#stillDead(chosen)', 'chosen')],
     says: /is not dead at its/,
   },
+  {
+    name: 'successor-delivers-at-once',
+    harm: 'two leaders deliver the records of one key at the same time',
+    patches: [inNode('delivery-service')(' + node.overlapMs', '')],
+    says: /successor already delivers/,
+  },
 ]
 
 export const groupMutants: readonly Mutant[] = bugs.map((bug) => ({

@@ -42,7 +42,7 @@ export const lifeMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'node/src/replication/clock-watch.ts',
-        find: 'if (this.#sorted.length < 2) return wallMs',
+        find: 'if (this.#sorted.length === 0) return wallMs',
         replace: 'if (this.#sorted.length >= 0) return wallMs',
       },
       {

@@ -58,7 +58,7 @@ export const raftMutants: readonly Mutant[] = [
         replace: 'if (index <= log.commit) return',
       },
     ],
-    budget: { plans: 30, cpuSeconds: 60 },
+    budget: { plans: 300, cpuSeconds: 600 },
     says: /which was acked|at committed index/,
   },
   {

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
 import type { ClientOperations } from './client-operations.ts'
-import type { ClientAnswer, ClientCall } from './client-process.ts'
+import type { ClientAnswer, ClientCall, WayIn } from './client-process.ts'
 import { releasedProgram } from './released-program.ts'
 import type { Release } from './releases.ts'
 
@@ -28,9 +28,15 @@ export class ReleasedClient {
     })
   }
 
-  static async connect(release: Release, servers: readonly string[]): Promise<ReleasedClient> {
+  static async connect(
+    release: Release,
+    servers: readonly string[],
+    wayIn: WayIn = {},
+  ): Promise<ReleasedClient> {
     const file = join(import.meta.dirname, 'client-process.ts')
-    const child = fork(file, [releasedProgram(release), ...servers], { serialization: 'advanced' })
+    const child = fork(file, [releasedProgram(release), JSON.stringify(wayIn), ...servers], {
+      serialization: 'advanced',
+    })
     const client = new ReleasedClient(child)
     await client.#answer(0)
     return client

@@ -2,6 +2,7 @@
 // release runs once for each line of this list, so pinning another release takes one more line.
 
 export interface Release {
+  /** The version that its nodes report. */
   readonly version: string
   /** The commit that was released. The tests take its sources from the history of the repository. */
   readonly commit: string
@@ -13,6 +14,7 @@ export interface Release {
 export const releases: readonly Release[] = [
   { version: '0.1.0', commit: 'bb54337', level: 1 },
   { version: '0.2.0', commit: '22e774b', level: 5 },
+  { version: '0.2.0', commit: 'c01eac0f', level: 6 },
 ]
 
 /** The feature level that introduced each feature. Released levels never change their meaning. */
@@ -24,4 +26,7 @@ export const levelOf = {
   unhandledCounts: 6,
   users: 6,
   timers: 6,
+  httpApi: 6,
+  backups: 6,
+  serverBoundStores: 6,
 } as const

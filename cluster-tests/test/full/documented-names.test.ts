@@ -8,7 +8,7 @@ import { needs } from '../support/needs.ts'
 
 const current = referenceOf(resolve(import.meta.dirname, '../../..'))
 
-describe.each(releases)('reference of $version', needs('git-history'), (release) => {
+describe.each(releases)('reference of $commit', needs('git-history'), (release) => {
   let released: string
 
   beforeAll(() => {

@@ -26,7 +26,7 @@ describe('exported names', needs('git-history'), () => {
     for (const release of releases) releasedProgram(release)
   }, 120_000)
 
-  describe.each(releases)('of $version', (release) => {
+  describe.each(releases)('of $commit', (release) => {
     function lost(namesOf: (file: string) => string[]): string[] {
       return [...entriesOf(releasedProgram(release))].flatMap(([entry, file]) => {
         const promised = namesOf(file)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import {
   chart,
+  commandsInNotes,
   helm,
   manifestsIn,
   ofKind,
@@ -29,6 +30,31 @@ const unusual = {
   tolerations: [{ key: 'brokers', operator: 'Exists' }],
 }
 
+/** The values that the nodes and the backup job have in common, with entries that name their owner. */
+const podValues = (name: string) => ({
+  extraEnv: [{ name: 'QUORATE_SERVER', valueFrom: { secretKeyRef: { name, key: 'server' } } }],
+  envFrom: [{ secretRef: { name } }],
+  extraVolumes: [{ name, secret: { secretName: name } }],
+  extraVolumeMounts: [{ name, mountPath: `/${name}` }],
+  podLabels: { owner: name, 'app.kubernetes.io/component': 'other' },
+  podAnnotations: { 'sidecar.istio.io/inject': false },
+  affinity: {
+    podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: name }] },
+  },
+  priorityClassName: name,
+})
+const shop = { podSelector: { matchLabels: { app: 'shop' } } }
+const adapted = {
+  ...usual,
+  ...podValues('of-nodes'),
+  env: { QUORATE_SERVER: 'replaced' },
+  commonLabels: { team: 7 },
+  commonAnnotations: { contact: 'ada' },
+  serviceAnnotations: { internal: true },
+  networkPolicy: { enabled: true, clientsFrom: [shop], httpFrom: [{ namespaceSelector: {} }] },
+  backup: { ...usual.backup, ...podValues('of-job'), secretName: 'login' },
+}
+
 const render = (values: object) =>
   helm(['template', 'broker', chart, '-f', '-'], JSON.stringify(values))
 
@@ -46,12 +72,12 @@ describe('the Helm chart', needs('helm'), () => {
   test.each(['1.27', '1.37'])(
     'matches the schemas of Kubernetes %s, unlike a misspelt field',
     (version) => {
-      const right = `${render(usual)}${render(unusual)}`
+      const right = [usual, unusual, adapted].map(render).join('')
       const wrong = render(usual).replace('readOnlyRootFilesystem', 'readOnlyRootFileSystem')
       const lines = validate(`${right}${wrong}`, version).stdout.trim().split('\n')
       // The checker only warns about an unknown kind, so the manifests that have passed are counted.
       const passed = lines.filter((line) => line.startsWith('INFO'))
-      expect(passed).toHaveLength(3 * 6 - 1)
+      expect(passed).toHaveLength(4 * 6)
       expect(lines.filter((line) => !passed.includes(line))).toEqual([
         expect.stringMatching(/^ERROR .*statefulset.*readOnlyRootFileSystem/),
       ])
@@ -82,4 +108,118 @@ describe('the Helm chart', needs('helm'), () => {
       { name: 'QUORATE_INSECURE', value: 'true' },
     ])
   })
+
+  test('gives the nodes and the backup job their own secrets, volumes, metadata and scheduling', () => {
+    const manifests = manifestsIn(render(adapted))
+    const node = ofKind(manifests, 'StatefulSet')[0]!.spec.template
+    const job = ofKind(manifests, 'CronJob')[0]!.spec.jobTemplate.spec.template
+    for (const [pod, name, component] of [
+      [node, 'of-nodes', 'node'],
+      [job, 'of-job', 'backup'],
+    ] as const) {
+      const { extraEnv, envFrom, extraVolumes, extraVolumeMounts, affinity } = podValues(name)
+      expect(pod).toMatchObject({
+        metadata: {
+          labels: { team: '7', owner: name, 'app.kubernetes.io/component': component },
+          annotations: { 'sidecar.istio.io/inject': 'false' },
+        },
+        spec: { affinity, priorityClassName: name },
+      })
+      expect(pod.spec.volumes).toContainEqual(extraVolumes[0])
+      for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {
+        expect(container.env.filter((each) => each.name === 'QUORATE_SERVER')).toEqual(extraEnv)
+        expect(container).toMatchObject({ envFrom })
+        expect(container.volumeMounts).toContainEqual(extraVolumeMounts[0])
+      }
+    }
+    expect(job.spec.volumes).toContainEqual({
+      name: 'credentials',
+      secret: { secretName: 'login' },
+    })
+    for (const { metadata } of manifests)
+      expect(metadata).toMatchObject({ labels: { team: '7' }, annotations: { contact: 'ada' } })
+    const service = ofKind(manifests, 'Service').find(({ metadata }) => metadata.name === 'broker')
+    expect(service!.metadata).toMatchObject({ annotations: { internal: 'true' } })
+  })
+
+  test('changes no running pod, and no field that Kubernetes fixes, when a node and its zone are added', () => {
+    const [before, after] = [
+      { ...usual, zones: ['a', 'b', 'c'] },
+      { ...usual, zones: ['a', 'b', 'c', 'a'], nodes: 4, commonAnnotations: { change: 'more' } },
+    ].map((values) => ofKind(manifestsIn(render(values)), 'StatefulSet')[0]!.spec)
+    expect(after).toEqual({ ...before, replicas: 4 })
+  })
+
+  test('has a backup job with a deadline that verifies, also if an upgrade reuses values without these', () => {
+    const jobOf = (backup: object) => {
+      const values = { ...usual, networkPolicy: null, serviceMonitor: null, podAnnotations: null }
+      const manifests = manifestsIn(render({ ...values, backup: { ...usual.backup, ...backup } }))
+      const { spec } = ofKind(manifests, 'CronJob')[0]!.spec.jobTemplate
+      return { ...spec, command: spec.template.spec.containers[0]!.command.join(' ') }
+    }
+    expect(jobOf({ verify: null, deadlineSeconds: null, envFrom: null })).toMatchObject({
+      activeDeadlineSeconds: 21_600,
+      command: expect.stringContaining('backup verify'),
+    })
+    expect(jobOf({ verify: false, deadlineSeconds: 60, extraArgs: ['--rate=1MiB'] })).toMatchObject(
+      {
+        activeDeadlineSeconds: 60,
+        command: expect.stringMatching(/^(?!.*verify).* --keep=48 --rate=1MiB$/),
+      },
+    )
+  })
+
+  test('has a network policy that admits only the nodes, the backup job and the listed sources', () => {
+    const ingressOf = (networkPolicy: object) =>
+      ofKind(manifestsIn(render({ ...usual, networkPolicy })), 'NetworkPolicy')[0]?.spec.ingress
+    const own = ['node', 'backup'].map((component) => ({
+      podSelector: { matchLabels: { 'app.kubernetes.io/component': component } },
+    }))
+    expect(ingressOf({})).toBeUndefined()
+    expect(ingressOf({ enabled: true })).toMatchObject([{ ports: [{ port: 4222 }], from: own }])
+    expect(ingressOf(adapted.networkPolicy)).toMatchObject([
+      { ports: [{ port: 4222 }], from: [...own, shop] },
+      { ports: [{ port: 8222 }], from: adapted.networkPolicy.httpFrom },
+    ])
+  })
+
+  test('has a ServiceMonitor that logs in over TLS, and names the job as the alert rules expect', () => {
+    const manifestsOf = (secure: boolean) =>
+      manifestsIn(render({ ...usual, secure, serviceMonitor: { enabled: true } }))
+    const manifests = manifestsOf(true)
+    const serverName = 'broker.default.svc'
+    expect(ofKind(manifests, 'ServiceMonitor')[0]!.spec.endpoints).toMatchObject([
+      {
+        port: 'http',
+        scheme: 'https',
+        tlsConfig: { ca: { secret: { name: 'broker-metrics', key: 'ca.pem' } }, serverName },
+        authorization: { credentials: { name: 'broker-metrics', key: 'token' } },
+        relabelings: [
+          { targetLabel: 'job', replacement: 'quorate-default-broker' },
+          { targetLabel: 'instance', sourceLabels: ['__meta_kubernetes_pod_name'] },
+        ],
+      },
+    ])
+    const { env } = ofKind(manifests, 'StatefulSet')[0]!.spec.template.spec.containers[0]!
+    expect(env.find(({ name }) => name === 'SERVICE_NAMES')!.value).toContain(serverName)
+    const [open] = ofKind(manifestsOf(false), 'ServiceMonitor')[0]!.spec.endpoints
+    expect(Object.keys(open!)).toEqual(['port', 'interval', 'relabelings'])
+  })
+
+  test.each([
+    [1, 1],
+    [2, 1],
+    [3, 3],
+    [4, 3],
+    [5, 5],
+    [7, 5],
+  ])(
+    'prints commands that give %i pods a cluster plan of %i nodes, and add the rest',
+    (nodes, first) => {
+      const [plan = '', ...others] = commandsInNotes({ ...usual, nodes })
+      expect(plan.split(',')).toHaveLength(first)
+      expect(others.filter((line) => line.includes(' add-node '))).toHaveLength(nodes - first)
+      expect(others.filter((line) => line.includes('/scripts/format'))).toHaveLength(nodes)
+    },
+  )
 })

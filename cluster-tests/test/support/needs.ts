@@ -24,6 +24,13 @@ export const schemathesisPython = resolve(
   '../../../.cache/schemathesis/bin/python',
 )
 
+/** The generators of OpenAPI clients, and the Go modules that a generated client imports. */
+export const generators = {
+  python: resolve(import.meta.dirname, '../../../.cache/openapi-python-client/bin/python'),
+  go: resolve(import.meta.dirname, '../../../.cache/bin/oapi-codegen'),
+  goModules: resolve(import.meta.dirname, '../../../.cache/go-modules'),
+}
+
 /** Returns the Helm on the PATH, or else the one that `.ci/install helm` installs. */
 export const helmCommand = (): string =>
   pathOf('helm') ?? resolve(import.meta.dirname, '../../../.cache/helm/bin/helm')
@@ -90,6 +97,12 @@ const prerequisites = {
     advice:
       'Schemathesis is not installed. Install Python 3 with venv, then run .ci/install schemathesis.',
   },
+  generators: {
+    isMet: () =>
+      pathOf('go') !== undefined && Object.values(generators).every((path) => existsSync(path)),
+    advice:
+      'The generators of OpenAPI clients are not installed. Install Go, and Python 3 with venv, then run .ci/install generators.',
+  },
   helm: {
     isMet: () => existsSync(helmCommand()) && existsSync(kubernetesValidatePython),
     advice:
@@ -129,9 +142,14 @@ export type Prerequisite = keyof typeof prerequisites
 export function needs(...names: readonly Prerequisite[]): Pick<TestOptions, 'skip' | 'meta'> {
   const missing = names.filter((name) => !has(name))
   if (missing.length === 0) return {}
-  return { skip: true, meta: { skipAdvice: missing.map((name) => prerequisites[name].advice) } }
+  return { skip: true, meta: { skipAdvice: missing.map(adviceFor) } }
 }
 
 export function has(name: Prerequisite): boolean {
   return prerequisites[name].isMet()
+}
+
+/** Returns the sentences that say how to meet a prerequisite. */
+export function adviceFor(name: Prerequisite): string {
+  return prerequisites[name].advice
 }

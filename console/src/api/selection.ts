@@ -84,7 +84,7 @@ export async function countSelection(
 /** Counts the selected dead letters. The reply to the first page fixes the end of the selection. */
 export async function countDeadLetters(
   route: 'replayDeadLetters' | 'dropDeadLetters',
-  filter: Pick<Arguments<'replayDeadLetters'>, 'group' | 'ids' | 'error'>,
+  filter: Pick<Arguments<'replayDeadLetters'>, 'group' | 'ids' | 'errorLine'>,
   signal: AbortSignal,
 ): Promise<Counted> {
   const { next: start } = await call(route, { ...filter, dryRun: true }, signal)

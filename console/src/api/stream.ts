@@ -14,6 +14,8 @@ export interface StreamState {
 
 /** The pause before a broken stream is opened again. It doubles with each failure in a row. */
 const reopenMs = { first: 200, longest: 5000 }
+/** A node that cannot serve a stream yet opens it and ends it at once, so a stream counts as open only after this time. */
+const openAfterMs = 100
 
 /**
  * Calls `onReply` for each event, as long as `isWanted` is true. A stream that has broken resumes where it
@@ -43,9 +45,11 @@ export function useStream<Id extends StreamId>(
         requestOf(id, { ...latest.current.given, ...(after !== undefined && { after }) }).url,
       )
       source.onopen = () => {
-        pauseMs = reopenMs.first
-        setIsOpen(true)
-        setError(undefined)
+        timer = setTimeout(() => {
+          pauseMs = reopenMs.first
+          setIsOpen(true)
+          setError(undefined)
+        }, openAfterMs)
       }
       source.addEventListener('failure', ({ data }) =>
         setError(new ApiError(JSON.parse(data).error.message, 400, undefined, false)),
@@ -56,6 +60,7 @@ export function useStream<Id extends StreamId>(
       }
       source.onerror = () => {
         source.close()
+        clearTimeout(timer)
         setIsOpen(false)
         timer = setTimeout(open, pauseMs)
         pauseMs = Math.min(2 * pauseMs, reopenMs.longest)

@@ -8,12 +8,13 @@ export function optionText(option: TopicOption, value: string | number): string 
   return option.kind === 'count' ? String(value) : exactAmount(option.kind, value)
 }
 
-/** Returns undefined if the text is not a value of the option's kind. The node checks the range. */
+/** Returns undefined if the text is not a value of the option's kind, or is out of its range. */
 export function optionValue(option: TopicOption, text: string): string | number | undefined {
   if (option.kind === 'choice') return option.choices.includes(text) ? text : undefined
   if (text === 'unlimited') return option.allowsUnlimited && unlimited
-  if (option.kind !== 'count') return parseAmount(option.kind, text)
-  return /^\d+$/.test(text) ? Number(text) : undefined
+  const count = /^\d+$/.test(text) ? Number(text) : undefined
+  const value = option.kind === 'count' ? count : parseAmount(option.kind, text)
+  return value !== undefined && value >= option.min && value <= option.max ? value : undefined
 }
 
 /** Returns true if changing the option from one value to the other may delete data. */

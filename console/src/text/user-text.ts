@@ -9,8 +9,22 @@ export function visible(text: string, isMultiline = false): string {
   return text.replace(hidden, (character) => {
     if (character === '\n') return isMultiline ? character : '↵'
     if (character === '\t' && isMultiline) return character
-    return `⟨U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}⟩`
+    return codePointText(character)
   })
+}
+
+/** Works like `visible`, and also marks the spaces at the ends of the text, which a page would not show. */
+export function visibleLine(text: string): string {
+  const shown = visible(text)
+  const inner = shown.trim()
+  const start = shown.length - shown.trimStart().length
+  const marked = (spaces: string): string =>
+    spaces.replace(/\s/g, (space) => (space === ' ' ? '␣' : codePointText(space)))
+  return marked(shown.slice(0, start)) + inner + marked(shown.slice(start + inner.length))
+}
+
+function codePointText(character: string): string {
+  return `⟨U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}⟩`
 }
 
 /** Returns the beginning of a text, without splitting a surrogate pair. */

@@ -1,7 +1,7 @@
 // Shows single values: figures, times, states and what users have written. An unknown value is never shown as zero.
 import type { ComponentChildren, VNode } from 'preact'
 import { formatCount, formatDuration } from '../text/format.ts'
-import { beginning, bytesOf, hexOf, visible } from '../text/user-text.ts'
+import { beginning, bytesOf, hexOf, visibleLine } from '../text/user-text.ts'
 import { Icon, type IconName } from './icon.tsx'
 
 export type Tone = 'good' | 'warning' | 'bad' | 'neutral'
@@ -56,7 +56,7 @@ export function Time({ ms, isRelative }: { ms: number | undefined; isRelative?: 
 
 /** Shows a user's text on one line. It cannot affect the direction of the text around it. */
 export function UserText({ text, length = 300 }: { text: string; length?: number }): VNode {
-  return <bdi>{visible(beginning(text, length)) + (text.length > length ? '…' : '')}</bdi>
+  return <bdi>{visibleLine(beginning(text, length) + (text.length > length ? '…' : ''))}</bdi>
 }
 
 interface BytesProps {

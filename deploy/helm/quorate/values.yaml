@@ -24,6 +24,23 @@ resources:
 
 # Variables for `quorate server start`, such as QUORATE_LEVEL_MAX. They replace those that the chart sets.
 env: {}
+# Further variables and sources of variables, as in a container. Use them to refer to Secrets and ConfigMaps.
+# For example: extraEnv: [{name: QUORATE_FABRIC, valueFrom: {secretKeyRef: {name: nats, key: url}}}]
+extraEnv: []
+envFrom: []
+
+# Further volumes of the nodes' pods, such as a Secret with a certificate, and where the containers mount them.
+extraVolumes: []
+extraVolumeMounts: []
+
+# Labels and annotations for all objects of the release. The pods get the labels too.
+commonLabels: {}
+commonAnnotations: {}
+# Annotations for the service to which clients connect.
+serviceAnnotations: {}
+# Labels and annotations for the nodes' pods.
+podLabels: {}
+podAnnotations: {}
 
 # The pods are spread evenly over the values of these labels. A machine that lacks one of them gets no pod.
 spreadOver:
@@ -31,10 +48,32 @@ spreadOver:
   - kubernetes.io/hostname
 
 # The zones of the pods, in order. They are needed only before Kubernetes 1.35, where a pod does not learn its zone.
+# A node reads its entry when it starts. Changing the list restarts no pod.
 zones: []
 
+# These two apply to the nodes and to the backup job.
 nodeSelector: {}
 tolerations: []
+# These two apply to the nodes.
+affinity: {}
+priorityClassName: ""
+
+networkPolicy:
+  # If true, only the nodes, the backup job and the sources below can connect to the nodes.
+  enabled: false
+  # The sources that may connect to port 4222, as in the `from` of a NetworkPolicy.
+  clientsFrom: []
+  # The sources that may connect to port 8222, for the metrics, the console and the HTTP API.
+  httpFrom: []
+
+serviceMonitor:
+  # If true, the Prometheus Operator scrapes the nodes. Its resource definitions must be installed.
+  enabled: false
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+  interval: 15s
+  # The Secret with the keys `token` and `ca.pem`. The default is RELEASE-metrics, or none if `secure` is false.
+  secretName: ""
 
 backup:
   # The volume for the backups, as in a pod's `volumes` but without a name. Without it, there is no backup job.
@@ -43,7 +82,24 @@ backup:
   schedule: "0 * * * *"
   # The number of backups to keep.
   keep: 48
+  # If true, the job runs `quorate backup verify` after each backup, which reads the whole backup.
+  verify: true
+  # A job that has not finished after this time fails, so that the next one can start.
+  deadlineSeconds: 21600
+  # Further flags for `quorate backup create`, such as --rate=64MiB or --max-pause=500ms.
+  extraArgs: []
+  # The Secret with the credentials file `backup.json`. The default is RELEASE-backup, or none if `secure` is false.
+  secretName: ""
   resources:
     requests:
       cpu: 500m
       memory: 512Mi
+  # These mean the same for the job as the values above do for the nodes.
+  extraEnv: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  priorityClassName: ""

@@ -3,12 +3,11 @@
 // never summed.
 
 import type { Host } from '@quorate/actors'
-import type { Caller } from '../api/caller.ts'
+import type { Actor } from '../api/caller.ts'
 import type { EventLog } from '../observe/log.ts'
 
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
 type Fields = Readonly<Record<string, string | undefined>>
-export type Actor = Pick<Caller, 'door' | 'peer' | 'login'>
 
 const periodMs = 60_000
 /** The number of different records per event and period. Further ones are counted together, without their fields. */

@@ -39,6 +39,10 @@ export class FairQueue<Item> {
     return this.#sources.size
   }
 
+  has(item: Item): boolean {
+    return this.#sources.has(item)
+  }
+
   /**
    * Adds an item. If the queue overflows, it finds the source with the most items, and removes and returns the oldest
    * of them.

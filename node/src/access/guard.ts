@@ -5,11 +5,11 @@
 import { QuorateError } from '@quorate/protocol'
 import { ownerName } from '@quorate/protocol/private'
 import type { Caller } from '../api/caller.ts'
-import type { Actor, Audit } from './audit.ts'
+import type { Audit } from './audit.ts'
 import { allowedBy, lackText, type Permission, permissionText } from './rights.ts'
 import type { CurrentAccess, User } from './table.ts'
 
-export type Subject = Actor & Pick<Caller, 'isTrustedPeer'>
+export type Subject = Pick<Caller, 'door' | 'peer' | 'login' | 'isTrustedPeer'>
 
 const owner: User = { name: ownerName, role: 'admin', grants: [], credentials: [] }
 

@@ -7,7 +7,8 @@ import { FairQueue, sourceOf } from './fair-queue.ts'
 /** Each step admits `perStep` handshakes, which makes 200 a second. */
 const stepMs = 50
 const perStep = 10
-const waitingMax = 2048
+/** It leaves room for all connections that the HTTP door holds, so that those beyond its limit can read their 503. */
+const waitingMax = 4096
 const unfinishedMax = 256
 
 export class Handshakes {

@@ -12,6 +12,7 @@ import { type ClusterSecrets, judgeOwner } from './owner.ts'
 import { type PasswordDependencies, type PasswordResult, Passwords } from './passwords.ts'
 import { hasRole } from './rights.ts'
 import type { AccessTable, User } from './table.ts'
+import { TimeShares } from './time-shares.ts'
 import { equalSecrets, isNkeySignature, tokenVerifier } from './verifiers.ts'
 
 /** What a client presents in order to log in. The `password` of a user may also be that user's token. */
@@ -41,13 +42,15 @@ export type Origin = Pick<Caller, 'door' | 'peer'>
 
 export interface LoginsOptions extends Pick<PasswordDependencies, 'nonce' | 'hashPassword'> {
   readonly guard: Guard
-  readonly host: Pick<Host, 'monotonicMs' | 'setTimer'>
+  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
   /** Without secrets, the owner cannot log in. */
   readonly secrets?: ClusterSecrets
 }
 
 export class Logins {
   readonly handshakes: Handshakes
+  /** The time that those who have logged in get, at all doors together. */
+  readonly shares: TimeShares
   readonly #guard: Guard
   readonly #secrets: ClusterSecrets | undefined
   readonly #passwords: Passwords
@@ -58,6 +61,7 @@ export class Logins {
     this.#guard = guard
     this.#secrets = secrets
     this.handshakes = new Handshakes(host)
+    this.shares = new TimeShares(host)
     const monotonicMs = (): number => host.monotonicMs()
     this.#passwords = new Passwords({ current: guard.current, monotonicMs, nonce, hashPassword })
   }

@@ -14,6 +14,11 @@ export interface Login {
   readonly credential: number
 }
 
+/** Says who has asked for something, as the audit log shows it. */
+export type Actor = Pick<Caller, 'door' | 'peer'> & {
+  readonly login: Pick<Login, 'user'> | undefined
+}
+
 export interface Caller {
   /** Who has logged in on this connection, or undefined if nobody has. */
   readonly login: Login | undefined

@@ -10,6 +10,7 @@ import {
   type Schema,
 } from '@quorate/protocol/private'
 import { z } from 'zod'
+import type { Actor } from './caller.ts'
 import type { Respond } from './request.ts'
 
 /**
@@ -39,6 +40,13 @@ export type PeerOutcome<Reply> =
   | { readonly value: Reply }
   | { readonly error: QuorateError; readonly isReply: boolean }
 
+/** An API operation that one node sends to another. */
+export type PeerInvocation<Each extends Verb> = Invocation<RequestOf<Each>> & {
+  readonly verb: Each
+  /** Names the client to the leader, in an operation that only leaders serve. See `ApiCall.onBehalfOf`. */
+  readonly onBehalfOf?: Actor | undefined
+}
+
 export interface Peers {
   /** Calls a method on a node, which may be this one. `done` is called once, possibly synchronously. */
   call<Body, Reply>(
@@ -56,7 +64,7 @@ export interface Peers {
   /** Runs an API operation on another node, which trusts this node to have authorized it. */
   invoke<Each extends Verb>(
     node: string,
-    request: Invocation<RequestOf<Each>> & { readonly verb: Each },
+    request: PeerInvocation<Each>,
     timeoutMs: number,
     done: (outcome: PeerOutcome<ReplyOf<Each>>) => void,
   ): void

@@ -95,6 +95,9 @@ const schema = z.strictObject({
   fabric: repeated.superRefine(checkFabricUrls).optional(),
   fabricCreds: filePath.optional(),
   fabricCa: filePath.optional(),
+  fabricCert: filePath.optional(),
+  fabricKey: filePath.optional(),
+  fabricTlsFirst: toggle.optional(),
   fabricName: z.string().regex(fabricNamePattern, refusal('is not a valid name')).optional(),
   fabricUser: z.string().regex(userNamePattern, refusal('is not a user name')).optional(),
   logLevel: z.enum(logLevels).default('info'),
@@ -127,7 +130,7 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
   if (String(given['fabric']).includes('@')) {
     throw new QuorateError(
       'QUORATE_INVALID_ARGUMENT',
-      '--fabric must not contain credentials, because other users of this machine can see the command line; use --fabric-creds FILE, or put the URL into QUORATE_FABRIC',
+      '--fabric must not contain credentials, because other users of this machine can see the command line; use --fabric-creds FILE, or put the URL into QUORATE_FABRIC and leave out --fabric',
     )
   }
   for (const { name, variable } of optionTable) {
@@ -225,9 +228,9 @@ function checkRelations(config: ServerConfig): void {
   }
   if (config.tlsKey !== undefined && config.tlsCert === undefined)
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', '--tls-key needs --tls-cert')
-  for (const name of ['fabricCreds', 'fabricCa', 'fabricName', 'fabricUser'] as const) {
-    if (config[name] === undefined || config.fabric !== undefined) continue
-    const { flag, variable } = optionTable.find((option) => option.name === name)!
+  if (config.fabric !== undefined) return
+  for (const { name, flag, variable } of optionTable) {
+    if (!flag.startsWith('--fabric-') || !Reflect.get(config, name)) continue
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} (${variable}) needs --fabric`)
   }
 }

@@ -6,6 +6,7 @@ import { isErrorCode, QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { Respond } from '../api/request.ts'
+import { limits } from '../limits/limits.ts'
 import type { MetadataMessage, ProposalResult } from '../metadata/metadata-message.ts'
 import { parseMetadataRequest } from '../metadata/metadata-request.ts'
 import type { MetadataForwarder } from '../metadata/request-router.ts'
@@ -24,9 +25,15 @@ const refusal = z
     detail,
   }))
 
-export const proposeMethod: PeerMethod<{ readonly request: unknown }, ProposalResult, Context> = {
+interface Proposal {
+  readonly request: unknown
+  /** How much longer the request's caller waits. Nodes before version 0.3.0 do not send it. */
+  readonly withinMs?: number
+}
+
+export const proposeMethod: PeerMethod<Proposal, ProposalResult, Context> = {
   name: 'metadata.propose',
-  request: z.object({ request: z.unknown() }),
+  request: z.object({ request: z.unknown(), withinMs: ifWhole }),
   reply: z.object({
     index: whole,
     reply: z.object({
@@ -39,10 +46,11 @@ export const proposeMethod: PeerMethod<{ readonly request: unknown }, ProposalRe
       accessIndex: ifWhole,
     }),
   }),
-  serve: ({ metadataActor }, { request }, respond) =>
+  serve: ({ metadataActor }, { request, withinMs = limits.adminTimeoutMs }, respond) =>
     askMetadata(metadataActor, {
       type: 'peer-propose',
       request: parseMetadataRequest(request),
+      withinMs,
       respond,
     }),
 }
@@ -65,7 +73,8 @@ export function askMetadata(
 
 export function meshForwarder(peers: Peers): MetadataForwarder {
   return {
-    propose: (node, request, done) => peers.call(node, proposeMethod, { request }, done),
+    propose: (node, request, withinMs, done) =>
+      peers.call(node, proposeMethod, { request, withinMs }, done),
     read: (node, done) => peers.call(node, readMethod, {}, done),
   }
 }

@@ -1,31 +1,36 @@
-// Prevents a node from rejoining with an old copy of its data directory, such as a restored machine snapshot. That node
-// could vote twice in one term, and would lack entries that it has acknowledged.
+// Keeps the evidence that reveals a data directory which was formatted again or restored from a copy. Such a node could
+// vote twice in one term, and would lack entries that it has acknowledged. node-standing.ts judges the evidence.
 //
-// Each data directory therefore has a counter, its age. A node periodically increments it, saves it and then announces
-// it. A peer that has seen a higher age refuses the node's links (mesh/handshake.ts). A node increments its age only
-// while it is connected to a peer, so a copy that all peers refuse cannot catch up. If several nodes are restored from
-// the same moment, they cannot detect that in each other.
+// Each data directory has a counter, its age (mesh/folder-history.ts). A node increments it when it first connects to a
+// peer, then periodically, and when it stops. It saves each age before it announces it, and its peers save what they
+// have seen. If all nodes are restored from the same moment, they cannot detect that in each other.
 
 import { z } from 'zod'
 import type { PeerMethod } from '../api/peers.ts'
-import { type FolderAges, putBack } from '../mesh/handshake.ts'
-import { agesIn, type FolderAge, readAgesSync, saveAges } from '../storage/folder/age-file.ts'
+import { grownBy, isForked } from '../mesh/folder-history.ts'
+import type { FolderAges } from '../mesh/handshake.ts'
+import {
+  agesIn,
+  type FolderAge,
+  type Objection,
+  readAgesSync,
+  saveAges,
+} from '../storage/folder/age-file.ts'
 import type { NodeParts } from './node-parts.ts'
 
-/**
- * The peer request that announces data directory ages. An age is a counter that peers use to detect a restored backup.
- * The request carries the sender's own age, followed by the ages that it has seen for other nodes. The reply is the
- * highest age that the receiver has seen for the sender.
- */
-export const ageMethod: PeerMethod<
-  { readonly ages: readonly FolderAge[] },
-  number,
-  { readonly age: NodeAge }
-> = {
+interface Announcement {
+  /** The sender's own age, followed by ages that it has seen for other nodes. */
+  readonly ages: readonly FolderAge[]
+  /** True if a peer has refused the sender as out of date. */
+  readonly isDoubted?: boolean | undefined
+}
+
+/** The peer request that announces ages. The reply is the highest age that the receiver has seen for the sender. */
+export const ageMethod: PeerMethod<Announcement, number, { readonly age: NodeAge }> = {
   name: 'age',
-  request: z.object({ ages: z.unknown().transform(agesIn) }),
+  request: z.object({ ages: z.unknown().transform(agesIn), isDoubted: z.boolean().optional() }),
   reply: z.int().min(0),
-  serve: ({ age }, { ages }, done) => done({ value: age.told(ages) }),
+  serve: ({ age }, announcement, done) => done({ value: age.told(announcement) }),
 }
 
 type AgeParts = Pick<
@@ -38,92 +43,158 @@ type AgeParts = Pick<
   | 'level'
   | 'leadership'
   | 'background'
-  | 'journal'
+  | 'health'
 >
 
 export class NodeAge implements FolderAges {
   readonly #parts: AgeParts
-  #own: number
+  #own: FolderAge
   readonly #seen: Map<string, FolderAge>
+  #objections: readonly Objection[]
+  /** True once this process has saved its age. Until then, only one copy of the file may have it. */
+  #mayAnnounce = false
+  /** True if there is evidence that is not on disk yet. */
+  #isUnsaved = false
   #saving = false
+  /** What the next write does, if one is due: `announce` also increments the age and tells the peers. */
+  #due: 'save' | 'announce' | undefined
 
   constructor(parts: AgeParts) {
-    const found = readAgesSync(parts.environment.disk, parts.options.folder)
+    const {
+      peers,
+      objections = [],
+      ...own
+    } = readAgesSync(parts.environment.disk, parts.options.folder)
+    const { nodeId, incarnation } = parts.opened.identity
     this.#parts = parts
-    this.#own = found.age
-    this.#seen = new Map(found.peers.map((each) => [each.nodeId, each]))
+    this.#own = { nodeId, incarnation, ...own }
+    this.#seen = new Map(peers.map((each) => [each.nodeId, each]))
+    this.#objections = objections
   }
 
-  own(): number {
+  /** The age and the runs of this node's data directory. */
+  get folder(): FolderAge {
     return this.#own
   }
 
+  /** The peers that have shown this directory to be out of date. An objection is never withdrawn. */
+  get objections(): readonly Objection[] {
+    return this.#objections
+  }
+
+  own(): number {
+    return this.#own.age
+  }
+
   of(nodeId: string, incarnation: string): number {
+    return this.seen({ nodeId, incarnation })?.age ?? 0
+  }
+
+  /** Returns the latest state in which this incarnation of a node has been seen. */
+  seen({ nodeId, incarnation }: Omit<FolderAge, 'age'>): FolderAge | undefined {
     const seen = this.#seen.get(nodeId)
-    return seen?.incarnation === incarnation ? seen.age : 0
+    return seen?.incarnation === incarnation ? seen : undefined
   }
 
-  /**
-   * Increments the counter (the age) of this node's data directory, saves it and announces it to the peers. It must
-   * be called periodically.
-   */
+  /** Saves a peer's objection, and tells the other peers that this node can no longer vouch for them. */
+  object(objection: Objection): void {
+    if (this.#objections.some(({ nodeId }) => nodeId === objection.nodeId)) return
+    this.#objections = [...this.#objections, objection]
+    this.#isUnsaved = true
+    this.grow()
+  }
+
+  /** Increments the age, saves it and announces it to the peers. It must be called periodically. */
   grow(): void {
-    const { environment, options, level, leadership, background } = this.#parts
-    // Below feature level 2, peers may not know `ageMethod`, so the age is neither incremented nor announced.
-    const others = level.has(2) ? [...leadership.peersUp] : []
-    if (this.#saving || others.length === 0) return
-    this.#saving = true
-    const age = this.#own + 1
-    saveAges(
-      environment.disk,
-      options.folder,
-      { age, peers: [...this.#seen.values()] },
-      (error) => {
-        this.#saving = false
-        if (error !== undefined) {
-          // The disk may be full. The age stays as it is, and the next call tries again.
-          background.failed({ work: 'gossip', error })
-          return
-        }
-        this.#own = age
-        this.#tell(others)
-      },
-    )
+    if (this.#listeners().length > 0) this.#write('announce')
+    else this.flush()
   }
 
-  #tell(others: readonly string[]): void {
-    const { nodeId, incarnation } = this.#parts.opened.identity
-    const body = { ages: [{ nodeId, incarnation, age: this.#own }, ...this.#seen.values()] }
-    for (const node of others) {
-      this.#parts.open.context().peers.call(node, ageMethod, body, (outcome) => {
-        if ('value' in outcome) this.#compare(outcome.value)
-      })
-    }
+  /** Saves the evidence that is not on disk yet. */
+  flush(): void {
+    if (this.#isUnsaved) this.#write('save')
   }
 
-  told(ages: readonly FolderAge[]): number {
-    for (const each of ages) this.#learn(each)
-    const [sender] = ages
-    return sender === undefined ? 0 : this.of(sender.nodeId, sender.incarnation)
+  peerUp(node: string): void {
+    if (this.#mayAnnounce) this.#tell(node, [...this.#seen.values()])
+    else this.tick()
   }
 
-  #learn(each: FolderAge): void {
-    const self = this.#parts.opened.identity
-    const { nodeId, incarnation, age } = each
-    if (nodeId === self.nodeId) {
-      if (incarnation === self.incarnation) this.#compare(age)
+  /** Makes this process's first announcement, which may have waited for the feature level or for the disk. */
+  tick(): void {
+    if (!this.#mayAnnounce && !this.#saving && this.#listeners().length > 0) this.#write('announce')
+  }
+
+  /** Below feature level 2, peers may not know `ageMethod`, so the age is neither incremented nor announced. */
+  #listeners(): string[] {
+    const { level, leadership } = this.#parts
+    return level.has(2) ? [...leadership.peersUp] : []
+  }
+
+  #write(kind: 'save' | 'announce'): void {
+    if (this.#saving) {
+      if (this.#due !== 'announce') this.#due = kind
       return
     }
-    const isMember = this.#parts.members.get(nodeId)?.incarnation === incarnation
-    if (isMember && age > this.of(nodeId, incarnation)) this.#seen.set(nodeId, each)
+    const { environment, options, background, health } = this.#parts
+    // A node that is out of date keeps its age, so that it cannot catch up with what an older version has seen.
+    const grows = kind === 'announce' && !health.standing.isFenced
+    const own = grows ? grownBy(this.#own, environment.session) : this.#own
+    const saved = { ...own, peers: [...this.#seen.values()], objections: this.#objections }
+    this.#saving = true
+    this.#isUnsaved = false
+    saveAges(environment.disk, options.folder, saved, (error) => {
+      const due = this.#due
+      this.#saving = false
+      this.#due = undefined
+      if (error !== undefined) {
+        // The disk may be full. The age stays as it is, and the next call of `grow` tries again.
+        this.#isUnsaved = true
+        background.failed({ work: 'gossip', error })
+        return
+      }
+      this.#own = own
+      if (kind === 'announce') {
+        this.#mayAnnounce = true
+        for (const node of this.#listeners()) this.#tell(node, [...this.#seen.values()])
+      }
+      if (due !== undefined) this.#write(due)
+    })
   }
 
-  /**
-   * Stops this node if a peer has seen a higher age for it, which means that its data directory is an old copy. The
-   * handshake does not always catch this, because the peer that accepted the link may not have seen that age.
-   */
-  #compare(seen: number): void {
-    if (seen <= this.#own) return
-    this.#parts.journal.failed(putBack(this.#parts.opened.identity.nodeId), 'QUORATE_WRONG_NODE')
+  #tell(node: string, seen: readonly FolderAge[]): void {
+    const body = { ages: [this.#own, ...seen], isDoubted: this.#objections.length > 0 }
+    // The reply is for older versions. A peer that has seen a higher age also says so in its own announcements.
+    this.#parts.open.context().peers.call(node, ageMethod, body, () => {})
+  }
+
+  told({ ages, isDoubted = false }: Announcement): number {
+    const [sender, ...others] = ages
+    if (sender === undefined) return 0
+    // The handshake does not catch everything, because the peer may have learned an age after it accepted the link.
+    this.#parts.health.standing.announced({ own: sender, seen: others }, isDoubted)
+    this.#learn(sender)
+    for (const each of others) {
+      const isNews = this.#learn(each)
+      // If the node that this concerns is out of date, it may have no link to the sender, and must hear it from here.
+      if (isNews && this.#mayAnnounce && this.#listeners().includes(each.nodeId))
+        this.#tell(each.nodeId, [each])
+    }
+    return this.of(sender.nodeId, sender.incarnation)
+  }
+
+  /** Remembers a member's age if it follows from the known one. Returns true if it is higher or contradicts that. */
+  #learn(each: FolderAge): boolean {
+    const { nodeId, incarnation, age } = each
+    const isMember = this.#parts.members.get(nodeId)?.incarnation === incarnation
+    if (!isMember || nodeId === this.#own.nodeId) return false
+    const known = this.seen(each)
+    if (known !== undefined && isForked(each, known)) return true
+    if (age <= (known?.age ?? 0)) return false
+    this.#seen.set(nodeId, each)
+    this.#isUnsaved = true
+    // The age is saved at once, because this node may lose power together with the one that it describes.
+    this.flush()
+    return true
   }
 }

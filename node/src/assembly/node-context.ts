@@ -18,6 +18,7 @@ type ContextParts = Pick<
   NodeParts,
   | 'nodeId'
   | 'guard'
+  | 'logins'
   | 'access'
   | 'open'
   | 'opened'
@@ -50,7 +51,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
   return {
     host: {
       monotonicMs: () => host.monotonicMs(),
-      wallMs: () => host.wallMs(),
+      wallMs: () => parts.leadership.clocks.wallMs(),
       draw: (purpose, bound) => random.integer(purpose, bound),
       after: (delayMs, run) => void parts.later.reply({ delayMs, run }),
     },
@@ -69,6 +70,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     },
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
+    shares: parts.logins.shares,
     access: parts.access,
     metadata: () => parts.machine,
     metadataLog: metadataLogOf(metadataActor, `${nodeId}/${environment.session}`, journal),
@@ -98,6 +100,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     senders,
     history: parts.shared.history,
     pause: parts.shared.pause,
+    decoder: parts.shared.decoder,
     backupSource: new BackupSource(parts.storage, parts.pacer),
     changes: parts.changes.log,
   }

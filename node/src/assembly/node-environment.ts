@@ -10,6 +10,7 @@ import type { MeshLimits } from '../mesh/limits.ts'
 import type { Certificate, Network } from '../mesh/network.ts'
 import type { MeshTap } from '../mesh/tap.ts'
 import type { EventLog } from '../observe/log.ts'
+import type { Inflater } from '../partition/leader/batch-decoder.ts'
 import type { RaftTiming } from '../replication/raft-owner.ts'
 import type { Disk } from '../storage/disk/disk.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
@@ -33,6 +34,8 @@ export interface NodeEnvironment {
    * node computes the hash synchronously, which suits a simulation.
    */
   hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
+  /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
+  readonly inflater?: Inflater
   readonly log: EventLog
   /** The log for audit events, which are written at every log level but `silent`. The default is `log`. */
   readonly auditLog?: EventLog

@@ -5,6 +5,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { Mesh } from '../mesh/mesh.ts'
+import type { LogFields } from '../observe/log.ts'
 import type { GivenUpNode } from '../storage/folder/given-up-file.ts'
 import type { NodeMembers } from './node-members.ts'
 
@@ -15,7 +16,7 @@ export interface GivingUp {
   readonly members: Pick<NodeMembers, 'get'>
   mesh(): Pick<Mesh, 'removePeer' | 'isLinked'>
   save(nodes: readonly GivenUpNode[], done: (error: Error | undefined) => void): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 export class GivenUpNodes {

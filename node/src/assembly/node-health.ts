@@ -7,10 +7,12 @@ import type { ClusterView, OwnStatus } from '../handlers/common/context.ts'
 import { zonesLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
-import type { DamageReport } from '../storage/storage.ts'
+import type { DamageReport, Storage } from '../storage/storage.ts'
 import type { NodeParts } from './node-parts.ts'
+import { NodeStanding } from './node-standing.ts'
 import { isZoneUnreported, ownZone } from './node-zone.ts'
 import { OldNodes } from './old-nodes.ts'
+import { PeerRefusals } from './peer-refusals.ts'
 
 type HealthSources = Pick<
   NodeParts,
@@ -25,12 +27,16 @@ type HealthSources = Pick<
   | 'machine'
   | 'guard'
   | 'fabric'
+  | 'nodeId'
+  | 'age'
 >
 
 export class NodeHealth {
   /** The metadata leader, as this node's metadata replica knows it. */
   metadataLeader: ReturnType<ClusterView['metadataLeader']> = { node: undefined, term: 0 }
   readonly oldNodes: OldNodes
+  readonly standing: NodeStanding
+  readonly refusals: PeerRefusals
   readonly #sources: HealthSources
   readonly #halted = new Set<ShardKey>()
   readonly #retentionHeld = new Map<ShardKey, string>()
@@ -40,6 +46,11 @@ export class NodeHealth {
   constructor(sources: HealthSources) {
     this.#sources = sources
     this.oldNodes = new OldNodes(sources.opened.identity.plan, sources.environment.host)
+    this.standing = new NodeStanding(sources)
+    this.refusals = new PeerRefusals(
+      sources.environment.host,
+      (node) => sources.members.get(node) !== undefined,
+    )
   }
 
   /**
@@ -76,6 +87,7 @@ export class NodeHealth {
 
   ready(): readonly HealthCheck[] {
     const { directory, leadership, members, open, guard, fabric } = this.#sources
+    const { standing } = this
     const nodes = members.ids().length
     const peers = leadership.peersUp.size
     return [
@@ -90,6 +102,10 @@ export class NodeHealth {
       { name: 'access-table-known', ok: guard.current.table !== undefined },
       ...(fabric?.ready() ?? []),
       ...this.#zoneCheck(),
+      ...this.#folderCheck(),
+      ...(standing.isFenced
+        ? [{ name: 'up-to-date', ok: false, detail: standing.conflict ?? '' }]
+        : []),
     ]
   }
 
@@ -104,10 +120,18 @@ export class NodeHealth {
     return applies ? [{ name: 'zone-recorded', ok: !isZoneUnreported(sources) }] : []
   }
 
+  #folderCheck(): HealthCheck[] {
+    const { fault } = this.#sources.storage
+    if (fault === undefined) return []
+    return [{ name: 'data-directory-usable', ok: false, detail: `${fault.file}: ${fault.detail}` }]
+  }
+
   status(): OwnStatus {
     const { opened, options, directory, leadership, storage, open } = this.#sources
     const { diskFreeBytes } = storage.metrics()
+    const clockSkew = leadership.clocks.skew()
     const zone = ownZone(this.#sources)
+    const outOfDate = this.standing.conflict
     return {
       node: opened.identity.nodeId,
       incarnation: opened.identity.incarnation,
@@ -120,16 +144,20 @@ export class NodeHealth {
       halted: [...this.#halted],
       amnesiac: directory.amnesiac(),
       retentionHeld: [...this.#retentionHeld].map(([shard, reason]) => ({ group: shard, reason })),
-      ...damageOf(storage.damage()),
-      refusing: storage.writable() ?? null,
+      ...damageOf([...faultReports(storage), ...storage.damage()]),
+      refusing:
+        storage.fault?.kind === 'lost' ? 'QUORATE_STORAGE_FAILED' : (storage.writable() ?? null),
       // A simulated disk may have no limit.
       ...(diskFreeBytes !== undefined && Number.isFinite(diskFreeBytes) && { diskFreeBytes }),
       peersUp: [...leadership.peersUp].sort(),
       ...this.#timeAhead(),
+      ...(clockSkew !== undefined && { clockSkew }),
       ...this.#tls(),
       ...(zone !== undefined && { zone }),
       ...(this.#sources.fabric !== undefined && { fabric: true }),
       ...this.oldNodes.status(),
+      ...(outOfDate !== undefined && { outOfDate }),
+      ...this.refusals.status(leadership.peersUp),
     }
   }
 
@@ -137,10 +165,16 @@ export class NodeHealth {
     const { environment, options } = this.#sources
     const certificate = environment.certificate?.()
     if (certificate === undefined) return {}
-    const { expiresMs, chainExpiresMs, issuer } = certificate
-    const strict = options.isStrict ?? false
-    const chain = chainExpiresMs === undefined ? {} : { chainExpiresMs }
-    return { tls: { strict, expiresMs, ...chain, ...(issuer !== undefined && { issuer }) } }
+    const { expiresMs, validFromMs, chainExpiresMs, chainValidFromMs, issuer } = certificate
+    const tls = {
+      strict: options.isStrict ?? false,
+      expiresMs,
+      ...(validFromMs !== undefined && { validFromMs }),
+      ...(chainExpiresMs !== undefined && { chainExpiresMs }),
+      ...(chainValidFromMs !== undefined && { chainValidFromMs }),
+      ...(issuer !== undefined && { issuer }),
+    }
+    return { tls }
   }
 
   #timeAhead(): Pick<OwnStatus, 'timeAhead'> {
@@ -153,6 +187,11 @@ export class NodeHealth {
     const [furthest] = ahead
     return furthest === undefined ? {} : { timeAhead: { groups: ahead.length, ...furthest } }
   }
+}
+
+function faultReports({ fault }: Storage): DamageReport[] {
+  if (fault === undefined) return []
+  return [{ state: 'faulty', file: fault.file, from: 0, to: 0, detail: fault.detail }]
 }
 
 function damageOf(reports: readonly DamageReport[]): Pick<OwnStatus, 'damage' | 'damageCount'> {

@@ -1,7 +1,9 @@
 // Writes a node's events to the log at the right severity. It also reports bugs in request handlers, and fatal
 // errors.
+
 import type { ErrorCode } from '@quorate/protocol'
 import type { WorkName } from '../observe/background-work.ts'
+import type { LogFields } from '../observe/log.ts'
 import type { NodeEnvironment } from './node-environment.ts'
 
 /** The events that an operator should look at. They are logged as warnings. */
@@ -49,7 +51,7 @@ export class NodeJournal {
     this.#count = count
   }
 
-  event(name: string, fields: Readonly<Record<string, unknown>>): void {
+  event(name: string, fields: LogFields): void {
     if (name === 'raft.leader-elected') this.electionsWon += 1
     if (name === 'schedule.ticks-skipped') this.skippedTicks += Number(fields['ticks'])
     const work = workOfEvent[name]

@@ -26,6 +26,7 @@ type LeadershipParts = Pick<
   | 'access'
   | 'changes'
   | 'later'
+  | 'storage'
 >
 
 /** A node with at most this many peers never delays an announcement, and reminds all of them in every period. */
@@ -59,9 +60,17 @@ export class NodeLeadership {
     const { calendar, host, log } = parts.environment
     this.#parts = parts
     this.#clock = calendar ?? host
-    this.clocks = new ClockWatch(this.#clock, (trusted, skewMs) =>
-      log.warn(trusted ? 'clock.trusted-again' : 'clock.skewed', { skewMs }),
-    )
+    let loggedMs = 0
+    for (const shard of parts.storage.shards.values())
+      loggedMs = Math.max(loggedMs, shard.log.lastAppendTimeMs)
+    this.clocks = new ClockWatch(this.#clock, {
+      changed: (trusted, skewMs) =>
+        log.warn(trusted ? 'clock.trusted-again' : 'clock.skewed', { skewMs }),
+      jumped: () => this.#tell(this.peersUp, []),
+      expectsPeers: () =>
+        parts.machine.state.metadataPlaces.voters.some(({ nodeId }) => nodeId !== parts.nodeId),
+      loggedMs,
+    })
   }
 
   /** The number of partitions that this node leads. */
@@ -115,8 +124,9 @@ export class NodeLeadership {
   heard(fromNode: string, bytes: Chunks): void {
     const gossip = decodeGossip(bytes, fromNode)
     if (gossip === undefined) return
-    this.clocks.heard(fromNode, gossip.wallMs)
+    if (this.clocks.heard(fromNode, gossip.wallMs, gossip.reachedMs)) this.#tell([fromNode], [])
     this.#parts.shared.degrading.told(fromNode, gossip.strain)
+    this.#parts.shared.fullDisks.told(fromNode, gossip.diskFull === true)
     if (gossip.accessIndex !== undefined) this.#parts.access.heard(fromNode, gossip.accessIndex)
     const machine = this.#parts.machine
     for (const hint of gossip.hints) {
@@ -135,6 +145,7 @@ export class NodeLeadership {
   peerDown(node: string): void {
     if (this.peersUp.delete(node)) this.#parts.changes.link(node, false)
     this.#parts.shared.degrading.told(node, undefined)
+    this.#parts.shared.fullDisks.told(node, undefined)
   }
 
   /**
@@ -160,6 +171,7 @@ export class NodeLeadership {
   /** Forgets the leadership of a shard whose local replica has stopped permanently. */
   dropped(shard: ShardId): void {
     this.#leading.delete(shardKey(shard))
+    this.table.forgetElection(shard)
   }
 
   /** Forgets the leaders of deleted topics and the clocks of removed nodes. */
@@ -191,6 +203,8 @@ export class NodeLeadership {
     const bytes = encodeGossip({
       hints,
       wallMs: this.#clock.wallMs(),
+      reachedMs: this.clocks.reachedMs(),
+      diskFull: this.#parts.shared.fullDisks.isFull(this.#parts.nodeId) || undefined,
       strain: this.pressure,
       accessIndex,
     })

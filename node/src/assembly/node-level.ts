@@ -15,6 +15,7 @@ import type { MeshLevels } from '../mesh/handshake.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { NodeRecord } from '../metadata/state.ts'
+import type { LogFields } from '../observe/log.ts'
 import type { Disk } from '../storage/disk/disk.ts'
 import { readIdentitySync } from '../storage/folder/identity.ts'
 import type { NodeOptions } from './node-environment.ts'
@@ -31,7 +32,7 @@ export interface LevelDependencies {
   context(): Needs<'host' | 'metadataLog' | 'peers'>
   /** Writes a feature level to both copies of the data directory's identity file. */
   save(level: number, done: (error: Error | undefined) => void): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
   /** Stops the node, because this version cannot read what the cluster writes. */
   failed(reason: string, code: ErrorCode): void
 }
@@ -183,7 +184,7 @@ export class NodeLevel implements ClusterLevel {
         let error: QuorateError | undefined
         if (cause === undefined) {
           this.#folderLevel = level
-          event('level.folder-raised', { level })
+          event('level.folder-raised', { featureLevel: level })
           mesh().requireLevel(level)
           this.#tell()
         } else error = new QuorateError('QUORATE_STORAGE_FAILED', cause.message, { cause })
@@ -208,7 +209,7 @@ export class NodeLevel implements ClusterLevel {
     this.#clusterLevel = Math.max(this.#clusterLevel, level)
     if (level > this.#toldLevel) {
       this.#toldLevel = level
-      this.#dependencies.event('level.raised', { level })
+      this.#dependencies.event('level.raised', { featureLevel: level })
     }
     if (level > this.#folderLevel) this.raise(level)
     else this.#tell()

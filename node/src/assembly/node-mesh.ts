@@ -63,6 +63,7 @@ export function createNodeMesh(parts: MeshParts & Receivers, rpc: ServingPeers):
       version,
       levels: () => level.levels(),
       ages: parts.age,
+      histories: parts.health.standing,
     },
     peers,
     nonce: () => environment.nonce(),
@@ -98,7 +99,8 @@ export function encryptLinks(
 }
 
 function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents {
-  const { router, directory, leadership, members, background } = parts
+  const { router, directory, leadership, members, background, age } = parts
+  const { standing, refusals } = parts.health
   const { metadataActor: metadata } = parts.open
   const { log } = parts.environment
   const replaceLeadersOn = (node: string, isSilent: boolean): void => {
@@ -108,6 +110,8 @@ function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents
   }
   return {
     raft: (shard, from, toReplica, message, node) => {
+      // A node that hears no Raft message cannot vote, commit or truncate its log, and its leaders step down.
+      if (standing.isFenced) return
       if (shard.topicId === metadataShard.topicId) {
         metadata().send({ type: 'raft', from, node, message })
         return
@@ -130,11 +134,18 @@ function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents
       leadership.peerUp(node)
       members.ask(rpc, node)
       parts.access.fetchNewer()
+      refusals.peerUp(node)
+      background.once('gossip', () => age.peerUp(node))
     },
     levelNeeded: (level) => parts.level.raise(level),
     strangerRefused: () => members.askAgain(rpc, leadership.peersUp),
     otherClusterRefused: (hello) => parts.health.oldNodes.refused(hello),
-    peerDown: (node) => leadership.peerDown(node),
+    handshakeFailed: (node, error) => refusals.failed(node, error),
+    peerDown: (node) => {
+      leadership.peerDown(node)
+      standing.peerDown(node)
+      background.once('gossip', () => age.flush())
+    },
     connectionLost: (node) => {
       log.warn('mesh.connection-lost', { peer: node })
       replaceLeadersOn(node, false)

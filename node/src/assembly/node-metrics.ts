@@ -7,6 +7,7 @@ import {
   registerDoorMetrics,
   registerRouterMetrics,
 } from '../doors/nats/door-metrics.ts'
+import { backupTimeLevel } from '../limits/level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import type { NodeChecks } from '../partition/checks/node-checks.ts'
@@ -92,17 +93,55 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
   registerMeshMetrics(metrics, open.mesh())
   registerStorageMetrics(metrics, sources.storage)
   registerTlsMetrics(metrics, sources)
+  registerClockMetrics(metrics, sources)
+  registerBackupMetrics(metrics, sources)
+}
+
+function registerBackupMetrics(metrics: Metrics, sources: MetricSources): void {
+  metrics.gauge(
+    'quorate_last_backup_seconds',
+    'Unix time of the cut of the last complete backup, or 0 if there is none. It needs feature level 7. Take the maximum over the nodes.',
+    () => {
+      const { level, lastBackupMs = 0 } = sources.machine.state
+      // A node that is still starting may not have applied the entry about the last backup.
+      const isKnown = level >= backupTimeLevel && sources.health.isCaughtUp
+      return isKnown ? [{ value: lastBackupMs / 1000 }] : []
+    },
+  )
+}
+
+function registerClockMetrics(metrics: Metrics, { environment, leadership }: MetricSources): void {
+  metrics.gauge(
+    'quorate_clock_time_seconds',
+    "Unix time by this node's own clock.",
+    () => (environment.calendar ?? environment.host).wallMs() / 1000,
+  )
+  metrics.gauge(
+    'quorate_clock_skew_seconds',
+    "How far this node's clock is ahead of the median of all nodes, or of the other side if no majority agrees. It is negative if the clock is behind.",
+    () => leadership.clocks.skewMs() / 1000,
+  )
 }
 
 function registerTlsMetrics(metrics: Metrics, { environment }: MetricSources): void {
+  const samples = (node: number | undefined, chain: number | undefined) =>
+    Object.entries({ node, chain }).flatMap(([certificate, timeMs]) =>
+      timeMs === undefined ? [] : [{ value: timeMs / 1000, labels: { certificate } }],
+    )
   metrics.gauge(
     'quorate_tls_expiry_seconds',
     'Unix time at which a certificate expires. The label `certificate` is `node`, or `chain` for the first of its issuers to expire.',
     () => {
-      const { expiresMs: node, chainExpiresMs: chain } = environment.certificate?.() ?? {}
-      return Object.entries({ node, chain }).flatMap(([certificate, expiresMs]) =>
-        expiresMs === undefined ? [] : [{ value: expiresMs / 1000, labels: { certificate } }],
-      )
+      const pair = environment.certificate?.()
+      return samples(pair?.expiresMs, pair?.chainExpiresMs)
+    },
+  )
+  metrics.gauge(
+    'quorate_tls_valid_from_seconds',
+    'Unix time from which a certificate is valid. The labels are those of `quorate_tls_expiry_seconds`.',
+    () => {
+      const pair = environment.certificate?.()
+      return samples(pair?.validFromMs, pair?.chainValidFromMs)
     },
   )
 }

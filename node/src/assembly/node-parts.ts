@@ -23,6 +23,7 @@ import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { BackgroundWork, type WorkName } from '../observe/background-work.ts'
 import { Metrics } from '../observe/metrics.ts'
 import type { NodeProbe } from '../observe/probes.ts'
+import { BatchDecoder } from '../partition/leader/batch-decoder.ts'
 import { PartitionDirectory } from '../partition/partition-directory.ts'
 import { createSharedServices, type SharedServices } from '../partition/shared-services.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
@@ -38,6 +39,7 @@ import { NodeAge } from './node-age.ts'
 import { NodeChanges } from './node-changes.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
 import { NodeFabric } from './node-fabric.ts'
+import { NodeFullDisk } from './node-full-disk.ts'
 import { GivenUpNodes } from './node-given-up.ts'
 import { NodeHealth } from './node-health.ts'
 import { NodeJournal } from './node-journal.ts'
@@ -173,6 +175,7 @@ export class NodeParts {
     }
     return new NodePressure({
       limits: { ...limits, ...options.degrade },
+      fullDisk: new NodeFullDisk(this),
       groups,
       degrading,
       metadata: () => this.machine,
@@ -191,11 +194,13 @@ export class NodeParts {
 
   #createShared(): SharedServices {
     return createSharedServices({
+      decoder: new BatchDecoder(this.logins.shares, this.environment.inflater),
       held: {
         led: new Map(),
         backlogged: new Set(),
         others: otherPartitions(this.open.context),
         clusterTimeMs: () => this.leadership.clocks.wallMs(),
+        earliestTimeMs: () => this.leadership.clocks.earliestMs(),
       },
       host: this.environment.host,
       probe: this.probe,

@@ -16,6 +16,8 @@ export interface DegradeLimits {
 }
 
 export interface PressureDependencies {
+  /** Reacts when the free disk space falls below the reserve itself. */
+  readonly fullDisk: { tick(): void }
   readonly limits: DegradeLimits
   readonly groups: Pick<LocalGroups, 'ledOf'>
   readonly degrading: Pick<Degrading, 'isGiven'>
@@ -47,6 +49,7 @@ export class NodePressure {
   }
 
   tick(): void {
+    this.#dependencies.fullDisk.tick()
     const { degrading } = this.#dependencies
     const before = this.#pressure
     const matters = degrading.isGiven('low') || degrading.isGiven('high')

@@ -4,6 +4,7 @@
 
 import type { Actor, ActorContext } from '@quorate/actors'
 import { limits } from '../limits/limits.ts'
+import type { LogFields } from '../observe/log.ts'
 
 export interface Watched {
   /** Returns the monotonic time at which the outstanding WAL write began, if there is one. */
@@ -15,7 +16,7 @@ export interface Watched {
   growOlder(): void
   /** Runs the node's other periodic work, such as raising the feature level and checking for resource pressure. */
   tick(): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 const tickMs = 500

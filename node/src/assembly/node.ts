@@ -16,7 +16,7 @@ import type { WireHandler, WireRequest } from '../doors/nats/wire.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
 import { isMajorityUp } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
-import { createDispatch } from '../handlers/dispatch.ts'
+import { createDispatch, createPrecheck } from '../handlers/dispatch.ts'
 import { peerMethods } from '../handlers/modules.ts'
 import { ClosingTopics } from '../handlers/topics/delete.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -124,12 +124,14 @@ export class BrokerNode {
   get api(): ApiNode {
     const { nodeId, guard, logins, secrets, options, opened } = this.#parts
     const dispatch: Dispatch = (call) => {
-      if (this.#refuses(call)) throw new QuorateError('QUORATE_SHUTTING_DOWN')
+      this.#admit(call)
       this.#dispatch(call)
     }
     const { clusterId } = opened.identity
     const { host } = parseAddress(this.#address)
-    return { nodeId, clusterId, host, version: options.version, guard, logins, secrets, dispatch }
+    const { version } = options
+    const precheck = createPrecheck(this.#context)
+    return { nodeId, clusterId, host, version, guard, logins, secrets, dispatch, precheck }
   }
 
   /** Returns the monitoring pages that standard NATS tools request. */
@@ -161,6 +163,8 @@ export class BrokerNode {
     this.#stopping = true
     const { host, log } = parts.environment
     log.info('node.stopping', { leading: parts.leadership.leading })
+    // The peers can then detect every copy of the data directory that was taken while the node ran.
+    parts.background.once('gossip', () => parts.age.grow())
     this.#door.leave()
     parts.fabric?.leave()
     parts.shared.groups.leave()
@@ -197,6 +201,14 @@ export class BrokerNode {
         done()
       },
     })
+  }
+
+  /** Throws unless the node serves this request. A node that is out of date still lets an operator find that out. */
+  #admit(request: Pick<WireRequest, 'verb' | 'impatient'>): void {
+    if (this.#refuses(request)) throw new QuorateError('QUORATE_SHUTTING_DOWN')
+    const { standing } = this.#parts.health
+    if (standing.isFenced && request.verb !== 'status' && request.verb !== 'explain')
+      throw new QuorateError('QUORATE_NO_QUORUM', standing.conflict)
   }
 
   /**
@@ -276,7 +288,7 @@ export class BrokerNode {
     const parts = this.#parts
     let handle: WireHandler | undefined
     const handler: WireHandler = (request) => {
-      if (this.#refuses(request)) throw new QuorateError('QUORATE_SHUTTING_DOWN')
+      this.#admit(request)
       handle!(request)
     }
     const peers = this.#createPeers(handler)
@@ -298,7 +310,10 @@ export class BrokerNode {
       defect: (verb, error) => journal.defect(verb, error),
       times: parts.requestTimes,
     })
-    handle = natsAdapter(this.#dispatch)
+    handle = natsAdapter(this.#dispatch, {
+      precheck: createPrecheck(this.#context),
+      shares: parts.logins.shares,
+    })
     handle = parts.environment.witness?.serving(this.#context, handle) ?? handle
     this.#supervisor = spawnSupervisor(parts, peers, registrar)
     this.#spawnWatch()
@@ -353,6 +368,8 @@ export class BrokerNode {
       tick: () => {
         parts.level.tick()
         parts.access.tick()
+        parts.health.standing.tick()
+        parts.age.tick()
         encryptLinks(parts)
         closingTopics.tick()
         settingsReview.tick()

@@ -335,7 +335,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
   #run(replica: HostedReplica, assignment: Assignment): void {
     const { shard, config, replicaId, initial } = assignment
-    const { metadata, events } = this.#options
+    const { metadata, events, shared } = this.#options
     const places = () => metadata().replicasOf(shard)
     const { self } = this.#context
     const options: PartitionActorOptions = {
@@ -348,7 +348,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
       hosted: (host) => {
         replica.host = host
       },
-      preferred: () => places()[0]?.replicaId,
+      preferred: () => {
+        const [first] = places()
+        return first && !shared.fullDisks.isFull(first.nodeId) ? first.replicaId : undefined
+      },
       desired: () => metadata().desiredOf(shard),
       history: new ApplyHistory(),
       events: {

@@ -14,6 +14,8 @@ interface FailureContext {
   readonly command: string
   /** The topic that the command names, if any. */
   readonly topic?: string | undefined
+  /** The flags with which a suggested command reaches the same cluster, each after a space. */
+  readonly flags?: string
   /** Print the stack too. */
   readonly verbose: boolean
 }
@@ -35,12 +37,12 @@ export function describeFailure(thrown: unknown, context: FailureContext): Failu
   }
   const guide = thrown instanceof GuidedError ? thrown : undefined
   const error = quorateErrorOf(guide === undefined ? thrown : guide.cause)
-  const { code, message, next } = whatHappened(error, context.command)
-  const lines = [`${code}: ${message}`]
+  const { code, message, next } = whatHappened(error, context)
+  const lines = [`${code}: ${guide?.headline ?? message}`]
   const found = error instanceof QuorateError ? causeText(error.cause) : undefined
   const cause = guide?.reason ?? found
   if (cause !== undefined && !message.includes(cause)) lines.push(`cause: ${cause}`)
-  const usual = (guide?.next ?? next).replaceAll('TOPIC', context.topic ?? 'TOPIC')
+  const usual = (guide?.next ?? next).replace(/(?<= )TOPIC\b/g, () => context.topic ?? 'TOPIC')
   lines.push(`next: ${permissionAdvice(error) ?? usual}`)
   for (const step of guide?.later ?? []) lines.push(`then: ${step}`)
   if (context.verbose && error instanceof Error) lines.push(String(error.stack))
@@ -108,19 +110,26 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   },
 }
 
+/** Matches the suggested commands that connect to the cluster. */
+const clusterCommand =
+  /quorate (?:cluster (?:status|degrade)|doctor|\w+ (?:create|describe|ls))(?<!backup \w+)\b(?: TOPIC| GROUP)?/g
+
 function whatHappened(
   error: unknown,
-  command: string,
+  { command, flags = '' }: FailureContext,
 ): { readonly code: ErrorCode; readonly message: string; readonly next: string } {
   const help = `${command} --help`
   if (error instanceof UsageError) {
     return { code: 'QUORATE_INVALID_ARGUMENT', message: error.message, next: help }
   }
   if (error instanceof QuorateError) {
+    const step = stepsOf[command]?.[error.code] ?? nextSteps[error.code]
     const next = usageCodes.has(error.code)
       ? help
-      : (stepsOf[command]?.[error.code] ?? nextSteps[error.code])
-    return { code: error.code, message: error.message, next }
+      : step.replace(clusterCommand, (line) => line + flags)
+    // A node adds this advice for programs. Here it would repeat `next`.
+    const message = error.message.replace(/; create it with: quorate topic create \S+/, '')
+    return { code: error.code, message, next }
   }
   const message = error instanceof Error ? error.message : String(error)
   return { code: 'QUORATE_INTERNAL', message, next: nextSteps.QUORATE_INTERNAL }

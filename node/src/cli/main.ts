@@ -2,6 +2,7 @@
 // a failure and 2 for a usage error. Results go to standard output, and everything else goes to
 // standard error. program.ts lists the commands, and failure.ts formats their errors.
 import { CommanderError } from 'commander'
+import { printable } from '../observe/printable.ts'
 import { isVerbose } from './common/command.ts'
 import { endWithReader } from './common/output.ts'
 import { createProgram, type Starting } from './program.ts'
@@ -22,8 +23,15 @@ export async function main(argv: readonly string[]): Promise<number> {
     // Commander also throws after it has printed the help or the version, so there is nothing more to print.
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2
     const { describeFailure } = await import('./failure.ts')
+    const { inFlagWords } = await import('./flag-wording.ts')
+    const { targetFlags } = await import('./common/connection.ts')
+    const flags = running.target === undefined ? '' : targetFlags(running.target)
     const verbose = isVerbose(argv)
-    const { text, exitCode } = describeFailure(error, { ...running, verbose })
+    const { text, exitCode } = describeFailure(inFlagWords(error, argv), {
+      ...running,
+      flags,
+      verbose,
+    })
     process.stderr.write(text)
     return exitCode
   }
@@ -33,6 +41,7 @@ export async function main(argv: readonly string[]): Promise<number> {
 function sayWarnings(): void {
   process.removeAllListeners('warning')
   process.on('warning', ({ name, message }) => {
-    process.stderr.write(`${name === 'QuorateWarning' ? 'note' : name}: ${message}\n`)
+    const text = message.split('\n').map(printable).join('\n')
+    process.stderr.write(`${name === 'QuorateWarning' ? 'note' : name}: ${text}\n`)
   })
 }

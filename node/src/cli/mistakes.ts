@@ -49,8 +49,9 @@ export function mistakeText(
     return strayWordText(command) ?? unquotedCronText(command) ?? text
   if (error.code !== 'commander.unknownCommand') return text
   const unknown = /'(.*)'/.exec(text)?.[1] ?? ''
-  if (known.includes('delayed') && /^(?:timers?|schedules?|cron)$/.test(unknown)) {
-    return `unknown command '${unknown}'; set a timer or schedule with quorate produce --timer, list them with quorate delayed ls, and cancel one with quorate cancel`
+  const isAboutTimers = known.includes('delayed') && /^(?:timers?|schedules|cron)$/.test(unknown)
+  if (isAboutTimers || words.at(-1) === 'schedule') {
+    return `unknown command '${unknown}'; set a timer or schedule with quorate produce --timer, list them with quorate delayed ls or quorate schedule ls, and cancel one with quorate cancel`
   }
   const other = otherWords[unknown]
   const isThere = other !== undefined && known.includes(other.split(' ')[0]!)

@@ -6,6 +6,7 @@ import type { Command, CommanderError, Help } from 'commander'
 import { version } from '../assembly/version.ts'
 import { CliCommand, commandPath, commandsBelow, type Environment } from './common/command.ts'
 import { UsageError } from './common/errors.ts'
+import type { TargetOptions } from './common/target.ts'
 import { mistakeText, valueMistake } from './mistakes.ts'
 
 type TopLevelCommand = readonly [
@@ -37,6 +38,11 @@ const topLevel: readonly TopLevelCommand[] = [
     'delayed',
     'list the delayed records, timers and schedules of a topic',
     () => import('./records/delayed.ts'),
+  ],
+  [
+    'schedule',
+    'list the schedules of all topics; produce --timer sets one, and cancel ends one',
+    () => import('./records/schedule.ts'),
   ],
   [
     'consume <topic>',
@@ -99,6 +105,8 @@ export interface Starting {
   /** The full name of the command, such as `quorate topic ls`. */
   readonly command: string
   readonly topic?: string | undefined
+  /** The command's options, if it connects to a cluster. */
+  readonly target?: TargetOptions | undefined
 }
 
 /**
@@ -146,7 +154,12 @@ function prepare(command: Command, starting: (starting: Starting) => void): void
       const topic =
         action.args[action.registeredArguments.findIndex((each) => each.name() === 'topic')] ??
         action.getOptionValue('topic')
-      starting({ command: commandPath(action), topic })
+      const connects = action.options.some(({ long }) => long === '--server')
+      starting({
+        command: commandPath(action),
+        topic,
+        target: connects ? action.opts<TargetOptions>() : undefined,
+      })
       const mistake = valueMistake(action)
       if (mistake !== undefined) throw new UsageError(mistake)
     })

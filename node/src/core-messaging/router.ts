@@ -53,6 +53,9 @@ export interface RouterCounts {
  */
 const returnsMax = 16
 
+/** A message that matches more subscriptions than this is not written to all of them at once. */
+const narrowMax = 64
+
 /** The local and remote members of one queue group that match a message. */
 interface Group {
   members: readonly Subscription[]
@@ -157,10 +160,11 @@ export class CoreRouter implements PeerEvents {
   publishTo(owner: number, message: CoreMessage): void {
     this.counts.published += 1
     const { plain, queues } = this.#local.match(message.subject)
-    for (const each of plain) if (each.owner === owner) this.#deliver(each, message)
+    const matches = plain.length + queues.size
+    for (const each of plain) if (each.owner === owner) this.#deliver(each, message, matches)
     for (const members of queues.values()) {
       const own = members.find((each) => each.owner === owner)
-      if (own !== undefined) this.#deliver(own, message)
+      if (own !== undefined) this.#deliver(own, message, matches)
     }
   }
 
@@ -264,9 +268,10 @@ export class CoreRouter implements PeerEvents {
   #serve(fromNode: string, copy: ArrivedCore): void {
     const { message } = copy
     const { plain, queues } = this.#local.match(message.subject)
+    const matches = plain.length + queues.size
     let served = 0
     if (!copy.queuesAlone) {
-      for (const subscription of plain) this.#deliver(subscription, message)
+      for (const subscription of plain) this.#deliver(subscription, message, matches)
       served = plain.length
     }
     const left: string[] = []
@@ -276,7 +281,7 @@ export class CoreRouter implements PeerEvents {
         left.push(name)
         continue
       }
-      this.#deliver(members[this.#draw(members.length)]!, message)
+      this.#deliver(members[this.#draw(members.length)]!, message, matches)
       served += 1
     }
     if (served === 0 && copy.sole) this.#giveBack(fromNode, copy)
@@ -343,7 +348,7 @@ export class CoreRouter implements PeerEvents {
     const copy = { message, publisher, returns, sole, queuesAlone: only !== undefined }
     for (const [node, names] of targets)
       this.#send(node, { ...copy, queues: names, returned: false })
-    for (const subscription of subscribers) this.#deliver(subscription, message)
+    for (const subscription of subscribers) this.#deliver(subscription, message, subscribers.length)
     return subscribers.length + targets.size > 0
   }
 
@@ -379,8 +384,8 @@ export class CoreRouter implements PeerEvents {
     this.#transport.send(node, 'core', encodeCore(copy, this.#peers.get(node)!.format))
   }
 
-  #deliver(subscription: Subscription, message: CoreMessage): void {
+  #deliver(subscription: Subscription, message: CoreMessage, matches: number): void {
     this.counts.delivered += 1
-    subscription.deliver(message)
+    subscription.deliver(message, matches > narrowMax)
   }
 }

@@ -2,6 +2,14 @@
 // one token, and a final `>` matches one or more. The router keeps local subscriptions in one trie
 // and the interest of peers in another. Callers must validate patterns and subjects.
 
+import { subjectMatches } from '@quorate/protocol'
+
+/**
+ * The depth at which the trie stops branching. A node takes hundreds of bytes, and a pattern may have 2,000 tokens, so
+ * the tokens of a pattern from here on are one key.
+ */
+const depthMax = 16
+
 interface TrieNode<Value> {
   /** The child nodes, indexed by the next token. The wildcard is stored under `*`, which no subject has as a token. */
   readonly children: Map<string, TrieNode<Value>>
@@ -21,9 +29,7 @@ export class SubjectTrie<Value> {
 
   /** Stores a value under a pattern. Adding the same pair again has no effect. */
   add(pattern: string, value: Value): void {
-    const tokens = pattern.split('.')
-    const tail = tokens.at(-1) === '>'
-    if (tail) tokens.pop()
+    const { tokens, tail } = keysOf(pattern)
     let node = this.#root
     for (const token of tokens) {
       let child = node.children.get(token)
@@ -41,9 +47,7 @@ export class SubjectTrie<Value> {
 
   /** Removes a value and prunes empty nodes. Returns false if it was not stored under the pattern. */
   remove(pattern: string, value: Value): boolean {
-    const tokens = pattern.split('.')
-    const tail = tokens.at(-1) === '>'
-    if (tail) tokens.pop()
+    const { tokens, tail } = keysOf(pattern)
     const path: TrieNode<Value>[] = [this.#root]
     for (const token of tokens) {
       const child = path.at(-1)!.children.get(token)
@@ -64,17 +68,34 @@ export class SubjectTrie<Value> {
    * change the trie. The work is bounded by the number of nodes in the trie.
    */
   match(subject: string, visit: (value: Value) => void): void {
-    matchFrom(this.#root, subject, 0, visit)
+    matchFrom(this.#root, subject, 0, 0, visit)
   }
+}
+
+/** Returns the keys of the nodes that lead to a pattern, and whether it belongs in the `tail` of the last of them. */
+function keysOf(pattern: string): { readonly tokens: string[]; readonly tail: boolean } {
+  const tokens = pattern.split('.', depthMax)
+  const rest = pattern.slice(tokens.reduce((length, token) => length + token.length + 1, 0))
+  if (rest !== '') tokens.push(rest)
+  const tail = tokens.at(-1) === '>'
+  if (tail) tokens.pop()
+  return { tokens, tail }
 }
 
 function matchFrom<Value>(
   node: TrieNode<Value>,
   subject: string,
   start: number,
+  depth: number,
   visit: (value: Value) => void,
 ): void {
   for (const value of node.tail) visit(value)
+  if (depth === depthMax) {
+    const rest = subject.slice(start)
+    for (const [pattern, { values }] of node.children)
+      if (subjectMatches(pattern, rest)) for (const value of values) visit(value)
+    return
+  }
   const dot = subject.indexOf('.', start)
   const end = dot === -1 ? subject.length : dot
   const token = subject.slice(start, end)
@@ -85,8 +106,8 @@ function matchFrom<Value>(
     if (wildcard !== undefined) for (const value of wildcard.values) visit(value)
     return
   }
-  if (literal !== undefined) matchFrom(literal, subject, dot + 1, visit)
-  if (wildcard !== undefined) matchFrom(wildcard, subject, dot + 1, visit)
+  if (literal !== undefined) matchFrom(literal, subject, dot + 1, depth + 1, visit)
+  if (wildcard !== undefined) matchFrom(wildcard, subject, dot + 1, depth + 1, visit)
 }
 
 function emptyNode<Value>(): TrieNode<Value> {

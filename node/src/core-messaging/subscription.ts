@@ -21,9 +21,10 @@ export interface Subscription {
   hears?(subject: string): boolean
   /**
    * Writes a message to the subscriber. The implementation may subscribe and unsubscribe, but must not throw. If the
-   * subscription is removed while a message is being routed, that message may still be delivered.
+   * subscription is removed while a message is being routed, that message may still be delivered. `isWide` says that
+   * the message goes to so many subscriptions that the writes should be spread over several turns of the event loop.
    */
-  deliver(message: CoreMessage): void
+  deliver(message: CoreMessage, isWide?: boolean): void
 }
 
 /** The client that publishes a message. Messages that the node itself creates have none. */

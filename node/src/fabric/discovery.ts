@@ -1,6 +1,6 @@
 // Answers the subject `who`, from which clients learn the cluster's id and addresses. The node also asks that subject
-// itself, to notice a second cluster that uses the same subjects. Clients could not tell which one they are meant to
-// use, so the node then marks its answer, and they refuse to connect.
+// itself, to notice a second cluster that uses the same subjects. The node then marks its answer, so that a client
+// refuses to connect unless its credentials say which cluster is meant.
 import {
   type Bus,
   type BusMessage,

@@ -57,6 +57,12 @@ const replySubjectBytesMax = 1024
 const requestInfo = /^nats-request-info$/i
 /** Matches the headers that NATS servers act on. For example, they do not deliver a message with `Nats-Trace-Only`. */
 const serverHeaders = /^nats-(?:trace-|request-info$)/i
+const overloadedError = new QuorateError(
+  'QUORATE_OVERLOADED',
+  'this node has too many unanswered requests from the fabric',
+)
+/** The reply to a request that exceeds the limit. It is encoded only once, so that refusing a flood stays cheap. */
+const overloaded = errorReply(overloadedError)
 
 export class PlainRequests {
   /** Every request's subject begins with this, in place of `$Q.1.`. */
@@ -65,6 +71,8 @@ export class PlainRequests {
   readonly #context: PlainContext
   readonly #caller: Caller
   readonly #requests: ClientRequests
+  /** The number and size of the requests that wait for the user's share of the node's time. */
+  readonly #waiting = { count: 0, bytes: 0 }
 
   constructor(bus: Bus, subjects: FabricSubjects, context: PlainContext, caller: Caller) {
     this.prefix = subjects.prefix + apiPrefix.slice(apiPrefix.indexOf('.'))
@@ -78,15 +86,39 @@ export class PlainRequests {
 
   /** The number of requests that have not been answered yet. */
   get inWork(): number {
-    return this.#requests.inWork
+    return this.#requests.inWork + this.#waiting.count
   }
 
   /** Serves or refuses one request. It never throws, because that would stop the NATS client from reading. */
   receive(message: BusMessage): void {
+    const { counts, limits, logins } = this.#context
+    const waiting = this.#waiting
+    if (
+      waiting.count >= limits.requestsPerClientMax ||
+      waiting.bytes >= limits.requestBytesPerClientMax
+    ) {
+      counts.requestsOverloaded += 1
+      const { reply } = message
+      const mayAnswer = reply !== undefined && replySubjectProblem(reply) === undefined
+      if (mayAnswer) this.#attempt(message, () => this.#answer(message, overloaded))
+      else if (!message.isNoResponders) this.#logFailure(message, overloadedError.message)
+      return
+    }
+    const sizeBytes = message.payload.byteLength + (message.headers()?.byteLength ?? 0)
+    waiting.count += 1
+    waiting.bytes += sizeBytes
+    logins.shares.run(this.#caller, () => {
+      waiting.count -= 1
+      waiting.bytes -= sizeBytes
+      this.#attempt(message, () => this.#receive(message))
+    })
+  }
+
+  #attempt({ subject }: BusMessage, run: () => void): void {
     try {
-      this.#receive(message)
+      run()
     } catch (error) {
-      this.#context.log.error('door.handler-failed', { subject: message.subject, error })
+      this.#context.log.error('door.handler-failed', { subject, error })
     }
   }
 
@@ -131,8 +163,7 @@ export class PlainRequests {
     }
     if (!this.#requests.isFull(1)) return undefined
     counts.requestsOverloaded += 1
-    const detail = 'this node has too many unanswered requests from the fabric'
-    return new QuorateError('QUORATE_OVERLOADED', detail)
+    return overloadedError
   }
 
   /** Returns a function that says whether the user still has all the rights that it has now, or needs none. */

@@ -13,20 +13,16 @@ import {
   validTopicName,
 } from '@quorate/protocol'
 import { type Need, operationOf, ownerName } from '@quorate/protocol/private'
+import type { Precheck } from '../api/precheck.ts'
 import type { AnyRequest, ApiCall, ApiRequest, Dispatch } from '../api/request.ts'
 import { readsDeadLetters, refusalOf } from './common/authorize.ts'
 import type { NodeContext } from './common/context.ts'
+import { earlyNeeds } from './common/early-needs.ts'
 import { synchronized } from './common/metadata.ts'
 import { checkDeadLetterVerb } from './common/topic-lookup.ts'
 import { handlers } from './modules.ts'
 import { DeadlinePolicy } from './no-quorum.ts'
 import type { RequestTimes } from './request-times.ts'
-
-/**
- * How long a request waits for the cluster to reach the feature level that it needs. It is shorter than a client's
- * timeout for one attempt, so that the client learns why the request failed.
- */
-const levelWaitMs = 1500
 
 interface DispatchOptions {
   /** Reports a bug in quorate itself that showed up while a request was served. */
@@ -68,7 +64,18 @@ export function createDispatch(context: NodeContext, { defect, times }: Dispatch
     // Wait briefly for a missing feature level, because a cluster reaches it only a moment after its last node is
     // upgraded.
     if (needed === undefined || context.cluster.level.has(needed)) serve()
-    else context.cluster.level.await(needed, serve, levelWaitMs)
+    else context.cluster.level.await(needed, serve)
+  }
+}
+
+export function createPrecheck(context: NodeContext): Precheck {
+  return (call) => {
+    const { caller, verb } = call
+    // A request that is served despite a missing right is audited by the dispatcher, and so is one without a login.
+    if (!context.guard.enforces(caller) || context.guard.userOf(caller) === undefined) return
+    checkNames(call)
+    const refusal = refusalOf(context, call, earlyNeeds(verb, call))
+    if (refusal !== undefined) throw refusal
   }
 }
 
@@ -179,7 +186,7 @@ function audited<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>)
   }
 }
 
-function checkNames({ verb, topic, group }: Omit<AnyRequest, 'guard'>): void {
+function checkNames({ verb, topic, group }: Pick<AnyRequest, 'verb' | 'topic' | 'group'>): void {
   const { names } = operationOf(verb)
   if (names?.includes('topic') && !validTopicName(topic) && !isLetterTopic(topic)) {
     throw new QuorateError(

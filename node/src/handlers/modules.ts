@@ -33,6 +33,7 @@ import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
 import { produceModule } from './records/produce.ts'
 import { readModule } from './records/read.ts'
+import { scheduleListModule } from './records/schedule-list.ts'
 import { sendModule } from './records/send.ts'
 import { writeModule } from './records/write.ts'
 import { deleteModule } from './topics/delete.ts'
@@ -82,6 +83,7 @@ const modules = [
   browseModule,
   cancelModule,
   delayedModule,
+  scheduleListModule,
   sendModule,
 ] as const
 

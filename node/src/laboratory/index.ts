@@ -35,8 +35,8 @@ export {
 export type { SimulatedNetworkOptions } from '../simulation/simulated-link.ts'
 export { SimulatedNetwork } from '../simulation/simulated-network.ts'
 export { SyncedEntries, type SyncedEntry } from '../simulation/synced-entries.ts'
+export { createNodeDisk } from '../storage/disk/disk.io.ts'
 export type { Disk } from '../storage/disk/disk.ts'
-export { createNodeDisk } from '../storage/disk/disk-node.ts'
 export { type ClusterPlan as FormatPlan, type JoinedNode, newPlan } from '../storage/folder/plan.ts'
 export { chainText } from '../storage/log/chain.ts'
 export {
@@ -84,7 +84,7 @@ export {
   type HistorySetting,
   type ReadRecord,
 } from './history/event.ts'
-export { readHistory, writeHistory } from './history/file-node.ts'
+export { readHistory, writeHistory } from './history/file.io.ts'
 export {
   type Interval,
   type Linearizability,

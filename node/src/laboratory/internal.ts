@@ -5,7 +5,7 @@
 export { ownerLogin } from '../access/owner.ts'
 export { tokenVerifier } from '../access/verifiers.ts'
 export { latestLevel } from '../limits/level.ts'
-export { freePorts } from '../mesh/free-ports-node.ts'
+export { freePorts } from '../mesh/free-ports.io.ts'
 export { encodeMachine, MachineDecoder } from '../partition/machine/machine-codec.ts'
 export { partKinds } from '../partition/parts/part-kinds.ts'
 export { SimulatedClient } from './cluster/simulated-client.ts'

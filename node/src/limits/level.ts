@@ -28,19 +28,25 @@ import { firstLevel } from '@quorate/protocol/private'
  *   transactions, in bundles, compound entries, their sections and requests between nodes.
  *   It also has the zones of nodes, in the cluster plan, the metadata command `set-zone` and the metadata state.
  *   Online backups add requests between nodes, and the grant `backup` in the access table.
+ * - 7: compound entries and the section of schedules have the user who set a schedule, and cursor entries have
+ *   resets that keep marks. The metadata has the time of the last backup, with the command `set-backup-time`, and
+ *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
+ *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.
  */
-export const latestLevel = 6
+export const latestLevel = 7
 
 export {
   accessLevel,
   backlogLevel,
+  backupTimeLevel,
   firstLevel,
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
+  reducedTopicsLevel,
   zonesLevel,
 } from '@quorate/protocol/private'
 

@@ -203,7 +203,14 @@ export const limitTable = {
     value: 100,
     unit: 'ms',
     error: 'QUORATE_BACKUP_INCOMPLETE',
-    about: 'Longest time for which a node stops applying entries for the cut of a backup.',
+    about:
+      'Longest time for which a node stops applying entries for the cut of a backup, unless `--max-pause` allows more.',
+  },
+  backupPauseMsMax: {
+    value: 1000,
+    unit: 'ms',
+    error: 'QUORATE_INVALID_REQUEST',
+    about: 'Longest pause that `backup create --max-pause` can allow.',
   },
   repairTimeoutMs: {
     value: 5000,
@@ -285,10 +292,12 @@ export const limitTable = {
       'deletes the topic anyway if `force` is set.',
   },
   levelWaitMs: {
-    value: 10_000,
+    value: 1500,
     unit: 'ms',
     error: 'QUORATE_UNSUPPORTED',
-    about: 'Time that a request waits for the cluster to reach the feature level that it needs.',
+    about:
+      'Time that a request waits for the cluster to reach the feature level that it needs. It is shorter ' +
+      "than a client's timeout for one attempt, so that the client learns why the request failed.",
   },
   peerQuestionTimeoutMs: {
     value: 2000,

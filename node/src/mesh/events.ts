@@ -60,6 +60,8 @@ export interface MeshEvents {
   strangerRefused(): void
   /** A node of another cluster was refused. Nothing in its hello is proven. */
   otherClusterRefused?(hello: MeshHello): void
+  /** A connection to or from this node has failed before its handshake was complete. It repeats with each attempt. */
+  handshakeFailed?(nodeId: string, error: QuorateError): void
   /**
    * Asks this node to raise the feature level of its data directory to `level`. Until the node has
    * done so, the mesh refuses peers whose directories are already at that level.

@@ -10,16 +10,22 @@
 //   dialer: CONNECT {…, quorate_mesh: MeshHello}
 //   door:   INFO    {…, quorate_mesh: MeshAnswer}    or -ERR 'QUORATE_…: text' and the end
 //
+// A node that refuses a proven hello sends its answer all the same, as `quorate_refusal` in an INFO before the -ERR.
+// Nothing proves the text of an -ERR, and the dialling node must be able to trust that it is out of date.
+//
 // Both nodes also send their feature levels (level.ts) and the age of their data directory
 // (node-age.ts), which reveals a directory that was restored from a copy. The main proof covers
 // neither, so that the oldest version, which does not know them, can still verify it. The levels
 // have a proof of their own, and so has the age. A node that proves the feature level `accessLevel`
 // must also prove its age and use TLS where it is offered, so neither can be stripped on the way.
+// The histories of the data directories (folder-history.ts) have a proof of their own as well.
 import { QuorateError } from '@quorate/protocol'
 import { accessLevel } from '@quorate/protocol/private'
 import type { ClusterSecrets } from '../access/owner.ts'
 import { equalSecrets, signClaims } from '../access/verifiers.ts'
 import { firstLevel, levelIn } from '../limits/level.ts'
+import { outOfDateText } from '../text/out-of-date.ts'
+import { type HistoryClaim, historyClaimIn } from './folder-history.ts'
 
 /** The version of the handshake, frames and items. All nodes of a cluster must use the same one. */
 export const meshVersion = 1
@@ -32,6 +38,8 @@ export const meshChannels = ['control', 'bulk', 'core'] as const
 export type MeshChannel = (typeof meshChannels)[number]
 /** The name of the field, in the handshake's first INFO line, that lists the channels a node accepts. */
 export const channelsField = 'quorate_channels'
+/** The name of the field of INFO that carries the answer to a hello which is proven but refused. */
+export const refusalField = 'quorate_refusal'
 
 export interface MeshLevels {
   /** The highest feature level that the node can read and agrees to use. */
@@ -67,6 +75,14 @@ export interface MeshSelf {
    * ages are neither sent nor compared.
    */
   readonly ages?: FolderAges
+  /** Provides and judges the histories of data directories. If it is absent, they are neither sent nor compared. */
+  readonly histories?: FolderHistories
+}
+
+export interface FolderHistories {
+  claimFor(nodeId: string): HistoryClaim
+  /** Receives each claim that a peer has proven. Returns the reason why there must be no link, if there is one. */
+  heard(claim: HistoryClaim): string | undefined
 }
 
 /**
@@ -111,6 +127,10 @@ export interface MeshAnswer extends MeshLevels, LinkClaims {
   readonly levelProof: string
   /** The HMAC that authenticates `age` and `continues`. It is empty if the peer's version does not know it. */
   readonly linkProof: string
+  /** A `HistoryClaim`, exactly as it was sent. It is absent if the sender's version does not know it. */
+  readonly history?: unknown
+  /** The HMAC that authenticates `history`. */
+  readonly historyProof?: string
 }
 
 /** How an established link was authenticated. */
@@ -142,11 +162,12 @@ export function makeHello(
   const claims = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId, address }
   const hello = { ...claims, target, channel, nonce, ...(continues !== undefined && { continues }) }
   const secret = self.secrets.proven()
-  return proven(self, secret, hello, helloProof(secret, hello, doorNonce, exporter))
+  return proven(self, target, secret, hello, helloProof(secret, hello, doorNonce, exporter))
 }
 
 function proven<Claims>(
   self: MeshSelf,
+  receiver: string,
   secret: string,
   claims: Claims,
   proof: string,
@@ -155,7 +176,12 @@ function proven<Claims>(
   const levelProof = levelProofOf(secret, { proof, level, folderLevel })
   const age = self.ages === undefined ? {} : { age: self.ages.own() }
   const told = { ...claims, proof, level, folderLevel, levelProof, ...age }
-  return { ...told, linkProof: linkProofOf(secret, told) }
+  const history = self.histories?.claimFor(receiver)
+  return {
+    ...told,
+    linkProof: linkProofOf(secret, told),
+    ...(history && { history, historyProof: historyProofOf(secret, { proof, history }) }),
+  }
 }
 
 /** Returns the secret that a hello proves, or undefined if it proves none that this node accepts. */
@@ -194,6 +220,8 @@ export function judgeHello(
   if (hello.target !== self.nodeId) {
     return new QuorateError('QUORATE_WRONG_NODE', `this is ${self.nodeId}, not ${hello.target}`)
   }
+  const forked = historyProblem(self, hello)
+  if (forked !== undefined) return forked
   const registered = hello.nodeId === self.nodeId ? undefined : incarnationOf(hello.nodeId)
   if (registered !== hello.incarnation) return otherIncarnation(hello, registered)
   return ageProblem(self, hello) ?? levelProblem(self, hello) ?? hello
@@ -210,7 +238,7 @@ function plainProblem(self: MeshSelf, { nodeId, level }: MeshHello): QuorateErro
   return new QuorateError('QUORATE_PERMISSION', detail)
 }
 
-/** Answers a hello with the secret that it proved. `judgeHello` must have accepted the hello. */
+/** Answers a hello with the secret that it proved. It must have proven one. */
 export function makeAnswer(
   self: MeshSelf,
   hello: MeshHello,
@@ -221,7 +249,8 @@ export function makeAnswer(
   if (secret === undefined) throw new Error('only a proven hello is answered')
   const { clusterId, nodeId, incarnation, session: bootId } = self
   const answer = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId }
-  return proven(self, secret, answer, answerProof(secret, answer, hello, doorNonce, exporter))
+  const proof = answerProof(secret, answer, hello, doorNonce, exporter)
+  return proven(self, hello.nodeId, secret, answer, proof)
 }
 
 /** Verifies the accepting node's answer to our hello. Returns the answer, or an error if the link must be refused. */
@@ -250,29 +279,41 @@ export function judgeAnswer(
       `expected ${hello.target}, but ${answer.nodeId} answered`,
     )
   }
+  const forked = historyProblem(self, answer)
+  if (forked !== undefined) return forked
   if (answer.incarnation !== registeredIncarnation) {
     return otherIncarnation(answer, registeredIncarnation)
   }
   return ageProblem(self, answer) ?? levelProblem(self, answer) ?? answer
 }
 
+/** Returns true if the hello comes from `server format`, which only asks what this node knows. */
+export function isQuestion({ history }: MeshHello): boolean {
+  return historyClaimIn(history)?.isQuestion === true
+}
+
+/** Passes a proven history to this node, and returns an error if it does not fit what this node has seen. */
+function historyProblem({ histories }: MeshSelf, peer: MeshAnswer): QuorateError | undefined {
+  const claim = historyClaimIn(peer.history)
+  if (claim === undefined) return undefined
+  const reason = claim.isQuestion
+    ? `${peer.nodeId} is being formatted, and has only asked whether it has run before`
+    : histories?.heard(claim)
+  return reason === undefined ? undefined : new QuorateError('QUORATE_WRONG_NODE', reason)
+}
+
 /**
  * Returns an error if the peer's age counter is lower than one seen before. That means that its
- * data directory was restored from a copy, and has lost votes and acknowledged writes.
+ * data directory has lost votes and acknowledged writes. A peer that sends no history is judged only by this.
  */
 function ageProblem(
-  { ages }: MeshSelf,
+  { ages, nodeId: self }: MeshSelf,
   peer: LinkClaims & { readonly nodeId: string; readonly incarnation: string },
 ): QuorateError | undefined {
   const { nodeId, incarnation, age } = peer
   if (age === undefined || ages === undefined || age >= ages.of(nodeId, incarnation))
     return undefined
-  return new QuorateError('QUORATE_WRONG_NODE', putBack(nodeId))
-}
-
-export function putBack(nodeId: string): string {
-  const what = `the data directory of ${nodeId} was restored from an older copy`
-  return `${what}, so it lacks writes that it has acknowledged; run: quorate cluster replace-node ${nodeId}`
+  return new QuorateError('QUORATE_WRONG_NODE', outOfDateText(nodeId, self))
 }
 
 /** Returns an error unless each of the two nodes can read the feature level of the other's data directory. */
@@ -309,7 +350,14 @@ export function offersTls(info: Readonly<Record<string, unknown>>): boolean {
   return info['tls_available'] === true || info['tls_required'] === true
 }
 
-type Told = 'proof' | 'levelProof' | 'linkProof' | keyof MeshLevels | keyof LinkClaims
+type Told =
+  | 'proof'
+  | 'levelProof'
+  | 'linkProof'
+  | 'history'
+  | 'historyProof'
+  | keyof MeshLevels
+  | keyof LinkClaims
 
 /** Returns the claim that binds a proof to a TLS session. Without TLS there is none, as in the oldest versions. */
 function sessionClaim(exporter: string): readonly string[] {
@@ -371,8 +419,18 @@ function linkProofOf(
   return signClaims(secret, ['quorate mesh link', proof, age ?? '', continues ?? ''])
 }
 
+function historyProofOf(
+  secret: string,
+  { proof, history }: Pick<MeshAnswer, 'proof' | 'history'>,
+): string {
+  return signClaims(secret, ['quorate mesh history', proof, JSON.stringify(history)])
+}
+
 function isProof(secret: string, claimed: MeshAnswer, wanted: string): boolean {
   if (!equalSecrets(claimed.proof, wanted)) return false
+  const { history, historyProof = '' } = claimed
+  if (history !== undefined && !equalSecrets(historyProof, historyProofOf(secret, claimed)))
+    return false
   const isLinkProven =
     claimed.linkProof === ''
       ? claimed.level < accessLevel && claimed.continues === undefined
@@ -417,11 +475,12 @@ function readAnswer(claimed: unknown): MeshAnswer | undefined {
   if (!isText(proof) || !isBootId(bootId)) return undefined
   const levels = readLevels(fieldsOf(claimed))
   if (levels === undefined) return undefined
-  const { age, continues, linkProof = '' } = fieldsOf(claimed)
+  const { age, continues, linkProof = '', history, historyProof } = fieldsOf(claimed)
   if (linkProof !== '' && !isText(linkProof)) return undefined
   const aged = Number.isSafeInteger(age) ? { age: age as number } : {}
   const claims = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId, proof }
-  return { ...claims, ...levels, ...aged, ...(isText(continues) && { continues }), linkProof }
+  const told = { ...aged, ...(isText(continues) && { continues }), linkProof }
+  return { ...claims, ...levels, ...told, ...(isText(historyProof) && { history, historyProof }) }
 }
 
 /** Reads a peer's feature levels. A peer that sends none is at the first level. */

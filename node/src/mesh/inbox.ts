@@ -14,6 +14,7 @@ import {
 import type { MeshEvents } from './events.ts'
 import { decodeFrame, type MeshItem } from './frame-codec.ts'
 import {
+  isQuestion,
   judgeHello,
   type LinkSecurity,
   type MeshChannel,
@@ -22,6 +23,7 @@ import {
   makeAnswer,
   meshChannels,
   readHello,
+  refusalField,
   secretOf,
 } from './handshake.ts'
 import type { LinkCounters } from './metrics.ts'
@@ -43,6 +45,12 @@ export interface AcceptedPeer {
   closed(): void
 }
 
+export interface RefusedPeer {
+  readonly refused: QuorateError
+  /** The fields of an INFO line to send before the error, if the peer has proven the cluster secret. */
+  readonly info?: Readonly<Record<string, unknown>>
+}
+
 export interface MeshAcceptor {
   /**
    * Authenticates a CONNECT that has a `quorate_mesh` field. `nonce` is the one from this
@@ -55,7 +63,7 @@ export interface MeshAcceptor {
     nonce: string,
     close: () => void,
     exporter: string,
-  ): { readonly refused: QuorateError } | AcceptedPeer
+  ): RefusedPeer | AcceptedPeer
 }
 
 export interface InboxOptions {
@@ -99,18 +107,13 @@ export class Inbox {
     nonce: string,
     close: () => void,
     exporter: string,
-  ): { readonly refused: QuorateError } | AcceptedPeer {
+  ): RefusedPeer | AcceptedPeer {
     const { self, incarnationOf } = this.#options
     const hello = this.#closed
       ? new QuorateError('QUORATE_SHUTTING_DOWN')
       : this.#prepared(judgeHello(self, incarnationOf, connect['quorate_mesh'], nonce, exporter))
-    if (hello instanceof QuorateError) {
-      this.peersRefused += 1
-      if (hello.code === 'QUORATE_WRONG_NODE') this.#options.events.strangerRefused()
-      const foreign = hello.code === 'QUORATE_WRONG_CLUSTER' && readHello(connect['quorate_mesh'])
-      if (foreign) this.#options.events.otherClusterRefused?.(foreign)
-      return { refused: hello }
-    }
+    if (hello instanceof QuorateError)
+      return this.#refuse(hello, readHello(connect['quorate_mesh']), nonce, exporter)
     const { nodeId: node, channel } = hello
     const peerLabel = `${node}/${channel}`
     const secret = secretOf(self, hello, nonce, exporter)
@@ -139,6 +142,26 @@ export class Inbox {
         if (this.#current.get(peerLabel) === incoming) this.#leave(peerLabel)
       },
     }
+  }
+
+  #refuse(
+    refused: QuorateError,
+    hello: MeshHello | undefined,
+    nonce: string,
+    exporter: string,
+  ): RefusedPeer {
+    const { self, events } = this.#options
+    this.peersRefused += 1
+    if (hello === undefined) return { refused }
+    if (refused.code === 'QUORATE_WRONG_CLUSTER') events.otherClusterRefused?.(hello)
+    // `judgeHello` gives this code only to a hello that it has verified.
+    if (refused.code !== 'QUORATE_WRONG_NODE') return { refused }
+    if (!isQuestion(hello)) {
+      events.strangerRefused()
+      events.handshakeFailed?.(hello.nodeId, refused)
+    }
+    if (hello.history === undefined) return { refused }
+    return { refused, info: { [refusalField]: makeAnswer(self, hello, nonce, exporter) } }
   }
 
   /**

@@ -128,6 +128,7 @@ export class LinkChanges {
         events.log({ event: 'mesh.peer-silent', node })
         events.peerSilent(node)
       },
+      handshakeFailed: (error) => events.handshakeFailed?.(node, error),
       refused: (ids, error) => this.#options.requests.reply({ type: 'refused', ids, error }),
       log: (record) => events.log(record),
     }

@@ -13,6 +13,7 @@ import {
   makeHello,
   meshVersion,
   offersTls,
+  refusalField,
   secretOf,
   takesCore,
 } from './handshake.ts'
@@ -191,11 +192,13 @@ export class LinkOpening {
   }
 
   #judge(hello: MeshHello, info: Readonly<Record<string, unknown>>): void {
-    const claimed = info['quorate_mesh']
+    const claimed = info['quorate_mesh'] ?? info[refusalField]
     if (claimed === undefined) return
     const { self, node, registeredIncarnation } = this.#options
     const session = [this.#doorNonce, this.#exporter] as const
     const answer = judgeAnswer(self, registeredIncarnation, hello, claimed, ...session)
+    // Judging a refusal has told this node what the peer knows. The peer's reason follows as an -ERR.
+    if (info['quorate_mesh'] === undefined) return
     if (answer instanceof QuorateError) {
       this.#fail(answer)
       return

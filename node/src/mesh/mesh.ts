@@ -11,7 +11,7 @@ import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type MeshMessageKind, prepareMessage } from './call-codec.ts'
 import type { MeshEvents } from './events.ts'
 import { type MeshChannel, type MeshSelf, meshChannels } from './handshake.ts'
-import { type AcceptedPeer, Inbox } from './inbox.ts'
+import { type AcceptedPeer, Inbox, type RefusedPeer } from './inbox.ts'
 import { defaultMeshLimits, type MeshLimits } from './limits.ts'
 import {
   coreLink,
@@ -228,7 +228,7 @@ export class Mesh {
     nonce: string,
     close: () => void,
     exporter: string,
-  ): { readonly refused: QuorateError } | AcceptedPeer {
+  ): RefusedPeer | AcceptedPeer {
     return this.#inbox.accept(connect, nonce, close, exporter)
   }
 

@@ -1,4 +1,4 @@
-// The interface for byte streams between processes. It is implemented over TCP (network-node.ts)
+// The interface for byte streams between processes. It is implemented over TCP (network.io.ts)
 // and by the simulation (simulation/simulated-network.ts), which can cut links, delay bytes and
 // send only part of a write. Callbacks are always called asynchronously.
 
@@ -21,6 +21,10 @@ export interface Certificate {
   readonly expiresMs: number
   /** The earliest expiry among the issuers' certificates, if the file holds any. */
   readonly chainExpiresMs?: number
+  /** The wall-clock time from which the certificate is valid. */
+  readonly validFromMs?: number
+  /** The time from which the issuer's certificate that expires at `chainExpiresMs` is valid. */
+  readonly chainValidFromMs?: number
   /** The name of the authority that has signed the certificate. */
   readonly issuer?: string
 }

@@ -98,6 +98,8 @@ export interface PeerLinkEvents {
   lost(): void
   /** Reports that the peer has stopped answering, so it is probably frozen or cut off. */
   silent(): void
+  /** Reports that a handshake has ended with an error, such as a refusal by either side. */
+  handshakeFailed(error: QuorateError): void
   /** Reports requests that have failed without being sent. */
   refused(ids: readonly number[], error: QuorateError): void
   log(record: MeshLogRecord): void
@@ -296,7 +298,10 @@ export class PeerLink implements Actor<PeerLinkMessage> {
           attempt.security = security
           this.#proven(attempt, link, answer, door)
         },
-        failed: (error) => this.#broken(attempt, 'failed', error),
+        failed: (error) => {
+          if (attempt.security === undefined) this.#options.events.handshakeFailed(error)
+          this.#broken(attempt, 'failed', error)
+        },
       },
     )
     attempt.link = link

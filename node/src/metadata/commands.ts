@@ -179,6 +179,9 @@ export const belowSchema = z.enum(['normal', 'high', 'off'])
 /** Turns load shedding on or off: topics less important than `below` refuse records. Needs feature level 5. */
 export const degradeSchema = withKind('degrade', { below: belowSchema })
 
+/** Records the time of the cut of a backup that is complete. Needs feature level 7. */
+export const backupTimeSchema = withKind('set-backup-time', { timeMs: count })
+
 /** Raises the cluster's feature level (see level.ts). */
 const setLevel = withKind('set-level', {
   level: count,
@@ -316,6 +319,7 @@ const commandSchema = z.discriminatedUnion('kind', [
   allocateProducerIds,
   rebalancingSchema,
   degradeSchema,
+  backupTimeSchema,
   setLevel,
   ...groupSchemas,
   ...accessSchemas,

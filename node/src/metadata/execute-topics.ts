@@ -6,6 +6,7 @@ import { MachineDisagreement } from '../replication/disagreement.ts'
 import type { AlterTopic, CreateTopic, DeleteTopic } from './commands.ts'
 import { stayingNodes } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, inRange, refused, unchanged } from './execution.ts'
+import { inheritedReduction, reductionAfter } from './reduced-topics.ts'
 import { isAlive, type MetadataState, type Tombstone, type Topic, wantedReplicas } from './state.ts'
 import { topicConfigProblem } from './topic-config.ts'
 
@@ -31,6 +32,7 @@ export function createTopic(
     createdAtMs: entry.appendTimeMs,
     config,
     partitions: placement.map((replicas, partition) => ({ partition, replicas, removing: [] })),
+    ...(isLetterTopic(name) && inheritedReduction(state, name, replicas)),
   }
   state.topics.set(topic.id, topic)
   state.topicIds.set(name, topic.id)
@@ -85,8 +87,13 @@ export function alterTopic(
   if (problem !== undefined) return refused('QUORATE_INVALID_ARGUMENT', problem)
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) return refused('QUORATE_NOT_ENOUGH_NODES', shortage)
-  const firstConfig = before.altered?.firstConfig ?? before.config
-  const topic: Topic = { ...before, config, altered: { index, replicas, firstConfig } }
+  const { replicasBeforeRestore, altered, ...fixed } = before
+  const firstConfig = altered?.firstConfig ?? before.config
+  const reduction =
+    command.replicas === undefined
+      ? replicasBeforeRestore !== undefined && { replicasBeforeRestore }
+      : reductionAfter(state, before, replicas)
+  const topic: Topic = { ...fixed, config, ...reduction, altered: { index, replicas, firstConfig } }
   state.topics.set(topicId, topic)
   return { reply: { topicId }, change: { kind: 'topic-altered', topic } }
 }

@@ -89,6 +89,10 @@ export function execute(
     case 'degrade':
       state.degradedBelow = command.below === 'off' ? undefined : command.below
       return unchanged
+    case 'set-backup-time':
+      // An earlier time replaces a later one, so that one backup with a wrong clock does not hide those that follow.
+      state.lastBackupMs = command.timeMs
+      return unchanged
     case 'set-level':
       return setLevel(state, command)
     case 'set-user':

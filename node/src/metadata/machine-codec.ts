@@ -144,6 +144,7 @@ const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
           first: z.exactOptional(places),
         }),
       ),
+      replicasBeforeRestore: z.exactOptional(z.int()),
       altered: z.exactOptional(
         z.strictObject({ index: z.int(), replicas: z.int(), firstConfig: topicConfigSchema }),
       ),
@@ -189,6 +190,7 @@ const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
   closingTopics: z.exactOptional(z.array(z.int())),
   degradedBelow: z.exactOptional(z.enum(['normal', 'high'])),
   access: z.exactOptional(storedTableSchema),
+  lastBackupMs: z.exactOptional(z.int()),
 })
 const snapshotSchema = z.strictObject({
   version: versionSchema,

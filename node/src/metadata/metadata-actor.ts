@@ -23,6 +23,9 @@ import type { MetadataMessage } from './metadata-message.ts'
 import { MetadataReplacement } from './metadata-replacement.ts'
 import { type MetadataForwarder, RequestRouter } from './request-router.ts'
 
+/** How often a leader with waiting requests checks whether its leadership transfer has been abandoned. */
+const transferPollMs = 50
+
 export interface MetadataEvents {
   /**
    * Called after recovery, after a snapshot is installed, and after each batch of entries is applied.
@@ -77,9 +80,9 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
       nowMs: () => this.#context.clock.monotonicMs(),
       retryLater: (delayMs) => this.#context.setTimer('retry', delayMs, { type: 'retry' }),
       inTurn: (run) => this.#context.self.reply({ type: 'forwarded', run }),
-      proposeHere: (request, respond) => {
+      proposeHere: (request, deadlineMs, respond) => {
         if (this.#leader === undefined) respond({ error: notLeader() })
-        else this.#leader.propose(request, respond)
+        else this.#leader.propose(request, deadlineMs, respond)
       },
       readHere: (respond) => {
         if (this.#leader === undefined) respond({ error: notLeader() })
@@ -136,10 +139,12 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
       case 'read':
         this.#requests.read(message.deadlineMs, message.respond)
         return
-      case 'peer-propose':
+      case 'peer-propose': {
+        const deadlineMs = this.#context.clock.monotonicMs() + message.withinMs
         if (this.#leader === undefined) message.respond({ error: notLeader() })
-        else this.#leader.propose(message.request, message.respond)
+        else this.#leader.propose(message.request, deadlineMs, message.respond)
         return
+      }
       case 'peer-read':
         if (this.#leader === undefined) message.respond({ error: notLeader() })
         else this.#leader.read(message.respond)
@@ -281,8 +286,11 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
         machine: this.#shell.machine!,
         probe: this.#options.probe,
         isUp: (node) => this.#options.isUp(node),
+        nowMs: () => this.#context.clock.monotonicMs(),
         background: (run) => this.#options.background.attempt('placement', run, metadataKey),
         proposeSoon: () => self.reply({ type: 'propose-next' }),
+        proposeLater: () =>
+          this.#context.setTimer('propose', transferPollMs, { type: 'propose-next' }),
       })
     } else {
       const closing = this.#leader

@@ -1,9 +1,13 @@
 // The part of the metadata actor that exists while this replica is the leader. It proposes requests one at a
 // time, confirms linearizable reads and proposes the planner's steps. It accepts nothing until an entry of
 // its own term has been applied, because only then is its state up to date.
+//
+// Each request takes one quorum write, so requests can arrive faster than they commit. The leader therefore spends no
+// write on a request whose deadline has passed, and only one on all attempts of a request. Otherwise an overload would
+// outlast its cause, while the leader works for callers that have left and every new caller times out.
 
 import { chunksOf, QuorateError } from '@quorate/protocol'
-import type { Respond } from '../api/request.ts'
+import type { Outcome, Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { ReplicasNow } from '../replication/places.ts'
@@ -20,23 +24,30 @@ export interface MetadataLeaderDependencies {
   readonly machine: MetadataMachine
   readonly probe: NodeProbe
   isUp(node: string): boolean
+  nowMs(): number
   /** Runs background work. An exception in `run` is reported, but does not stop the replica. */
   background(run: () => void): void
   /** Schedules a call of `proposeNext` in a separate message. */
   proposeSoon(): void
+  /** Schedules a call of `proposeNext` after a short pause. */
+  proposeLater(): void
 }
 
 interface Queued {
   readonly request: MetadataRequest
-  readonly respond: Respond<ProposalResult>
+  /** The monotonic time after which nobody waits for the request. */
+  deadlineMs: number
+  /** The callback of each attempt. A node repeats a forwarded request when its call to the leader times out. */
+  readonly attempts: Respond<ProposalResult>[]
 }
 
 export class MetadataLeader {
   readonly #dependencies: MetadataLeaderDependencies
   readonly #reads = new Map<number, Respond<number>>()
-  #queue: Queued[] = []
+  /** The requests that have no answer yet, by their id and in the order of arrival. The proposed one is the first. */
+  readonly #queue = new Map<string, Queued>()
   /** The request whose command is in the log but not yet applied. */
-  #proposed: { readonly index: number; readonly respond: Respond<ProposalResult> } | undefined
+  #proposed: { readonly index: number; readonly queued: Queued } | undefined
   #ready = false
   #proposeAsked = false
   #readIds = 0
@@ -55,12 +66,16 @@ export class MetadataLeader {
     return this.#ready
   }
 
-  propose(request: MetadataRequest, respond: Respond<ProposalResult>): void {
+  propose(request: MetadataRequest, deadlineMs: number, respond: Respond<ProposalResult>): void {
+    const queued = this.#queue.get(request.requestId)
     if (!this.#ready) respond({ error: notLeader() })
-    else if (this.#queue.length >= limits.metadataRequestsMax) {
+    else if (queued !== undefined) {
+      queued.attempts.push(respond)
+      queued.deadlineMs = Math.max(queued.deadlineMs, deadlineMs)
+    } else if (this.#queue.size >= limits.metadataRequestsMax) {
       respond({ error: new QuorateError('QUORATE_OVERLOADED', 'metadata') })
     } else {
-      this.#queue.push({ request, respond })
+      this.#queue.set(request.requestId, { request, deadlineMs, attempts: [respond] })
       this.#askToPropose()
     }
   }
@@ -68,7 +83,7 @@ export class MetadataLeader {
   /** Reports the committed Raft configuration of the metadata shard itself. */
   replicasChanged(now: ReplicasNow, done: () => void): void {
     const step = { kind: 'replicas-changed', ...metadataShard, ...now } as const
-    this.propose({ ...step, requestId: this.#stepId() }, done)
+    this.propose({ ...step, requestId: this.#stepId() }, Infinity, done)
   }
 
   /**
@@ -89,7 +104,7 @@ export class MetadataLeader {
     background(() => {
       for (const step of nextSteps(machine.state, isUp)) {
         this.#steps += 1
-        this.propose({ ...step, requestId: this.#stepId() }, () => {
+        this.propose({ ...step, requestId: this.#stepId() }, Infinity, () => {
           this.#steps -= 1
         })
       }
@@ -99,34 +114,47 @@ export class MetadataLeader {
   /**
    * Proposes the next queued request. Only one command is in flight at a time, because its placement and ids must be
    * computed from a state that includes the previous command.
+   *
+   * Nothing is proposed during a leadership transfer. The successor would lack the entry and lose its election, which
+   * would leave the cluster without a metadata leader for an election timeout.
    */
   proposeNext(): void {
     this.#proposeAsked = false
     while (this.#proposed === undefined) {
-      const next = this.#queue.shift()
+      const [next] = this.#queue.values()
       if (next === undefined) return
+      const { host, proposeLater } = this.#dependencies
+      if (host.inspect().transferring !== 0) {
+        proposeLater()
+        return
+      }
       const payload = this.#commandOf(next)
       if (payload === undefined) continue
-      const { host } = this.#dependencies
       const run = host.draft()
       const { index } = run.add(EntryType.metadata, chunksOf(payload))
-      this.#proposed = { index, respond: next.respond }
+      this.#proposed = { index, queued: next }
       host.propose(run)
     }
   }
 
   /**
-   * Encodes the request's command. If the request is invalid, responds with the error and returns undefined.
+   * Encodes the request's command. If the request is late or invalid, responds with the error and returns undefined.
    */
-  #commandOf({ request, respond }: Queued): Uint8Array | undefined {
-    const { machine, isUp } = this.#dependencies
+  #commandOf(queued: Queued): Uint8Array | undefined {
+    const { machine, isUp, nowMs } = this.#dependencies
     try {
-      return encodeCommand(commandFor(request, machine, isUp))
+      if (queued.deadlineMs <= nowMs()) throw new QuorateError('QUORATE_OVERLOADED', 'metadata')
+      return encodeCommand(commandFor(queued.request, machine, isUp))
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
-      respond({ error })
+      this.#answer(queued, { error })
       return undefined
     }
+  }
+
+  #answer({ request, attempts }: Queued, outcome: Outcome<ProposalResult>): void {
+    this.#queue.delete(request.requestId)
+    for (const respond of attempts) respond(outcome)
   }
 
   read(respond: Respond<number>): void {
@@ -160,15 +188,15 @@ export class MetadataLeader {
     const kind = change?.kind
     this.#planAgain ||= kind !== undefined && kind !== 'topic-created' && kind !== 'groups-changed'
     if (this.#proposed?.index !== entry.index) return
-    const { respond } = this.#proposed
+    const { queued } = this.#proposed
     this.#proposed = undefined
     if (reply === undefined) throw new Error(`metadata entry ${entry.index} has no reply`)
-    respond({ value: { index: entry.index, reply } })
+    this.#answer(queued, { value: { index: entry.index, reply } })
   }
 
   runApplied(): void {
     if (this.#planAgain) this.plan()
-    if (this.#queue.length > 0) this.#askToPropose()
+    if (this.#queue.size > 0) this.#askToPropose()
   }
 
   /**
@@ -178,14 +206,16 @@ export class MetadataLeader {
   close(): void {
     const proposed = this.#proposed
     this.#proposed = undefined
-    if (proposed !== undefined) this.#dependencies.probe.reached('metadata.outcome-unknown')
-    proposed?.respond({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'metadata') })
+    if (proposed !== undefined) {
+      this.#dependencies.probe.reached('metadata.outcome-unknown')
+      this.#answer(proposed.queued, {
+        error: new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'metadata'),
+      })
+    }
     const reads = [...this.#reads.values()]
     this.#reads.clear()
     for (const respond of reads) respond({ error: notLeader() })
-    const queue = this.#queue
-    this.#queue = []
-    for (const { respond } of queue) respond({ error: notLeader() })
+    for (const queued of [...this.#queue.values()]) this.#answer(queued, { error: notLeader() })
   }
 
   #askToPropose(): void {

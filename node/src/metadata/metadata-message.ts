@@ -31,6 +31,8 @@ export type MetadataMessage =
   | {
       readonly type: 'peer-propose'
       readonly request: MetadataRequest
+      /** How much longer the request's caller waits. */
+      readonly withinMs: number
       readonly respond: Respond<ProposalResult>
     }
   | { readonly type: 'peer-read'; readonly respond: Respond<number> }

@@ -3,6 +3,7 @@
 // empty configuration. Until then, the node knows only its cluster plan. Afterwards, metadata-actor.ts starts
 // the new replica like any other.
 import type { QuorateError } from '@quorate/protocol'
+import { limits } from '../limits/limits.ts'
 import { metadataShard } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { MetadataForwarder } from './request-router.ts'
@@ -40,7 +41,8 @@ export class MetadataReplacement {
     if (peer === undefined) return
     const requestId = `${node}/lost-${replicaId}-${bootId}`
     const lost = { ...metadataShard, nodeId: node, replicaId }
-    forwarder.propose(peer, { kind: 'replace-replica', requestId, ...lost }, (outcome) => {
+    const request = { kind: 'replace-replica', requestId, ...lost }
+    forwarder.propose(peer, request, limits.adminTimeoutMs, (outcome) => {
       if ('error' in outcome) failed(outcome.error)
       else this.#granted(outcome.value.reply)
     })

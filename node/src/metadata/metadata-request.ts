@@ -8,6 +8,7 @@ import { z } from 'zod'
 import {
   accessLevel,
   backlogLevel,
+  backupTimeLevel,
   firstLevel,
   groupsLevel,
   heldLevel,
@@ -17,6 +18,7 @@ import { limits } from '../limits/limits.ts'
 import {
   type AlterTopic,
   accessSchemas,
+  backupTimeSchema,
   type ChangeReplicas,
   type CloseTopic,
   type CreateTopic,
@@ -84,6 +86,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   ...accessSchemas,
   markSchema,
   degradeSchema,
+  backupTimeSchema,
   rebalancingSchema,
   zoneSchema,
   createRequest,
@@ -112,7 +115,7 @@ const requestSchema = z.discriminatedUnion('kind', [
 export type MetadataRequest = Parsed<typeof requestSchema>
 export type CreateTopicRequest = Parsed<typeof createRequest>
 export type ChangeReplicasRequest = Parsed<typeof replicasRequest>
-type AlterTopicRequest = Parsed<typeof alterRequest>
+export type AlterTopicRequest = Parsed<typeof alterRequest>
 export type DeleteTopicRequest = Parsed<typeof deleteRequest>
 
 /** Returns the value that is sent as JSON to the leader's node, where `parseMetadataRequest` reads it. */
@@ -145,6 +148,8 @@ export function levelOfRequest(request: MetadataRequest): number {
       return accessLevel
     case 'set-zone':
       return zonesLevel
+    case 'set-backup-time':
+      return backupTimeLevel
     default:
       return isGroupCommand(request) ? groupsLevel : firstLevel
   }

@@ -2,20 +2,23 @@
 // the partitions of altered topics, chooses the voters of the metadata shard, forgets leaving nodes that are
 // empty, and rebalances on request. Each step is an ordinary command, computed only from the current state
 // and from which nodes are up. The steps change the desired placement. Each shard's leader then changes its
-// Raft configuration to match (replication/membership-driver.ts).
+// Raft configuration to match (replication/membership-driver.ts). A rebalance begins by giving topics the
+// replicas back that a restore has taken from them.
 import { limits } from '../limits/limits.ts'
 import { isInFlight, type ReplicaPlace } from '../replication/places.ts'
 import { votersAmong } from '../storage/folder/plan.ts'
 import type { ForgetNode, SetMetadataVoters, SetRebalancing } from './commands.ts'
 import { holdsPlaces, stayingNodes } from './execute-nodes.ts'
-import type { ChangeReplicasRequest } from './metadata-request.ts'
+import type { AlterTopicRequest, ChangeReplicasRequest } from './metadata-request.ts'
 import type { NodeLoad } from './placement.ts'
-import { rebalance } from './rebalance.ts'
+import { type ReplicaMove, rebalance } from './rebalance.ts'
+import { growableTopics } from './reduced-topics.ts'
 import { isAlive, type MetadataState, type TopicPartition, wantedReplicas } from './state.ts'
 import { Topology } from './topology.ts'
 import { loadByNode } from './views.ts'
 
 export type PlannedStep =
+  | Omit<AlterTopicRequest, 'requestId'>
   | Omit<ChangeReplicasRequest, 'requestId'>
   | Omit<SetMetadataVoters, 'requestId'>
   | Omit<ForgetNode, 'requestId'>
@@ -214,6 +217,12 @@ function areNodes(places: readonly ReplicaPlace[], nodeIds: readonly string[]): 
 // ── rebalancing ─────────────────────────────────────────────────────────────────────────────────
 
 function rebalanceSteps(state: MetadataState, isUp: Up): PlannedStep[] {
+  const growable = growableTopics(state, isUp).slice(0, limits.movesInFlightMax)
+  if (growable.length > 0) {
+    return growable.map(({ topic, possibleReplicas: replicas }) => {
+      return { kind: 'alter-topic', name: topic.name, replicas, config: {} }
+    })
+  }
   const inFlight = movesInFlight(state)
   const free = limits.movesInFlightMax - inFlight
   if (free <= 0) return []
@@ -226,8 +235,28 @@ function rebalanceSteps(state: MetadataState, isUp: Up): PlannedStep[] {
   })
 }
 
+/** Predicts the moves with which a rebalance gives reduced topics more replicas. */
+export function regrowthMoves(state: MetadataState, isUp: Up): ReplicaMove[] {
+  const topology = new Topology(state.nodes.values())
+  const load = replicaCounts(state, isUp)
+  return growableTopics(state, isUp).flatMap(({ topic, possibleReplicas }) =>
+    topic.partitions.flatMap((places) => {
+      const from = places.replicas.map(({ nodeId }) => nodeId)
+      const to = grown(topology, places, [], possibleReplicas, load)
+      if (to === undefined) return []
+      return [{ topicId: topic.id, topic: topic.name, partition: places.partition, from, to }]
+    }),
+  )
+}
+
 /** The number of replicas on each node that is up and not leaving. */
 type ReplicaCounts = Map<string, number>
+
+function replicaCounts(state: MetadataState, isUp: Up): ReplicaCounts {
+  const all = loadByNode(state)
+  const usable = stayingNodes(state).filter(isUp)
+  return new Map(usable.map((nodeId) => [nodeId, all.get(nodeId)!.replicas]))
+}
 
 /**
  * Plans the moves that add or remove replicas after a topic's replica count was altered, a few partitions at a time.
@@ -236,10 +265,8 @@ type ReplicaCounts = Map<string, number>
 function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
   const altered = [...state.topics.values()].filter((topic) => topic.altered !== undefined)
   if (altered.length === 0) return []
-  const all = loadByNode(state)
   const topology = new Topology(state.nodes.values())
-  const usable = stayingNodes(state).filter(isUp)
-  const load: ReplicaCounts = new Map(usable.map((nodeId) => [nodeId, all.get(nodeId)!.replicas]))
+  const load = replicaCounts(state, isUp)
   const steps: PlannedStep[] = []
   let free = limits.movesInFlightMax - movesInFlight(state)
   for (const topic of altered.sort((a, b) => a.id - b.id)) {

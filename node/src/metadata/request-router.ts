@@ -11,10 +11,10 @@ import { encodeMetadataRequest, type MetadataRequest } from './metadata-request.
 
 export interface MetadataForwarder {
   /**
-   * Sends the request once to the leader's node. `request` is a result of `encodeMetadataRequest`. `done` is called
-   * exactly once, and never synchronously.
+   * Sends the request once to the leader's node. `request` is a result of `encodeMetadataRequest`. The leader drops the
+   * request if its turn has not come within `withinMs`. `done` is called exactly once, and never synchronously.
    */
-  propose(node: string, request: object, done: Respond<ProposalResult>): void
+  propose(node: string, request: object, withinMs: number, done: Respond<ProposalResult>): void
   read(node: string, done: Respond<number>): void
 }
 
@@ -28,7 +28,7 @@ export interface RouterDependencies {
   retryLater(delayMs: number): void
   /** Runs the callback inside the metadata actor, as a message in its mailbox. */
   inTurn(run: () => void): void
-  proposeHere(request: MetadataRequest, respond: Respond<ProposalResult>): void
+  proposeHere(request: MetadataRequest, deadlineMs: number, respond: Respond<ProposalResult>): void
   readHere(respond: Respond<number>): void
 }
 
@@ -132,7 +132,7 @@ export class RequestRouter {
   }
 
   #attempt(pending: PendingProposal | PendingRead): void {
-    const { node, forwarder, leaderNode, proposeHere, readHere } = this.#dependencies
+    const { node, forwarder, leaderNode, nowMs, proposeHere, readHere } = this.#dependencies
     const leader = leaderNode()
     if (leader === undefined) return
     if (pending.kind === 'propose') {
@@ -140,8 +140,12 @@ export class RequestRouter {
       this.#attempts += 1
       pending.attempted = true
       const settle = (outcome: Outcome<ProposalResult>) => this.#settleProposal(pending, outcome)
-      if (leader === node) proposeHere(pending.request, settle)
-      else forwarder.propose(leader, encodeMetadataRequest(pending.request), this.#inTurn(settle))
+      const { request, deadlineMs } = pending
+      if (leader === node) proposeHere(request, deadlineMs, settle)
+      else {
+        const withinMs = Math.max(0, Math.ceil(deadlineMs - nowMs()))
+        forwarder.propose(leader, encodeMetadataRequest(request), withinMs, this.#inTurn(settle))
+      }
     } else {
       pending.attempted = true
       const settle = (outcome: Outcome<number>) => this.#confirmRead(pending, outcome)

@@ -41,6 +41,11 @@ export interface Topic {
   readonly config: TopicConfig
   /** The partitions, indexed by their number. */
   readonly partitions: readonly TopicPartition[]
+  /**
+   * The number of replicas that the topic had before a restore into fewer nodes. A rebalance gives them back. Invariant:
+   * it is above `wantedReplicas`, and absent below `reducedTopicsLevel`.
+   */
+  readonly replicasBeforeRestore?: number
   /** Describes the changes since the topic was created. Absent if it has never been altered. */
   readonly altered?: {
     /** The index of the metadata entry that last altered the topic. */
@@ -161,6 +166,8 @@ export class MetadataState {
   degradedBelow: Degradation['below'] | undefined
   /** The users and the lock. Invariant: below `accessLevel`, there are no users and the cluster is open. */
   readonly access: AccessState
+  /** The time of the cut of the last complete backup. Invariant: it is undefined below `backupTimeLevel`. */
+  lastBackupMs: number | undefined
 
   constructor(fields: MetadataFields) {
     this.clusterId = fields.clusterId
@@ -180,6 +187,7 @@ export class MetadataState {
     this.closingTopics = new Set(fields.closingTopics)
     this.degradedBelow = fields.degradedBelow
     this.access = new AccessState(fields.access)
+    this.lastBackupMs = fields.lastBackupMs
     this.partitionCount = fields.topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
   }
 
@@ -209,6 +217,7 @@ export class MetadataState {
       }),
       ...(this.degradedBelow && { degradedBelow: this.degradedBelow }),
       ...(access && { access }),
+      ...(this.lastBackupMs !== undefined && { lastBackupMs: this.lastBackupMs }),
     }
   }
 }
@@ -233,6 +242,7 @@ export interface MetadataFields {
   readonly closingTopics?: readonly number[]
   readonly degradedBelow?: Degradation['below']
   readonly access?: StoredTable
+  readonly lastBackupMs?: number
 }
 
 /** Returns false if the replica was on an earlier incarnation of its node, or on a node that has left. */

@@ -1,5 +1,5 @@
 // The interface of the node's event log. Each record has fields and a stable event name, such as
-// `door.slow-consumer`. log-node.ts writes records as JSON lines, and `recordingLog` keeps them for
+// `door.slow-consumer`. log.io.ts writes records as JSON lines, and `recordingLog` keeps them for
 // tests.
 
 export interface LogFields {

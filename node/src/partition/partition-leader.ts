@@ -56,12 +56,14 @@ export interface LeaderDependencies {
 export class PartitionLeader implements Leadership {
   readonly host: RaftHost
   readonly machine: PartitionMachine
-  readonly storage: Storage
+  readonly storage: Leadership['storage'] = { writable: () => this.#writable() }
+  readonly decoder: Leadership['decoder']
   readonly probe: NodeProbe
   readonly clock: Clock
   readonly runLater: (run: () => void) => void
   readonly config: Leadership['config']
   readonly clusterTimeMs: () => number
+  readonly earliestTimeMs: () => number
   readonly commitTimes = new RecentTimes()
   readonly delivery: DeliveryService
   readonly held: HeldService
@@ -93,12 +95,13 @@ export class PartitionLeader implements Leadership {
     this.#dependencies = dependencies
     this.host = dependencies.host
     this.machine = dependencies.machine
-    this.storage = dependencies.storage
+    this.decoder = shared.decoder
     this.probe = dependencies.probe
     this.clock = dependencies.clock
     this.runLater = dependencies.runLater
     this.config = dependencies.config
     this.clusterTimeMs = shared.held.clusterTimeMs
+    this.earliestTimeMs = shared.held.earliestTimeMs
     this.#writes = new WriteService(this, shared.pins, shared.senders, event)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
@@ -124,6 +127,14 @@ export class PartitionLeader implements Leadership {
   /** True once an entry of this leader's own term has been applied. */
   get ready(): boolean {
     return this.#admission !== undefined
+  }
+
+  #writable(): ReturnType<Storage['writable']> {
+    const { storage, shared } = this.#dependencies
+    const { fullDisks } = shared
+    if (fullDisks.isEmpty) return storage.writable()
+    const isBlocked = fullDisks.blocks(shared.metadata().membersOf(this.host.shard) ?? [])
+    return isBlocked ? 'QUORATE_DISK_FULL' : storage.writable()
   }
 
   intakeRefusal(others: readonly number[] = []): string | undefined {

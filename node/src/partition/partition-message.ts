@@ -14,6 +14,7 @@ import type { Caller } from '../api/caller.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
 import type { HealthMessage } from '../replication/shard-health.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
+import type { ScheduleAuthor } from './held/schedule-changes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import type { LogBrowser } from './leader/log-browser.ts'
 import type { OffsetPosition, OffsetsAnswer } from './leader/log-reads.ts'
@@ -26,6 +27,8 @@ export interface WriteCommand {
   readonly batch: Chunks
   /** The decoded `batch`, if it is a bundle. `header` then holds the bundle's sequence numbers. */
   readonly bundle?: Bundle
+  /** Set for a bundle that has named records, because they may change schedules. */
+  readonly author?: ScheduleAuthor | undefined
   readonly caller?: Caller
   respond(result: WriteResult): void
 }

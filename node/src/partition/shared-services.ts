@@ -15,14 +15,18 @@ import { AttemptLog } from './inspection/attempt-log.ts'
 import { Senders } from './inspection/senders.ts'
 import { Traffic } from './inspection/traffic.ts'
 import { Degrading } from './intake/degrading.ts'
+import { FullDisks } from './intake/full-disks.ts'
+import type { BatchDecoder } from './leader/batch-decoder.ts'
 
 export interface SharedServices {
+  readonly decoder: BatchDecoder
   readonly groups: NodeGroups
   readonly held: NodeHolds
   readonly checks: NodeChecks
   readonly pause: NodePause
   readonly pins: RetentionPins
   readonly degrading: Degrading
+  readonly fullDisks: FullDisks
   readonly deadLetterIndexes: DeadLetterIndexes
   readonly moves: MoveDependencies
   readonly attempts: AttemptLog
@@ -35,7 +39,7 @@ export interface SharedServices {
 }
 
 export function createSharedServices(
-  dependencies: GroupsDependencies & Pick<SharedServices, 'held' | 'moves'>,
+  dependencies: GroupsDependencies & Pick<SharedServices, 'decoder' | 'held' | 'moves'>,
 ): SharedServices {
   const { host, event, metadata, held, moves } = dependencies
   const groups = new NodeGroups(dependencies)
@@ -52,12 +56,14 @@ export function createSharedServices(
     commitSeconds: traffic.commitSeconds,
   })
   return {
+    decoder: dependencies.decoder,
     groups,
     held,
     checks: new NodeChecks({ host, event, topicOf: (id) => metadata().topicById(id)?.name }),
     pause: new NodePause(host),
     pins: new RetentionPins(metadata, mayHaveMembers),
     degrading: new Degrading(metadata),
+    fullDisks: new FullDisks(),
     deadLetterIndexes: new DeadLetterIndexes(metadata),
     moves,
     attempts: new AttemptLog(),

@@ -30,6 +30,14 @@ const refusals = new Map<ErrorCode, Parameters<NodeProbe['reached']>[0]>([
   ['QUORATE_UNKNOWN_PRODUCER', 'partition.producer-unknown'],
 ])
 
+/**
+ * How many batches and records of bundles may wait for their commit before further writes stay in the queue. Each costs
+ * every replica some microseconds, and a replica admits or applies all that are due without a pause.
+ */
+const uncommittedItemsMax = 1024
+
+const itemsOf = ({ bundle }: WriteCommand): number => bundle?.records.length ?? 1
+
 export class WriteService implements LeaderService {
   readonly #leadership: Leadership
   readonly #queue: WriteQueue
@@ -68,7 +76,7 @@ export class WriteService implements LeaderService {
   }
 
   propose(run: EntryRun, admission: Admission): void {
-    const gathered = this.#queue.takeGathered()
+    const gathered = this.#queue.takeGathered(uncommittedItemsMax)
     let admitted = 0
     try {
       for (const write of gathered) {
@@ -83,6 +91,8 @@ export class WriteService implements LeaderService {
       for (const write of gathered.slice(admitted)) this.#queue.refuse(write, 'QUORATE_NOT_LEADER')
       throw error
     }
+    // If all of these writes were answered at once, no commit will follow that starts the next proposal.
+    if (this.#queue.isHoldingBack && this.#queue.waiting === 0) this.#leadership.proposeSoon()
   }
 
   #noteSender({ caller, header, bundle }: WriteCommand, from: number, to: number): void {
@@ -144,7 +154,7 @@ export class WriteService implements LeaderService {
     const result = {
       receipts: isResend
         ? draft.part(receipts).of(bundle)
-        : admitBundle(bundle, draft, config, nowMs),
+        : admitBundle(bundle, draft, config, nowMs, write.author),
       retentionMs: config.retentionMs,
       idempotencyWindowMs: idempotencyWindowOf(config),
     }
@@ -165,6 +175,7 @@ export class WriteService implements LeaderService {
     for (const result of results) {
       this.#queue.committed(result.index, machine.resultOf(producers, result))
     }
+    if (this.#queue.isHoldingBack) this.#leadership.proposeSoon()
   }
 
   close(leader: LeaderAddress | undefined): void {
@@ -192,6 +203,7 @@ export class WriteQueue {
   #gathered: WriteCommand[] = []
   #gatheredBytes = 0
   #waitingBytes = 0
+  #waitingItems = 0
   /** The waiting writes by log index. Several writes wait for the same index if a batch was resent. */
   readonly #waiting = new Map<number, Waiter[]>()
 
@@ -199,6 +211,10 @@ export class WriteQueue {
     this.#shard = shard
   }
 
+  /** True while writes wait to be proposed. */
+  get isHoldingBack(): boolean {
+    return this.#gathered.length > 0
+  }
   get gatheredBytes(): number {
     return this.#gatheredBytes
   }
@@ -216,17 +232,22 @@ export class WriteQueue {
     this.#gatheredBytes += write.batch.byteLength
   }
 
-  takeGathered(): readonly WriteCommand[] {
-    const taken = this.#gathered
-    this.#gathered = []
-    this.#gatheredBytes = 0
-    return taken
+  /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items. */
+  takeGathered(itemsMax = Number.POSITIVE_INFINITY): readonly WriteCommand[] {
+    let count = 0
+    for (let items = this.#waitingItems; count < this.#gathered.length && items < itemsMax; ) {
+      const write = this.#gathered[count++]!
+      items += itemsOf(write)
+      this.#gatheredBytes -= write.batch.byteLength
+    }
+    return this.#gathered.splice(0, count)
   }
 
   /** Answers the write when the entry at `index` commits. */
   await(index: number, write: WriteCommand, offset?: number): void {
     const waiter = { write, offset }
     this.#waitingBytes += write.batch.byteLength
+    this.#waitingItems += itemsOf(write)
     const others = this.#waiting.get(index)
     if (others === undefined) this.#waiting.set(index, [waiter])
     else others.push(waiter)
@@ -238,6 +259,7 @@ export class WriteQueue {
     this.#waiting.delete(index)
     for (const { write, offset } of waiters) {
       this.#waitingBytes -= write.batch.byteLength
+      this.#waitingItems -= itemsOf(write)
       this.succeed(write, offset ?? baseOffset)
     }
   }
@@ -274,6 +296,7 @@ export class WriteQueue {
     const waiting = [...this.#waiting.values()]
     this.#waiting.clear()
     this.#waitingBytes = 0
+    this.#waitingItems = 0
     for (const waiters of waiting) {
       for (const { write } of waiters) this.refuse(write, 'QUORATE_UNKNOWN_OUTCOME', leader)
     }

@@ -2,6 +2,7 @@
 // decide whether unreadable log entries were committed. This file also tells the Raft core to stop waiting for peers
 // that will never return. replica-shell.ts calls it periodically.
 
+import type { LogFields } from '../observe/log.ts'
 import type { RaftHost } from './raft-host.ts'
 import type { ShardNodes } from './shard-nodes.ts'
 import type { IsGone } from './shell-owner.ts'
@@ -9,7 +10,7 @@ import type { IsGone } from './shell-owner.ts'
 export interface AwaitedOptions {
   readonly nodes: ShardNodes
   readonly isGone: IsGone
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 export class AwaitedReplicas {

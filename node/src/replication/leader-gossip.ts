@@ -16,6 +16,10 @@ export interface Gossip {
   readonly hints: readonly LeaderHint[]
   /** The sender's wall clock. */
   readonly wallMs: number
+  /** The time that the sender knows the cluster to have reached. It is present only while clocks disagree. */
+  readonly reachedMs?: number | undefined
+  /** True while the sender's disk is full, so that it should not lead. */
+  readonly diskFull?: true | undefined
   /** Present if the sender is short of a resource. The name `strain` is part of the wire format and must not change. */
   readonly strain?: ResourcePressure | undefined
   /** The index of the sender's access table, if the table has ever changed. */
@@ -41,11 +45,14 @@ export function decodeGossip(bytes: Chunks, fromNode: string): Gossip | undefine
     return undefined
   }
   if (typeof body !== 'object' || body === null) return undefined
-  const { hints, wallMs, strain, accessIndex } = body as Record<string, unknown>
+  const fields = body as Record<string, unknown>
+  const { hints, wallMs, reachedMs, diskFull, strain, accessIndex } = fields
   if (!Array.isArray(hints) || !Number.isSafeInteger(wallMs)) return undefined
   return {
     hints: hints.filter((hint) => isHintOf(hint, fromNode)),
     wallMs: wallMs as number,
+    ...(isPosition(reachedMs) && { reachedMs: reachedMs as number }),
+    ...(diskFull === true && { diskFull }),
     ...(isPressure(strain) && { strain }),
     ...(isPosition(accessIndex) && { accessIndex: accessIndex as number }),
   }

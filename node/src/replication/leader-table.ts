@@ -37,6 +37,15 @@ export class LeaderTable {
     return this.#topics.get(topicId)?.get(partition)
   }
 
+  /**
+   * Removes a shard's hint if it names no leader. Call it when the local replica is gone. Nobody else may have heard of
+   * that replica's last term, and the hint would then outrank the leader for as long as that one leads.
+   */
+  forgetElection(shard: ShardId): void {
+    if (this.get(shard)?.node === undefined)
+      this.#topics.get(shard.topicId)?.delete(shard.partition)
+  }
+
   /** Removes the hints of a deleted topic. */
   forget(topicId: number): void {
     this.#topics.delete(topicId)

@@ -9,14 +9,19 @@
 import type { Clock } from '@quorate/actors'
 import { limits } from '../limits/limits.ts'
 
+/** The source of cluster time. */
+export interface ClusterTime extends Clock {
+  /** Returns true while the local clock has not been compared with that of any other node. */
+  isUnchecked?(): boolean
+}
+
 interface Moment {
   readonly logMs: number
   readonly atMonotonicMs: number
 }
 
 export class LogClock {
-  /** The source of cluster time. */
-  readonly #clock: Clock
+  readonly #clock: ClusterTime
   /** Returns the append time of the last entry in the log. */
   readonly #lastMs: () => number
   /** The log time and the monotonic time at which log time was found to be far ahead of the wall clock. */
@@ -25,18 +30,21 @@ export class LogClock {
   #before: Moment | undefined
   #jumpMs = 0
 
-  constructor(clock: Clock, lastMs: () => number) {
+  constructor(clock: ClusterTime, lastMs: () => number) {
     this.#clock = clock
     this.#lastMs = lastMs
   }
 
   /**
-   * Resets the detection of wall-clock jumps when this replica becomes the leader. Earlier jumps cannot be
-   * detected.
+   * Resets the detection of wall-clock jumps when this replica becomes the leader, because earlier jumps cannot be
+   * detected. Returns the append time for the first entry of the term. A sole replica leads as soon as its node starts,
+   * so that entry does not advance log time before the node's clock has been checked.
    */
-  begin(): void {
+  begin(): number {
     this.#before = undefined
     this.#jumpMs = 0
+    const lastMs = this.#lastMs()
+    return lastMs > 0 && this.#clock.isUnchecked?.() ? lastMs : this.settle()
   }
 
   nowMs(): number {

@@ -4,6 +4,7 @@
 
 import type { ReplicaId } from '@quorate/raft'
 import type { Peers } from '../api/peers.ts'
+import type { LogFields } from '../observe/log.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { RecoveredShard, Storage } from '../storage/storage.ts'
 import type { RaftHost } from './raft-host.ts'
@@ -28,7 +29,7 @@ export interface LostPartsOptions {
   inTurn(run: () => void): void
   /** Like `inTurn`, but after a delay. A later call with the same name replaces an earlier one. */
   runAfter(name: string, delayMs: number, run: () => void): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 export class LostParts {

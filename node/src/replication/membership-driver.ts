@@ -1,8 +1,10 @@
 // Changes a shard's Raft configuration, one step per tick, until it matches the desired one in the metadata, and then
 // reports the change as complete. membership.ts chooses each step, and the raft package decides whether the step is
 // legal. replica-shell.ts creates a new driver whenever a partition or metadata replica becomes the leader.
+
 import type { Clock } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
+import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import { handOversMax, type MembershipStep, nextStep } from './membership.ts'
 import { type DesiredConfiguration, isInFlight, type ReplicasNow } from './places.ts'
@@ -25,7 +27,7 @@ export interface DriverDependencies {
    * is called when the report has been applied or has failed.
    */
   changed(now: ReplicasNow, done: () => void): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 export class MembershipDriver {

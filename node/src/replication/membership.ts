@@ -57,7 +57,7 @@ export type MembershipStep =
   | { readonly kind: 'done' }
 
 /** A replica counts as caught up if it lags by at most this many entries, which is normal under load. */
-const lagMax = 256
+export const lagMax = 256
 export const handOversMax = 3
 
 export function nextStep(shard: ShardState, target: ConfigurationTarget): MembershipStep {

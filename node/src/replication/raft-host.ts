@@ -435,8 +435,8 @@ export class RaftHost {
   }
 
   #termStart(): RaftInput<LogEntry> {
-    this.#logClock.begin()
-    return { type: 'propose', entries: [this.draft().add(EntryType.termStart, emptyChunks)] }
+    const run = this.#draftAt(this.#logClock.begin())
+    return { type: 'propose', entries: [run.add(EntryType.termStart, emptyChunks)] }
   }
 
   /** Drafts a configuration entry. Returns undefined if that is not allowed, for example on a former leader. */

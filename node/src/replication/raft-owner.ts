@@ -3,10 +3,12 @@
 
 import type { Clock } from '@quorate/actors'
 import type { Configuration, Draw, RaftInput, RaftMessage, ReplicaId, Role } from '@quorate/raft'
+import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RecoveredShard, Storage } from '../storage/storage.ts'
 import type { AppliedRead } from './apply-feed.ts'
+import type { ClusterTime } from './log-clock.ts'
 import type { ShardNodes } from './shard-nodes.ts'
 import type { SharedBeat } from './shared-beat.ts'
 import type { StateSink } from './state-intake.ts'
@@ -33,7 +35,7 @@ export interface RaftHostOwner {
   /** Called when a new configuration takes effect, and when it is committed. */
   configurationChanged(configuration: Configuration, committed: boolean): void
   /** Logs an event for operators. */
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
   /** Called when the host itself proposes a configuration entry on the leader. */
   proposed(entry: LogEntry): void
   /** Called when the replica halts because its log or its disk cannot be trusted. */
@@ -58,7 +60,7 @@ export interface RaftHostOptions {
    * The source of cluster time, the wall-clock time that the nodes agree on. Its `monotonicMs` advances at the same
    * rate as the nodes' wall clocks.
    */
-  readonly clusterClock: Clock
+  readonly clusterClock: ClusterTime
   readonly draw: Draw
   readonly timing: RaftTiming
   /**

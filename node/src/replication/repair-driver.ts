@@ -8,6 +8,7 @@
 
 import type { LogPoint, ReplicaId } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
+import type { LogFields } from '../observe/log.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import { takesPart } from '../storage/log/damage.ts'
 import { verifyEntry, verifyPayload } from '../storage/log/entry-format.ts'
@@ -31,7 +32,7 @@ export interface RepairOptions {
   repaired(entries: readonly LogEntry[]): void
   /** Called when a peer replies that it has deleted its log up to this index. This replica may then do the same. */
   retired(throughIndex: number): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 interface Work {

@@ -1,8 +1,9 @@
 // Creates the function with which all parts of a replica log events. It adds the shard's key to each event.
 // assembly/node-journal.ts then assigns the log level and writes the event.
+import type { LogFields } from '../observe/log.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 
-export type TellEvent = (name: string, fields: Readonly<Record<string, unknown>>) => void
+export type TellEvent = (name: string, fields: LogFields) => void
 
 export interface Journal {
   readonly event: TellEvent

@@ -2,9 +2,11 @@
 // segments before the log start. On the leader, it also proposes log-start entries for retention, and transfers
 // leadership to the preferred replica. The class decides when to check, and retention.ts and `shouldTransfer` decide
 // what to do.
+
 import type { LogPoint, ProgressInspection, ReplicaId } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
 import type { WorkName } from '../observe/background-work.ts'
+import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState, Storage, StoredCheckpoint } from '../storage/storage.ts'
@@ -42,7 +44,7 @@ export interface MaintenanceOptions {
   saved(index: number, error: Error | undefined): void
   /** Runs the callback inside the replica's actor, unless the replica has stopped or restarted by then. */
   inTurn(run: () => void): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
   retentionHeld(reason: string | undefined): void
   /** Returns the preferred leader, or undefined if any replica may lead. */
   preferred(): ReplicaId | undefined

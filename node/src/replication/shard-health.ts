@@ -10,6 +10,8 @@ export interface Voter {
   readonly nodeId?: string
   /** True if the voter has answered recently, is not recovering from damage, and has caught up. */
   readonly current: boolean
+  /** True if the voter is not `current` only because a new leader is still finding out how much of the log it has. */
+  readonly isProbed?: true
 }
 
 export interface ShardHealth {
@@ -37,13 +39,15 @@ export function shardHealth(
   const voter = (replicaId: ReplicaId): Voter => {
     const nodeId = nodeOf(replicaId)
     const peer = raft.progress.find(({ id }) => id === replicaId)
-    const current =
-      replicaId === raft.id ||
-      (peer !== undefined &&
-        !peer.recovering &&
-        nowMs - peer.heardMs <= silenceMsMax &&
-        peer.match >= raft.commit - lagMax)
-    return { replicaId, current, ...(nodeId === undefined ? {} : { nodeId }) }
+    const isAlive = peer !== undefined && !peer.recovering && nowMs - peer.heardMs <= silenceMsMax
+    const current = replicaId === raft.id || (isAlive && peer.match >= raft.commit - lagMax)
+    const isProbed = !current && isAlive && peer.state === 'probe' && peer.match === 0
+    return {
+      replicaId,
+      current,
+      ...(isProbed && { isProbed }),
+      ...(nodeId === undefined ? {} : { nodeId }),
+    }
   }
   const { voters, outgoing = [] } = raft.configuration
   return { voters: voters.map(voter), outgoing: outgoing.map(voter) }
@@ -55,8 +59,8 @@ export function withoutNodesDown(
   isUp: (nodeId: string) => boolean,
 ): ShardHealth {
   const here = (voter: Voter): Voter => {
-    const isDown = voter.nodeId !== undefined && !isUp(voter.nodeId)
-    return isDown ? { ...voter, current: false } : voter
+    const { replicaId, nodeId } = voter
+    return nodeId === undefined || isUp(nodeId) ? voter : { replicaId, nodeId, current: false }
   }
   return { voters: voters.map(here), outgoing: outgoing.map(here) }
 }
@@ -74,6 +78,11 @@ export function missingNodes({ voters, outgoing }: ShardHealth): string[] {
   const missing = [...voters, ...outgoing].filter(({ current }) => !current)
   const names = missing.map(({ nodeId, replicaId }) => nodeId ?? `replica ${replicaId}`)
   return [...new Set(names)].sort()
+}
+
+/** Returns true if the leader is so new that it does not know the progress of every voter yet. */
+export function isProbing({ voters, outgoing }: ShardHealth): boolean {
+  return [...voters, ...outgoing].some(({ isProbed }) => isProbed)
 }
 
 export function hasVoter({ voters, outgoing }: ShardHealth, nodeId: string): boolean {

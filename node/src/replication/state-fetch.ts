@@ -4,6 +4,7 @@
 
 import type { LogPoint } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
+import type { LogFields } from '../observe/log.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { ShardLog, Storage } from '../storage/storage.ts'
@@ -38,7 +39,7 @@ export interface StateFetchOptions {
   runAfter(delayMs: number, run: () => void): void
   /** Called once the fetched state is on disk. */
   fetched(): void
-  event(name: string, fields: Readonly<Record<string, unknown>>): void
+  event(name: string, fields: LogFields): void
 }
 
 interface Transfer {

@@ -8,6 +8,7 @@ import { IoGate } from './disk/io-gate.ts'
 import { OpenFiles } from './disk/open-files.ts'
 import { Pending } from './disk/pending.ts'
 import { Remover } from './disk/remover.ts'
+import { FileWatch } from './file-watch.ts'
 import type { Identity } from './folder/identity.ts'
 import { ManifestActor, type ManifestMessage } from './folder/manifest-store.ts'
 import type { StorageSettings } from './folder/options.ts'
@@ -25,6 +26,7 @@ import { LogReader } from './shard-log/log-reader.ts'
 import type { MovedConfiguration, ShardLogState } from './shard-log/shard-log.ts'
 import type { Spawner, StorageMetrics } from './storage.ts'
 import { WalActor, type WalMessage } from './wal/wal.ts'
+import type { StorageEvent } from './wal/wal-recovery.ts'
 
 export interface StorageParts {
   readonly disk: Disk
@@ -43,6 +45,8 @@ export interface StorageParts {
   /** Metrics that are kept here because their actors may be restarted. */
   readonly scrub: ScrubMetrics
   readonly found: { freeBytes: number | undefined }
+  /** It is undefined on a simulated disk. */
+  readonly watch: FileWatch | undefined
   readonly reader: LogReader
   readonly openFiles: OpenFiles
   readonly remover: Remover
@@ -69,6 +73,7 @@ export interface PartsOwner {
   /** Reports that a damaged segment has been rewritten. */
   readonly rewritten: (path: string) => void
   readonly scrubFound: (finding: ScrubFinding) => void
+  readonly event: (event: StorageEvent) => void
 }
 
 /**
@@ -99,7 +104,8 @@ export function startParts(
   const pending = new Pending()
   const remover = new Remover(disk, openFiles, pending)
   const shared = { disk, folder, identity, settings, remover, openFiles, pending }
-  const hardState = spawnHardState(disk, settings, opened, spawner, owner)
+  const hardStateActor = createHardState(disk, settings, opened, owner)
+  const hardState = spawner.spawn('hard-state', () => hardStateActor, spawnOptions)
   const manifestActor = new ManifestActor(opened.manifest, {
     disk,
     folder,
@@ -133,9 +139,18 @@ export function startParts(
   })
   const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
   const reader = new LogReader(gate, openFiles, pending)
-  const monitors = startMonitors({ ...shared, gate, walActor }, spawner, owner)
+  const watch =
+    disk.guard &&
+    new FileWatch(disk.guard, {
+      disk,
+      folder,
+      files: () => [...hardStateActor.files, ...walActor.files.listed.map(({ file }) => file)],
+      writeManifest: (done) => manifest.reply({ type: 'change', change: (same) => same, done }),
+      event: owner.event,
+    })
+  const monitors = startMonitors({ ...shared, gate, walActor, watch }, spawner, owner)
   const refs = { hardState, manifest, wal, segments }
-  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader }
+  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader, watch }
 }
 
 type Shared = Pick<StorageParts, 'disk' | 'folder' | 'identity' | 'settings' | 'openFiles'>
@@ -145,7 +160,7 @@ type Shared = Pick<StorageParts, 'disk' | 'folder' | 'identity' | 'settings' | '
  * are stored outside the actors.
  */
 function startMonitors(
-  shared: Shared & { readonly gate: IoGate; readonly walActor: WalActor },
+  shared: Shared & Pick<StorageParts, 'walActor' | 'watch'> & { readonly gate: IoGate },
   spawner: Spawner,
   owner: PartsOwner,
 ): Pick<StorageParts, 'scrubber' | 'space' | 'scrub' | 'found'> {
@@ -171,6 +186,7 @@ function startMonitors(
     // Two emptied WAL files are kept for reuse. Any others are deleted, which makes up for their move.
     dueBytes: () => Math.min(walActor.files.fullBytes.live, 2 * settings.walFileBytes),
     everyMs: settings.diskRetryMs,
+    ticked: () => shared.watch?.check(),
     belowReserve: (below: boolean) => owner.diskFull('reserve', below),
     found: (freeBytes: number) => {
       found.freeBytes = freeBytes
@@ -181,21 +197,19 @@ function startMonitors(
   return { scrubber, space, scrub, found }
 }
 
-function spawnHardState(
+function createHardState(
   disk: Disk,
   settings: StorageSettings,
   { hard }: OpenedStore,
-  spawner: Spawner,
   { failed, diskFull, workFailed }: PartsOwner,
-): ActorRef<HardStateMessage> {
-  const actor = new HardStateActor(hard, {
+): HardStateActor {
+  return new HardStateActor(hard, {
     disk,
     retryMs: settings.diskRetryMs,
     failed,
     workFailed: (error) => workFailed('segments', error),
     diskFull: (full) => diskFull('hard-state', full),
   })
-  return spawner.spawn('hard-state', () => actor, spawnOptions)
 }
 
 export function metricsOf(
@@ -226,7 +240,7 @@ export function metricsOf(
 /**
  * Closes the parts of storage, each before those that it sends work to: the scrubber, the
  * free-space monitor, segments, WAL, hard state and manifest. Cached read-only files are closed
- * last.
+ * last. Deleted files are restored first, because closing them would discard their content.
  */
 export function closeParts(parts: StorageParts, done: () => void): void {
   const { scrubber, space, wal, segments, hardState, manifest, openFiles, pending } = parts
@@ -240,7 +254,8 @@ export function closeParts(parts: StorageParts, done: () => void): void {
   }
   // Wait for WAL reads and checkpoint writes in progress before closing the files.
   const closeFiles = (): void => close(wal, () => close(hardState, closeManifest))
-  const closeSegments = (): void => close(segments, () => pending.whenIdle(closeFiles))
+  const closeWatch = (): void => (parts.watch ? parts.watch.close(closeFiles) : closeFiles())
+  const closeSegments = (): void => close(segments, () => pending.whenIdle(closeWatch))
   close(scrubber, () => close(space, closeSegments))
 }
 

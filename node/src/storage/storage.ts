@@ -19,6 +19,7 @@ import { CheckpointStore } from './checkpoint-store.ts'
 import type { Checkpoint, FrozenState, StoredCheckpoint } from './checkpoints/checkpoint.ts'
 import type { CheckpointSlice } from './checkpoints/checkpoint-file.ts'
 import type { Disk, DiskError } from './disk/disk.ts'
+import type { FolderFault } from './file-watch.ts'
 import type { Identity } from './folder/identity.ts'
 import { type StorageOptions, type StorageSettings, storageSettings } from './folder/options.ts'
 import type { StoredSecrets } from './folder/secret.ts'
@@ -219,6 +220,7 @@ export class Storage {
       workFailed: (work, error) => handlers.workFailed?.(work, error),
       rewritten: (path) => this.#damage.rewritten(path),
       scrubFound: (finding) => this.#damageFound(finding),
+      event: (event) => handlers.event?.(event),
     })
     this.#checkpoints = new CheckpointStore(disk, store.identity, this.#parts, (finding) =>
       this.#damageFound(finding),
@@ -428,6 +430,11 @@ export class Storage {
     return this.#damage.reports()
   }
 
+  /** Says what is wrong with the data directory as a whole, if anything. */
+  get fault(): FolderFault | undefined {
+    return this.#parts.watch?.fault
+  }
+
   #setTail(shard: ShardKey, tailUnknown: boolean, done: StorageDone): void {
     const replica = this.#replicaOf(shard, done)
     if (replica === undefined) return
@@ -437,7 +444,9 @@ export class Storage {
 
   /** Returns the reason to refuse new records, if any. Other kinds of entries are never refused. */
   writable(): undefined | 'QUORATE_DISK_FULL' | 'QUORATE_OVERLOADED' {
-    if (this.#full.size > 0) return 'QUORATE_DISK_FULL'
+    // A lost data directory counts as a full disk, so that the node hands over its leaderships, and
+    // other leaders refuse records that no quorum can store.
+    if (this.#full.size > 0 || this.fault?.kind === 'lost') return 'QUORATE_DISK_FULL'
     const { pendingBytesMax, walFilesMax } = this.#settings
     const { metrics, files } = this.#parts.walActor
     const overloaded = metrics.pendingBytes >= pendingBytesMax || files.count >= walFilesMax

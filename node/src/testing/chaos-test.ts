@@ -3,9 +3,9 @@
 import type { Duration } from '@quorate/client'
 import { checkOptions, durationMs } from '@quorate/client/testing'
 import { type ChaosOptions, chaosOptionNames, runScenario, type Scenario } from './chaos.ts'
-import { writeFailurePage } from './failure-page-node.ts'
+import { writeFailurePage } from './failure-page.io.ts'
 import { checkFunction } from './invalid.ts'
-import { nodeTestRunner } from './runner-node.ts'
+import { nodeTestRunner } from './runner.io.ts'
 
 /** A function that registers a test by name, such as `test` from vitest or node:test. */
 export type TestRunner = (name: string, run: () => Promise<void>, timeoutMs: number) => unknown

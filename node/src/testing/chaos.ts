@@ -17,7 +17,7 @@ import { type FinishedMessage, lostAckFaults, repeatedRuns } from './lost-acks.t
 import { chartOf, TestCluster } from './test-cluster.ts'
 import type { TestUser } from './test-cluster-options.ts'
 import type { TimelineEntry } from './timeline.ts'
-import { drawSeed, nodeTurns } from './turns-node.ts'
+import { drawSeed, nodeTurns } from './turns.io.ts'
 import { Users } from './users.ts'
 
 /**

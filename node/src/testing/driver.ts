@@ -2,7 +2,7 @@
 // code, lets the resulting promises settle, and continues. Virtual time does not advance while the test is
 // not waiting. With `time: 'real'`, events follow the real clock instead, whether or not the test waits.
 import type { Simulation } from '@quorate/actors/testing'
-import type { Turns } from './turns-node.ts'
+import type { Turns } from './turns.io.ts'
 
 /**
  * How a test cluster's time passes: `'virtual'` skips ahead while the test waits, and `'real'` follows

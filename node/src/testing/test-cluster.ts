@@ -15,7 +15,7 @@ import { type Fault, parseFault } from './fault.ts'
 import { FaultRunner } from './fault-runner.ts'
 import { checkFunction, checkNodes, checkWhole, invalid, isNot } from './invalid.ts'
 import type { FinishedMessage } from './lost-acks.ts'
-import { watchRealIo } from './real-io-node.ts'
+import { watchRealIo } from './real-io.io.ts'
 import { TestClusterError } from './test-cluster-error.ts'
 import type {
   CorruptOptions,
@@ -28,7 +28,7 @@ import type {
   UntilOptions,
 } from './test-cluster-options.ts'
 import type { TimelineEntry } from './timeline.ts'
-import { drawSeed, nodeTurns, print } from './turns-node.ts'
+import { drawSeed, nodeTurns, print } from './turns.io.ts'
 import { simulatedClient, userHost, userNetwork } from './user-connection.ts'
 import type { ProcessFunction, ProcessOptions } from './user-process.ts'
 import { refuseLogin, Users } from './users.ts'

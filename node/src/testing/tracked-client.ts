@@ -28,7 +28,7 @@ import {
 } from '@quorate/client'
 import { isCallback } from './invalid.ts'
 import type { ObservedHistory } from './observed-history.ts'
-import { unwatched } from './real-io-node.ts'
+import { unwatched } from './real-io.io.ts'
 import { contentOf } from './stored-records.ts'
 
 export interface ClientWatch {
@@ -405,7 +405,7 @@ function withCodec(topic: Topic<unknown>, show: (bytes: Uint8Array) => void): To
 }
 
 /**
- * Returns the topic with its codec and schema exempt from the checks of real-io-node.ts. Only the handler and
+ * Returns the topic with its codec and schema exempt from the checks of real-io.io.ts. Only the handler and
  * the store must avoid real clocks and IO: a schema may, for example, fill in the current time. An argument
  * that is not a topic is returned unchanged.
  */
@@ -426,7 +426,7 @@ function unwatchedTopic(given: unknown): unknown {
 
 /**
  * Returns the options of `consume` with `onError` and `idempotencyKey` exempt from the checks of
- * real-io-node.ts, so that `onError` can write to a log file, for example.
+ * real-io.io.ts, so that `onError` can write to a log file, for example.
  */
 function unwatchedOptions(options: unknown): unknown {
   const exempt = ['onError', 'idempotencyKey'].flatMap((name) => {

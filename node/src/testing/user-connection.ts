@@ -12,7 +12,7 @@ import {
   type LinkSecurity,
 } from '@quorate/client/testing'
 import type { Network } from '../mesh/network.ts'
-import { unwatched } from './real-io-node.ts'
+import { unwatched } from './real-io.io.ts'
 import { type ClientWatch, trackedClient } from './tracked-client.ts'
 
 export interface ClientWorld extends ClientWatch {

@@ -1,6 +1,6 @@
 // Runs a user's program on its own simulated machine, across restarts. After a crash, the code of that
 // incarnation never runs again, as if the process had been killed, but its store survives. The next
-// incarnation calls the function again. real-io-node.ts detects any use of real IO.
+// incarnation calls the function again. real-io.io.ts detects any use of real IO.
 import { setMaxListeners } from 'node:events'
 import type { Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors/testing'

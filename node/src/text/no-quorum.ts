@@ -2,9 +2,11 @@
 // are down or whether it is cut off from them, so the text blames neither side. The command line and `quorate doctor`
 // both use it.
 
+export const majorityRunbook =
+  'see "A majority of the disks is lost" in docs/operating/disasters.md'
+
 /** The way out if the missing nodes will never return. It is added to the advice to start them. */
-export const ifDisksLost =
-  'if a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md'
+export const ifDisksLost: string = `if a majority of the disks is lost for good, ${majorityRunbook}`
 
 export interface NoQuorum {
   readonly cause: string

@@ -140,7 +140,7 @@ const steps: Record<TransactOperation['kind'], Cases> = {
   ],
   release: [transacts(['produce orders'], () => ({ kind: 'release', id: rig.newId() }))],
   drop: [transacts(['produce orders'], () => ({ kind: 'drop', id: rig.newId() }))],
-  cancel: [transacts(['produce orders'], () => ({ kind: 'cancel', number: 1 }))],
+  cancel: [transacts(['produce|manage orders'], () => ({ kind: 'cancel', number: 1 }))],
   'check-delay': [
     {
       ...transacts(['produce orders'], () => ({ kind: 'check-delay', dueMs: 1 })),
@@ -179,11 +179,16 @@ const table: Record<Verb, Cases> = {
   ],
   cancel: [
     {
-      needs: ['produce orders'],
+      needs: ['produce|manage orders'],
       run: (by) => by.code('cancel.orders', { id: `orders/0/h1-${ids.orders.toString(36)}` }),
     },
-    asks(['produce orders'], 'cancel.orders', { timer: 'cart' }),
-    asks(['produce orders'], 'cancel.orders', { timer: 'report', dryRun: true }),
+    asks(['produce|manage orders'], 'cancel.orders', { timer: 'cart' }),
+    asks(['produce|manage orders'], 'cancel.orders', { timer: 'report', dryRun: true }),
+  ],
+  'schedule-list': [
+    asks([], 'schedule-list'),
+    asks(['describe orders'], 'schedule-list', { topic: 'orders' }),
+    asks(['monitor'], 'schedule-list', { setBy: 'ada' }),
   ],
   delayed: [
     asks(['consume orders'], 'delayed.orders'),
@@ -367,6 +372,7 @@ const table: Record<Verb, Cases> = {
     }),
   ],
   'backup-cut': [changes(['backup cluster'], 'backup-cut')],
+  'backup-done': [changes(['backup cluster'], 'backup-done', { timeMs: 1 })],
   'user-set': [
     {
       needs: ['admin'],
@@ -471,13 +477,16 @@ function tryAt(node: string, isLeader: boolean, verb: Verb, each: Case): void {
     ? [[]]
     : new Map(exact.map((set) => [`${set}`, set])).values()) {
     const by = rig.as(rights, node)
-    const changes = rig.audit('change', by, verb).length
+    // The leader audits the changes of a schedule, which schedules.test.ts checks.
+    const audited = () =>
+      rig.audit('change', by, verb).filter(({ resource }) => !`${resource}`.startsWith('schedule '))
+    const changes = audited().length
     const result = run(by)
     if (each.isInvalid) expect(result, `${rights} at ${node}`).not.toBe(refused)
     else expect(result, `${rights} at ${node}`).toBe(isLeader ? 'ok' : (each.elsewhere ?? 'ok'))
     // Only the first join of a group changes its settings.
     if (verb === 'join') continue
-    const outcomes = rig.audit('change', by, verb).map(({ outcome }) => outcome)
+    const outcomes = audited().map(({ outcome }) => outcome)
     expect(outcomes.slice(changes)).toEqual(each.isChange ? [result.replace(/^ok$/, 'done')] : [])
   }
 }

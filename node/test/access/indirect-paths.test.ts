@@ -3,6 +3,7 @@
 // topics and groups.
 import {
   apiSubject,
+  chunksOf,
   decodeChecksReply,
   encodeFetchRequest,
   type JoinedTopic,
@@ -103,6 +104,13 @@ describe('a topic id', () => {
     rig.owner.call('user-set', { name: by.name, revoke: [{ right: 'consume', on: topic }] })
     expect(fetched(rig.connect(by.name, 'n1'), topicId)).toBe(refused)
   })
+})
+
+test('a missing right that the subject shows is refused before the body is parsed', () => {
+  const { topic, group, rights } = consumed()
+  const [subject, notJson] = [`$Q.1.next.${group}.${topic}`, chunksOf(Buffer.from('[[['))]
+  expect(rig.as([]).send(subject, notJson).error).toBe(refused)
+  expect(rig.as(rights).send(subject, notJson).error).toBe('QUORATE_INVALID_REQUEST')
 })
 
 test.each(['produce', 'route', 'join', 'next'])(

@@ -22,6 +22,8 @@ export class RestoredScene {
   readonly cluster: TestCluster
   /** The client of the current cluster. A restore replaces it. */
   client!: Client
+  /** The warnings of all clients so far. */
+  readonly warnings: string[] = []
   readonly #disk: Disk
   #clientHost!: SimulatedHost
   #skippedMs = 0
@@ -64,7 +66,8 @@ export class RestoredScene {
     const host = userHost(machine.host, this.#touch)
     const linkOpener = byteLinkOpener(userNetwork(machine.network, this.#touch), host, random)
     const servers = cluster.names.map((name) => cluster.node(name).address)
-    this.client = await connectWith({ servers, host, random, linkOpener, warn: () => {} })
+    const warn = (code: string, text: string) => void this.warnings.push(`${code}: ${text}`)
+    this.client = await connectWith({ servers, host, random, linkOpener, warn })
   }
 
   get nowMs(): number {

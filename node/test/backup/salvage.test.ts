@@ -77,6 +77,37 @@ test('a node that took part in every commit has lost nothing, and its files stay
   expect(reportLines(report).join('\n')).toContain('Not read: n2, n3.')
 })
 
+test('the logs of two histories are not merged, and the report asks for a separate directory', () => {
+  const cluster = TestCluster.ready('salvage-histories', 3)
+  cluster.client('n1').create('orders')
+  send(cluster, 'n1', 1)
+  cluster.pass(500)
+  for (const name of cluster.names) cluster.crash(name)
+  for (const name of ['n2', 'n3']) cluster.form(name)
+  cluster.until('the pair is ready', () => cluster.isReady('n2') && cluster.isReady('n3'))
+  cluster.client('n2').create('orders')
+  send(cluster, 'n2', 3)
+  cluster.pass(500)
+  const textOf = ({ report }: SalvageResult): string => reportLines(report).join('\n')
+
+  // The two sides have not met yet, so only their ages show the difference.
+  const folder = newFolder(cluster)
+  const first = salvage(cluster, 'n1', folder)
+  expect(textOf(first)).toContain('formatted again or started from a copy needs a separate')
+  const second = salvage(cluster, 'n2', folder)
+  expect(second.backup.manifest.shards).toEqual(first.backup.manifest.shards)
+  expect(second.report.nodes).toEqual(['n1'])
+  expect(textOf(second)).toMatch(/! The records of n2 are NOT in this backup.* separate backup/)
+  expect(textOf(second)).not.toContain('with this backup directory')
+
+  cluster.start('n1')
+  cluster.pass(2000)
+  const other = { ...newFolder(cluster), folder: '/other' }
+  expect(textOf(salvage(cluster, 'n3', other))).toMatch(/for n3 and for n1,.*\nNot read: n2\. /)
+  expect(salvage(cluster, 'n2', other).report.partitions).toMatchObject([{ lastOffset: 2 }])
+  expect(textOf(salvage(cluster, 'n1', other))).toContain('records of n1 are NOT in this backup')
+})
+
 test('an uncommitted tail is kept, unless another survivor or the latest backup has a later term', () => {
   const cluster = TestCluster.ready('salvage-terms', 3)
   cluster.client('n1').create('orders')

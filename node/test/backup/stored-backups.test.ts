@@ -7,7 +7,7 @@ import { topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { openBackup } from '../../src/backup/files/reader.ts'
 import { verifyBackup, verifyCatalog } from '../../src/backup/replay/verify.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import { jobs, RestoredScene } from './restored-scene.ts'
 import { takeBackup } from './take-backup.ts'
 

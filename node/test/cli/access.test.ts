@@ -29,6 +29,7 @@ import { newCredential, wantedCredential } from '../../src/cli/access/credential
 import {
   checkOut,
   credentialsFor,
+  currentServers,
   withCredentialsFile,
 } from '../../src/cli/access/credentials-file.ts'
 import { rightsText, topicNotes, userCommand } from '../../src/cli/access/grants.ts'
@@ -40,7 +41,7 @@ import { statusSource } from '../../src/cli/common/quorum.ts'
 import { type Target, targetOf, withLoginAdvice } from '../../src/cli/common/target.ts'
 import { describeFailure } from '../../src/cli/failure.ts'
 import { createProgram } from '../../src/cli/program.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-access-'))
@@ -422,6 +423,18 @@ describe('the file of --out', () => {
   })
   const failing = (name: string, error: Error) =>
     withCredentialsFile(at(name), content, 'CHECK', () => Promise.reject(error)).catch(failureText)
+
+  test.each([
+    ['a node has moved', 'tls://a:1,tls://b:1', true, 'tls://moved:1,tls://b:1,tls://c:1'],
+    ['all addresses are current', 'c:1,b:1', true, 'c:1,b:1'],
+    ['they lead through a tunnel', 'tunnel:1,tunnel:2', true, 'tunnel:1,tunnel:2'],
+    ['--server names them', 'a:1,b:1', false, 'a:1,b:1'],
+  ])('has the right addresses if %s', async (_, servers, isServerDefault, expected) => {
+    const members = ['moved:1', 'b:1', 'c:1'].map((address) => ({ address }))
+    const client = { admin: { [operationSender]: async () => ({ members }) } } as never
+    const target = { servers, source: 'ada.json' }
+    expect(await currentServers(client, target, { isServerDefault })).toBe(expected)
+  })
 
   test('is complete and private before the request, and has nothing of the admin', async () => {
     await withCredentialsFile(at('out'), content, '', async () => {

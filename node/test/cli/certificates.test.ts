@@ -1,11 +1,5 @@
 // The commands that make certificates, and the way in which a node loads them and other people's.
-import {
-  createPrivateKey,
-  generateKeyPairSync,
-  KeyObject,
-  subtle,
-  X509Certificate,
-} from 'node:crypto'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
 import {
   chmodSync,
   chownSync,
@@ -25,10 +19,10 @@ import { join } from 'node:path'
 import { duplexPair } from 'node:stream'
 import { type ConnectionOptions, connect, type SecureContext, TLSSocket } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { CertificateFiles } from '../../src/assembly/certificate-node.ts'
-import { keyPairOf } from '../../src/assembly/key-pair-node.ts'
+import { CertificateFiles } from '../../src/assembly/certificate.io.ts'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { hostsOf } from '../../src/cli/common/certificate-files.ts'
+import { dataLogin } from '../../src/cli/common/owner-login.ts'
 import {
   readPlanFile,
   withMembers,
@@ -40,11 +34,13 @@ import { withPlanLock } from '../../src/cli/common/plan-lock.ts'
 import { runAuthority, runIssue } from '../../src/cli/server/cert.ts'
 import { runFormat } from '../../src/cli/server/server.ts'
 import { runTrust } from '../../src/cli/server/trust.ts'
+import { keyPairOf } from '../../src/mesh/key-pair.io.ts'
 import type { Certificate } from '../../src/mesh/network.ts'
 import { recordingLog } from '../../src/observe/log.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
 import { parsePlan } from '../../src/storage/folder/plan.ts'
+import { rsaChain } from '../certificate-chain.ts'
 
 const dayMs = 86_400_000
 const nodes = '10.0.0.1:4222,[fd00::2]:4222,Three.example:4222'
@@ -196,6 +192,7 @@ describe('quorate cert', () => {
     await runAuthority({ plan })
     expect(readPlanFile(plan)).toEqual(secured)
     await runIssue({ plan, data })
+    expect(printed).toContain('if other nodes need a new certificate too')
     expect(await handshake(pairOf(read('n1/tls.pem')), read('ca.pem'))).toBe('TLSv1.3')
   })
 
@@ -350,37 +347,6 @@ const [ca = ''] = authority.certificates
 const issue = (nowMs?: number) => newNodeCertificate(authority, 'n1', ['localhost'], nowMs)
 const [leaf = '', , key = ''] = blocks(await issue())
 
-/** Makes a chain as a public authority does: a root, an intermediate certificate and an RSA key. */
-async function rsaChain() {
-  const x509 = await import('@peculiar/x509')
-  const curve = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
-  const newKeys = () => subtle.generateKey(curve, true, ['sign', 'verify'])
-  const [top, middle] = [await newKeys(), await newKeys()]
-  const own = generateKeyPairSync('rsa', { modulusLength: 2048 })
-  const sign = async (
-    subject: string,
-    issuer: string,
-    publicKey: KeyObject,
-    signer: typeof top,
-  ) => {
-    const certificate = await x509.X509CertificateGenerator.create({
-      subject: `CN=${subject}`,
-      issuer: `CN=${issuer}`,
-      publicKey: publicKey.export({ type: 'spki', format: 'der' }),
-      signingKey: signer.privateKey,
-      signingAlgorithm: curve,
-      extensions: [new x509.BasicConstraintsExtension(subject !== 'localhost')],
-    })
-    return `${certificate.toString('pem')}\n`
-  }
-  return {
-    top: await sign('top', 'top', KeyObject.from(top.publicKey), top),
-    middle: await sign('middle', 'top', KeyObject.from(middle.publicKey), top),
-    own: await sign('localhost', 'middle', own.publicKey, middle),
-    key: own.privateKey,
-  }
-}
-
 describe("other people's files", () => {
   const exported = (type: 'sec1' | 'pkcs8', more = {}) =>
     createPrivateKey(key).export({ type, format: 'pem', ...more })
@@ -442,6 +408,30 @@ describe("other people's files", () => {
   })
 })
 
+describe("the cluster's own files", () => {
+  test('are understood by commands in any form that the node loads', async () => {
+    await formatSecure(['extra.example'])
+    const ca = read('ca.pem')
+    const reversed = blocks(read('n1/tls.pem')).toReversed().join('')
+    writeFileSync(join(data, 'tls.pem'), Buffer.from(`\ufeff${reversed}`, 'utf16le'))
+    writeFileSync(join(root, 'ca.pem'), ca.replace(/^/gm, '  '))
+    expect(dataLogin(data).ca).toBe(ca)
+    await runAuthority({ plan })
+    await runIssue({ plan, data })
+    expect(hosts()).toContain('extra.example')
+    expect(printed).not.toContain('warning')
+  })
+
+  test('are named if they are damaged', async () => {
+    await formatSecure(['extra.example'])
+    writeFileSync(join(data, 'tls.pem'), read('n1/tls.pem').replace(/\n.{64}/, ''))
+    await runIssue({ plan, data })
+    expect(printed).toContain('tls.pem is damaged: certificate number 1 cannot be decoded')
+    writeFileSync(join(root, 'ca.pem'), read('ca.pem') + ca.slice(0, 200))
+    await expect(runAuthority({ plan })).rejects.toThrow('ca.pem is incomplete')
+  })
+})
+
 describe('a running node', () => {
   async function open(paths = {}, host = 'localhost') {
     const log = recordingLog()
@@ -493,6 +483,16 @@ describe('a running node', () => {
     await publish('..2')
     await files.reload()
     expect(events()).toEqual(['tls.loaded', 'tls.loaded'])
+  })
+
+  test('logs a certificate that it leaves out, and reports the lifetime of the others', async () => {
+    writeFileSync(join(root, 'tls.pem'), leaf + ca + key + ca.slice(1))
+    const { files, events } = await open()
+    expect(events()).toEqual(['tls.loaded', 'tls.certificate-skipped'])
+    expect(files.current).toMatchObject({
+      validFromMs: new X509Certificate(leaf).validFromDate.getTime(),
+      chainValidFromMs: new X509Certificate(ca).validFromDate.getTime(),
+    })
   })
 
   test('starts with an expired or misnamed certificate and warns, but not with an unusable file', async () => {

@@ -5,13 +5,21 @@ import type { ClusterMember, ClusterStatus, NodeStatus } from '@quorate/client'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { needsAttention, nodeRows, statusLines } from '../../src/cli/cluster/cluster.ts'
-import { moveText, nodeList, shardText, stopText, turnedMove } from '../../src/cli/cluster/moves.ts'
+import {
+  moveText,
+  nodeList,
+  noMovesText,
+  shardText,
+  stopText,
+  turnedMove,
+} from '../../src/cli/cluster/moves.ts'
 import {
   checkGone,
   drainText,
   replaceAs,
   runAddNode,
   runReplaceNode,
+  whilePending,
 } from '../../src/cli/cluster/nodes.ts'
 import { waitUntilDone } from '../../src/cli/cluster/wait.ts'
 import { UsageError } from '../../src/cli/common/errors.ts'
@@ -25,7 +33,9 @@ import {
   writePlanFile,
 } from '../../src/cli/common/plan-file.ts'
 import { withPlanLock } from '../../src/cli/common/plan-lock.ts'
+import { describeFailure } from '../../src/cli/failure.ts'
 import { membersOfPlan, newPlan, parsePlan, planNode } from '../../src/storage/folder/plan.ts'
+import { outOfDateText, replacedText, twoHistoriesText } from '../../src/text/out-of-date.ts'
 
 const plan = newPlan(
   [1, 2, 3].map((n) => ({ id: `n${n}`, address: `10.0.0.${n}:4222` })),
@@ -135,6 +145,21 @@ describe('joining', () => {
     printed.mockRestore()
     expect(await refusal).toContain(`in ${file}`)
   })
+})
+
+test('a failure says that the plan has an unfinished change, and a refusal leaves none', async () => {
+  const node = pendingNode(plan, 'n2', 'h:2', fresh)
+  const context = { command: 'quorate cluster replace-node', verbose: false }
+  const failWith = (code: ErrorCode) =>
+    whilePending(file, plan, node, () => Promise.reject(new QuorateError(code))).catch(
+      (error) => describeFailure(error, context).text,
+    )
+  expect(await failWith('QUORATE_NO_LEADER')).toMatch(
+    /^QUORATE_NO_LEADER: .*plan.json now has an unfinished .*"A majority of the disks is lost"/s,
+  )
+  expect(readPlanFile(file).joined).toEqual([node])
+  expect(await failWith('QUORATE_NODE_LEAVING')).not.toContain('unfinished')
+  expect(readPlanFile(file)).toEqual(plan)
 })
 
 test('a replacement that was given up unheard is asked for as another one', async () => {
@@ -263,9 +288,23 @@ test('lists of nodes, names of shards and the answer about a node are as people 
   expect(shardText({ topic: null, partition: 0 })).toBe('metadata')
   expect(shardText({ topic: 'orders', partition: 4 })).toBe('orders/4')
   const reply = { node: 'n2', canStop: true, checked: 7, groups: [], count: 0 }
-  expect(stopText(reply)).toContain('can be stopped')
-  expect(stopText({ ...reply, canStop: false, count: 1 })).toContain('1 of its 7 shards')
-  expect(stopText({ ...reply, canStop: false, count: 3 })).toContain('3 of its 7 shards')
+  expect(stopText(reply)).toContain('can be stopped: its partitions and the metadata log would')
+  const groups = [{ topic: null, partition: 0, reason: 'quorum' } as const]
+  const refusal = { ...reply, canStop: false, count: 1 }
+  expect(stopText(refusal)).toContain(': 1 partition would')
+  expect(stopText({ ...refusal, groups })).toContain(': the metadata log would')
+  expect(stopText({ ...refusal, groups, count: 3 })).toContain(
+    ': 2 partitions and the metadata log',
+  )
+})
+
+test('a rebalance that moves nothing says to add nodes if topics lack replicas', () => {
+  const reducedTopics = [{ topic: 'orders', replicas: 1, replicasBeforeRestore: 3 }]
+  const status = { nodes: [{ node: 'n1' }], leaving: [] } as unknown as ClusterStatus
+  expect(noMovesText(status)).toContain('spread evenly')
+  expect(noMovesText({ ...status, reducedTopics, reducedTopicsCount: 1 })).toMatch(
+    /^nothing to move yet: .* orders \(1 of 3\); add nodes, and then run/,
+  )
 })
 
 test('the status names what is on the move and what is missing, the first ones and how many more', () => {
@@ -308,6 +347,78 @@ test('the status names what is on the move and what is missing, the first ones a
     '! no quorum: n1 cannot reach n2, n3, and may itself be the node that is cut off',
     '! ask another node with --server; if none has a quorum, start n2, n3 or repair the network; if a majority of the disks is lost for good, see "A majority of the disks is lost" in docs/operating/disasters.md',
   ])
+})
+
+test('a node that has started without a metadata leader does not look empty', () => {
+  const lists = { halted: [], amnesiac: [], retentionHeld: [], damage: [] }
+  const n1 = { node: 'n1', up: true, ready: false, replicas: 0, refusing: null, ...lists }
+  const nodes = [n1, { node: 'n2', up: false }] as unknown as NodeStatus[]
+  const status = { clusterId: 'c', metadataLeader: null, metadataTerm: 2, topics: 0, nodes }
+  expect(statusLines(status as unknown as ClusterStatus)[0]).toBe(
+    "cluster c: no metadata leader in term 2, level 1; the topics and replicas on the nodes' disks are unknown until there is a leader",
+  )
+  expect(nodeRows(nodes, false).map(({ replicas }) => replicas)).toEqual(['unknown', undefined])
+})
+
+test.each([null, 'n1'])(
+  'nodes that remember wrong addresses get the advice --peer once: metadata leader %s',
+  (metadataLeader) => {
+    const lists = { halted: [], amnesiac: [], retentionHeld: [], damage: [], refusing: null }
+    const refusals = ['n1', 'n2'].map((node) => ({ node, reason: 'this is n1, not n2' }))
+    const nodes = [
+      { node: 'n1', up: true, ready: true, refusals, ...lists },
+      { node: 'n2', up: false },
+    ]
+    const status = { metadataLeader, nodes, leaving: [], moves: [], underReplicated: [] }
+    const text = statusLines(status as unknown as ClusterStatus).join('\n')
+    expect(text.match(/--peer .*"Change a node's address"/g)).toHaveLength(1)
+    expect(text).toContain('n2 has no link with n1')
+    expect(text).not.toContain('n1 has no link with n1')
+  },
+)
+
+describe('the status of nodes that are out of date', () => {
+  const lists = { halted: [], amnesiac: [], retentionHeld: [], damage: [], refusing: null }
+  const refused = 'refused by the peer: the node is not the one that was expected: '
+  const linesAt = (answeredBy: string, text: (node: string) => string): string[] => {
+    const pair = ['n2', 'n3']
+    const nodes = ['n1', ...pair].map((node) => {
+      if ((node === 'n1') !== (answeredBy === 'n1')) return { node, up: false }
+      const state =
+        node === 'n1'
+          ? { refusals: pair.map((node) => ({ node, reason: refused + text(node) })) }
+          : { outOfDate: text(node), refusals: [{ node: 'n1', reason: text(node) }] }
+      return { node, up: true, ready: false, ...lists, ...state }
+    })
+    const status = { answeredBy, metadataLeader: null, nodes } as unknown as ClusterStatus
+    return statusLines(status).filter((line) => /^!(?!.* is not ready)/.test(line))
+  }
+
+  test.each(['n1', 'n2'])(
+    'explains two histories once, and ends with what to do: at %s',
+    (node) => {
+      const lines = linesAt(node, (each) => outOfDateText(each, 'n1', true))
+      expect(lines.slice(-2)).toEqual([
+        '! the data directories of n2 and n3 were formatted again or restored from an older copy, so acknowledged writes are missing there. n1 has the data from before. n2 and n3 have run without n1 since then, so there are two histories',
+        '! do not delete or format any data directory, and see "A node is out of date" in docs/operating/disasters.md',
+      ])
+      expect(lines.slice(0, -2).join()).not.toMatch(/histories|disasters|refused by the peer/)
+    },
+  )
+
+  test.each([
+    [(node: string) => outOfDateText(node, 'n1'), /n2 and n3 were .* from before$/],
+    [
+      (node: string) => replacedText(node, 'n1'),
+      /n2 and n3 have been replaced.* n1 has the current/,
+    ],
+    [
+      (node: string) => twoHistoriesText('n4', node, 'n1'),
+      /n1, n2 and n3 have run .* of n4\. Each/,
+    ],
+  ])('merges the other findings too (%#)', (text, expected) => {
+    expect(linesAt('n2', text).at(-2)).toMatch(expected)
+  })
 })
 
 test('damage of a node is named with its place until it is repaired', () => {
@@ -386,6 +497,27 @@ describe('the status of a cluster with TLS', () => {
       expect.stringMatching(/^! n2: its certificate expires in 29 days; run quorate cert issue/),
       expect.stringMatching(/^! n3: an issuer .* in 1 day; run quorate cert authority --new/),
       expect.stringMatching(/^! n4: its certificate has expired/),
+    ])
+  })
+
+  test('warns about a short-lived certificate only in the last quarter of its lifetime', () => {
+    const week = (left: number) => ({ validFromMs: inDays(left - 7), expiresMs: inDays(left) })
+    const issuer = (from: number, to: number) => ({
+      chainValidFromMs: inDays(from),
+      chainExpiresMs: inDays(to),
+    })
+    const lines = linesOf(
+      true,
+      node('n1', { ...week(6.9), ...issuer(-10, 20) }),
+      node('n2', week(1.8)),
+      node('n3', week(1.7)),
+      node('n4', { ...week(6.9), ...issuer(-3000, 20.5) }),
+      node('n5', week(8)),
+    )
+    expect(lines.slice(1)).toEqual([
+      expect.stringMatching(/^! n3: its certificate expires in 1 day;/),
+      expect.stringMatching(/^! n4: an issuer .* in 20 days;/),
+      expect.stringMatching(/^! n5: its certificate is not valid before /),
     ])
   })
 

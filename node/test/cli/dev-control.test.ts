@@ -13,7 +13,7 @@ import { dirname, join } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { askDev, controlPath, type DevControl, openDevControl } from '../../src/cli/dev/control.ts'
-import { lockDataFolder } from '../../src/storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../src/storage/folder/lock.io.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-dev-control-'))
 afterAll(() => rmSync(root, { recursive: true, force: true }))

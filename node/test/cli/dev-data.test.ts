@@ -17,9 +17,9 @@ import { QuorateError } from '@quorate/protocol'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { pendingNode, readPlanFile, writePlanFile } from '../../src/cli/common/plan-file.ts'
 import { closeDevData, type DevDataOptions, openDevData } from '../../src/cli/dev/data.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
-import { lockDataFolder } from '../../src/storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../src/storage/folder/lock.io.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'
 
 let root: string

@@ -1,7 +1,10 @@
 import { errorTable, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { UsageError } from '../../src/cli/common/errors.ts'
+import { connectAdvice } from '../../src/cli/common/fabric.ts'
 import { describeFailure, nextSteps } from '../../src/cli/failure.ts'
+import { atLine } from '../../src/cli/records/sending.ts'
+import { unknownTopic } from '../../src/handlers/common/topic-lookup.ts'
 
 const quiet = { command: 'quorate topic ls', verbose: false }
 
@@ -47,6 +50,16 @@ describe('a failure', () => {
     expect(describeFailure(error, quiet).text).toContain('next: quorate topic describe TOPIC\n')
   })
 
+  test('advises once to create a missing topic, with the flags that reach the cluster', () => {
+    const context = { ...quiet, topic: 'nope', flags: ' --fabric h:1' }
+    expect(describeFailure(atLine(unknownTopic('nope'), 1), context).text).toBe(
+      'QUORATE_UNKNOWN_TOPIC: there is no such topic: nope\n' +
+        'next: quorate topic create nope --fabric h:1, or find the right name: quorate topic ls --fabric h:1\n',
+    )
+    const offline = new QuorateError('QUORATE_BACKUP_NOT_FOUND')
+    expect(describeFailure(offline, context).text).not.toContain('--fabric')
+  })
+
   test.each(['quorate topic rm', 'quorate cluster move-partition'])(
     'of %s does not advise to create the topic',
     (command) => {
@@ -63,6 +76,15 @@ describe('a failure', () => {
     expect(describeFailure(error, quiet).text).toContain(`\ncause: ${cause.message}\n`)
     const repeated = new QuorateError('QUORATE_STORAGE_FAILED', cause.message, { cause })
     expect(describeFailure(repeated, quiet).text).not.toContain('cause:')
+  })
+
+  test.each([
+    ['connection refused', 'check that the NATS server runs'],
+    ['it requires a client certificate', 'match the TLS settings'],
+    ['it does not begin with TLS', 'match the TLS settings'],
+  ])('to connect to NATS has advice that fits: %s', (reason, advice) => {
+    const detail = `cannot connect to the NATS server at tls://h:1: ${reason}`
+    expect(connectAdvice(new QuorateError('QUORATE_CONNECTION_FAILED', detail))).toContain(advice)
   })
 
   test('shows its stack only when that is asked for', () => {

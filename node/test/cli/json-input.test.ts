@@ -146,7 +146,9 @@ describe.each(formats)('%s', (_, read, sample) => {
   test('is refused with the name of a field that is nested too deeply to be printed', () => {
     for (const name of Object.keys(sample)) {
       const field = name === 'nodes' ? 'node' : name
-      expect(() => read(withField(name, deep))).toThrow(new RegExp(`^.{0,150}${field}.{0,200}$`))
+      // The message is short, apart from the list of the kinds of fault plans.
+      const short = new RegExp(`^.{0,150}${field}(?: must be one of(?: sim[\\w-]*,)+)?.{0,200}$`)
+      expect(() => read(withField(name, deep))).toThrow(short)
     }
   })
 

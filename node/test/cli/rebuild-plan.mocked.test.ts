@@ -9,6 +9,8 @@ import { runRebuildPlan } from '../../src/cli/cluster/rebuild-plan.ts'
 import { readPlanFile, writePlanFile } from '../../src/cli/common/plan-file.ts'
 import { runAuthority, runIssue } from '../../src/cli/server/cert.ts'
 import { runFormat } from '../../src/cli/server/server.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
+import { readIdentitySync, writeIdentitySync } from '../../src/storage/folder/identity.ts'
 import type { ClusterPlan } from '../../src/storage/folder/plan.ts'
 
 const connection = vi.hoisted(() => ({ withClient: vi.fn() }))
@@ -78,6 +80,33 @@ test('the members that the cluster reports replace those of the data directory',
   expect(printed()).toBe('')
 })
 
+test('the plan has the current address of a founding node, unless a restore still needs the old one', async () => {
+  const plan = await format()
+  const nodes = plan.nodes.map((node) => (node.id === 'n1' ? { ...node, address: 'e:4333' } : node))
+  const members = nodes.map((node, at) => ({ ...node, metadataReplicaId: at + 1, sinceIndex: 0 }))
+  connection.withClient.mockResolvedValue({ clusterId: plan.clusterId, members })
+  await rebuild()
+  expect(readPlanFile(rebuilt)).toEqual({ ...plan, nodes })
+
+  const disk = createNodeDisk()
+  const identity = readIdentitySync(disk, data)
+  const sha256 = 'a'.repeat(64)
+  const origins = [{ clusterId: 'b'.repeat(16), lastIndex: 1, isTagged: true }]
+  const restore = {
+    backupId: '1',
+    manifestSha256: sha256,
+    metadataSha256: sha256,
+    timeMs: 1,
+    origins,
+  }
+  for (const file of [rebuilt, join(data, 'identity'), join(data, 'wal/identity')])
+    rmSync(file, { force: true })
+  writeIdentitySync(disk, data, { ...identity, plan: { ...identity.plan, restore } })
+  await rebuild()
+  expect(readPlanFile(rebuilt).nodes).toEqual(plan.nodes)
+  expect(printed()).toContain('n1, n3 may still have to be formatted from the backup')
+})
+
 test('no plan is written if the cluster refuses the secret, or another cluster answers', async () => {
   await format()
   connection.withClient.mockRejectedValue(new QuorateError('QUORATE_AUTHENTICATION', 'refused'))
@@ -98,6 +127,7 @@ test('a lost authority can only get a successor, and stays trusted beside it', a
   const { authority, ...plan } = await format({}, true)
   await rebuild()
   expect(readPlanFile(rebuilt)).toEqual(plan)
+  expect(printed()).toContain('cannot be recovered, unless you still have the old plan')
   await expect(runAuthority({ plan: rebuilt })).rejects.toThrow('add a successor with --new')
   await runAuthority({ plan: rebuilt, new: true })
   const certificates = readPlanFile(rebuilt).authority?.certificates

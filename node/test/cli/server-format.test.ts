@@ -1,11 +1,16 @@
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { UsageError } from '../../src/cli/common/errors.ts'
+import { readPlanFile } from '../../src/cli/common/plan-file.ts'
+import { describeFailure } from '../../src/cli/failure.ts'
+import { checkUnknown, hasRun } from '../../src/cli/server/format-check.ts'
 import { addressList, runFormat } from '../../src/cli/server/server.ts'
 import { latestLevel } from '../../src/limits/level.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'
 
 let root: string
@@ -48,6 +53,45 @@ describe('server format', () => {
     await runFormat({ plan, node: 'n2', data })
     const stored = readIdentitySync(createNodeDisk(), data).plan.nodes
     expect(stored.map(({ zone }) => zone)).toEqual(['eu-1a', 'eu-1b', 'eu-1c'])
+  })
+
+  test('warns that it could not ask the other nodes if the connection to NATS fails', async () => {
+    const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
+    onTestFinished(() => void server.close())
+    await once(server, 'listening')
+    const fabric = `nats://127.0.0.1:${(server.address() as AddressInfo).port}`
+    await runFormat({ newPlan: plan, nodes })
+    const note = await checkUnknown(readPlanFile(plan), 'n2', plan, { fabric, isRequired: true })
+    expect(note).toMatch(
+      /^warning: could not check whether n2 has run before, because the connection to NATS failed\ncause: cannot connect/,
+    )
+    expect(note).not.toContain('normal')
+  })
+
+  test('says what has answered if the other nodes refuse the plan', async () => {
+    const info = { max_payload: 1024, nonce: 'a'.repeat(32), quorate_channels: ['core'] }
+    const server = createServer((socket) => {
+      socket.on('error', () => {}).write(`INFO ${JSON.stringify(info)}\r\n`)
+      socket.once('data', () => socket.end("-ERR 'QUORATE_WRONG_CLUSTER: this is cluster c2'\r\n"))
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void server.close())
+    await once(server, 'listening')
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+    await runFormat({ newPlan: plan, nodes })
+    const planned = readPlanFile(plan)
+    const here = { ...planned, nodes: planned.nodes.map((node) => ({ ...node, address })) }
+    const note = await checkUnknown(here, 'n2', plan, undefined)
+    expect(note).toMatch(/^warning: could not check whether n2 has run before/)
+    expect(note).toContain(`cause: n3 at ${address}: refused by the peer: this is cluster c2\n`)
+  })
+
+  test('names the plan and both runbooks when it refuses a node that has run before', () => {
+    const context = { command: 'quorate server format', verbose: false }
+    const { text, exitCode } = describeFailure(hasRun('n2', 'n1', 'my plan.json'), context)
+    expect(exitCode).toBe(1)
+    expect(text).toMatch(/^QUORATE_NODE_EXISTS: n2 has run before/)
+    expect(text).toContain("replace-node n2 --plan 'my plan.json'")
+    expect(text).toMatch(/"A majority of the disks is lost".*\n.*"A node is out of date"/)
   })
 
   test('formats a folder for one node of the plan, once', async () => {

@@ -114,7 +114,7 @@ test('a handler that takes too long is warned of, and fails by the name of the o
   expect(scene.starts[0]!.message.signal.reason).toMatchObject(error)
   expect(Math.floor(gapsOf(scene.starts)[0]! / 1_000)).toBe(90)
   expect(scene.warnings).toEqual([
-    expect.stringContaining('jobs/0/0 has used half of its 60000 ms'),
+    expect.stringContaining('jobs/0/0 has used half of its 1m;'),
     expect.stringContaining('jobs/0/0 has not ended 30000 ms after its signal was aborted'),
   ])
   expect(await scene.client.admin.listDeadLetters('g')).toMatchObject([{ error: error.message }])

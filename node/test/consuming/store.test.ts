@@ -6,6 +6,8 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { type ConsumeOptions, type Message, type Store, sqliteStore, topic } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { describeFailure } from '../../src/cli/failure.ts'
+import { inFlagWords } from '../../src/cli/flag-wording.ts'
 import { type Job, jobs, never, range, sceneOf } from './support/scene.ts'
 
 const results = topic<number>('results')
@@ -188,6 +190,31 @@ test('a reset repeats the work, only where it goes back', async () => {
   await expectDone([1, 1, 2])
   await admin.resetGroup('g', jobs, { to: 'earliest' })
   await expectDone([1, 1, 1, 2, 2])
+})
+
+test('a reset tells whether the group has a store, and can keep its marks', async () => {
+  const { scene, admin, consume, send, rows } = await shopOf()
+  const reset = (options: object) => admin.resetGroup('g', jobs, { to: 'earliest', ...options })
+  const first = await consume()
+  await send(1)
+  await scene.settled()
+  expect(await reset({ dryRun: true })).toMatchObject({ usesStore: true })
+  await first.close()
+  await send(2)
+  expect(await reset({ to: 'latest' })).not.toHaveProperty('usesStore')
+  await consume()
+  expect(await reset({ keepMarks: true })).toMatchObject({ keepsMarks: true })
+  await scene.settled()
+  expect(rows()).toEqual([1, 2])
+
+  await reset({ to: { offsets: { 0: 1 } } })
+  await scene.settled()
+  const refusal = await reset({ keepMarks: true }).catch((error) => error)
+  const context = { command: 'quorate group reset', verbose: false }
+  expect(describeFailure(inFlagWords(refusal, []), context).text).toMatch(
+    /^QUORATE_OFFSET_OUT_OF_RANGE: --keep-marks cannot go back before offset 2 of jobs\/0, because .*\nnext: .* --partition 0 --to 2 /,
+  )
+  expect(rows()).toEqual([1, 2, 2])
 })
 
 test('a group or topic that is made again, and another cluster, meet no old mark', async () => {

@@ -56,6 +56,25 @@ describe('the subject trie', () => {
     expect(matched(trie, 'a.*')).toEqual(['wild'])
   })
 
+  test('matches alike on both sides of the depth at which it stops branching', () => {
+    const inputs = fc.record({
+      depth: fc.integer({ min: 12, max: 18 }),
+      patterns: fc.uniqueArray(patternArbitrary, { maxLength: 20, size: 'max' }),
+      subject: subjectArbitrary,
+    })
+    fc.assert(
+      fc.property(inputs, ({ depth, patterns, subject }) => {
+        const prefix = 'p.'.repeat(depth)
+        const trie = new SubjectTrie<string>()
+        for (const pattern of patterns) trie.add(prefix + pattern, pattern)
+        const expected = patterns.filter((pattern) => slowlyMatches(pattern, subject)).sort()
+        expect(matched(trie, prefix + subject)).toEqual(expected)
+        for (const pattern of patterns) expect(trie.remove(prefix + pattern, pattern)).toBe(true)
+        expect(trie.size).toBe(0)
+      }),
+    )
+  })
+
   test('answers for a subject of two thousand tokens', () => {
     const trie = new SubjectTrie<string>()
     const subject = Array.from({ length: 2000 }, () => 'a').join('.')

@@ -20,6 +20,11 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 
 export const elsewhere: readonly Row[] = [
   {
+    lines: /cert issue/,
+    pages: ['docs/operating/cluster.md'],
+    runBy: 'cluster-tests/test/full/process/address-change.test.ts',
+  },
+  {
     lines: /quorate /,
     pages: ['docs/operating/kubernetes.md'],
     runBy: 'cluster-tests/test/full/process/kubernetes-page.test.ts',

@@ -13,11 +13,7 @@ import { Logins } from '../../src/access/logins.ts'
 import { CurrentAccess, openTable, type User } from '../../src/access/table.ts'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import type { ApiCall, Dispatch } from '../../src/api/request.ts'
-import {
-  type HttpDoor,
-  type HttpDoorOptions,
-  openHttpDoor,
-} from '../../src/doors/http/http-node.ts'
+import { type HttpDoor, type HttpDoorOptions, openHttpDoor } from '../../src/doors/http/http.io.ts'
 import { recordingLog } from '../../src/observe/log.ts'
 
 export const ada: User = {
@@ -32,7 +28,7 @@ export const lockedTable = (index: number, ...users: User[]) => ({
   users: new Map(users.map((user) => [user.name, user])),
 })
 
-interface Settings extends Pick<HttpDoorOptions, 'limits' | 'urls' | 'consoleFolder' | 'node'> {
+interface Settings extends Partial<HttpDoorOptions> {
   readonly locked?: boolean
   readonly isStrict?: boolean
   readonly isProxied?: boolean
@@ -54,6 +50,7 @@ export async function openApiDoor({
   /** A test replaces `serve` to choose the replies, and `secrets` to rotate the secret. The first one is proven. */
   const script = {
     serve: (call: ApiCall<Verb>): void => call.respond({ ok: true }),
+    precheck: (): void => {},
     secrets: ['old'],
   }
   const dispatch = ((call: ApiCall<Verb>) => {
@@ -62,7 +59,7 @@ export async function openApiDoor({
   }) as Dispatch
   const secrets = { proven: () => script.secrets[0]!, accepted: () => script.secrets }
   const names = { nodeId: 'n1', clusterId: 'c1', version: '1.2.3', host: 'n1.example' }
-  const node = { ...names, guard, logins, secrets, dispatch }
+  const node = { ...names, guard, logins, secrets, dispatch, precheck: () => script.precheck() }
   const proxies = new BlockList()
   if (isProxied) proxies.addAddress('127.0.0.1')
   const none = () => []

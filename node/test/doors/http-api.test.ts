@@ -10,11 +10,9 @@ import { text } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { chunksOf, type ErrorCode, errorBody, joinChunks, QuorateError } from '@quorate/protocol'
 import type { SendRequest } from '@quorate/protocol/private'
-import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { cookieLifetimeMs, loginOfCookie } from '../../src/doors/http/cookie.ts'
-import { compacted, sourcesIn } from '../../src/doors/http/json-source.ts'
-import { PacedSocket } from '../../src/doors/http/paced-socket-node.ts'
+import { PacedSocket } from '../../src/doors/http/paced-socket.io.ts'
 import { ada, lockedTable, openApiDoor } from './http-api-door.ts'
 
 const until = (check: () => void) => vi.waitFor(check, { interval: 2, timeout: 10_000 })
@@ -215,18 +213,13 @@ describe('sending over HTTP', () => {
     ])
   })
 
-  test('finds the source text of every member of any JSON object', () => {
-    const objects = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 3 }), {
-      noNullPrototype: true,
-    })
-    fc.assert(
-      fc.property(objects, (object) => {
-        const found = [...sourcesIn(JSON.stringify(object, undefined, 2))]
-        expect(found.map(([name, source]) => [name, compacted(source)])).toEqual(
-          Object.entries(object).map(([name, value]) => [name, JSON.stringify(value)]),
-        )
-      }),
-    )
+  test('refuses a caller who lacks the right without parsing the body, and lets it finish sending', async () => {
+    const { ask, script, calls } = await openApiDoor()
+    script.precheck = () => {
+      throw new QuorateError('QUORATE_PERMISSION')
+    }
+    const { status } = await ask('POST topics/t/records/batch', '['.repeat(2_000_000))
+    expect([status, calls]).toEqual([403, []])
   })
 
   test('takes a record that was read, without its old position and expiry', async () => {
@@ -483,6 +476,25 @@ describe('long polls and event streams', () => {
       /^retry: 1000\n\nid: p0\n\n(?::\n\n)+$/,
     )
     expect(codes).toEqual([])
+  })
+
+  test('a browser is told to reconnect while the node starts or has no quorum, but not after a refusal', async () => {
+    const asBrowser = ['GET topics/t/tail', undefined, { accept: 'text/event-stream' }] as const
+    const starting = await openApiDoor({ node: () => undefined })
+    const { ask, script } = await openApiDoor()
+    const failWith = (code: ErrorCode) => {
+      script.serve = (call) => call.fail(new QuorateError(code))
+      return ask(...asBrowser)
+    }
+    const answers = [await starting.ask(...asBrowser)]
+    for (const code of ['QUORATE_NO_QUORUM', 'QUORATE_TIMEOUT', 'QUORATE_SHUTTING_DOWN'] as const)
+      answers.push(await failWith(code))
+    for (const { status, headers, bytes } of answers) {
+      expect([status, headers['content-type']]).toEqual([200, 'text/event-stream'])
+      expect(bytes.toString()).toMatch(/^retry: 1000\n: \{"error":.*\}\n$/)
+    }
+    expect((await ask('GET topics/t/tail')).status).toBe(503)
+    expect((await failWith('QUORATE_UNKNOWN_TOPIC')).status).toBe(404)
   })
 
   test('a reader that takes nothing is dropped, and nothing more is read for it', async () => {

@@ -15,9 +15,9 @@ import { Handshakes } from '../../src/access/handshakes.ts'
 import { Logins } from '../../src/access/logins.ts'
 import { CurrentAccess, type User } from '../../src/access/table.ts'
 import { passwordVerifier, tokenVerifier } from '../../src/access/verifiers.ts'
-import { keyPairOf } from '../../src/assembly/key-pair-node.ts'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
-import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http-node.ts'
+import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http.io.ts'
+import { keyPairOf } from '../../src/mesh/key-pair.io.ts'
 import type { Certificate } from '../../src/mesh/network.ts'
 import { recordingLog } from '../../src/observe/log.ts'
 
@@ -65,6 +65,7 @@ async function open({
   hasTable = true,
   isStarting = false,
   proxy = '',
+  limits = {},
 } = {}) {
   const log = recordingLog()
   const host = new Simulation('http-login').host('n1')
@@ -84,7 +85,15 @@ async function open({
   const access = () => (isStarting ? undefined : { guard, logins })
   door = await new Promise((resolve, reject) =>
     openHttpDoor(
-      { address: '127.0.0.1:0', sources, log, access, proxies, certificate: () => certificate },
+      {
+        address: '127.0.0.1:0',
+        sources,
+        log,
+        access,
+        proxies,
+        limits,
+        certificate: () => certificate,
+      },
       (error, opened) => (opened ? resolve(opened) : reject(error)),
     ),
   )
@@ -184,11 +193,12 @@ describe('a locked HTTP door', () => {
   )
 
   test('closes the oldest silent connection rather than keep a probe out, and survives a broken handshake', async () => {
-    const records = await open()
+    const records = await open({ limits: { idleConnectionsMax: 4 } })
     const first = dial()
     const firstClosed = once(first, 'close')
     await once(first, 'connect')
-    await Promise.all(Array.from({ length: 255 }, () => once(dial(), 'connect')))
+    // The door holds as many connections again that it has turned away.
+    await Promise.all(Array.from({ length: 7 }, () => once(dial(), 'connect')))
     expect((await ask('/metrics', bearer('scraper'))).status).toBe(200)
     await firstClosed
     const broken = dial()

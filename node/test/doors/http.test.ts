@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { QuorateError } from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
-import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http-node.ts'
+import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http.io.ts'
 import { answerHttp, type HttpSources } from '../../src/doors/http/routes.ts'
 import { connectionsPage, generalPage } from '../../src/doors/nats/monitoring.ts'
 import { recordingLog, silentLog } from '../../src/observe/log.ts'

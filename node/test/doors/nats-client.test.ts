@@ -9,13 +9,14 @@ import type { PeerKind } from '../../src/core-messaging/peer-transport.ts'
 import { CoreRouter } from '../../src/core-messaging/router.ts'
 import { type NatsDoor, type NatsDoorOptions, openNatsDoor } from '../../src/doors/nats/listener.ts'
 import { errorReply, jsonReply, type WireHandler } from '../../src/doors/nats/wire.ts'
+import { networkOfNode } from '../../src/mesh/network.io.ts'
 import type { ByteLink } from '../../src/mesh/network.ts'
-import { networkOfNode } from '../../src/mesh/network-node.ts'
 import { silentLog } from '../../src/observe/log.ts'
 
 const hostOfNode = {
   monotonicMs: (): number => Math.floor(performance.now()),
   setTimer: (fire: () => void, delayMs: number): unknown => setTimeout(fire, delayMs).unref(),
+  nextTurn: (run: () => void): void => void setImmediate(run),
 }
 
 const opened: (() => Promise<void> | void)[] = []

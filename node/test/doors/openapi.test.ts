@@ -10,6 +10,7 @@ const forTheLibrary = 'It is a step of the client library, which talks to each l
 const forTheBackupCommand = 'Only `quorate backup create` can turn the replies into a backup.'
 const needsThePlan = 'The command that uses it also needs the cluster plan or a data directory.'
 const withoutRoute: { readonly [Each in Verb]?: string } = {
+  'schedule-list': 'only the command line lists the schedules of all topics',
   produce: '`send` does the same, and more.',
   next: '`receive` does the same, and more.',
   offsets: '`describe` has the first and last offsets, and `read` seeks by time.',
@@ -34,6 +35,7 @@ const withoutRoute: { readonly [Each in Verb]?: string } = {
   'backup-logs': forTheBackupCommand,
   'backup-read': forTheBackupCommand,
   'backup-cut': forTheBackupCommand,
+  'backup-done': forTheBackupCommand,
   lock: 'The command first checks that it will lock nobody out.',
   secret: 'Only the owner may do it, who cannot log in over HTTP.',
 }
@@ -58,6 +60,17 @@ test('the served document is valid OpenAPI 3.1, with every route and only standa
   expect(Object.keys(document.components.schemas)).toEqual(
     expect.arrayContaining(['Sent', 'ReceivedMessage']),
   )
+})
+
+test('every enumeration in the document states its type, which generators need', async () => {
+  const { ask } = await openApiDoor()
+  const enumerations: object[] = []
+  JSON.parse((await ask('GET openapi.json')).bytes.toString(), (_name, value) => {
+    if (Array.isArray(value?.enum)) enumerations.push(value)
+    return value
+  })
+  expect(enumerations).toContainEqual({ type: 'boolean', enum: [true] })
+  expect(enumerations.filter((each) => !('type' in each))).toEqual([])
 })
 
 test('the reference explains every status that an error can have', () => {

@@ -1,9 +1,12 @@
 // `connect` with a NATS connection, against nodes that only answer `who` and shake hands.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Duplex } from 'node:stream'
 import { createSecureContext, TLSSocket } from 'node:tls'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { connect, type FabricConnection, topic } from '@quorate/client'
-import { NatsBus } from '@quorate/client/private'
+import { FabricNetwork, NatsBus } from '@quorate/client/private'
 import {
   encodeWho,
   FabricAcceptor,
@@ -16,7 +19,7 @@ import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FakeConnection, FakeNats } from './fake-nats.ts'
 
-const authority = await newAuthority('a')
+const authority = await newAuthority('c1')
 const ca = authority.certificates.join('')
 const pair = await newNodeCertificate(authority, 'n1', ['n1'])
 const secureContext = createSecureContext({ cert: pair, key: pair })
@@ -174,6 +177,53 @@ test.each([
   const [nats, connection] = fabric()
   for (const options of nodes) node(nats, options)
   await expectRefusal(connection, {}, 'WRONG_CLUSTER', 'c1 and c2 both answer on $Q.who')
+})
+
+test.each([
+  ['its clusterId', { clusterId: 'c1' }, { tls: false }],
+  ['its authority', { ca }, {}],
+  ['its authority, which outranks an outdated clusterId', { ca, clusterId: 'stray' }, {}],
+])('a credentials file chooses between two clusters by %s', async (_title, fields, options) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-fabric-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const credentials = join(folder, 'shop.json')
+  writeFileSync(credentials, JSON.stringify({ ...login, ...fields }))
+  const [nats, connection] = fabric()
+  const stray = node(nats, { clusterId: 'stray', otherClusterId: 'c1' })
+  const meant = node(nats, { otherClusterId: 'stray', hasTls: 'ca' in fields })
+  await using _client = await connect(connection, { credentials, ...options })
+  expect(meant.text).toContain('hunter2')
+  expect(stray.text).toBe('')
+})
+
+test.each([
+  ['uses a cluster that is alone, such as a restored one', {}, 'found c1'],
+  [
+    'refuses to choose between two others',
+    { otherClusterId: 'c2' },
+    'for cluster a, which does not',
+  ],
+])('a client whose cluster does not answer %s', async (_title, mark, expected) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const [nats, connection] = fabric()
+  node(nats, mark)
+  const bus = new NatsBus()
+  bus.attach(connection)
+  const fakeHost = { ...host, setTimer: setTimeout } as never
+  const network = new FabricNetwork({ bus, host: fakeHost, inbox: '_INBOX.a' })
+  const outcomes: string[] = []
+  network.discover(
+    {
+      found: ({ clusterId }) => outcomes.push(`found ${clusterId}`),
+      failed: ({ message }) => outcomes.push(message),
+    },
+    'a',
+  )
+  // Each step gives the messages one turn of the real event loop.
+  for (let step = 0; step < 50; step++) await vi.advanceTimersByTimeAsync(100)
+  expect(outcomes).toEqual([expect.stringContaining(expected)])
+  network.close()
 })
 
 test.each([

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import { expect, test } from 'vitest'
-import { connectFabric } from '../../src/fabric/nats-connection-node.ts'
+import { connectFabric } from '../../src/fabric/nats-connection.io.ts'
 
 // A starting node exits after an error that is not retriable.
 test.each([
@@ -15,7 +15,7 @@ test.each([
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const urls = [`nats://ada:secret@127.0.0.1:${(server.address() as net.AddressInfo).port}`]
-  await expect(connectFabric({ urls, name: 'test' })).rejects.toMatchObject({
+  await expect(connectFabric({ urls, name: 'test', skipped: () => {} })).rejects.toMatchObject({
     code,
     retriable,
     detail: expect.stringContaining(answer),

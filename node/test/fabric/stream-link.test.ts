@@ -4,7 +4,7 @@ import { type Bus, type BusMessage, FabricSubjects, fabricLimits } from '@quorat
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FabricLinks } from '../../src/fabric/fabric-links.ts'
-import { linkOfStream } from '../../src/fabric/stream-link-node.ts'
+import { linkOfStream } from '../../src/fabric/stream-link.io.ts'
 import type { ByteLink, Certificate, LinkHandlers, TlsSession } from '../../src/mesh/network.ts'
 
 let certificate: Certificate

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { dataFolderHolder, lockDataFolder } from '../../src/storage/folder/lock-node.ts'
+import { dataFolderHolder, lockDataFolder } from '../../src/storage/folder/lock.io.ts'
 
 test('a holder that accepts no connections, as when it is frozen, is found however often it is asked for', async ({
   skip,

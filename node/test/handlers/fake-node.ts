@@ -14,6 +14,7 @@ import { operationOf } from '@quorate/protocol/private'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { CurrentAccess, openTable } from '../../src/access/table.ts'
+import { TimeShares } from '../../src/access/time-shares.ts'
 import { ConnectedCaller, type DoorKind } from '../../src/api/caller.ts'
 import type { Respond } from '../../src/api/request.ts'
 import { natsAdapter } from '../../src/doors/nats/operations.ts'
@@ -32,6 +33,7 @@ import type { ProposalResult } from '../../src/metadata/metadata-message.ts'
 import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { ChangeLog } from '../../src/observe/change-log.ts'
 import { recordingLog } from '../../src/observe/log.ts'
+import { BatchDecoder } from '../../src/partition/leader/batch-decoder.ts'
 import type { PartitionMessage } from '../../src/partition/partition-message.ts'
 import { BackupSource } from '../../src/replication/backup-source.ts'
 import { LeaderTable } from '../../src/replication/leader-table.ts'
@@ -70,6 +72,8 @@ export class FakeNode implements NodeContext {
   )
   changes = new ChangeLog('n1-1')
   longPolls = new LongPolls()
+  shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
+  decoder = new BatchDecoder()
   diskMs = () => undefined
   secrets: NodeContext['secrets'] = {
     report: () => ({ stage: 'unknown', plainTo: [] }),

@@ -46,7 +46,16 @@ function leading(
   const allLed = () => [...context.metadata().state.groups.records.keys()].flatMap(ledOf)
   const { plain, counts } = context.groups
   const noLetters = { replaysOf: () => undefined }
-  context.groups = { ...context.groups, ...noLetters, plain, counts, ledOf, allLed, membersOf }
+  context.groups = {
+    ...context.groups,
+    ...noLetters,
+    plain,
+    counts,
+    ledOf,
+    allLed,
+    membersOf,
+    usesStore: () => undefined,
+  }
   return context
 }
 
@@ -139,7 +148,12 @@ describe('a join', () => {
   test('waits 3 s for a start that does not come; later, or without the nodes, not at all', () => {
     const context = leading(1)
     const noLetters = { replaysOf: () => undefined }
-    context.groups = { ...context.groups, ...noLetters, ledOf: () => [] }
+    context.groups = {
+      ...context.groups,
+      ...noLetters,
+      ledOf: () => [],
+      usesStore: () => undefined,
+    }
     expect(call(context, 'join', { topic: 'orders' }, 'alone').json.topics).toHaveLength(1)
     context.down.clear()
     const request = call(context, 'join', { topic: 'orders' }, 'new')

@@ -35,7 +35,7 @@ type Unchecked =
   | 'explain'
   | 'lock'
   | 'secret'
-  | `backup-${'read' | 'cut'}`
+  | `backup-${'read' | 'cut' | 'done'}`
   | `group-${'forward' | 'park'}`
   | `park-${string}`
 /** The requests whose field names are checked for misspellings. */
@@ -104,6 +104,7 @@ const letters = {
   topic: each('topic must be a topic name', 1, 'logs.*'),
   key: [...each('key must be a string', 1), ['', passed]],
   error: each('error must be a string', 1),
+  errorLine: each('errorLine must be a string', 1),
 } satisfies Record<string, Row[]>
 const taken = { ...letters, after, dryRun: each('dryRun must be true or false', 'true', 1) }
 const orderBy = each('orderBy must be "key", "partition" or "none"', 'Key', null, 1)
@@ -133,6 +134,11 @@ const table: Table = {
     ],
     limit: each('limit must be a whole number', 0, 1001, '3'),
     after: [[7, 'after must be'], ...each('after must be the value of next', '', '1-2', '1e3')],
+  },
+  'schedule-list': {
+    topic: each('topic must be a string', 7),
+    setBy: each('setBy must be', 7, ''),
+    after: [[7, 'after must be'], ...each('after must be the value of next', '', '1-2')],
   },
   'txn-list': {
     state: each('state must be "open" or "unanswered"', 'parked', null),
@@ -235,6 +241,7 @@ const table: Table = {
       ),
     ],
     orderBy,
+    keepMarks: each('keepMarks must be true or false', 'true', 1),
     dryRun: each('dryRun must be true or false', 'true', 1),
   },
   'dlq-list': {
@@ -317,6 +324,7 @@ const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   route: {},
   cancel: { id: 'orders/0/h1-1' },
   delayed: {},
+  'schedule-list': {},
   'txn-list': {},
   partitions: { topic: 'orders' },
   usage: {},

@@ -3,7 +3,7 @@ import dgram from 'node:dgram'
 import { once } from 'node:events'
 import net from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { freePorts } from '../../src/mesh/free-ports-node.ts'
+import { freePorts } from '../../src/mesh/free-ports.io.ts'
 
 test('no port is returned twice, although nothing listens on it yet', async () => {
   // Among 500 independent random ports, five pairs would be equal on average.

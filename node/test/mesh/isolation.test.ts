@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { IsolatableNetwork } from '../../src/mesh/isolation-node.ts'
+import { IsolatableNetwork } from '../../src/mesh/isolation.io.ts'
 import type { ByteLink, LinkHandlers, Listener } from '../../src/mesh/network.ts'
 
 const peerGreeting = 'CONNECT {"name":"n2/bulk","quorate_mesh":{}}\r\n'

@@ -1,8 +1,8 @@
 import net from 'node:net'
 import { chunksOf } from '@quorate/protocol'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { networkOfNode } from '../../src/mesh/network.io.ts'
 import type { ByteLink, Listener } from '../../src/mesh/network.ts'
-import { networkOfNode } from '../../src/mesh/network-node.ts'
 
 const network = networkOfNode()
 const open: { close(): void }[] = []

@@ -5,7 +5,8 @@ import net from 'node:net'
 import tls from 'node:tls'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
-import { IsolatableNetwork } from '../../src/mesh/isolation-node.ts'
+import { IsolatableNetwork } from '../../src/mesh/isolation.io.ts'
+import { networkOfNode } from '../../src/mesh/network.io.ts'
 import type {
   ByteLink,
   Certificate,
@@ -14,7 +15,6 @@ import type {
   Network,
   TlsSession,
 } from '../../src/mesh/network.ts'
-import { networkOfNode } from '../../src/mesh/network-node.ts'
 
 let certificate: Certificate
 

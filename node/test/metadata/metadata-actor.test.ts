@@ -125,6 +125,21 @@ class Rig {
     >)
   }
 
+  /** Creates a topic as another node does. All attempts for one name have the same request id. */
+  forward(name: string, withinMs: number): Outcome<ProposalResult>[] {
+    const answers: Outcome<ProposalResult>[] = []
+    const shape = { partitions: 1, replicas: 1, config: {} }
+    const request = { kind: 'create-topic', requestId: `n2/${name}`, name, ...shape } as const
+    this.ref.send({
+      type: 'peer-propose',
+      request,
+      withinMs,
+      respond: (each) => answers.push(each),
+    })
+    this.pass(0)
+    return answers
+  }
+
   receive(from: number, message: RaftMessage<LogEntry>): void {
     this.ref.send({ type: 'raft', from, node: `n${from}`, message })
     this.pass(0)
@@ -213,13 +228,35 @@ describe('metadata actor', () => {
     const rig = new Rig([1, 2, 3]).begin()
     const answers: unknown[] = []
     rig.ref.send({ type: 'peer-read', respond: (outcome) => answers.push(outcome) })
-    const request = { kind: 'delete-topic', requestId: 'n2/1', name: 'x' } as const
-    rig.ref.send({ type: 'peer-propose', request, respond: (outcome) => answers.push(outcome) })
     rig.pass(0)
-    expect(answers).toMatchObject([
+    expect([...answers, ...rig.forward('x', 1_000)]).toMatchObject([
       { error: { code: 'QUORATE_NOT_LEADER' } },
       { error: { code: 'QUORATE_NOT_LEADER' } },
     ])
+  })
+
+  test('a request whose caller has left before its turn is refused, and costs no write', () => {
+    const rig = new Rig().begin()
+    const answers = [rig.forward('first', 100), rig.forward('late', 100), rig.forward('next', 500)]
+    rig.pass(100)
+    rig.settle()
+    expect(answers).toMatchObject([
+      [{ value: { index: 2 } }],
+      [{ error: { code: 'QUORATE_OVERLOADED', outcome: 'not-applied' } }],
+      [{ value: { index: 3 } }],
+    ])
+    expect(rig.machine!.topicByName('late')).toBeUndefined()
+  })
+
+  test('all attempts of a request share one write, its place in the queue and the latest deadline', () => {
+    const rig = new Rig().begin()
+    const first = ['a', 'b', 'c'].map((name) => rig.forward(name, 100))
+    const again = ['c', 'b', 'a'].map((name) => rig.forward(name, 500)).reverse()
+    rig.pass(100)
+    rig.settle()
+    expect(first).toMatchObject([2, 3, 4].map((index) => [{ value: { index } }]))
+    expect(again).toEqual(first)
+    expect(rig.fake.log.lastIndex).toBe(4)
   })
 
   test('a failure of the actor leaves what is in the log unknown, and the next life finds it there', () => {

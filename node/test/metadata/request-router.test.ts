@@ -34,7 +34,7 @@ describe('requests to the metadata shard', () => {
     requests = new RequestRouter({
       node: 'n1',
       forwarder: {
-        propose: (to, each, answer) =>
+        propose: (to, each, _withinMs, answer) =>
           proposals.push({ to, request: each as MetadataRequest, answer }),
         read: (to, answer) => reads.push({ to, answer }),
       },
@@ -45,7 +45,8 @@ describe('requests to the metadata shard', () => {
         retries += 1
       },
       inTurn: (run) => run(),
-      proposeHere: (each, answer) => proposals.push({ to: 'here', request: each, answer }),
+      proposeHere: (each, _deadlineMs, answer) =>
+        proposals.push({ to: 'here', request: each, answer }),
       readHere: (answer) => reads.push({ to: 'here', answer }),
     })
   })

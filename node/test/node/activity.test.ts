@@ -214,6 +214,8 @@ describe('rates', () => {
 test('rates follow a partition that moves, and outlast its topic', () => {
   const client = start(4, 1)
   produce(client, 10, 1)
+  // The followers apply the last record with the next heartbeat, and must count it before they hear of the move.
+  cluster.pass(300)
   const old = partitionsOf(client)[0]!.replicas.map(({ node }) => node)
   const replicas = [cluster.names.find((name) => !old.includes(name))!, old[0]!, old[1]!]
   client.call('move', 'jobs', { partition: 0, replicas })

@@ -22,6 +22,8 @@ function leaderWith(peerCount: number) {
       reply: (due: { delayMs: number; run(): void }) => host.setTimer(due.run, due.delayMs),
     },
     machine: { membersOf: () => [{ nodeId: 'n0' }] },
+    storage: { shards: new Map() },
+    shared: { fullDisks: { isFull: () => false } },
     addressOf: () => undefined,
     access: {},
     changes: { partitionLeader: () => {} },

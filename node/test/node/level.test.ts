@@ -40,7 +40,9 @@ function folderLevel(name: string): number {
 
 const untilRaised = () =>
   cluster.until('the level is raised', () =>
-    cluster.events('n1', 'level.raised').some(({ fields }) => fields['level'] === latestLevel),
+    cluster
+      .events('n1', 'level.raised')
+      .some(({ fields }) => fields['featureLevel'] === latestLevel),
   )
 
 describe('a cluster', () => {
@@ -190,9 +192,9 @@ describe('who needs a level', () => {
   const answers: (QuorateError | undefined)[] = []
   const wait = () => level.await(2, (error) => answers.push(error))
 
-  test('waits 10 s for it, and hears which nodes lack it, and why', () => {
+  test('waits 1.5 s for it, and hears which nodes lack it, and why', () => {
     wait()
-    context.pass(9_999)
+    context.pass(1499)
     expect(answers).toEqual([])
     known['n2'] = undefined
     context.pass(1)

@@ -1,7 +1,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { expect, test } from 'vitest'
+import { pinoLog } from '../../src/observe/log.io.ts'
 import { recordingLog } from '../../src/observe/log.ts'
-import { pinoLog } from '../../src/observe/log-node.ts'
 
 test('the log writes one JSON line per event with its name, node, level and fields', () => {
   const lines: string[] = []

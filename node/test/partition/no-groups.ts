@@ -5,6 +5,7 @@ import { Simulation } from '@quorate/actors/testing'
 import { ratePeers } from '../../src/handlers/consumers/rate-loans.ts'
 import { moveDependencies } from '../../src/handlers/dead-letters/moves.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
+import { BatchDecoder } from '../../src/partition/leader/batch-decoder.ts'
 import { createSharedServices, type SharedServices } from '../../src/partition/shared-services.ts'
 import { newPlan } from '../../src/storage/folder/plan.ts'
 import { atLevel } from '../at-level.ts'
@@ -17,6 +18,7 @@ export function noGroups(
   const plan = newPlan([{ id: 'n1', address: 'n1:4222' }], (digits) => 'a'.repeat(digits))
   const machine = initialMetadata(plan)
   return createSharedServices({
+    decoder: new BatchDecoder(),
     held,
     host,
     moves: moveDependencies(() => {

@@ -7,6 +7,7 @@ export function noOthers(clusterTimeMs = () => 0): NodeHolds {
     led: new Map(),
     backlogged: new Set(),
     clusterTimeMs,
+    earliestTimeMs: clusterTimeMs,
     others: {
       transact: (_shard, operations, done) => done(allRefused(operations, 'QUORATE_NO_LEADER')),
       mayDecide: () => true,

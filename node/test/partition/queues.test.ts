@@ -27,6 +27,17 @@ describe('write queue', () => {
     expect(queue.takeGathered()).toEqual([])
   })
 
+  test('holds writes back, in order, while too many wait for their commit', () => {
+    const queue = new WriteQueue(shard)
+    const writes = [0, 1, 2].map(() => writeCommand([]))
+    for (const write of writes) queue.gather(write)
+    for (const [at, write] of queue.takeGathered(2).entries()) queue.await(at + 1, write)
+    expect([queue.takeGathered(2), queue.isHoldingBack]).toEqual([[], true])
+    queue.committed(1, 0)
+    expect(queue.takeGathered(2)[0]).toBe(writes[2])
+    expect([queue.gatheredBytes, queue.isHoldingBack]).toEqual([0, false])
+  })
+
   test('a write is answered when its entry commits, together with its resends', () => {
     const queue = new WriteQueue(shard)
     const answers: WriteResult[] = []

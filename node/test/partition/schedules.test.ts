@@ -39,7 +39,7 @@ class ScheduleRig extends HeldRig {
     this.lead()
     this.shiftMs = 100_000 - this.host.wallMs()
     const clusterTimeMs = () => this.host.wallMs() + this.shiftMs
-    Object.assign(this.led.leadership, { clusterTimeMs })
+    Object.assign(this.led.leadership, { clusterTimeMs, earliestTimeMs: clusterTimeMs })
   }
 
   records() {

@@ -2,7 +2,7 @@ import { type Recurrence, recurrenceOf } from '@quorate/protocol/private'
 import { Cron } from 'croner'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { cronTimes } from '../../src/partition/schedules/croner-node.ts'
+import { cronTimes } from '../../src/partition/schedules/croner.io.ts'
 import {
   dueTicks,
   isValidRecurrence,

@@ -3,7 +3,7 @@
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { freePorts } from '../../src/mesh/free-ports-node.ts'
+import { freePorts } from '../../src/mesh/free-ports.io.ts'
 import type { Bench, RunOptions, Started } from './command-line.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')

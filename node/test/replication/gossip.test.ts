@@ -56,6 +56,16 @@ describe('leader table', () => {
       { numRuns: 200 },
     )
   })
+
+  test('the election of a replica that is gone does not hide the leader of an earlier term', () => {
+    const table = new LeaderTable()
+    const leader = { ...place, term: 1, node: 'n2' }
+    table.observe({ ...place, term: 2 })
+    table.forgetElection(place)
+    expect(table.observe(leader)).toBe(true)
+    table.forgetElection(place)
+    expect(table.get(place)).toEqual(leader)
+  })
 })
 
 describe('gossip', () => {
@@ -94,12 +104,20 @@ describe('gossip', () => {
 })
 
 describe('clock watch', () => {
-  function watched() {
-    const clock = { mono: 0, wall: 1_700_000_000_000 }
+  const startMs = 1_700_000_000_000
+  const hourMs = 3_600_000
+
+  function watched(loggedMs = 0, expectsPeers = false) {
+    const clock = { mono: 0, wall: startMs }
     const changes: boolean[] = []
     const watch = new ClockWatch(
       { monotonicMs: () => clock.mono, wallMs: () => clock.wall },
-      (trusted) => changes.push(trusted),
+      {
+        changed: (trusted) => changes.push(trusted),
+        jumped: () => {},
+        expectsPeers: () => expectsPeers,
+        loggedMs,
+      },
     )
     const pass = (ms: number) => {
       clock.mono += ms
@@ -161,8 +179,8 @@ describe('clock watch', () => {
         clock.wall = base + own
         const sorted = [own, ...peers].sort((one, other) => one - other)
         const half = sorted.length >> 1
-        const median =
-          sorted.length % 2 === 1 ? sorted[half]! : (sorted[half - 1]! + sorted[half]!) / 2
+        const [early, late] = [sorted[(sorted.length - 1) >> 1]!, sorted[half]!]
+        const median = late - early > 10_000 ? early : Math.round((early + late) / 2)
         const expected = Math.abs(own - median) <= 10_000 ? own : median
         expect(Math.abs(watch.wallMs() - base - expected)).toBeLessThanOrEqual(0.5)
         expect(Number.isInteger(watch.wallMs())).toBe(true)
@@ -171,7 +189,44 @@ describe('clock watch', () => {
     )
   })
 
-  test('of two that differ neither knows who is right: each stamps its own, and removes nothing', () => {
+  test('a node that has heard no other clock yet lets nothing become due or old', () => {
+    const { clock, watch } = watched(0, true)
+    expect([watch.earliestMs(), watch.trustedWallMs()]).toEqual([0, undefined])
+    watch.heard('n2', clock.wall)
+    expect([watch.earliestMs(), watch.trustedWallMs()]).toEqual([clock.wall, clock.wall])
+  })
+
+  test.each([
+    ['the earlier clock if the logs allow both', -1, -2, -1],
+    ['the later clock if the logs have passed the earlier one', -1, -0.1, 0],
+    ['the earlier clock if the logs are ahead of both', 1, 9, 0],
+  ])('two nodes that disagree use %s', (_, otherHours, loggedHours, expectedHours) => {
+    const one = watched(startMs + loggedHours * hourMs)
+    // Only the first node has a log, so the second learns of it by gossip.
+    const other = watched()
+    other.clock.wall += otherHours * hourMs
+    expect(one.watch.heard('other', other.clock.wall)).toBe(true)
+    other.watch.heard('one', one.clock.wall, one.watch.reachedMs())
+    for (const { watch } of [one, other]) {
+      expect(watch.wallMs()).toBe(startMs + expectedHours * hourMs)
+      expect(watch.earliestMs()).toBe(startMs + Math.min(0, otherHours) * hourMs)
+    }
+    expect(other.watch.skew()).toEqual({ skewMs: otherHours * hourMs, disputed: true })
+  })
+
+  test('two nodes that have agreed keep their time when one clock jumps', () => {
+    const { clock, watch, pass } = watched()
+    watch.heard('n2', clock.wall)
+    watch.tick()
+    pass(hourMs)
+    for (const jumpMs of [-60_000, 60_000]) {
+      clock.wall = startMs + hourMs + jumpMs
+      watch.tick()
+      expect(watch.wallMs()).toBe(startMs + hourMs)
+    }
+  })
+
+  test('two nodes that disagree delete nothing by age', () => {
     const { clock, watch } = watched()
     watch.heard('n2', clock.wall + 30_000)
     expect(watch.wallMs()).toBe(clock.wall)

@@ -1,7 +1,7 @@
 // File systems on which the two block sizes differ, such as those of virtual machines' shared folders,
 // cannot be made by a test, so the answer of the kernel is given here.
 import { expect, test, vi } from 'vitest'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 
 const statfs = vi.hoisted(() => vi.fn())
 vi.mock('node:fs', async (load) => ({ ...(await load<object>()), statfs }))

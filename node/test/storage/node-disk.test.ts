@@ -5,13 +5,13 @@ import { join } from 'node:path'
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
 import type { DiskError, DiskFile } from '../../src/storage/disk/disk.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk-node.ts'
 import {
   acquireDataLock,
   type DataLock,
   type LockOptions,
-} from '../../src/storage/folder/lock-node.ts'
+} from '../../src/storage/folder/lock.io.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import { dumpStorage } from '../../src/storage/offline/dump.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'

@@ -92,7 +92,9 @@ describe('a plan with nodes that joined later', () => {
     const early = { ...threeNodes(), joined: [waiting] }
     expect(membersOfPlan(early)).toMatchObject({ index: 0 })
     expect(membersOfPlan(early).nodes).toHaveLength(3)
-    expect(() => openAs(early, 'n4')).toThrow(/has not accepted n4/)
+    expect(() => openAs(early, 'n4')).toThrow(
+      /unfinished add-node or replace-node.* has not accepted n4.*A majority of the disks is lost/,
+    )
   })
 
   test.each([

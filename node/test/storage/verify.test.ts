@@ -89,6 +89,18 @@ describe('a damaged file', () => {
     }
   })
 
+  test.each(['secret', 'wal/secret'])(
+    '%s is found even if the flipped bit leaves a hex digit',
+    (name) => {
+      const path = `${folder}/${name}`
+      for (let at = 0; at < 64; at += 4) {
+        const node = stopped(`secret-${at}`)
+        node.disk.damage.apply({ kind: 'flip', path, at })
+        expect(bad(node)).toMatchObject([{ kind: 'secret', file: path, state: 'damaged' }])
+      }
+    },
+  )
+
   const whole: readonly DiskDamage['kind'][] = ['zero', 'truncate', 'delete']
   test.each(whole)('is found after %s, whatever file it is', (kind) => {
     for (const { path, kind: file } of damageableFiles(stopped().disk, folder)) {

@@ -318,9 +318,16 @@ describe.each(stores)('producer.runOnce with %s', (_name, storeOn) => {
     await expect(other.runOnce({ ...call, input: 'coffee' }, sending('e'))).rejects.toMatchObject(
       refusal('IDEMPOTENCY_MISMATCH'),
     )
-    // The function `runOnce` and the method share their results.
-    expect(await runOnce(store, call, () => 'f')).toBe('first')
-    await runOnce(store, { ...call, key: 'plain' }, () => 'plain')
+    // The function `runOnce` and the method share their results. The function runs in a simulated process, because
+    // by the real clock the method's result has long expired.
+    const results: string[] = []
+    cluster.process('job', async () => {
+      results.push(await runOnce(store, call, () => 'f'))
+      results.push(await runOnce(store, { ...call, key: 'plain' }, () => 'plain'))
+      await never()
+    })
+    await cluster.advance('1s')
+    expect(results).toEqual(['first', 'plain'])
     expect(await other.runOnce({ ...call, key: 'plain' }, sending('g'))).toBe('plain')
     expect(await delivered()).toEqual(['first'])
   })

@@ -101,8 +101,8 @@ describe('a fault', () => {
     await expect(c.crash('me')).rejects.toThrow(/a client of the test itself/)
   })
 
-  test('fills a disk: what the node leads takes no records until there is room', async () => {
-    await using c = await testCluster({ seed: 17 })
+  test('fills a disk: its only node takes no records until there is room', async () => {
+    await using c = await testCluster({ seed: 17, nodes: 1 })
     const q = await withOrders(c)
     const producer = q.producer()
     await c.fillDisk(await c.leader(orders, 0))

@@ -17,8 +17,34 @@ test('programs that all create a topic if it does not exist get the same one, or
     admin.createTopic('orders', { ...options, partitions: 2, unsettled: 'keep' }),
   ).rejects.toMatchObject({
     code: 'QUORATE_TOPIC_EXISTS',
-    detail: 'orders has partitions 1, not 2; unsettled expire, not keep',
+    detail:
+      "orders has partitions 1, not 2; unsettled 'expire', not 'keep'. The number of partitions cannot be changed, so leave that option out or choose another name",
   })
+})
+
+test("an error about a topic's option uses the name and the unit that the program wrote", async () => {
+  await using cluster = await testCluster({ seed: 1, nodes: 1 })
+  const { admin } = await cluster.connect('client')
+  await admin.createTopic('orders', { partitions: 1 })
+  const cases = [
+    [
+      { retention: '30d' },
+      "retention '7d', not '30d'. To change that, call admin.alterTopic('orders', { retention: '30d' })",
+    ],
+    [{ retention: '48h' }, "retention '168h', not '48h'"],
+    [{ retention: 5000 }, 'retention 604800000, not 5000'],
+    [{ retention: 'unlimited' }, "retention '7d', not 'unlimited'"],
+    [
+      { segmentTime: '1h', maxBacklog: 5 },
+      "segmentTime '24h', not '1h'; maxBacklog 'unlimited', not 5",
+    ],
+    [{ segmentTime: '31d' }, `segmentTime is "31d", but must be from '250ms' to '30d'`],
+    [{ retentionBytes: 10 }, 'retentionBytes is 10, but must be from 65536 bytes'],
+  ] as const
+  for (const [settings, text] of cases)
+    await expect(admin.createTopic('orders', { ...settings, ifNotExists: true })).rejects.toThrow(
+      text,
+    )
 })
 
 test('a program alters what it names, and is told what cannot be altered', async () => {
@@ -45,13 +71,13 @@ test('an idempotency window is an hour unless chosen, and outlives other changes
   const again = (idempotencyWindow: '1h' | '2h') =>
     admin.createTopic('plain', { idempotencyWindow, ifNotExists: true })
   expect(await again('1h')).toEqual(plain)
-  await expect(again('2h')).rejects.toThrow('idempotencyWindowMs 3600000, not 7200000')
+  await expect(again('2h')).rejects.toThrow("idempotencyWindow '1h', not '2h'")
   await admin.alterTopic('plain', { idempotencyWindow: '2h' })
   expect(await again('2h')).toEqual({ ...plain, idempotencyWindowMs: 7_200_000 })
   await admin.createTopic('daily', { partitions: 1, idempotencyWindow: '24h', unsettled: 'expire' })
   await admin.alterTopic('daily', { retention: '30d' })
   for (const idempotencyWindow of [999, '25h'] as const) {
-    const range = 'allowed is 1000 to 86400000'
+    const range = `idempotencyWindow is ${JSON.stringify(idempotencyWindow)}, but must be from '1s' to '1d'`
     await expect(admin.createTopic('odd', { idempotencyWindow })).rejects.toThrow(range)
     await expect(admin.alterTopic('daily', { idempotencyWindow })).rejects.toThrow(range)
   }

@@ -182,7 +182,7 @@ test('each record that is refused fails all of it, also when that is caught', as
   await expect(producer.transaction([] as never)).rejects.toThrow('takes a function')
   for (const timeout of [0, '6m'] as const) {
     await expect(producer.transaction(both(1), { timeout })).rejects.toThrow(
-      'not from 1 to 300000 ms',
+      "must be from '1ms' to '5m'",
     )
   }
   expect(await readBoth()).toEqual([[], []])
@@ -226,10 +226,10 @@ test('they go on when the only clock was a year ahead, and is set right', async 
   ])
 })
 
-test('a clock that goes back to deadlines that have passed aborts it, and the error says where to look', async () => {
+test('if every deadline in reach has passed, it is aborted, and the error says where to look', async () => {
   const { cluster, producer, readBoth } = await ledgerOf()
   await producer.transaction(both(1))
-  await cluster.skewClock('n1', -60_000)
+  await cluster.skewClock('n1', -380_000)
   await expect((await cluster.connect()).producer().transaction(both(2))).rejects.toMatchObject(
     refusal('TRANSACTION_ABORTED', 'a clock is wrong; see: quorate cluster status'),
   )

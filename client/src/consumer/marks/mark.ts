@@ -2,16 +2,18 @@
 // which are both stored formats, and finds the mark that applies to a message.
 //   quorate/mark/<group>/<topic>/<partition>/<offset>/<resets>/<record>     for a message
 //   quorate/mark/<group>/<topic>/key/<hash>                                 for an idempotency key
+//   quorate/mark/<group>/<topic>/alias/<hash>                               for an identity; see `findMark`
 // The names in a key only make it readable. A re-created topic, group or cluster has the same name as before,
 // so `<record>` and `<hash>` also include the `markScope` that `join` returned, which distinguishes them.
 import { createHash } from 'node:crypto'
 import { messageIdOf, resetsOf } from '@quorate/protocol'
+import { identityOf, isOfPartition, tickIdentity } from '@quorate/protocol/private'
 import { invalid, shown } from '../../common/arguments.ts'
 import type { Lease } from '../../core/group/lease.ts'
 import { isDelayed, type TransactionRecord } from '../../core/transact/shares.ts'
 
 /** Identifies the message whose handler created a mark. */
-interface Maker {
+export interface Maker {
   readonly id: string
   /**
    * A hash of the record's position and content. The position alone is not unique, because a cluster that goes
@@ -29,8 +31,11 @@ export interface MarkNames {
   readonly maker: Maker
   /** A hash of the record's value, to detect a different value under the same idempotency key. */
   readonly signature: string
-  readonly ofMessage: string
+  readonly prefix: string
   readonly ofKey: string | undefined
+  /** The key of the record's alias, or undefined if the record has no identity. */
+  readonly ofIdentity: string | undefined
+  readonly isTick: boolean
 }
 
 /** A record that the handler sent, in the form in which a mark stores it, with all bytes in base64. */
@@ -58,20 +63,36 @@ type KeptMark = Maker &
 export function markNames(group: string, lease: Lease, key: string | undefined): MarkNames {
   const { original } = lease
   const { markScope } = lease.run.member.joined
-  const { value, timestampMs } = original.record
+  const { value, key: recordKey } = original.record
   const id = messageIdOf(original)
   const signature = value === null ? '' : hashOf(value)
   // A copy in the dead-letter topic cannot have a negative timestamp. Clamp the timestamp to 0 here too, so
   // that a record and its copy have the same hash.
-  const record = hashOf(JSON.stringify([markScope, id, Math.max(0, timestampMs), signature]))
+  const timestampMs = Math.max(0, original.record.timestampMs)
+  const record = hashOf(JSON.stringify([markScope, id, timestampMs, signature]))
   const resets = resetsOf(lease.taken)
   const prefix = `quorate/mark/${group}`
+  const identity = identityOf(lease.topic, lease.taken)
+  const isTick = identity === tickIdentity
+  const aliasKey = (name: string): string => {
+    const partition = isOfPartition(name) ? original.partition : null
+    // A tick is the same one even if its schedule had another value in the lost cluster.
+    const content = [base64Of(recordKey), timestampMs, isTick ? null : signature]
+    const hash = hashOf(JSON.stringify([markScope, name, partition, ...content]))
+    return `${prefix}/${original.topic}/alias/${hash}`
+  }
   return {
     maker: { id, record, resets },
     signature,
-    ofMessage: `${prefix}/${id}/${resets}/${record}`,
+    prefix,
+    isTick,
+    ofIdentity: identity && aliasKey(identity),
     ofKey: key && `${prefix}/${original.topic}/key/${hashOf(JSON.stringify([markScope, key]))}`,
   }
+}
+
+function positionKey({ prefix }: MarkNames, { id, resets, record }: Maker): string {
+  return `${prefix}/${id}/${resets}/${record}`
 }
 
 /** Encodes a mark. Each delayed record must have its `dueMs`. */
@@ -136,36 +157,65 @@ export interface StoredMark extends Mark {
   readonly signature: string
 }
 
-interface Marks {
+export interface Marks {
   find(key: string): Promise<StoredMark | undefined>
-  /** Returns the mark with this key. If it does not exist, runs the handler and creates the mark. */
-  findOrMake(key: string): Promise<StoredMark>
+  /** Returns the mark with this key. If it does not exist, runs the handler and creates the mark for `maker`. */
+  findOrMake(key: string, maker: Maker): Promise<StoredMark>
+  /** Returns the alias with this key. If it does not exist, stores `maker` under it, and does not run the handler. */
+  findOrAlias(key: string, maker: Maker): Promise<Maker>
 }
 
 type Finding =
-  | { readonly sends: readonly TransactionRecord[] }
-  /** The id of an earlier message that had the same idempotency key but a different value. */
-  | { readonly otherValueAt: string }
+  | { readonly mark: Mark }
+  /** The id of an earlier message that had the same idempotency key, and whether it also had the same value. */
+  | { readonly earlierId: string; readonly isSameValue: boolean }
 
 /**
  * Finds or creates the mark of a message. The mark decides whether the handler runs, and which records are sent
- * with the acknowledgement. Only the message that created a mark sends the records saved in it, because that
- * message is redelivered until they are sent.
+ * with the acknowledgement.
+ *
+ * A record with an identity may be delivered at several positions, because a restore gives it a new one. Before its
+ * handler first runs, an alias therefore stores its position under its identity, and every later delivery uses the
+ * mark of that position. The mark itself stays under the position, where clients of version 0.2.0 look for it.
+ */
+export async function findMark(marks: Marks, names: MarkNames): Promise<Finding> {
+  const { maker, ofIdentity } = names
+  const first = ofIdentity === undefined ? maker : await marks.findOrAlias(ofIdentity, maker)
+  if (first.record === maker.record) return findMarkOf(maker, marks, names)
+  // A client that does not know aliases may have handled the record at its new position.
+  const mark = await marks.find(positionKey(names, maker))
+  if (mark !== undefined) return { mark }
+  // If a group reset has caused this delivery, the handler must run again.
+  const resets = maker.resets > 0 ? maker.resets : first.resets
+  return findMarkOf({ id: first.id, record: first.record, resets }, marks, names)
+}
+
+/**
+ * Finds or creates the mark of the message that `maker` identifies. Only the message that created a mark sends the
+ * records saved in it, because that message is redelivered until they are sent.
  *
  * A mark is stored under either the message's position or its idempotency key. The first form includes the
  * number of group resets, so that a reset makes the handler run again. The second does not, because records
  * with one idempotency key may be in partitions that were reset a different number of times. After a reset, the
  * message that created an idempotency key's mark is handled again, and gets a second mark under its position.
  */
-export async function findMark(marks: Marks, names: MarkNames): Promise<Finding> {
-  const { maker, signature, ofMessage, ofKey } = names
-  if (ofKey === undefined) return marks.findOrMake(ofMessage)
+async function findMarkOf(maker: Maker, marks: Marks, names: MarkNames): Promise<Finding> {
+  const { signature, ofKey } = names
+  const ofMessage = positionKey(names, maker)
+  if (ofKey === undefined) return { mark: await marks.findOrMake(ofMessage, maker) }
   // After a group reset, look for the message's own mark first, because the mark of its idempotency key is
   // older and may have expired.
   const repeated = maker.resets > 0 ? await marks.find(ofMessage) : undefined
-  if (repeated !== undefined) return repeated
-  const first = await marks.findOrMake(ofKey)
-  if (first.signature !== signature) return { otherValueAt: first.id }
-  if (first.record !== maker.record || first.resets > maker.resets) return { sends: [] }
-  return first.resets === maker.resets ? first : marks.findOrMake(ofMessage)
+  if (repeated !== undefined) return { mark: repeated }
+  const first = await marks.findOrMake(ofKey, maker)
+  const isSameValue = first.signature === signature
+  const isSameRecord = first.record === maker.record || first.record === names.maker.record
+  if (!isSameValue || !isSameRecord) return { earlierId: first.id, isSameValue }
+  if (first.resets > maker.resets) return { mark: { ...first, sends: [] } }
+  return { mark: first.resets === maker.resets ? first : await marks.findOrMake(ofMessage, maker) }
+}
+
+/** Returns the records that a mark holds, with names that are the same each time they are sent. */
+export function sendsOf({ record, resets, sends }: Mark): TransactionRecord[] {
+  return sends.map((sent, index) => ({ ...sent, name: `${record}/${resets}/${index}` }))
 }

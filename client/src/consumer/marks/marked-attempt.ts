@@ -14,9 +14,12 @@ import {
   decodeMark,
   encodeMark,
   findMark,
+  type Maker,
   type MarkNames,
+  type Marks,
   markNames,
   type StoredMark,
+  sendsOf,
 } from './mark.ts'
 import type { Asking, RetryingStore } from './retrying-store.ts'
 
@@ -27,8 +30,10 @@ export interface Marking<Value> {
   readonly attempts: Attempts<Value>
   readonly group: string
   readonly store: RetryingStore
-  readonly idempotencyKey: ((value: Value) => string) | undefined
+  readonly idempotencyKey: ((value: Value, message: Message<Value>) => string) | undefined
   readonly handler: (message: Message<Value>, tx: unknown) => unknown
+  /** Whether the consumer has warned that `idempotencyKey` makes it skip ticks. */
+  hasWarnedOfTicks?: boolean
 }
 
 export class MarkedAttempt<Value> {
@@ -45,7 +50,7 @@ export class MarkedAttempt<Value> {
     this.#marking = marking
     this.#lease = lease
     this.#message = lease.message as GivenMessage<Value>
-    this.#key = idempotencyKey && checkedKey(idempotencyKey(this.#message.value))
+    this.#key = idempotencyKey && checkedKey(idempotencyKey(this.#message.value, this.#message))
     this.#names = markNames(group, lease, this.#key)
   }
 
@@ -56,15 +61,19 @@ export class MarkedAttempt<Value> {
   async run(): Promise<void> {
     const { core, attempts, store } = this.#marking
     const lease = this.#lease
-    const marks = {
-      find: (key: string) => this.#find(key),
-      findOrMake: (key: string) => this.#once(key, (tx) => this.#work(tx)),
+    const marks: Marks = {
+      find: (key) => this.#find(key),
+      findOrMake: (key, maker) => this.#once(key, (tx) => this.#work(tx, maker)),
+      findOrAlias: (key, maker) => this.#once(key, async () => encodeMark({ ...maker, sends: [] })),
     }
     try {
       const found = await findMark(marks, this.#names)
-      if ('sends' in found) core.settle(lease, { kind: 'ack', records: found.sends })
-      else {
-        const detail = `${found.otherValueAt} had the same idempotency key ${shown(this.#key)}, but a different value`
+      if ('mark' in found) core.settle(lease, { kind: 'ack', records: sendsOf(found.mark) })
+      else if (found.isSameValue) {
+        if (this.#names.isTick) this.#warnOfSkippedTick(found.earlierId)
+        core.settle(lease, { kind: 'ack', records: [] })
+      } else {
+        const detail = `${found.earlierId} had the same idempotency key ${shown(this.#key)}, but a different value`
         attempts.bury(lease, new QuorateError('QUORATE_IDEMPOTENCY_MISMATCH', detail))
       }
     } catch (error) {
@@ -74,6 +83,18 @@ export class MarkedAttempt<Value> {
       if (store.isDead) await new Promise(() => {})
       if (lease.state === 'started') throw error
     }
+  }
+
+  #warnOfSkippedTick(earlierId: string): void {
+    const marking = this.#marking
+    if (marking.hasWarnedOfTicks) return
+    marking.hasWarnedOfTicks = true
+    const { id, key } = this.#message
+    marking.client.environment.warn?.(
+      'QUORATE_IDEMPOTENCY_MISMATCH',
+      `${marking.group}: the tick ${id} of the schedule ${shown(key)} is skipped, because idempotencyKey returned ${shown(this.#key)} for ${earlierId} too. ` +
+        'Remove idempotencyKey, since a store recognises a repeated tick without it, or include the key and the timestamp of the message, which is its second argument',
+    )
   }
 
   /** Looks up a mark. A store has no read operation, so this begins a transaction and rolls it back. */
@@ -99,7 +120,7 @@ export class MarkedAttempt<Value> {
     return { ...decodeMark(done.result), signature: done.signature }
   }
 
-  async #work(tx: unknown): Promise<string> {
+  async #work(tx: unknown, maker: Maker): Promise<string> {
     const { core, attempts } = this.#marking
     const lease = this.#lease
     core.proceed(lease.work!)
@@ -119,7 +140,7 @@ export class MarkedAttempt<Value> {
     // The due times come from `#checked`, which is skipped after the lease is lost. A mark cannot be saved without
     // them.
     else if (sends.some(isDelayed)) throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
-    return encodeMark({ ...this.#names.maker, sends })
+    return encodeMark({ ...maker, sends })
   }
 
   /** Do not rename this method: `errorText` looks for its name to remove the library's frames from stack traces. */

@@ -3,7 +3,6 @@
 // misconfigured, or a COMMIT got no reply.
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
-import { captureContext } from '../../common/callback.ts'
 import type { Environment } from '../../core/environment.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
 import { type Caller, processCaller, withStoreCaller } from '../../stores/caller.ts'
@@ -29,11 +28,6 @@ export class RetryingStore {
   readonly #once: CalledOnce<unknown>
   readonly #environment: Environment
   readonly #group: string
-  /**
-   * Runs store calls in the asynchronous context of the `consume` call. Otherwise a message that starts
-   * during another message's transaction would join that transaction.
-   */
-  readonly #inContext = captureContext()
   readonly #process = processCaller()
   #warnedMs = Number.NEGATIVE_INFINITY
 
@@ -48,6 +42,10 @@ export class RetryingStore {
     return this.#process.death?.aborted === true
   }
 
+  /**
+   * Calls the store until it returns the result for the key. The caller must be in the asynchronous context of its own
+   * attempt. In that of another message's handler, the call would count as nested in that message's transaction.
+   */
   async once(asking: Asking): Promise<Done> {
     const { host, random, warn } = this.#environment
     const { death } = this.#process
@@ -89,9 +87,7 @@ export class RetryingStore {
     try {
       // `withStoreCaller` makes `caller` available to a built-in store even if the program has wrapped that
       // store in a custom one.
-      return await this.#inContext(() =>
-        withStoreCaller(caller, () => this.#once(entry, { work }, caller)),
-      )
+      return await withStoreCaller(caller, () => this.#once(entry, { work }, caller))
     } catch (error) {
       if (caller.signal?.aborted || !(error instanceof QuorateError)) throw error
       if (!error.retriable && !(error instanceof LastingFault)) throw error

@@ -247,7 +247,7 @@ export class ConsumerCore {
         working: this.running.size,
         replays: true,
         ...this.#membership.settingsReference,
-        ...(marks ? { marks } : {}),
+        ...(marks ? { marks, identities: true } : {}),
         ...(batch > 1 ? { batch } : {}),
         ...(this.#isPaused ? { paused: true } : {}),
       }),

@@ -1,6 +1,7 @@
 // Watches the running handlers of one consumer with a single timer. It times them out, abandons
 // those that keep running long after an abort, and warns the program about likely deadlocks.
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { durationText } from '../../common/duration.ts'
 import { Alarm } from '../alarm.ts'
 import type { Environment } from '../environment.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
@@ -67,7 +68,7 @@ export class WorkWatch {
       this.#warnOnce(
         'half',
         () =>
-          `${idsOf([oldest])} has used half of its ${timeoutMs} ms; if it needs more, raise the option \`timeout\``,
+          `${idsOf([oldest])} has used half of its ${durationText(timeoutMs)}; if it needs more, raise the option \`timeout\``,
       )
     }
     if (nowMs - (closingSinceMs ?? nowMs) >= groupLimits.warningMs && !isCommitting(oldest)) {
@@ -131,7 +132,7 @@ export class WorkWatch {
       work.abortedMs ??= nowMs
       if (!isOpen(work)) continue
       const open = this.#settings.isLoop ? 'neither acked nor failed ' : 'still running '
-      const detail = `${open}after ${timeoutMs} ms; to allow more time, raise the option \`timeout\``
+      const detail = `${open}after ${durationText(timeoutMs)}; to allow more time, raise the option \`timeout\``
       this.#listener.timedOut(work, new QuorateError(timeout, detail))
     }
   }

@@ -13,6 +13,7 @@ import type { Environment } from '../environment.ts'
 import type { Placement } from '../transact/placement.ts'
 import type { Submission, Target, TransactSender } from '../transact/sender.ts'
 import { keyHashesOf, partsOf, type Share, type TransactionRecord } from '../transact/shares.ts'
+import { transactLimits } from '../transact/transact-limits.ts'
 
 export interface HoldOptions {
   /**
@@ -68,6 +69,8 @@ export class Half {
   decision: 'commit' | 'rollback' | undefined
   readonly #sender: HalfSender
   #timeoutMs = 0
+  /** The deadline in the id, in monotonic time. */
+  #deadlineMs = 0
   /** The partitions that may hold records of this half message. */
   #targets: readonly Target[] = []
   /** The hold operations, kept until all of them are answered. */
@@ -169,7 +172,9 @@ export class Half {
     } catch (error) {
       return error as QuorateError
     }
-    const id = transactionIdOf(Math.floor(clock.nowMs() + untilMs - host.monotonicMs()), this.key)
+    this.#deadlineMs = clock.deadlineMs(untilMs)
+    const aheadMs = this.#deadlineMs - host.monotonicMs()
+    const id = transactionIdOf(Math.floor(clock.nowMs() + aheadMs), this.key)
     this.id = id
     this.#targets = shares.map((share, index) => {
       const { topic, topicId, partition } = share
@@ -206,7 +211,12 @@ export class Half {
     if (typeof result === 'object') return new QuorateError(result.code, result.detail, { outcome })
     if (this.#sender.isDestroyed) return new QuorateError('QUORATE_CLOSED', 'producer', { outcome })
     if (result === 'open' || isCommitted(result)) return undefined
-    this.#sender.clock.doubt()
+    const { clock, host } = this.#sender
+    clock.doubt()
+    // Checks find a half message by its key, so it cannot restart under another id. The next one gets a later deadline.
+    const isEarly = this.#deadlineMs - host.monotonicMs() > transactLimits.clockErrorMs
+    const laterMs = isEarly ? clock.laterDeadlineMs(this.#deadlineMs) : undefined
+    if (laterMs !== undefined) clock.keepDeadline(laterMs)
     const detail = 'the half message was rolled back, or arrived after its deadline in cluster time'
     return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail)
   }

@@ -9,6 +9,7 @@ import {
   QuorateError,
 } from '@quorate/protocol'
 import { partitionForIdempotency } from '@quorate/protocol/private'
+import { durationText } from '../../common/duration.ts'
 import { Backoff } from '../backoff.ts'
 import type { Calls } from '../calls.ts'
 import type { CoreParts } from '../client-core.ts'
@@ -67,7 +68,10 @@ export class ProducerCore {
     this.#space = new BufferSpace(settings.maxBufferedBytes, recordOverheadBytes)
     const { bufferTimeoutMs: waitMs = Number.POSITIVE_INFINITY } = settings
     this.#waiting = new WaitingSends(parts.environment.host, waitMs, (late) => {
-      const error = new QuorateError('QUORATE_OVERLOADED', `no buffer space for ${waitMs} ms`)
+      const error = new QuorateError(
+        'QUORATE_OVERLOADED',
+        `no buffer space for ${durationText(waitMs)}; send more slowly, or raise the option \`bufferTimeout\``,
+      )
       this.#settle(late, error, -1, -1)
     })
     this.transactions = new TransactionQueue(parts, settings, {
@@ -566,7 +570,7 @@ class ProducerTopic {
  * may have stored, `Delivery.fail` changes the outcome to `unknown`.
  */
 function missedDeadline(name: string, timeoutMs: number, cause: Error): QuorateError {
-  const detail = `${name} after ${timeoutMs} ms; last error: ${cause.message}`
+  const detail = `${name} after ${durationText(timeoutMs)}; last error: ${cause.message}`
   const outcome = 'not-applied' as const
   return new QuorateError('QUORATE_DELIVERY_TIMEOUT', detail, { cause, outcome })
 }

@@ -15,6 +15,7 @@ import {
   QuorateError,
   recordByteLength,
 } from '@quorate/protocol'
+import { noProducer, tagBatch } from '@quorate/protocol/private'
 import type { CoreParts } from '../client-core.ts'
 import type { PendingRecord } from '../producer/batch.ts'
 import type { TopicRoute } from '../routing.ts'
@@ -28,6 +29,11 @@ export type TransactionRecord = Pick<
   readonly delayFromMs?: number | undefined
   /** The due time in cluster time. `Placement` derives it from `terms.delay`, unless it is set already. */
   readonly dueMs?: number | undefined
+  /**
+   * A name that is the same whenever this record is sent again from a mark. A batch is tagged with the name of its first
+   * record, so that a consumer with a store recognises the repetition.
+   */
+  readonly name?: string
 }
 
 export type SharePart = Pick<HeldPart, 'batch' | 'delay'>
@@ -61,7 +67,7 @@ export function sharesOf(
     const partition =
       record.partition ??
       (key === null
-        ? (ofTopic.keys().next().value ?? anyPartition(route, parts))
+        ? (ofTopic.keys().next().value ?? anyPartition(route, record, parts))
         : partitionForKey(key, route.leaders.length))
     let share = ofTopic.get(partition)
     if (share === undefined) {
@@ -106,9 +112,19 @@ export function keyHashesOf({ topic, partition, records }: Share): number[] {
   )
 }
 
-/** Returns a random partition, preferring one that has a leader. */
-function anyPartition({ leaders }: TopicRoute, { environment }: CoreParts): number {
-  const start = environment.random.integer('client/sticky', leaders.length)
+/**
+ * Returns a random partition, preferring one that has a leader. A record with a name gets the same one each time, so
+ * that a repeated transaction forms the same batches.
+ */
+function anyPartition(
+  { leaders }: TopicRoute,
+  { name }: TransactionRecord,
+  { environment }: CoreParts,
+): number {
+  const start =
+    name === undefined
+      ? environment.random.integer('client/sticky', leaders.length)
+      : partitionForKey(Buffer.from(name), leaders.length)
   for (let step = 0; step < leaders.length; step += 1) {
     const partition = (start + step) % leaders.length
     if (leaders[partition]!.address !== undefined) return partition
@@ -131,12 +147,10 @@ function encode(share: Share, compression: Compression): void {
 
 function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
   try {
-    return encodeBatch(records, {
-      producerId: -1,
-      producerEpoch: -1,
-      baseSequence: -1,
-      compression,
-    })
+    const batch = encodeBatch(records, { ...noProducer, compression })
+    const name = records[0]?.name
+    if (name !== undefined) tagBatch(batch, name)
+    return batch
   } catch (error) {
     // Incompressible data can grow beyond the size limit when compressed, but it fits uncompressed.
     if (compression === 'none') throw error

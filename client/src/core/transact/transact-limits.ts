@@ -9,6 +9,11 @@ export const transactLimits = {
    * this.
    */
   clockErrorMs: 1_000,
+  /**
+   * How far ahead a deadline may be set to get past deadlines that a partition refuses. Nodes accept 6 minutes, and the
+   * rest allows for differences between their clocks.
+   */
+  deadlineAheadMs: 355_000,
   /** The maximum number of requests in flight to one partition. Further operations wait and are batched. */
   requests: 4,
   /** A separate limit for slow requests to one partition, whose replies wait until held records become readable. */

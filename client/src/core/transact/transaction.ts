@@ -67,10 +67,16 @@ export class Transaction {
   /** Whether a commit request whose result is unknown may have been applied. */
   #uncertain = false
   #hasBegunAgain = false
+  /**
+   * The deadline in the id, in monotonic time. It is later than the request's `untilMs` only if partitions refuse
+   * earlier ones. The transaction still times out at `untilMs`.
+   */
+  #deadlineMs: number
 
   constructor(parts: TransactionParts, request: TransactionRequest, done: TransactionDone) {
     this.#parts = parts
     this.#request = request
+    this.#deadlineMs = request.untilMs
     this.#done = done
   }
 
@@ -96,7 +102,7 @@ export class Transaction {
 
   #hold(shares: readonly Share[]): void {
     if (this.#done === undefined) return
-    const { untilMs, message } = this.#request
+    const { message } = this.#request
     const home = message?.home ?? shares.reduce(larger)
     const own = shares.find(
       (each) => each.topicId === home.topicId && each.partition === home.partition,
@@ -104,7 +110,8 @@ export class Transaction {
     // The coordinator's first batch travels with the commit. Its other batches and its delayed records are held
     // like those of a participant.
     const batch = own?.batches.shift() ?? emptyChunks
-    const id = this.#parts.clock.newId(untilMs)
+    this.#deadlineMs = this.#parts.clock.deadlineMs(this.#deadlineMs)
+    const id = this.#parts.clock.newId(this.#deadlineMs)
     const others = shares.filter(({ batches, delayed }) => batches.length + delayed.length > 0)
     const commit: CommitOperation = { kind: 'commit', id, others, ack: message?.ack, batch }
     this.id = id
@@ -128,6 +135,9 @@ export class Transaction {
   #commit(home: Target, commit: CommitOperation, pauses: boolean): void {
     const answered: Submitted = (result, uncertain) => {
       this.#uncertain ||= uncertain
+      const isCommitted = result === 'committed' || result === 'releasing'
+      if (isCommitted && this.#deadlineMs > this.#request.untilMs)
+        this.#parts.clock.keepDeadline(this.#deadlineMs)
       if (result === 'open') this.#commit(home, commit, true)
       else if (result === 'committed') this.#end(undefined, true)
       else if (result === 'releasing') this.#ask(home)
@@ -171,8 +181,13 @@ export class Transaction {
     const isEarly = isVerdict && leftMs > transactLimits.clockErrorMs
     if (isVerdict || result.code === 'QUORATE_INVALID_ARGUMENT') clock.doubt()
     const wasMisled = isVerdict ? isEarly : ofOldKnowledge.includes(result.code) && leftMs > 0
+    const laterMs = isEarly ? clock.laterDeadlineMs(this.#deadlineMs) : undefined
     if (wasMisled && !this.#hasBegunAgain) this.#beginAgain()
-    else this.#end(isVerdict ? refusedDeadline(at, isEarly) : notCommitted(result))
+    else if (laterMs !== undefined) {
+      // A new reading of cluster time has not helped, so the partition has already seen this deadline pass.
+      this.#deadlineMs = laterMs
+      this.#beginAgain()
+    } else this.#end(isVerdict ? refusedDeadline(at, isEarly) : notCommitted(result))
   }
 
   #beginAgain(): void {

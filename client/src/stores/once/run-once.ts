@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
 import { invalid, isGiven, shown, text } from '../../common/arguments.ts'
 import { refuseGenerator } from '../../common/callback.ts'
-import { type Duration, durationMs } from '../../common/duration.ts'
+import { type Duration, durationMs, durationText } from '../../common/duration.ts'
 import { TerminalError, verdictOf } from '../../common/handler-errors.ts'
 import { checkOptions } from '../../common/options.ts'
 import { type Caller, forProcess, settlesWithin } from '../caller.ts'
@@ -77,7 +77,10 @@ export async function runChecked<Tx>(
   const end = await share(runs, call)
   const name = shown(operation) + (isGiven(key) ? ` with the key ${shown(key)}` : '')
   if (end.state === 'in-progress') {
-    throw new QuorateError('QUORATE_IN_PROGRESS', `waited ${entry.waitMs} ms for ${name}`)
+    throw new QuorateError(
+      'QUORATE_IN_PROGRESS',
+      `waited ${durationText(entry.waitMs)} for ${name}`,
+    )
   }
   if (end.state === 'other-input' || end.signature !== entry.signature) {
     throw new QuorateError(

@@ -8,7 +8,7 @@ import { type Compression, type Decision, QuorateError } from '@quorate/protocol
 import type { CallSettings } from '../../admin/call.ts'
 import { pause } from '../../common/abort.ts'
 import { text } from '../../common/arguments.ts'
-import { captureContext } from '../../common/callback.ts'
+import type { InContext } from '../../common/callback.ts'
 import type { ClientCore } from '../../core/client-core.ts'
 import type { Answer, HalfMember } from '../../core/half/half-member.ts'
 import { transactLimits } from '../../core/transact/transact-limits.ts'
@@ -16,6 +16,7 @@ import type { TransactionalSend } from '../../producer/collector.ts'
 import type { Producer } from '../../producer/producer.ts'
 import { abortReason } from '../../producer/send.ts'
 import { checkTransaction } from '../../producer/transactions.ts'
+import { captureDetached } from '../../tracing/tracing.ts'
 import { type Caller, processCaller, unlessAborted } from '../caller.ts'
 import { checkOnce, type OnceOptions, type OnceRuns, runChecked } from '../once/run-once.ts'
 import { formerIdOf } from '../postgres/database-id.ts'
@@ -254,7 +255,7 @@ class DatabaseMember {
   /** Aborting this caller's signal ends the membership. */
   readonly #caller: Caller
   /** A custom store is user code, so it is called in the async context that created the producer. */
-  readonly #inContext = captureContext()
+  readonly #inContext: InContext
   #joining: Promise<Membership> | undefined
   /** The membership that `#joining` has resolved with. */
   #current: Membership | undefined
@@ -263,6 +264,7 @@ class DatabaseMember {
     this.#core = core
     this.#store = store
     this.#caller = caller
+    this.#inContext = captureDetached(core.environment.tracing)
     // `#keepTrying` rejects only when the producer ends.
     this.#keepTrying().catch(() => {})
   }

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
 import { invalid } from '../../common/arguments.ts'
-import { type Duration, durationMs } from '../../common/duration.ts'
+import { type Duration, durationMs, durationText } from '../../common/duration.ts'
 import { checkOptions } from '../../common/options.ts'
 import { type Caller, inTime, unlessAborted } from '../caller.ts'
 import { publicOnce } from '../public-store.ts'
@@ -62,7 +62,7 @@ export function redisStore(
   // Someone who writes `lease: 30` probably means seconds, and would see work run twice.
   if (leaseMs < storeLimits.shortestLeaseMs) {
     throw invalid(
-      `lease is ${leaseMs} ms, but must be at least ${storeLimits.shortestLeaseMs} ms; use a duration such as '30s'`,
+      `lease is ${typeof options.lease === 'string' ? options.lease : `${leaseMs} ms`}, but must be at least ${durationText(storeLimits.shortestLeaseMs)}; use a duration such as '30s'`,
     )
   }
   const settings = { connection, prefix, keepMs, leaseMs }
@@ -176,7 +176,7 @@ class LeasedRun {
    * have partly overwritten the effects of this one.
    */
   #overtaken(): QuorateError {
-    const lease = `its lease of ${this.#settings.leaseMs} ms in Redis`
+    const lease = `its lease of ${durationText(this.#settings.leaseMs)} in Redis`
     const detail = `the work took longer than ${lease}, and the run that took over stored no result; call again`
     return new QuorateError('QUORATE_LEASE_LOST', detail, { outcome: 'unknown' })
   }

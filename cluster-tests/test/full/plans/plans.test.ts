@@ -28,6 +28,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-zones': { plansMin: 6, plansMax: 6 },
   // These seeds draw each of the six scenes, and then build on other kinds.
   'sim-backup': { plansMin: 10, plansMax: 31 },
+  'sim-mistakes': { plansMin: 8, plansMax: 24 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -78,7 +79,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     ...atLeastOnce('timers', [
       ...['cron ticks', 'skips', 'schedule unchanged', 'snapshots', 'copies for retention'],
       ...['timer unknown', 'schedule unknown', 'cancel unknown', 'transaction unknown'],
-      ...['transaction stored', 'transaction refused', 'handler committed'],
+      ...['transaction stored', 'transaction refused', 'handler committed', 'corrected clocks'],
       ...['half message committed', 'half message rolled back', 'half message left to a check'],
     ]),
     ...atLeastOnce('fault', ['jump-clock', 'power']),
@@ -97,6 +98,12 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['open half messages committed', 'open half messages not committed'],
     ]),
   }),
+  // Guarantee 80.
+  'sim-mistakes': () =>
+    atLeastOnce('mistake', [
+      ...['formats', 'refused formats', 'old copies', 'second histories'],
+      ...['clusters that serve', 'clusters that refuse'],
+    ]),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

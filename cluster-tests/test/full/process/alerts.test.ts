@@ -1,13 +1,13 @@
 // The Prometheus settings, the alert rules and the dashboard of deploy/, run by a real Prometheus against a real
-// cluster. To save time, the first test scrapes more often and shortens `for: 1m` and the allowed lag to one second.
-// The second test runs the unchanged rules on made-up series. secure-cluster.test.ts runs the settings for a locked
-// cluster.
+// cluster. To save time, the test scrapes more often and shortens `for: 1m` and the allowed lag to one second.
+// ../alert-rules.test.ts runs the unchanged rules on made-up series. secure-cluster.test.ts runs the settings for a
+// locked cluster.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, statfsSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { statfsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { type Client, TerminalError, topic } from '@quorate/client'
-import { disownProcess, ownProcess, runCommand, waitUntil } from 'quorate/laboratory'
+import { disownProcess, ownProcess, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePort } from '../../../src/process/postgres-server.ts'
 import { plannedCluster } from '../../process/support.ts'
@@ -48,11 +48,6 @@ function writeFiles(files: Readonly<Record<string, string>>): string {
   const folder = testFolder('prometheus')
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text)
   return folder
-}
-
-async function promtool(folder: string, ...words: string[]): Promise<void> {
-  const result = await runCommand(prometheusProgram('promtool'), words, { folder })
-  expect(result.exitCode, result.stdout + result.stderr).toBe(0)
 }
 
 /** Starts a Prometheus that scrapes these addresses, and resolves when it has scraped each. */
@@ -227,199 +222,3 @@ test(
     await untilFiring(ask)
   },
 )
-
-const unhandled = (instance: string, group: string, reason: string, values: string) => ({
-  series: `quorate_group_unhandled_records_total{instance="${instance}",group="${group}",reason="${reason}"}`,
-  values,
-})
-const groupsFiring = (at: string, groups: string[]) => ({
-  expr: 'count by (group) (ALERTS{alertname="QuorateRecordsUnhandled"})',
-  eval_time: at,
-  exp_samples: groups.map((group) => ({ labels: `{group="${group}"}`, value: 1 })),
-})
-const series = (name: string, instance: string, values: string, labels = '') => ({
-  series: `${name}{job="quorate",instance="${instance}"${labels}}`,
-  values,
-})
-const firing = (at: string, alert: string, samples: object[]) => ({
-  expr: `count by (instance) (ALERTS{alertname="${alert}",alertstate="firing"})`,
-  eval_time: at,
-  exp_samples: samples,
-})
-const on = (instance: string) => ({ labels: `{instance="${instance}"}`, value: 1 })
-const allFiring = (at: string, alerts: string[]) => ({
-  expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
-  eval_time: at,
-  exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
-})
-
-/**
- * Returns a test file for `promtool`. The default kind of check queries the series `ALERTS`, which is reliable only for
- * up to 36 hours of input. Beyond that, `promtool` compacts its storage in the background, and a compaction can drop a
- * series that is just being created (https://github.com/prometheus/prometheus/pull/16333). A longer test must use
- * `alert_rule_test`, which reads the alerts from memory, and its input series must have a sample at every step.
- */
-const testFile = (
-  interval: string,
-  input: object[],
-  expected: object[],
-  kind: 'promql_expr_test' | 'alert_rule_test' = 'promql_expr_test',
-): string =>
-  JSON.stringify({
-    rule_files: ['alerts.yml'],
-    evaluation_interval: interval,
-    tests: [{ interval, input_series: input, [kind]: expected }],
-  })
-
-/** An outage of 45 s, as in a restart, fires nothing. One that begins at 90 s fires a minute later. */
-const outages = testFile(
-  '15s',
-  [
-    series('up', 'n2', '1 0 0 0 1 1 0x6'),
-    series('quorate_has_quorum', 'n1', '1 0 0 0 1 1 0x6'),
-    series('quorate_leaderless_partitions', 'n1', '0 3 3 3 0 0 3x6'),
-    series('quorate_under_replicated_partitions', 'n1', '0 1 1 1 0 0 1x6'),
-  ],
-  [
-    ...['45s', '135s'].map((at) => allFiring(at, [])),
-    allFiring('150s', [
-      'QuorateNodeDown',
-      'QuorateNoQuorum',
-      'QuorateLeaderlessPartitions',
-      'QuorateUnderReplicatedPartitions',
-    ]),
-  ],
-)
-
-/** Of 100 observations in each minute, `slow` take between 250 ms and 1 s. */
-const latencies = (name: string, instance: string, slow: number) => [
-  series(`${name}_bucket`, instance, `0+${100 - slow}x80`, ',le="0.25"'),
-  series(`${name}_bucket`, instance, '0+100x80', ',le="1"'),
-  series(`${name}_bucket`, instance, '0+100x80', ',le="+Inf"'),
-]
-const trends = testFile(
-  '1m',
-  [
-    series('quorate_group_lag_seconds', 'n1', '0+60x11 0x69', ',group="billing"'),
-    series('quorate_disk_free_bytes', 'filling', '20000-100x80'),
-    series('quorate_disk_free_bytes', 'roomy', '90000-100x80'),
-    series('quorate_disk_free_bytes', 'new', '_x58 9000 1000x20'),
-    ...latencies('quorate_wal_fsync_duration_seconds', 'slow', 5),
-    ...latencies('quorate_wal_fsync_duration_seconds', 'busy', 0),
-    ...latencies('quorate_event_loop_delay_seconds', 'slow', 0),
-    ...latencies('quorate_event_loop_delay_seconds', 'busy', 5),
-  ],
-  [
-    allFiring('9m', []),
-    firing('10m', 'QuorateGroupBehind', []),
-    firing('11m', 'QuorateGroupBehind', [{ labels: '{}', value: 1 }]),
-    firing('15m', 'QuorateSlowDisk', [on('slow')]),
-    firing('15m', 'QuorateEventLoopDelayed', [on('busy')]),
-    firing('75m', 'QuorateDiskFillingUp', [on('filling')]),
-  ],
-)
-
-const warnings = (
-  at: string,
-  alert: string,
-  instances: string[],
-  annotations: (instance: string) => object,
-) => ({
-  alertname: alert,
-  eval_time: at,
-  exp_alerts: instances.map((instance) => ({
-    exp_labels: { job: 'quorate', instance, severity: 'warning' },
-    exp_annotations: annotations(instance),
-  })),
-})
-const scrubOverdue = (at: string, instances: string[]) =>
-  warnings(at, 'QuorateScrubOverdue', instances, (instance) => ({
-    summary: `The files of ${instance} have not been checked for 14 days.`,
-    description:
-      'Damage may go unnoticed. Restart the node with a higher `quorate server start --scrub-bytes-per-second`.',
-  }))
-const certificateExpires = (at: string, instances: string[]) =>
-  warnings(at, 'QuorateCertificateExpires', instances, (instance) => ({
-    summary: `A certificate of ${instance} expires within 30 days.`,
-    description:
-      'Clients refuse an expired certificate. Run `quorate cluster status` to see what to renew, and ' +
-      '`quorate cert issue` to renew the certificate of a node.',
-  }))
-
-/** Each series has one sample for each day. The node named `restarted` has just started on day 16. */
-const days = testFile(
-  '1d',
-  [
-    series('quorate_scrub_cycle_start_seconds', 'restarted', '0+86400x15 0'),
-    series('quorate_scrub_cycle_start_seconds', 'never', '0x16'),
-    series('quorate_scrub_cycle_start_seconds', 'stuck', '0 86400x15'),
-    series('quorate_tls_expiry_seconds', 'old', `${45 * 86_400}x16`),
-  ],
-  [
-    scrubOverdue('13d', []),
-    scrubOverdue('16d', ['never', 'stuck']),
-    certificateExpires('13d', []),
-    certificateExpires('16d', ['old']),
-  ],
-  'alert_rule_test',
-)
-
-test(
-  'the unchanged rules are valid and tell lasting faults from passing ones',
-  needs('prometheus'),
-  async () => {
-    const folder = writeFiles({
-      // Everything happens in minute 30. The partition of the group `moved` only gets a new leader.
-      'unhandled.yml': testFile(
-        '1m',
-        [
-          unhandled('n1', 'first', 'lost', '_x30 2x30'),
-          unhandled('n1', 'more', 'expired', '5x29 6x30'),
-          unhandled('n1', 'picky', 'filtered', '0+1x60'),
-          unhandled('n1', 'moved', 'lost', '5x28 stale'),
-          unhandled('n2', 'moved', 'lost', '_x31 5x30'),
-        ],
-        [groupsFiring('25m', []), groupsFiring('35m', ['first', 'more']), groupsFiring('45m', [])],
-      ),
-      'prometheus.yml': settings,
-      'alerts.yml': rules,
-      'outages.yml': outages,
-      'trends.yml': trends,
-      // n1 sees a short election. n2 is cut off, so it sees no leaders although the cluster serves.
-      'minutes.yml': testFile(
-        '15s',
-        [
-          series('quorate_has_quorum', 'n1', '0 0 1x10'),
-          series('quorate_leaderless_partitions', 'n1', '6 6 0x10'),
-          series('quorate_has_quorum', 'n2', '0x12'),
-          series('quorate_leaderless_partitions', 'n2', '6x12'),
-        ],
-        [
-          firing('15s', 'QuorateNoQuorum', []),
-          firing('2m', 'QuorateNoQuorum', [on('n2')]),
-          firing('2m', 'QuorateLeaderlessPartitions', []),
-        ],
-      ),
-      'days.yml': days,
-    })
-    await promtool(folder, 'check', 'config', 'prometheus.yml')
-    const files = ['minutes.yml', 'days.yml', 'unhandled.yml', 'outages.yml', 'trends.yml']
-    await promtool(folder, 'test', 'rules', ...files)
-  },
-)
-
-test('every alert is in the manual with its severity, and names only commands that exist', () => {
-  const page = (path: string): string =>
-    readFileSync(resolve(import.meta.dirname, '../../../../docs', path), 'utf8')
-  const rows = page('operating/monitoring.md').match(/^\| `Quorate\w+` \| \w+/gm)!
-  const reference = page('reference/cli.md')
-  const alerts = rules.split('- alert: ').slice(1)
-  const expected = alerts.map((alert) => {
-    const [, name, severity] = /^(\w+).*severity: (\w+).*summary: .*description: /s.exec(alert)!
-    const commands = [...alert.matchAll(/`(quorate(?: [a-z][a-z-]*)+)/g)]
-    expect(commands, name).not.toEqual([])
-    for (const [, command] of commands) expect(reference).toContain(`# ${command}\n`)
-    return `| \`${name}\` | ${severity}`
-  })
-  expect(rows.toSorted()).toEqual(expected.toSorted())
-})

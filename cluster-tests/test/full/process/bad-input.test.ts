@@ -174,7 +174,7 @@ describe('at the command line', () => {
   })
 
   // Who reads may have to make the topic first. Nobody makes one to remove it.
-  const create = 'quorate topic create nothing, or '
+  const create = 'quorate topic create nothing FLAGS, or '
   test.for<[args: string[], advice: string]>([
     [['consume', 'nothing'], create],
     [['topic', 'describe', 'nothing'], create],
@@ -186,7 +186,8 @@ describe('at the command line', () => {
     expect(exitCode).toBe(1)
     const [first, ...others] = stderr.trimEnd().split('\n')
     expect(first).toMatch(/^QUORATE_UNKNOWN_TOPIC: .*nothing/)
-    expect(others).toEqual([`next: ${advice}find the right name: quorate topic ls`])
+    const next = `next: ${advice}find the right name: quorate topic ls FLAGS`
+    expect(others).toEqual([next.replaceAll('FLAGS', server.join(' '))])
     if (advice === '') expect(stderr).not.toContain('create')
   })
 

@@ -267,10 +267,21 @@ describe('the console', needs('chromium'), () => {
     await button('Replay', dialog()).click()
     await shows('This will replay 1 dead letter.')
     await page.keyboard.press('Escape')
+    // A cluster below feature level 7 refuses `errorLine`, so the button selects the ids on its card.
+    await page.route('**/dead-letters/replay', (route) =>
+      'errorLine' in route.request().postDataJSON()
+        ? route.fulfill({ status: 501, json: { error: { code: 'QUORATE_UNSUPPORTED' } } })
+        : route.continue(),
+    )
+    await button('Replay all with this error', failing).click()
+    await shows(/dlq replay shipping --id \S+ --id \S+$/, dialog())
+    await shows('This will replay 2 dead letters.')
+    await page.keyboard.press('Escape')
+    await page.unroute('**/dead-letters/replay')
     shop.isShippingFixed = true
     await button('Replay all with this error', failing).click()
     await shows('This will replay 2 dead letters.')
-    await confirm('Replay')
+    expect(await confirm('Replay')).toContain("--error-line 'Error: no such country: Atlantis'")
     await until('both are handled', () =>
       ['order-41', 'order-77'].every((id) => shop.handled.shipping.includes(id)),
     )
@@ -375,8 +386,9 @@ describe('the console', needs('chromium'), () => {
     await shows(/Every 1s\s*Last tick/, rows('Delayed records'))
     await shows('<img src=x>', rows('Delayed records'))
     expect(await page.locator('main img').count()).toBe(0)
+    const { id } = (await pending())[0]!
     await button('Cancel', rows('Delayed records')).click()
-    expect(await confirm('Cancel it')).toBe(`quorate cancel --topic reminders --timer '${timer}'`)
+    expect(await confirm('Cancel it')).toBe(`quorate cancel ${id}`)
     await shows('No pending timer or schedule has this name')
     expect(await pending()).toEqual([])
   })

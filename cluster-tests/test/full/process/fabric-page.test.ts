@@ -4,10 +4,11 @@ import { existsSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { connect as connectNats, nkeyAuthenticator, nkeys } from '@nats-io/transport-node'
 import { connect, topic } from '@quorate/client'
-import { freePorts } from 'quorate/internal'
+import { freePorts, NatsServer } from 'quorate/internal'
 import { LocalNode, quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { natsServerCommand, startNats } from '../../../src/stock-clients/nats-server.ts'
+import { tlsBlock, writeCertificate } from '../../support/nats-certificates.ts'
 import { needs } from '../../support/needs.ts'
 import { block, blocks } from '../../support/page-blocks.ts'
 import { testFolder } from '../../support/small-servers.ts'
@@ -26,13 +27,18 @@ const pasted = {
   users: 'user add ada',
 }
 
+const libraryProgram = (): string => page('credsAuthenticator').replaceAll('credsAuth', 'nkeyAuth')
+
 /** Somebody who pastes from the page into a shell. */
 class Reader {
   readonly folder: string = testFolder('fabric')
   readonly #url: string
+  readonly #environment: Record<string, string>
 
-  constructor(url: string) {
+  /** `caFile` takes the place of a public authority. */
+  constructor(url: string, caFile?: string) {
     this.#url = url
+    this.#environment = caFile === undefined ? {} : { NODE_EXTRA_CA_CERTS: caFile }
     symlinkSync(modules, join(this.folder, 'node_modules'))
   }
 
@@ -47,20 +53,30 @@ class Reader {
   /** Runs a script, demands its exit code, and returns all that it has printed. */
   async paste(script: string, expected = 0): Promise<string> {
     const words = ['-ec', this.local(script)]
-    const { exitCode, stdout, stderr } = await runCommand('sh', words, { folder: this.folder })
+    const { exitCode, stdout, stderr } = await runCommand('sh', words, {
+      folder: this.folder,
+      environment: this.#environment,
+    })
     expect(exitCode, `${script}\n${stdout}\n${stderr}`).toBe(expected)
     return stdout + stderr
   }
 
-  run(program: string): Promise<string> {
+  run(program: string, expected = 0): Promise<string> {
     writeFileSync(join(this.folder, 'program.mjs'), this.local(program))
-    return this.paste(`${process.execPath} program.mjs`)
+    return this.paste(`${process.execPath} program.mjs`, expected)
   }
 
   /** Starts a command that runs until the test ends. */
   start(id: string, line: string, http = ''): LocalNode {
     const command = this.local(line).trim().split(/\s+/)
-    const started = new LocalNode({ id, address: '', http, data: join(this.folder, id), command })
+    const started = new LocalNode({
+      id,
+      address: '',
+      http,
+      data: join(this.folder, id),
+      command,
+      environment: this.#environment,
+    })
     started.start()
     onTestFinished(() => started.stop())
     return started
@@ -72,7 +88,7 @@ test('the tests below paste every block of the page that has a command', () => {
   expect(all).toEqual(Object.values(pasted).map(page))
 })
 
-describe('the page on the fabric', needs('nats-server'), () => {
+describe('the page on the fabric', needs('nats-server', 'openssl'), () => {
   test('a local cluster serves commands, the library and standard clients, also after NATS has restarted', async () => {
     const nats = await startNats({ servers: 1, configuration: 'max_payload: 64KB' })
     onTestFinished(() => nats.stop())
@@ -133,15 +149,27 @@ describe('the page on the fabric', needs('nats-server'), () => {
 
   test('a secure cluster works with exactly the NATS permissions of the page', async () => {
     const [node, app, guest] = [nkeys.createUser(), nkeys.createUser(), nkeys.createUser()]
+    const certificates = testFolder('certificates')
+    writeCertificate(certificates, 'nats-ca')
+    writeCertificate(certificates, 'nats', 'nats-ca')
+    const caFile = join(certificates, 'nats-ca.pem')
+    const plainRights =
+      'permissions: { publish: ["$Q.1.send.orders"], subscribe: ["_INBOX.shop.>"] }'
     const configuration = `${page('NODE_PERMISSIONS =')}
-      authorization { users: [
+      ${tlsBlock(certificates)}
+      accounts { OTHER: {
+        users: [{ user: far, password: far }]
+        imports: [{ service: { account: OWN, subject: "$Q.1.>" } }]
+      }, OWN: { exports: [{ service: "$Q.1.>" }], users: [
+        { user: near, password: near, ${plainRights} }
         { nkey: ${node.getPublicKey()}, permissions: $NODE_PERMISSIONS }
         { nkey: ${app.getPublicKey()}, permissions: $CLIENT_PERMISSIONS }
         { nkey: ${guest.getPublicKey()}, permissions: { publish: ["$Q.who", "$Q.open.>"] } }
-      ] }`
+      ] } }`
     const nats = await startNats({ servers: 1, configuration })
     onTestFinished(() => nats.stop())
-    const reader = new Reader(nats.urls[0]!)
+    const servers = nats.urls[0]!.replace('nats://127.0.0.1', 'tls://localhost')
+    const reader = new Reader(servers, caFile)
     writeFileSync(join(reader.folder, 'node.creds'), node.getSeed())
     writeFileSync(join(reader.folder, 'app.creds'), app.getSeed())
 
@@ -151,7 +179,7 @@ describe('the page on the fabric', needs('nats-server'), () => {
       const [id, http] = [`n${index + 1}`, `127.0.0.1:${port}`]
       const [format, start] = page(pasted.node).replaceAll('n1', id).split('\n')
       await reader.paste(format!)
-      nodes.push(reader.start(id, `${start} --http ${http}`, http))
+      nodes.push(reader.start(id, `${start} --http ${http} --fabric-user shop`, http))
     }
     for (const each of nodes) {
       await waitUntil(`${each.id} is ready`, () => each.ready().catch(() => false), {
@@ -160,8 +188,17 @@ describe('the page on the fabric', needs('nats-server'), () => {
       })
     }
     expect(await reader.paste(page(pasted.users))).not.toContain('warning')
-    const program = page('credsAuthenticator').replaceAll('credsAuth', 'nkeyAuth')
-    expect(await reader.run(program)).toContain('offset: 0')
+    expect(await reader.run(libraryProgram())).toContain('offset: 0')
+    await waitUntil('the nodes serve standard clients', () =>
+      nodes.every((each) => each.events().some(({ event }) => event === 'fabric.plain-started')),
+    )
+    for (const user of ['near', 'far']) {
+      const login = { user, pass: user, inboxPrefix: '_INBOX.shop' }
+      const standard = await connectNats({ servers, tls: { caFile }, ...login })
+      onTestFinished(() => standard.close())
+      const reply = await standard.request('$Q.1.send.orders', user, { timeout: 10_000 })
+      expect(reply.json()).toHaveProperty('offset')
+    }
 
     const [variables] = page(pasted.users).split('\n')
     const changes = `${variables}
@@ -171,7 +208,7 @@ describe('the page on the fabric', needs('nats-server'), () => {
     expect(await reader.paste(changes)).toMatch(/rotated the cluster secret on 3 nodes/)
 
     const authenticator = nkeyAuthenticator(guest.getSeed())
-    const limited = await connectNats({ servers: nats.urls, authenticator })
+    const limited = await connectNats({ servers, tls: { caFile }, authenticator })
     onTestFinished(() => limited.close())
     await expect(
       connect(limited, { credentials: join(reader.folder, 'shop.json') }),
@@ -181,9 +218,46 @@ describe('the page on the fabric', needs('nats-server'), () => {
     expect(events).not.toContain('fabric.permission-denied')
   })
 
-  test('nats-server accepts the configuration of a site', async () => {
-    const file = join(testFolder('site'), 'east.conf')
-    writeFileSync(file, page('gateway {'))
-    expect(await runCommand(natsServerCommand, ['-t', '-c', file])).toMatchObject({ exitCode: 0 })
+  test('the example of the library sends no login to a server without TLS', async () => {
+    const nats = await startNats({ servers: 1 })
+    onTestFinished(() => nats.stop())
+    const reader = new Reader(nats.urls[0]!.replace('nats:', 'tls:'))
+    writeFileSync(join(reader.folder, 'app.creds'), nkeys.createUser().getSeed())
+    expect(await reader.run(libraryProgram(), 1)).toContain("server does not support 'tls'")
+  })
+
+  test('the gateways of the sites connect, and refuse a server of another authority', async () => {
+    const folder = testFolder('sites')
+    const names = ['east', 'west', 'north']
+    const ports = await freePorts(names.length)
+    writeCertificate(folder, 'gateway-ca')
+    const start = async (name: string, issuer?: string): Promise<NatsServer> => {
+      writeCertificate(folder, name, issuer)
+      const portOf = (site: string): number => ports[names.indexOf(site)]!
+      const configuration = page('gateway {')
+        .replaceAll(new RegExp(`\\b(?:east|${name})\\b`, 'g'), (site) =>
+          site === name ? 'east' : name,
+        )
+        .replaceAll('/etc/nats', folder)
+        .replace('port: 7222', `listen: "127.0.0.1:${portOf(name)}"`)
+        .replaceAll(/nats\.(\w+)\.example:7222/g, (_all, site) => `127.0.0.1:${portOf(site)}`)
+      const options = {
+        program: natsServerCommand,
+        configuration: `server_name: ${name}\n${configuration}`,
+      }
+      const server = await NatsServer.start(join(folder, name), options)
+      onTestFinished(() => server.stop())
+      return server
+    }
+    const east = await start('east', 'gateway-ca')
+    await start('west', 'gateway-ca')
+    const north = await start('north')
+    const admitted = async (): Promise<string[]> =>
+      Object.keys((await east.monitor<{ inbound_gateways: object }>('gatewayz')).inbound_gateways)
+    await waitUntil('west is admitted', async () => (await admitted()).includes('west'), {
+      explain: () => east.lastWords(),
+    })
+    await waitUntil('north has failed', () => /TLS.* error|tls: /.test(north.lastWords()))
+    expect(await admitted()).toEqual(['west'])
   })
 })

@@ -42,8 +42,13 @@ class Site {
     onTestFinished(() => site.nats.stop())
     const nodes = ids.map((id) => `${id}.invalid:4222`).join(',')
     await site.succeed(`server format --new-plan plan.json --secure --nodes ${nodes}`)
+    // A single node has nobody to ask, and the server may not know these credentials.
+    const flags =
+      ids.length > 1
+        ? site.flags(site.save('format.creds', site.operator.credentials(...nodeRights)))
+        : []
     for (const id of ids)
-      await site.succeed(`server format --plan plan.json --node ${id} --data ${id}`)
+      await site.succeed(`server format --plan plan.json --node ${id} --data ${id}`, flags)
     return site
   }
 
@@ -67,6 +72,12 @@ class Site {
     })
     expect(exitCode, stderr).toBe(0)
     return stdout
+  }
+
+  /** Formats a second directory for a node, and returns what the command has printed to standard error. */
+  async formatAgain(id: string, credsFile: string): Promise<string> {
+    const words = `server format --plan plan.json --node ${id} --data again`.split(' ')
+    return (await quorate([...words, ...this.flags(credsFile)], { folder: this.folder })).stderr
   }
 
   /** Connects a program to NATS with these credentials, and to the cluster as the user ada. */
@@ -170,6 +181,7 @@ test(
     expect(status.nodes).toMatchObject(
       ids.map((id) => ({ address: `${id}.invalid:4222`, ready: true, tls: { strict: true } })),
     )
+    expect(await site.formatAgain('n2', credsFile)).toContain('n2 has run before')
 
     const { nats, client } = await site.connect(appCreds)
     await client.admin.createTopic(orders, { partitions: 1 })

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { commandsInNotes } from '../../support/kubernetes/chart.ts'
 import { KubernetesReplay } from '../../support/kubernetes/replay.ts'
 import { needs } from '../../support/needs.ts'
 import { blocks } from '../../support/page-blocks.ts'
@@ -66,5 +67,24 @@ test('a cluster is installed, repaired, scaled, backed up and restored as the pa
     'hello',
   )
   expect(readdirSync(replay.pods.get('restored-0')!.place.volumes['data']!)).toEqual(['node'])
-  await replay.runJob()
+  expect(await replay.runJob()).toMatch(/^created .*is intact/s)
 })
+
+test(
+  'the commands that Helm prints create a cluster of a size that no cluster plan can have',
+  needs('helm', 'network', 'mount', 'curl'),
+  async () => {
+    const folder = testFolder('kubernetes')
+    const replay = await KubernetesReplay.open(folder)
+    const values = { image: 'example.com/quorate:1', nodes: 2, zones: ['a', 'b'] }
+    writeFileSync(join(folder, 'values.yaml'), JSON.stringify(values))
+    await replay.paste('helm install broker deploy/helm/quorate -f values.yaml')
+    await replay.paste(commandsInNotes(values).join('\n'))
+    await replay.paste('kubectl rollout status statefulset/broker')
+    const status = 'quorate cluster status --plan plan.json --server 127.0.0.1:4222 -o json'
+    expect(JSON.parse(await replay.paste(status)).nodes).toMatchObject([
+      { up: true, zone: 'a' },
+      { up: true, zone: 'b' },
+    ])
+  },
+)

@@ -149,7 +149,7 @@ describe('two PostgreSQL servers cloned from one empty image', needs('postgres')
     expect(await delivered()).toEqual([1])
   })
 
-  describe.each(withStores)('beside a producer of $version', (release) => {
+  describe.each(withStores)('beside a producer of $commit', (release) => {
     const released = needs('git-history')
 
     test('its half messages are decided, and keep their order with ours', released, async () => {
@@ -161,6 +161,8 @@ describe('two PostgreSQL servers cloned from one empty image', needs('postgres')
       expect(await delivered()).toEqual([2, 4])
     })
 
+    // A later release names the server in its database id, so a clone is never asked.
+    if (release.level >= levelOf.serverBoundStores) return
     test('a clone that is asked first leaves the answer to the original', released, async () => {
       await producerAt(clone).transaction(() => {})
       await killed(releasedProgram(release), 1, 'after')

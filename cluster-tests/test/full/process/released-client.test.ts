@@ -19,7 +19,7 @@ describe('with current nodes', needs('git-history'), () => {
   })
   afterAll(() => cluster?.stop())
 
-  describe.each(releases)('the client of $version', (release) => {
+  describe.each(releases)('the client of $commit', (release) => {
     let released: ReleasedClient
 
     beforeAll(async () => {

@@ -2,6 +2,7 @@
 // Nodes and the client of this checkout then open those directories and finish the work. After a clean
 // stop the state comes from checkpoints; after a crash it comes from replaying the write-ahead log.
 // After a crash, the directories are also salvaged into a backup, and the work is finished on a restored node.
+// After a clean stop, the release's own command writes that backup, if it has one.
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,8 +12,8 @@ import {
   differences,
   filesOfKind,
   PlannedCluster,
-  quorate,
   quorateScript,
+  runCommand,
   waitUntil,
 } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -94,8 +95,13 @@ async function startCurrentNodes(cluster: PlannedCluster): Promise<library.Clien
 }
 
 /** Runs a command of this checkout, and returns its output. */
-async function succeed(...words: string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await quorate(words, { timeoutMs: 60_000 })
+function succeed(...words: string[]): Promise<string> {
+  return succeedWith(quorateScript, ...words)
+}
+
+async function succeedWith(...scriptAndWords: string[]): Promise<string> {
+  const options = { timeoutMs: 60_000 }
+  const { exitCode, stdout, stderr } = await runCommand(process.execPath, scriptAndWords, options)
   expect(exitCode, stderr).toBe(0)
   return stdout
 }
@@ -105,11 +111,15 @@ async function succeed(...words: string[]): Promise<string> {
  * them may lack the last acknowledged records. Each has every log, unless the transactions have left partitions with a
  * single replica.
  */
-async function salvage(cluster: PlannedCluster, { transactions }: Unfinished): Promise<string> {
+async function salvage(
+  cluster: PlannedCluster,
+  { transactions }: Unfinished,
+  script: string,
+): Promise<string> {
   const backup = join(cluster.folder, 'backup')
   for (const node of cluster.nodes) {
     const partial = transactions === undefined || node === cluster.nodes.at(-1) ? [] : ['--partial']
-    await succeed('backup', 'create', backup, '--data', node.data, ...partial)
+    await succeedWith(script, 'backup', 'create', backup, '--data', node.data, ...partial)
   }
   return backup
 }
@@ -176,10 +186,11 @@ async function untilReplicasAgree(cluster: PlannedCluster, client: library.Clien
 }
 
 describe.each(cases)(
-  'data of $version after $signal',
+  'data of $commit after $signal',
   needs('git-history'),
   ({ signal, ...release }) => {
     const works = workOf(release)
+    const isBackedUp = signal === 'SIGKILL' || release.level >= levelOf.backups
     let cluster: PlannedCluster
     let released: ReleasedClient
     let client: library.Client
@@ -199,7 +210,8 @@ describe.each(cases)(
       unfinished = await leaveWork(cluster, released, release, signal)
       if (signal === 'SIGKILL') await rebuildPlan(cluster)
       left = cluster.nodes.map(({ data }) => filesLeftIn(data))
-      if (signal === 'SIGKILL') backup = await salvage(cluster, unfinished)
+      const script = signal === 'SIGKILL' ? quorateScript : releasedScript(release)
+      if (isBackedUp) backup = await salvage(cluster, unfinished, script)
       client = await startCurrentNodes(cluster)
     }, 180_000)
 
@@ -237,7 +249,7 @@ describe.each(cases)(
         unfinished.transactions!.finish(contextOf(transactionTopic)))
     }
 
-    if (signal === 'SIGKILL') describeRestored(release, () => ({ ...unfinished, backup }))
+    if (isBackedUp) describeRestored(release, () => ({ ...unfinished, backup }))
 
     test('no node has found a file that it cannot read, and all replicas agree', async () => {
       await untilReplicasAgree(cluster, client)

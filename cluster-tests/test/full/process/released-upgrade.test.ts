@@ -109,7 +109,7 @@ async function startRelay(
 // The upgrades mostly wait for nodes to stop and start, so they run side by side.
 // Guarantee 26.
 test.concurrent.for(releases)(
-  'a cluster of $version is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
+  'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
   { ...needs('git-history'), timeout: 400_000 },
   async (release, { onTestFinished }) => {
     const released = releasedScript(release)

@@ -1,13 +1,21 @@
-// Runs examples/shop on a real PostgreSQL while its endpoints, its workers and the nodes are killed. The
-// variable SHOP_ORDERS sets the number of orders.
+// Runs examples/shop on a real PostgreSQL while its endpoints, its workers and the nodes are killed, and across a
+// restore of its cluster. The variable SHOP_ORDERS sets the number of orders in the first test.
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { resolve } from 'node:path'
+import { rmSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import { keyedRandom } from '@quorate/actors'
 import { type Client, topic } from '@quorate/client'
-import { disownProcess, type LocalCluster, ownProcess, waitUntil } from 'quorate/laboratory'
+import type { Pool } from 'pg'
+import {
+  disownProcess,
+  type LocalCluster,
+  ownProcess,
+  quorate,
+  waitUntil,
+} from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
@@ -34,6 +42,7 @@ const orderCount = Number(process.env['SHOP_ORDERS'] ?? 300)
 const ordersPerKill = 50
 const payWithinMs = 3_000
 const random = keyedRandom('shop')
+const patiently = { timeoutMs: 90_000, everyMs: 250 }
 
 /** The processes of the shop: two endpoints and two workers. */
 class Shop {
@@ -175,17 +184,20 @@ async function takeOrders(shop: Shop, cluster: LocalCluster): Promise<Purchase[]
 }
 
 /** Whether no timer is pending, both events of each order are readable, and every group has handled everything. */
-async function isIdle({ admin }: Client): Promise<boolean> {
+async function isIdle(client: Client, orders: number): Promise<boolean> {
+  const { admin } = client
   // The checks follow the path of a record, so that none can slip between two of them.
   const isDecided = async () => (await admin.listTransactions()).length === 0
-  const isHandled = async (group: string) =>
-    (await admin.describeGroup(group)).every(({ lag }) => lag === 0)
   if (!(await isDecided()) || (await admin.listDelayed('payment-timeouts')).length > 0) return false
-  if (!(await isHandled('cancel')) || !(await isDecided())) return false
+  if (!(await isHandled(client, 'cancel')) || !(await isDecided())) return false
   // A committed transaction is no longer listed, but the lag counts its records only once they are released.
   const ends = await admin.offsets('orders', { at: 'latest' })
-  if (ends.reduce((sum, { offset }) => sum + offset, 0) < 2 * orderCount) return false
-  return (await isHandled('stock')) && (await isHandled('mail'))
+  if (ends.reduce((sum, { offset }) => sum + offset, 0) < 2 * orders) return false
+  return (await isHandled(client, 'stock')) && (await isHandled(client, 'mail'))
+}
+
+async function isHandled({ admin }: Client, group: string): Promise<boolean> {
+  return (await admin.describeGroup(group)).every(({ lag }) => lag === 0)
 }
 
 async function recordsById(client: Client, name: string): Promise<Map<string, Order[]>> {
@@ -210,10 +222,7 @@ test('while processes are killed, each order has one row and one event, and is p
   await shop.open()
   const purchases = await takeOrders(shop, cluster)
   const client = await cluster.connect()
-  await cluster.waitUntil('the shop is idle', () => isIdle(client), {
-    timeoutMs: 90_000,
-    everyMs: 250,
-  })
+  await cluster.waitUntil('the shop is idle', () => isIdle(client, orderCount), patiently)
 
   const pool = postgres.pool()
   const { rows } = await pool.query<Order>('table shop_orders')
@@ -253,4 +262,180 @@ test('while processes are killed, each order has one row and one event, and is p
   console.log(
     `${orderCount} orders, ${kills} kills: ${paid} paid (${early} early), ${orderCount - paid} cancelled`,
   )
+})
+
+async function run(...words: string[]): Promise<void> {
+  const { exitCode, stderr } = await quorate(words, { timeoutMs: 60_000 })
+  expect(exitCode, stderr).toBe(0)
+}
+
+/** Replaces the cluster with three nodes that are restored from the backup, at the same addresses. */
+async function restore(cluster: LocalCluster, backup: string): Promise<void> {
+  const plan = join(cluster.folder, 'restored.json')
+  const format = ['server', 'format', '--backup', backup]
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  await run(
+    ...format,
+    '--new-plan',
+    plan,
+    '--nodes',
+    cluster.nodes.map(({ address }) => address).join(','),
+  )
+  for (const { id, data } of cluster.nodes) {
+    rmSync(data, { recursive: true })
+    await run(...format, '--plan', plan, '--node', id, '--data', data)
+  }
+  await Promise.all(cluster.nodes.map(({ id }) => cluster.restart(id)))
+}
+
+/** Makes the database commit of this customer's order wait until the returned function is called. */
+async function blockCommit(pool: Pool, customer: string): Promise<() => void> {
+  await pool.query(`
+    create function wait_for_lock() returns trigger language plpgsql as
+      'begin perform pg_advisory_xact_lock(1); return null; end';
+    create constraint trigger blocked after insert on shop_orders initially deferred
+      for each row when (new.customer = '${customer}') execute function wait_for_lock()`)
+  const connection = await pool.connect()
+  await connection.query('select pg_advisory_lock(1)')
+  return () => connection.release(true)
+}
+
+/** Backs the cluster up while customers order, and returns their purchases. The first one commits after the backup. */
+async function backUpUnderLoad(
+  shop: Shop,
+  cluster: LocalCluster,
+  pool: Pool,
+  backup: string,
+): Promise<Purchase[]> {
+  const unblock = await blockCommit(pool, 'customer-3')
+  const purchases = [purchase(shop, 3, () => {})]
+  const waiting = `select from pg_locks where locktype = 'advisory' and objid = 1 and not granted`
+  await waitUntil(
+    'the first order waits for its commit',
+    async () => (await pool.query(waiting)).rowCount === 1,
+  )
+  let end = Number.POSITIVE_INFINITY
+  const customers = async (): Promise<void> => {
+    while (purchases.length < end) {
+      const placed = Promise.withResolvers<void>()
+      const done = purchase(shop, 3 + purchases.length, placed.resolve)
+      // A failure is reported below, where the promise is awaited.
+      done.catch(() => {})
+      purchases.push(done)
+      await Promise.all([placed.promise, setTimeout(100)])
+    }
+  }
+  const load = Promise.all(Array.from({ length: 4 }, customers))
+  try {
+    await waitUntil('20 orders are placed', () => purchases.length > 20, { timeoutMs: 30_000 })
+    await run('backup', 'create', backup, '--server', cluster.nodes[0]!.address)
+  } finally {
+    unblock()
+    end = purchases.length + 20
+  }
+  await load
+  return Promise.all(purchases)
+}
+
+/** Maps each record of a topic, by a name that it has in both clusters, to its partition and offset. */
+async function positionsIn(client: Client, name: string): Promise<Map<string, string>> {
+  const positions = new Map<string, string>()
+  const stream = client.stream(topic<Order>(name), { from: 'earliest', until: 'end' })
+  for await (const { value, timestamp, partition, offset } of stream) {
+    const own =
+      { orders: `${value.id} ${value.status}`, reports: timestamp.toISOString() }[name] ?? value.id
+    expect(positions.has(own), `${name} has ${own} twice`).toBe(false)
+    positions.set(own, `${partition}/${offset}`)
+  }
+  return positions
+}
+
+/** Ends the frequent reports, waits until they are handled, and returns the records of the shop's topics. */
+async function historyOf(client: Client) {
+  await client.producer().cancel(topic('reports'), { timer: 'frequent' })
+  await waitUntil('the reports are written', () => isHandled(client, 'report'), patiently)
+  return {
+    events: await positionsIn(client, 'orders'),
+    timers: await positionsIn(client, 'payment-timeouts'),
+    ticks: await positionsIn(client, 'reports'),
+  }
+}
+
+/** Commits the half messages that the restore has left undecided, and waits until the shop has handled everything. */
+async function catchUp(client: Client, purchases: readonly Purchase[]): Promise<void> {
+  const { admin } = client
+  const cancelled = purchases.filter(({ status }) => status === 'cancelled')
+  const hasCaughtUp = async (): Promise<boolean> => {
+    const open = await admin.listTransactions()
+    // No process was killed, so the database has committed all of them.
+    for (const { id, restored } of open) if (restored) await admin.decideTransaction(id, 'commit')
+    if (open.length > 0 || (await admin.listDelayed('payment-timeouts')).length > 0) return false
+    const [events, timers] = [
+      await recordsById(client, 'orders'),
+      await recordsById(client, 'payment-timeouts'),
+    ]
+    const known = cancelled.filter(
+      ({ order }, at) => at === 0 || events.has(order.id) || timers.has(order.id),
+    )
+    if (known.some(({ order }) => (events.get(order.id)?.length ?? 0) < 2)) return false
+    return (await isHandled(client, 'cancel')) && (await isHandled(client, 'stock'))
+  }
+  await waitUntil('the restored shop has caught up', hasCaughtUp, patiently)
+}
+
+// Guarantee 74.
+test('after a restore against the same database, no timer, tick or transaction of the backup is applied twice', {
+  ...needs('postgres'),
+  timeout: 240_000,
+}, async () => {
+  const postgres = stoppedAfterwards(await PostgresServer.start())
+  const pool = postgres.pool()
+  const cluster = await plannedCluster()
+  const backup = join(cluster.folder, 'backup')
+  const tables = () =>
+    Promise.all(
+      ['shop_orders', 'shop_stock'].map(
+        async (name) => (await pool.query(`table ${name} order by 1`)).rows,
+      ),
+    )
+
+  const lostShop = stoppedAfterwards(new Shop(cluster, postgres))
+  await lostShop.open()
+  const lostClient = await cluster.connect()
+  await lostClient.producer().schedule(topic('reports'), {}, { timer: 'frequent', every: '1s' })
+  const purchases = await backUpUnderLoad(lostShop, cluster, pool, backup)
+  await waitUntil('the shop is idle', () => isIdle(lostClient, purchases.length), patiently)
+  const lost = await historyOf(lostClient)
+  const before = await tables()
+  await Promise.all([lostShop.stop(), lostClient.close()])
+
+  await restore(cluster, backup)
+  const shop = stoppedAfterwards(new Shop(cluster, postgres))
+  await shop.open()
+  const client = await cluster.connect()
+  await catchUp(client, purchases)
+  const restored = await historyOf(client)
+
+  // Both clusters have released records of each kind, at different offsets.
+  const moved = (kind: keyof typeof lost): string[] =>
+    [...restored[kind]]
+      .filter(([name, at]) => (lost[kind].get(name) ?? at) !== at)
+      .map(([name]) => name)
+  const { id } = purchases[0]!.order
+  expect(moved('events')).toEqual(expect.arrayContaining([`${id} placed`, `${id} cancelled`]))
+  expect(moved('timers')).toContain(id)
+  expect(Math.min(moved('timers').length, moved('ticks').length)).toBeGreaterThan(1)
+
+  expect(await tables()).toEqual(before)
+  // The other two handlers leave no trace of a repetition in the tables, but each of their commits writes one mark.
+  const marks = 'select from quorate_once where key ~ $1'
+  for (const [group, kind] of [
+    ['stock', 'events'],
+    ['cancel', 'timers'],
+    ['report', 'ticks'],
+  ] as const) {
+    const { rowCount } = await pool.query(marks, [`^quorate/mark/${group}/[^/]+/\\d+/`])
+    expect(rowCount, group).toBe(new Set([...lost[kind].keys(), ...restored[kind].keys()]).size)
+  }
+  expect([...lostShop.problems, ...shop.problems]).toEqual([])
 })

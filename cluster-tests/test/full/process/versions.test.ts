@@ -14,7 +14,7 @@ import { needs } from '../../support/needs.ts'
 describe('two versions', needs('git-history'), () => {
   // Guarantee 27.
   test.each(releases)(
-    'where another cluster takes an address, neither the current client nor that of $version writes or reads its topics',
+    'where another cluster takes an address, neither the current client nor that of $commit writes or reads its topics',
     async (release) => {
       const first = await plannedCluster({ nodes: 1 })
       const [home] = first.nodes

@@ -25,13 +25,8 @@ test('six nodes in three zones lose a zone under load: every partition keeps tak
   const load = new RecordedLoad(client, { topic: 'orders', partitions, producers: 1, everyMs: 100 })
   load.start()
   await cluster.waitUntil('records flow', () => load.ackedSince(0) >= 5)
-  // n6 may still be replacing a metadata voter. If that voter is the leader, both commands fail during the handover.
-  const untilSucceeds = (...words: string[]) =>
-    cluster.waitUntil(`${words[0]} succeeds`, () => cluster.command(...words), {
-      timeoutMs: 30_000,
-    })
-  expect(await untilSucceeds('status', '--check')).toMatch(/NODE +ZONE.*n6 +c /s)
-  await untilSucceeds('can-stop', '--zone', 'a')
+  expect(await cluster.command('status', '--check')).toMatch(/NODE +ZONE.*n6 +c /s)
+  await cluster.command('can-stop', '--zone', 'a')
 
   await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).kill('SIGKILL')))
   const lostMs = performance.now()

@@ -50,6 +50,8 @@ export interface PodTemplate {
 interface Kinds {
   StatefulSet: { spec: { replicas: number; serviceName: string; template: PodTemplate } }
   CronJob: { spec: { jobTemplate: { spec: { template: PodTemplate } } } }
+  NetworkPolicy: { spec: { ingress: object[] } }
+  ServiceMonitor: { spec: { endpoints: object[] } }
   ConfigMap: { data: Record<string, string> }
   Service: { spec: { clusterIP?: string; selector: Record<string, string> } }
   PodDisruptionBudget: { spec: { selector: { matchLabels: Record<string, string> } } }
@@ -73,6 +75,13 @@ export function helm(words: readonly string[], input = ''): string {
   const env = { ...process.env, KUBECONFIG: '/dev/null', HELM_NAMESPACE: 'default' }
   const options = { cwd: repository, env, input, encoding: 'utf8', stdio: 'pipe' } as const
   return execFileSync(helmCommand(), words, options)
+}
+
+/** Returns the commands that Helm prints after it has installed the release `broker` with these values. */
+export function commandsInNotes(values: object): string[] {
+  const words = ['install', 'broker', chart, '--dry-run=client', '-f', '-']
+  const [, notes = ''] = helm(words, JSON.stringify(values)).split('\nNOTES:\n')
+  return notes.match(/(?<=^ {2})\S.*/gm) ?? []
 }
 
 export function manifestsIn(yaml: string): Manifest[] {

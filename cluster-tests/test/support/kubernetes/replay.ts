@@ -43,7 +43,12 @@ export class KubernetesReplay {
       .replaceAll(/\\\n\s*/g, '')
       .trim()
       .split('\n')) {
-      output = await this.#run(line.trim().replaceAll(' /backups/', ` ${this.#volume('nfs')}/`))
+      output = await this.#run(
+        line
+          .trim()
+          .replace(' -n default ', ' ')
+          .replaceAll(' /backups/', ` ${this.#volume('nfs')}/`),
+      )
     }
     return String(output ?? '')
   }
@@ -67,6 +72,7 @@ export class KubernetesReplay {
           this.#pod(pod).exec(container, command.split(' '), input),
       ],
       [/^kubectl rollout status statefulset\//, () => this.#untilReady()],
+      [/^kubectl wait --for=condition=ready pod\/\S+-0 /, () => this.#untilReady(1)],
       [/^kubectl port-forward pod\/(\S+) 4222 &$/, (pod) => this.#forward(pod)],
       [
         /^kubectl create secret generic (\S+) --from-file=(\S+)$/,
@@ -186,9 +192,9 @@ export class KubernetesReplay {
     return this.#desk.succeed(`cp -r '${source}' '${target}'; chown -R ${user}:${user} '${target}'`)
   }
 
-  /** Waits until every pod passes its three probes, which are sent to its address from outside. */
-  async #untilReady(): Promise<void> {
-    for (const [ordinal, { spec, place }] of [...this.pods.values()].entries()) {
+  /** Waits until the first `count` pods pass their three probes, which are sent to their addresses from outside. */
+  async #untilReady(count: number = this.pods.size): Promise<void> {
+    for (const [ordinal, { spec, place }] of [...this.pods.values()].slice(0, count).entries()) {
       const { ports, startupProbe, readinessProbe, livenessProbe } = spec.containers[0]!
       const urls = [startupProbe, readinessProbe, livenessProbe].map((probe) => {
         const { path, port } = probe!.httpGet

@@ -33,7 +33,7 @@ export function NodeCard({ node, status }: { node: NodeStatus; status: ClusterSt
             Address: <UserText text={node.address} />,
             Zone: node.zone && <UserText text={node.zone} />,
             Leads: counted(node.leaders, 'partition'),
-            Replicas: <Figure value={node.replicas} />,
+            Replicas: <Figure value={status.metadataLeader === null ? undefined : node.replicas} />,
             'Metadata log': metadataRole,
             'Free disk space': <Figure value={node.diskFreeBytes} format={formatBytes} />,
             Version: node.version,

@@ -1,5 +1,6 @@
 // Derives from the cluster's status what an operator must know first.
 import type { ClusterStatus, NodeState } from '@quorate/protocol'
+import { nearExpiry } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { counted, formatDuration } from '../../text/format.ts'
 import { visible } from '../../text/user-text.ts'
@@ -10,8 +11,6 @@ export interface Problem {
   readonly tone: Tone
   readonly text: string
 }
-
-const certificateWarningMs = 30 * 86_400_000
 
 /** The status also counts the metadata log, which is not a partition. */
 export function underReplicatedPartitions({
@@ -43,6 +42,13 @@ export function clusterProblems(status: ClusterStatus, leaderless: number | unde
       `There is no answer from ${down.join(' and ')}.${behind > 0 ? ` A replica is missing for ${counted(behind, 'partition')}, including those of dead-letter queues.` : ''}`,
     )
   else if (behind > 0) add('warning', `A replica is behind for ${counted(behind, 'partition')}.`)
+  const staying = status.nodes.length - status.leaving.length
+  if (!status.rebalancing && status.reducedTopics?.some(({ replicas }) => replicas < staying)) {
+    add(
+      'warning',
+      'Some topics have fewer replicas than before the restore. Rebalance the cluster.',
+    )
+  }
   if (status.degraded !== undefined) {
     add(
       'warning',
@@ -73,8 +79,8 @@ function zoneProblems({ nodes, leaving, zoneRisks }: ClusterStatus): Problem[] {
 
 function nodeProblems(state: NodeState): Problem[] {
   const { node, refusing, halted, amnesiac, damageCount, timeAhead, tls } = state
-  const expiresInMs =
-    tls && Math.min(tls.expiresMs, tls.chainExpiresMs ?? tls.expiresMs) - Date.now()
+  const skewMs = state.clockSkew?.skewMs ?? 0
+  const expiresInMs = tls && nearExpiry(tls, Date.now())?.leftMs
   const found: readonly (readonly [unknown, Tone, string])[] = [
     [refusing, 'bad', `${node} refuses new records with ${refusing}.`],
     [
@@ -89,12 +95,17 @@ function nodeProblems(state: NodeState): Problem[] {
     ],
     [damageCount, 'warning', `${node} has ${counted(damageCount, 'damaged range')} in its files.`],
     [
+      state.clockSkew,
+      'warning',
+      `The clock of ${node} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} other nodes. Correct the wrong clock.`,
+    ],
+    [
       timeAhead,
       'warning',
       `The clock of ${node} is ${formatDuration(timeAhead?.aheadMs ?? 0)} behind the time in its logs.`,
     ],
     [
-      expiresInMs !== undefined && expiresInMs < certificateWarningMs,
+      expiresInMs !== undefined,
       'warning',
       `The certificate of ${node} ${(expiresInMs ?? 0) > 0 ? `expires in ${formatDuration(expiresInMs ?? 0)}` : 'has expired'}.`,
     ],

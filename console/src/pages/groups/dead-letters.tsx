@@ -27,9 +27,11 @@ interface Checkboxes {
   readonly column: Column<ParkedRecord>
 }
 
-function useCheckboxes(): Checkboxes {
+function useCheckboxes(group: string): Checkboxes {
   const [ids, setChecked] = useState<readonly string[]>([])
   useEffect(() => completedActions.subscribe(() => setChecked([])), [])
+  // Another group may have set the same messages aside, and they must not be selected there unseen.
+  useEffect(() => setChecked([]), [group])
   const toggle = (id: string): void =>
     setChecked(ids.includes(id) ? ids.filter((each) => each !== id) : [...ids, id].slice(0, idsMax))
   const cell = ({ id }: ParkedRecord): VNode => (
@@ -94,7 +96,7 @@ export function DeadLetters({ group }: { group: string }): VNode {
     const { deadLetters, next } = await call('listDeadLetters', { group, after, limit }, signal)
     return { items: deadLetters, next }
   })
-  const { ids, column } = useCheckboxes()
+  const { ids, column } = useCheckboxes(group)
   const [shown, setShown] = useState(errorsShown)
   const letters = loaded.data ?? []
   if (letters.length === 0) {
@@ -157,7 +159,7 @@ function SameError({ group, error, rows, column }: SameErrorProps): VNode {
         <>
           <span class="tag">{rows.length}</span>{' '}
           <span class="mono">
-            <UserText text={error || 'No error text'} length={160} />
+            <UserText text={error || 'No error text'} length={512} />
           </span>
         </>
       }
@@ -165,7 +167,14 @@ function SameError({ group, error, rows, column }: SameErrorProps): VNode {
         error !== '' && (
           <ActionButton
             class="small"
-            opens={<TakeDeadLetters route="replayDeadLetters" group={group} error={error} />}
+            opens={
+              <TakeDeadLetters
+                route="replayDeadLetters"
+                group={group}
+                errorLine={error}
+                shownIds={rows.slice(0, idsMax).map(({ id }) => id)}
+              />
+            }
           >
             Replay all with this error
           </ActionButton>
@@ -242,7 +251,7 @@ export function ParkedRecords({
     50,
     (after, limit, signal) => parkedPage(group, partitions, after, limit, signal),
   )
-  const { ids, column } = useCheckboxes()
+  const { ids, column } = useCheckboxes(group)
   const selection = ids.length > 0 ? { group, ids } : { group }
   return (
     <>

@@ -59,7 +59,8 @@ export function DeleteGroup({ group, topics }: GroupProps): VNode {
       <p>
         This deletes the group’s positions in {counted(topics.length, 'topic')}, its parked records,
         and {deadLetters === undefined ? 'its dead letters' : counted(deadLetters, 'dead letter')}.
-        The topics keep their records.
+        The topics keep their records. If the group is created again, a consumer with a store
+        repeats its database work.
       </p>
       <TextField label="Type the name of the group to confirm" value={typed} onInput={setTyped} />
     </ActionDialog>
@@ -87,6 +88,11 @@ const targets = [
   ['earliest', 'The oldest record'],
   ['latest', 'The end of the topic'],
   ['offset', 'An offset'],
+] as const
+
+const storeChoices = [
+  ['repeat', 'Handle them again'],
+  ['skip', 'Skip them'],
 ] as const
 
 interface Target {
@@ -127,6 +133,8 @@ export function ResetGroup({ group, topics }: GroupProps): VNode {
     age: '10m',
     partition: '0',
   })
+  const [work, setWork] = useState('repeat')
+  const keepMarks = work === 'skip'
   // The age counts from the opening of the dialog, so that the reset does what its preview has shown.
   const [nowMs] = useState(Date.now())
   const field = (name: string) => ({
@@ -135,15 +143,22 @@ export function ResetGroup({ group, topics }: GroupProps): VNode {
   })
   const target = targetOf(kind, (texts[kind] ?? '').replaceAll(' ', ''), texts['partition']!, nowMs)
   const reset = (dryRun: boolean, signal?: AbortSignal): Promise<GroupReset> =>
-    call('resetGroup', { group, topic, to: target!.to, dryRun }, signal)
+    call(
+      'resetGroup',
+      { group, topic, to: target!.to, dryRun, ...(keepMarks && { keepMarks }) },
+      signal,
+    )
   return (
     <ActionDialog
       title={`Reset ${group}`}
       confirm="Reset"
       isFinal
-      command={command('group reset', [group, topic], target?.flags)}
+      command={command('group reset', [group, topic], {
+        ...target?.flags,
+        '--keep-marks': keepMarks,
+      })}
       isReady={target !== undefined}
-      preview={async (signal) => effectOf(await reset(true, signal))}
+      preview={async (signal) => <ResetPreview reset={await reset(true, signal)} />}
       run={async () => `Reset ${group}. ${effectOf(await reset(false))}`}
     >
       <p>
@@ -170,8 +185,34 @@ export function ResetGroup({ group, topics }: GroupProps): VNode {
         )}
         {kind === 'offset' && <TextField label="Partition" {...field('partition')} />}
         {kind === 'offset' && <TextField label="Offset" {...field('offset')} />}
+        <SelectField
+          label="Records that a store has marked as handled"
+          value={work}
+          choices={storeChoices}
+          onInput={setWork}
+        />
       </div>
     </ActionDialog>
+  )
+}
+
+function ResetPreview({ reset }: { reset: GroupReset }): VNode {
+  const { partitions, usesStore, keepsMarks } = reset
+  const concernsStore = usesStore !== false && partitions.some(({ repeated }) => repeated !== 0)
+  return (
+    <>
+      {effectOf(reset)}{' '}
+      {concernsStore &&
+        keepsMarks &&
+        'A consumer with a store skips the records for which it still has marks, but sends the records from their message.send again.'}
+      {concernsStore && !keepsMarks && (
+        <strong>
+          {usesStore ? 'This group uses a store, and' : 'If this group uses a store,'} this reset
+          overrides exactly-once processing: the handler does its database work again for each of
+          these records. Choose “Skip them” to prevent that.
+        </strong>
+      )}
+    </>
   )
 }
 

@@ -2,6 +2,7 @@
 import type { Diagnosis, Finding } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { shownFindings } from '../../text/findings.ts'
 import { counted, sentence } from '../../text/format.ts'
 import { visible } from '../../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
@@ -15,19 +16,15 @@ import { type Step, stepsOf } from './remedy.ts'
 
 const findingsAtOnce = 4
 
-export function Findings({ diagnoses }: { diagnoses: readonly Diagnosis[] }): VNode {
+export function Findings({
+  diagnoses,
+  onlyProblems = false,
+}: {
+  diagnoses: readonly Diagnosis[]
+  onlyProblems?: boolean
+}): VNode {
   const [shown, setShown] = useState(findingsAtOnce)
-  const found = diagnoses
-    .toSorted((a, b) => (b.evidence.lag ?? 0) - (a.evidence.lag ?? 0))
-    .flatMap((diagnosis) =>
-      [diagnosis, ...diagnosis.also].map((finding) => ({ diagnosis, finding })),
-    )
-    .filter(({ finding }) => finding.verdict !== 'healthy')
-    .sort(
-      (a, b) =>
-        Number(a.finding.verdict === 'scheduled-only') -
-        Number(b.finding.verdict === 'scheduled-only'),
-    )
+  const found = shownFindings(diagnoses, onlyProblems)
   if (found.length === 0)
     return (
       <div class="pad">

@@ -1,6 +1,6 @@
 // The dialogs that park or forward a group's records, and that replay or drop its parked records and dead letters.
 import type { ComponentChildren, VNode } from 'preact'
-import { useRef } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { ApiError } from '../../api/client.ts'
 import {
   type Counted,
@@ -124,28 +124,47 @@ export function SelectionAction({
 interface TakeDeadLettersProps {
   readonly route: 'replayDeadLetters' | 'dropDeadLetters'
   readonly group: string
-  /** Selects these dead letters. Without `ids` and `error`, all are selected. */
+  /** Selects these dead letters. Without `ids` and `errorLine`, all are selected. */
   readonly ids?: readonly string[]
-  /** Selects the dead letters whose error contains this text. */
-  readonly error?: string | undefined
+  /** Selects the dead letters whose error has exactly this first line. */
+  readonly errorLine?: string | undefined
+  /** These dead letters are selected instead if the cluster's feature level is too low for `errorLine`. */
+  readonly shownIds?: readonly string[]
 }
 
-export function TakeDeadLetters({ route, group, ids, error }: TakeDeadLettersProps): VNode {
+export function TakeDeadLetters({
+  route,
+  group,
+  shownIds,
+  ...wanted
+}: TakeDeadLettersProps): VNode {
+  const [usesShownIds, setUsesShownIds] = useState(false)
+  const { ids, errorLine } = usesShownIds ? { ids: shownIds, errorLine: undefined } : wanted
+  const count = async (signal: AbortSignal): Promise<Counted> => {
+    try {
+      return await countDeadLetters(route, { group, ids, errorLine }, signal)
+    } catch (error) {
+      const isUnsupported = error instanceof ApiError && error.code === 'QUORATE_UNSUPPORTED'
+      if (!isUnsupported || shownIds === undefined) throw error
+      setUsesShownIds(true)
+      return countDeadLetters(route, { group, ids: shownIds }, signal)
+    }
+  }
   const isReplay = route === 'replayDeadLetters'
   const confirm = isReplay ? 'Replay' : 'Drop'
   const action = countedAction(
     { confirm, done: isReplay ? 'Replayed' : 'Dropped', noun: 'dead letter' },
-    (signal) => countDeadLetters(route, { group, ids, error }, signal),
+    count,
     useRef<Counted | undefined>(undefined),
   )
-  const isAll = !isReplay && ids === undefined && error === undefined
+  const isAll = !isReplay && ids === undefined && errorLine === undefined
   return (
     <ActionDialog
-      title={`${confirm} ${ids === undefined && error === undefined ? 'all ' : ''}dead letters of ${group}`}
+      title={`${confirm} ${ids === undefined && errorLine === undefined ? 'all ' : ''}dead letters of ${group}`}
       confirm={confirm}
       command={command(isReplay ? 'dlq replay' : 'dlq rm', [group], {
         '--id': ids,
-        '--error': error,
+        '--error-line': errorLine,
         '--all': isAll,
       })}
       isFinal={!isReplay}
@@ -156,13 +175,13 @@ export function TakeDeadLetters({ route, group, ids, error }: TakeDeadLettersPro
           ? 'The group receives the messages again, with a fresh count of attempts. Other groups are not affected.'
           : 'The group will never receive these messages again.'}
       </p>
-      {error !== undefined && (
+      {errorLine !== undefined && (
         <p>
-          This selects every dead letter whose error contains{' '}
+          This selects every dead letter whose error has exactly the first line{' '}
           <code>
-            <UserText text={error} />
+            <UserText text={errorLine} length={512} />
           </code>
-          , even if it is listed under a longer error.
+          , including older ones that the page has not loaded yet.
         </p>
       )}
     </ActionDialog>

@@ -40,7 +40,8 @@ function ClusterOverview({ hasPlayground }: { hasPlayground: boolean }): VNode {
     ),
   )
   const problems = status.data && clusterProblems(status.data, leaderless)
-  const isEmpty = status.data?.topics === 0
+  // Without a metadata leader, a node that has just started counts no topics, whatever its disk holds.
+  const isEmpty = status.data?.topics === 0 && status.data.metadataLeader !== null
   // Without a quorum, doctor only repeats for each topic what the page already says.
   const isDown = status.error !== undefined || status.data?.metadataLeader === null
   return (
@@ -138,7 +139,9 @@ function Figures({
 function Doctor(): VNode {
   return (
     <Card title="Findings">
-      <Await loaded={useDiagnoses()}>{(diagnoses) => <Findings diagnoses={diagnoses} />}</Await>
+      <Await loaded={useDiagnoses()}>
+        {(diagnoses) => <Findings diagnoses={diagnoses} onlyProblems />}
+      </Await>
     </Card>
   )
 }

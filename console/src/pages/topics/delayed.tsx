@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
 import { useUsage } from '../../api/listings.ts'
 import { usePagedLoad } from '../../api/paged.ts'
+import { useCancelRefusal } from '../../api/rights.ts'
 import { command } from '../../text/command.ts'
 import { counted, exactAmount } from '../../text/format.ts'
 import { visible } from '../../text/user-text.ts'
@@ -20,7 +21,7 @@ import { SendRecord } from '../records/send.tsx'
 
 interface TopicProps {
   readonly topic: string
-  /** The reason why the user may neither set nor cancel anything in this topic. */
+  /** The reason why the user may not set anything in this topic. */
   readonly refusal: string | undefined
 }
 
@@ -80,6 +81,7 @@ export function DelayedPage(): VNode {
 
 export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
   const timer = useQuery('timer') || undefined
+  const cancelRefusal = useCancelRefusal(topic)
   const { loaded, more } = usePagedLoad(
     `${topic}/${timer ?? ''}`,
     50,
@@ -108,7 +110,7 @@ export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
                   rows={records}
                   keyOf={({ id }) => id}
                   rowsAtOnce={Number.POSITIVE_INFINITY}
-                  columns={columnsFor(records, refusal)}
+                  columns={columnsFor(records, cancelRefusal)}
                 />
                 <More
                   note={`Showing the next ${counted(records.length, 'record')}`}
@@ -125,6 +127,7 @@ export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
 
 function TimerForm({ topic, refusal, found }: TopicProps & { found: string | undefined }): VNode {
   const [timer, setTimer] = useState(found ?? '')
+  const cancelRefusal = useCancelRefusal(topic)
   const submit = (event: Event): void => {
     event.preventDefault()
     go(href(['topics', topic, 'delayed'], { timer }))
@@ -143,7 +146,7 @@ function TimerForm({ topic, refusal, found }: TopicProps & { found: string | und
       </button>
       {/* A user who may produce but not consume sees no rows, and can cancel only here. */}
       <ActionButton
-        refusal={refusal}
+        refusal={cancelRefusal}
         disabled={timer === ''}
         opens={<CancelTimer topic={topic} timer={timer} />}
       >
@@ -166,7 +169,7 @@ const scheduleColumn: Column<DelayedRecord> = {
   title: 'Schedule',
   cell: ({ schedule }) => {
     if (schedule === undefined) return <None />
-    const { cron = '', timeZone = '', everyMs, ttlMs, lastTickMs } = schedule
+    const { cron = '', timeZone = '', everyMs, ttlMs, lastTickMs, setBy } = schedule
     return (
       <>
         {everyMs === undefined ? (
@@ -185,6 +188,7 @@ const scheduleColumn: Column<DelayedRecord> = {
             </>
           )}
           {ttlMs !== undefined && `, time to live ${exactAmount('duration', ttlMs)}`}
+          {setBy !== undefined && `, set by ${setBy}`}
         </div>
       </>
     )
@@ -242,7 +246,7 @@ function columnsFor(
             timer === undefined ? (
               <CancelRecord topic={topic} id={id} dueMs={deliverAtMs} />
             ) : (
-              <CancelTimer topic={topic} timer={timer} />
+              <CancelTimer topic={topic} timer={timer} id={id} />
             )
           }
         >
@@ -253,12 +257,16 @@ function columnsFor(
   ]
 }
 
-function CancelTimer({ topic, timer }: { topic: string; timer: string }): VNode {
+/** With `id`, it cancels only the timer that a row shows, and not a newer one that has taken its name. */
+function CancelTimer({ topic, timer, id }: { topic: string; timer: string; id?: string }): VNode {
   const run = async (): Promise<VNode> => {
-    const { cancelled } = await call('cancelDelayed', { topic, timer })
+    const { cancelled } = await call(
+      'cancelDelayed',
+      id === undefined ? { topic, timer } : { topic, id },
+    )
     if (!cancelled)
       throw new Error(
-        'Nothing was cancelled, because the timer has already been delivered or does not exist.',
+        'Nothing was cancelled, because the timer has already been delivered or replaced, or does not exist.',
       )
     return (
       <>
@@ -271,7 +279,11 @@ function CancelTimer({ topic, timer }: { topic: string; timer: string }): VNode 
       title="Cancel a timer or schedule"
       confirm="Cancel it"
       isFinal
-      command={command('cancel', [], { '--topic': topic, '--timer': timer })}
+      command={
+        id === undefined
+          ? command('cancel', [], { '--topic': topic, '--timer': timer })
+          : command('cancel', [id])
+      }
       run={run}
     >
       <p>

@@ -77,7 +77,7 @@ function OptionFields({
           (change) => change.option === option && change.value === undefined,
         )
         const problem = isWrong
-          ? `Enter ${examples[option.kind]}${option.allowsUnlimited ? ', or unlimited' : ''}.`
+          ? `Enter ${examples[option.kind]}${option.kind === 'count' ? '' : `, from ${optionText(option, option.min)} to ${optionText(option, option.max)}`}${option.allowsUnlimited ? ', or unlimited' : ''}.`
           : undefined
         return <TextField key={option.name} {...common} problem={problem} />
       })}

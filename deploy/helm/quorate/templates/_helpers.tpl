@@ -1,8 +1,41 @@
+{{/*
+`helm upgrade --reuse-values` leaves out the values that the installed version of the chart did not have. The templates
+therefore accept a missing value wherever a later version has added one.
+*/}}
+
 {{/* The labels that select the pods of the nodes, but not those of the backup job. */}}
 {{- define "quorate.nodeLabels" -}}
 app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
+{{- end }}
+
+{{/* The labels that select the pods of the backup job. */}}
+{{- define "quorate.backupLabels" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/component: backup
+{{- end }}
+
+{{/*
+The labels and annotations of an object. The argument has the chart's context as `root`, and may have further `labels`
+and `annotations`. The labels of `component`, which is `node` by default, replace all others, because selectors need them.
+*/}}
+{{- define "quorate.metadata" -}}
+{{- $own := include (printf "quorate.%sLabels" (.component | default "node")) .root | fromYaml -}}
+labels: {{ include "quorate.texts" (list .root.Values.commonLabels .labels $own) }}
+annotations: {{ include "quorate.texts" (list (not .isPod | ternary .root.Values.commonAnnotations dict) .annotations) }}
+{{- end }}
+
+{{/* Merges a list of maps, in which later ones win. Each value becomes a string, as Kubernetes demands of metadata. */}}
+{{- define "quorate.texts" -}}
+{{- $merged := dict }}
+{{- range . }}
+{{- range $name, $value := . }}
+{{- $_ := set $merged $name (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end }}
+{{- end }}
+{{- toJson $merged }}
 {{- end }}
 
 {{/* The domain of the pods, which the headless service provides. */}}
@@ -36,6 +69,40 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 
+{{/* Where a pod is scheduled. The argument is the values of the nodes, or those of the backup job. */}}
+{{- define "quorate.scheduling" -}}
+{{- with .affinity }}
+affinity: {{ toJson . }}
+{{- end }}
+{{- with .priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* The entries of a list, to be added to a list of the chart. */}}
+{{- define "quorate.entries" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/*
+The variables of a container, after those that are read from the pod. The argument has the chart's `variables` as a map,
+and the `values` of the nodes or of the backup job. An entry of `extraEnv` replaces the variable with the same name.
+*/}}
+{{- define "quorate.variables" -}}
+{{- $variables := .variables }}
+{{- range .values.extraEnv }}
+{{- $variables = omit $variables .name }}
+{{- end }}
+{{- range $name, $value := $variables }}
+- name: {{ $name }}
+  {{- /* Helm reads every number in a values file as a float, and would print a large one with an exponent. */}}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
+{{- include "quorate.entries" .values.extraEnv }}
+{{- end }}
+
 {{/* The settings that all containers share. */}}
 {{- define "quorate.container" -}}
 image: {{ required "set the value `image` to the image that you have built from the Dockerfile" .Values.image | quote }}
@@ -55,8 +122,7 @@ securityContext:
   "QUORATE_HTTP" "0.0.0.0:8222"
   "QUORATE_ADVERTISE" (printf "$(POD_NAME).%s:4222" (include "quorate.domain" .))
   "QUORATE_INSECURE" (not .Values.secure)
-  "SERVICE_NAMES" (printf "%s,%s,%s.svc" .Release.Name $service $service)
-  "ZONES" (join "," .Values.zones) -}}
+  "SERVICE_NAMES" (printf "%s,%s,%s.svc" .Release.Name $service $service) -}}
 {{ include "quorate.container" . }}
 resources: {{ toJson .Values.resources }}
 env:
@@ -68,13 +134,11 @@ env:
     valueFrom:
       fieldRef:
         fieldPath: metadata.labels['topology.kubernetes.io/zone']
-  {{- range $name, $value := mergeOverwrite $defaults .Values.env }}
-  - name: {{ $name }}
-    {{- /* Helm reads every number in a values file as a float, and would print a large one with an exponent. */}}
-    value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
-  {{- end }}
+  {{- include "quorate.variables" (dict "variables" (mergeOverwrite $defaults .Values.env) "values" .Values) | indent 2 }}
+envFrom: {{ toJson (.Values.envFrom | default list) }}
 volumeMounts:
   - {name: data, mountPath: /data}
   - {name: tmp, mountPath: /tmp}
   - {name: scripts, mountPath: /scripts, readOnly: true}
+  {{- include "quorate.entries" .Values.extraVolumeMounts | indent 2 }}
 {{- end }}

@@ -1,56 +1,70 @@
 {{- if .Values.backup.volume }}
+{{- $backup := .Values.backup }}
+{{- $secretName := $backup.secretName | default (.Values.secure | ternary (printf "%s-backup" .Release.Name) "") }}
+{{- $variables := dict "QUORATE_SERVER" (include "quorate.addresses" .) }}
+{{- if $secretName }}
+{{- $_ := set $variables "QUORATE_CREDENTIALS" "/credentials/backup.json" }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ .Release.Name }}-backup
-  labels: &labels
-    app.kubernetes.io/name: quorate
-    app.kubernetes.io/instance: {{ .Release.Name | quote }}
-    app.kubernetes.io/component: backup
+  {{- include "quorate.metadata" (dict "root" . "component" "backup") | nindent 2 }}
 spec:
-  schedule: {{ quote .Values.backup.schedule }}
+  schedule: {{ quote $backup.schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
+    metadata:
+      {{- include "quorate.metadata" (dict "root" . "component" "backup") | nindent 6 }}
     spec:
       backoffLimit: 2
+      # The deadline also ends a job whose pod cannot start, which would otherwise block all later jobs.
+      activeDeadlineSeconds: {{ int ($backup.deadlineSeconds | default 21600) }}
       template:
         metadata:
-          labels: *labels
+          {{- include "quorate.metadata" (dict "root" . "component" "backup" "isPod" true "labels" $backup.podLabels "annotations" $backup.podAnnotations) | nindent 10 }}
         spec:
           {{- include "quorate.pod" . | nindent 10 }}
+          {{- include "quorate.scheduling" $backup | indent 10 }}
           restartPolicy: Never
           containers:
             - name: backup
               {{- include "quorate.container" . | nindent 14 }}
               command:
-                - quorate
+                - sh
+                - -c
+                {{- if eq (toString $backup.verify) "false" }}
+                - exec quorate backup create "$@"
+                {{- else }}
+                - quorate backup create "$@" && exec quorate backup verify "$1"
+                {{- end }}
                 - backup
-                - create
                 # A backup directory belongs to one cluster.
                 - /backups/{{ .Release.Namespace }}/{{ .Release.Name }}
-                - --keep={{ int .Values.backup.keep }}
-              resources: {{ toJson .Values.backup.resources }}
-              env:
-                - name: QUORATE_SERVER
-                  value: {{ include "quorate.addresses" . | quote }}
-                {{- if .Values.secure }}
-                - name: QUORATE_CREDENTIALS
-                  value: /credentials/backup.json
+                - --keep={{ int $backup.keep }}
+                {{- range $backup.extraArgs }}
+                - {{ quote . }}
                 {{- end }}
+              resources: {{ toJson $backup.resources }}
+              env:
+                {{- include "quorate.variables" (dict "variables" $variables "values" $backup) | indent 16 }}
+              envFrom: {{ toJson ($backup.envFrom | default list) }}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: tmp, mountPath: /tmp}
-                {{- if .Values.secure }}
+                {{- if $secretName }}
                 - {name: credentials, mountPath: /credentials, readOnly: true}
                 {{- end }}
+                {{- include "quorate.entries" $backup.extraVolumeMounts | indent 16 }}
           volumes:
             - name: backups
-              {{- toYaml .Values.backup.volume | nindent 14 }}
+              {{- toYaml $backup.volume | nindent 14 }}
             - name: tmp
               emptyDir: {}
-            {{- if .Values.secure }}
+            {{- if $secretName }}
             - name: credentials
               secret:
-                secretName: {{ .Release.Name }}-backup
+                secretName: {{ quote $secretName }}
             {{- end }}
+            {{- include "quorate.entries" $backup.extraVolumes | indent 12 }}
 {{- end }}

@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
-  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
 spec:
   replicas: {{ int .Values.nodes }}
   serviceName: {{ .Release.Name }}-nodes
@@ -12,11 +12,11 @@ spec:
     matchLabels: {{- include "quorate.nodeLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "quorate.nodeLabels" . | nindent 8 }}
-      annotations:
-        kubectl.kubernetes.io/default-container: node
+      {{- $annotations := merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "node") }}
+      {{- include "quorate.metadata" (dict "root" . "isPod" true "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+      {{- include "quorate.scheduling" .Values | indent 6 }}
       # The preStop hook takes up to 60 seconds, and the node up to 25 seconds to hand over its partitions.
       terminationGracePeriodSeconds: 90
       {{- with .Values.spreadOver }}
@@ -69,6 +69,7 @@ spec:
         - name: scripts
           configMap:
             name: {{ .Release.Name }}-scripts
+        {{- include "quorate.entries" .Values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -85,14 +86,15 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}-scripts
-  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
 data: {{- (.Files.Glob "scripts/*").AsConfig | nindent 2 }}
+  zones: {{ join "," .Values.zones | quote }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
-  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-nodes
-  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -17,7 +17,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
-  labels: {{- include "quorate.nodeLabels" . | nindent 4 }}
+  {{- include "quorate.metadata" (dict "root" . "annotations" .Values.serviceAnnotations) | nindent 2 }}
 spec:
   selector: {{- include "quorate.nodeLabels" . | nindent 4 }}
   ports:

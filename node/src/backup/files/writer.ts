@@ -33,7 +33,7 @@ import { StoredFiles } from './stored-files.ts'
 
 export interface BackupWriterOptions extends BackupFolder {
   readonly clusterId: string
-  /** The lock on the directory, which the caller must hold until it has closed the writer. See lock-node.ts. */
+  /** The lock on the directory, which the caller must hold until it has closed the writer. See lock.io.ts. */
   readonly lock: {
     isHeld(): boolean
     /** A name that no other run has. It keeps the temporary files of two runs apart if one takes the lock over. */

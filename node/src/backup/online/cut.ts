@@ -1,9 +1,10 @@
 // Asks the cluster for a cut until it gets a valid one. handlers/backup/cut.ts takes the cut and decides whether it is
 // valid.
+import { QuorateError } from '@quorate/protocol'
 import type { BackupCutReply } from '@quorate/protocol/private'
 import type { PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import { obstacleOf, type Run } from './run.ts'
+import { obstacleOf, type Run, retryMs } from './run.ts'
 
 export interface CutLog {
   readonly shard: ShardId
@@ -25,24 +26,44 @@ export interface Cut {
 
 /** How long a partition must have had no leader before a partial backup gives up on it. An election is much shorter. */
 const electionMs = 5000
+/** Attempts are this many pauses apart, so that a run which keeps failing leaves the cluster most of its time. */
+const retryPauses = 10
 
-/** Takes a cut. `waiting` is called with the obstacle after each attempt that fails. */
+export interface CutOptions {
+  /** If true, a partition that has no leader or cannot be read is no error, and makes the backup a salvaged one. */
+  readonly partial?: boolean | undefined
+  /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. */
+  readonly pauseMs?: number | undefined
+  /** Called each time that a step has failed and will be retried. */
+  waiting?(obstacle: string): void
+}
+
 export function takeCut(
   run: Run,
-  isPartial: boolean,
-  waiting: (obstacle: string) => void,
+  { partial, pauseMs, waiting }: CutOptions,
   done: (cut: Cut) => void,
 ): void {
   run.retry<BackupCutReply>(
     'no cut was possible',
     (waitedMs, answered) => {
-      const body = isPartial && waitedMs >= electionMs ? { partial: true } : {}
+      const body = {
+        ...(partial && waitedMs >= electionMs && { partial }),
+        ...(pauseMs !== undefined && { pauseMs }),
+      }
       run.call({ address: undefined, verb: 'backup-cut', body }, (outcome) => {
-        if ('error' in outcome) waiting(obstacleOf(outcome.error))
+        if ('error' in outcome) {
+          // Older versions refuse the field.
+          if (pauseMs !== undefined && outcome.error.code === 'QUORATE_INVALID_REQUEST') {
+            const detail = '--max-pause needs a newer version of quorate on every node'
+            throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+          }
+          waiting?.(obstacleOf(outcome.error))
+        }
         answered(outcome)
       })
     },
     (reply) => done(cutOf(reply)),
+    pauseMs === undefined ? retryMs : pauseMs * retryPauses,
   )
 }
 

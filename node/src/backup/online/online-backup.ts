@@ -16,25 +16,21 @@ import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
-import { type Cut, takeCut } from './cut.ts'
+import { type Cut, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type Listing, listedBytes, listLogs } from './listing.ts'
 import { type CopyOutcome, LogCopy, retentionTriesMax } from './log-copy.ts'
 import { giveUpMs, incomplete, obstacleOf, Run, type RunHost, retryMs } from './run.ts'
 import { Sources } from './sources.ts'
 
-export interface OnlineBackupOptions extends Omit<BackupWriterOptions, 'clusterId'> {
+export interface OnlineBackupOptions extends Omit<BackupWriterOptions, 'clusterId'>, CutOptions {
   readonly host: RunHost
   readonly request: RequestNode
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
-  /** If true, a partition that has no leader or cannot be read is no error, and makes the backup a salvaged one. */
-  readonly partial?: boolean | undefined
   /** The number of backups that remain in the directory afterwards. By default all remain. */
   readonly keep?: number | undefined
   /** Called often, whenever the copy has got further. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
-  /** Called each time that a step has failed and will be retried. */
-  waiting?(obstacle: string): void
   /** Called with each valid cut. The last one is that of the backup. */
   cutTaken?(cut: Cut): void
 }
@@ -160,9 +156,8 @@ class OnlineBackup {
   }
 
   #cut(): void {
-    const { partial = false, waiting = () => {}, cutTaken } = this.#options
-    takeCut(this.#run, partial, waiting, (cut) => {
-      cutTaken?.(cut)
+    takeCut(this.#run, this.#options, (cut) => {
+      this.#options.cutTaken?.(cut)
       this.#cuts += 1
       const isListed = ({ shard }: Target): boolean =>
         this.#sources.listing.logs.has(shardKey(shard))

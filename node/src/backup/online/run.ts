@@ -92,19 +92,20 @@ export class Run {
   }
 
   /**
-   * Repeats an attempt every `retryMs` until it succeeds. After `giveUpMs` the run fails with an error that starts with
+   * Repeats an attempt every `delayMs` until it succeeds. After `giveUpMs` the run fails with an error that starts with
    * `failure` and names the last obstacle.
    */
   retry<Value>(
     failure: string,
     attempt: (waitedMs: number, done: Respond<Value>) => void,
     done: (value: Value) => void,
+    delayMs: number = retryMs,
   ): void {
     const sinceMs = this.nowMs()
     const again = (): void =>
       attempt(this.nowMs() - sinceMs, (outcome) => {
         if ('value' in outcome) done(outcome.value)
-        else if (this.nowMs() - sinceMs < giveUpMs) this.after(retryMs, again)
+        else if (this.nowMs() - sinceMs < giveUpMs) this.after(delayMs, again)
         else throw incomplete(`${failure} for 1 minute: ${obstacleOf(outcome.error)}`)
       })
     again()

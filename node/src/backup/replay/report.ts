@@ -1,6 +1,7 @@
 // The report of a salvaged backup. It says where each log came from and where it ends, and lists the transactions about
 // which the logs disagree. It is stored in the manifest and printed as JSON, so its fields must never change.
 // build-report.ts computes it.
+import type { FolderAge } from '../../storage/folder/age-file.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { isJsonObject } from '../../text/shown-json.ts'
 import type { BackupManifest } from '../files/manifest.ts'
@@ -79,6 +80,20 @@ export interface UncopiedReplica extends ShardId {
   readonly reason: string
 }
 
+/**
+ * The evidence from one data directory that shows whether its logs can be merged with those of other directories. They
+ * cannot if some nodes were formatted again or restored from copies, and then ran without the others.
+ */
+export interface DirectoryHistory {
+  readonly node: string
+  /** The age of the directory, followed by the ages that it has seen of other nodes. Later runs compare them. */
+  readonly ages: readonly FolderAge[]
+  /** The nodes that have refused this directory as out of date. */
+  readonly refusedBy: readonly string[]
+  /** The nodes in the backup that have another history. If there are any, the backup has no log from this directory. */
+  readonly differsFrom: readonly string[]
+}
+
 export interface SalvageReport {
   /** The nodes whose data directories have been read, in this run and in earlier ones. This run's node is the last. */
   readonly nodes: readonly string[]
@@ -94,6 +109,8 @@ export interface SalvageReport {
   readonly deadLetters: readonly ReportedDeadLetters[]
   /** The replicas that this run or an earlier one could not copy to their end. It is absent if there are none. */
   readonly uncopied?: readonly UncopiedReplica[]
+  /** The histories of the data directories that this run and earlier ones were given. Older versions leave it out. */
+  readonly histories?: readonly DirectoryHistory[]
 }
 
 /** The number of transactions that a report lists. Only the loss of much of a busy partition's log leads to more. */

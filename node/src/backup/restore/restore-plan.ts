@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
 import { firstLevel, latestLevel } from '../../limits/level.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
-import { wantedReplicas } from '../../metadata/state.ts'
+import { reducedTopics } from '../../metadata/reduced-topics.ts'
 import { restoredOffset } from '../../partition/restore/restore-entries.ts'
 import type { Disk } from '../../storage/disk/disk.ts'
 import type { ClusterPlan, PublicPlan } from '../../storage/folder/plan.ts'
@@ -143,8 +143,8 @@ function summaryOf({ backup, old, restored, cutTimeMs }: Restoration): RestoreSu
     wasLocked: old.state.access.locked,
     topics: topics.length,
     users: [...restored.state.access.users.keys()].sort(),
-    reduced: topics
-      .map((topic) => ({ topic: topic.name, replicas: wantedReplicas(topic) }))
-      .filter(({ replicas }) => replicas > restored.state.nodes.size),
+    reduced: reducedTopics(restored.state).map(({ topic, replicasBeforeRestore }) => {
+      return { topic: topic.name, replicas: replicasBeforeRestore }
+    }),
   }
 }

@@ -6,6 +6,7 @@
 // counter therefore skips ahead.
 import { QuorateError } from '@quorate/protocol'
 import { topicIndexes } from '../../handlers/common/topic-ids.ts'
+import { reducedTopicsLevel } from '../../limits/level.ts'
 import type { GroupFields } from '../../metadata/group-table.ts'
 import { initialMetadata } from '../../metadata/initial.ts'
 import { MetadataMachine } from '../../metadata/machine.ts'
@@ -70,9 +71,12 @@ export function restoredMetadata(
   return MetadataMachine.restore(encodeMetadata(state, emptyLogAt(old, index, term, appendTimeMs)))
 }
 
-/** Adds a topic as `create-topic` would. It gets fewer replicas than before if the cluster has too few nodes. */
-function placeAfresh(state: MetadataState, topic: Topic): void {
-  const replicas = Math.min(wantedReplicas(topic), state.nodes.size)
+/** Adds a topic as `create-topic` would. If the cluster has too few nodes, it gets fewer replicas and remembers that. */
+function placeAfresh(state: MetadataState, old: Topic): void {
+  const { replicasBeforeRestore = wantedReplicas(old), ...topic } = old
+  const replicas = Math.min(replicasBeforeRestore, state.nodes.size)
+  // A plan of an earlier feature level was written by a version that did not store this, and must give the same bytes.
+  const isReduced = replicas < replicasBeforeRestore && state.level >= reducedTopicsLevel
   const placed = placeReplicas({
     nodes: [...state.nodes.keys()],
     load: loadByNode(state),
@@ -86,7 +90,12 @@ function placeAfresh(state: MetadataState, topic: Topic): void {
     removing: [],
   }))
   const altered = topic.altered && { altered: { ...topic.altered, replicas } }
-  state.topics.set(topic.id, { ...topic, partitions, ...altered })
+  state.topics.set(topic.id, {
+    ...topic,
+    partitions,
+    ...(isReduced && { replicasBeforeRestore }),
+    ...altered,
+  })
 }
 
 /**

@@ -20,9 +20,15 @@ import { type Backup, backupIds, openBackup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, type ReplaySource, replayMetadata } from '../replay/replay.ts'
-import { type LogOrigin, reportIn, type SalvageReport } from '../replay/report.ts'
+import {
+  type DirectoryHistory,
+  type LogOrigin,
+  reportIn,
+  type SalvageReport,
+} from '../replay/report.ts'
 import { bestLog, type FoundLog } from './best-log.ts'
 import { earlierLogs } from './earlier-logs.ts'
+import { historyOf, isMerged, withHistory } from './histories.ts'
 import { type DataFolder, openSurvivor, type SurvivingReplica, type Survivor } from './survivor.ts'
 import { UncopiedReplicas } from './uncopied.ts'
 
@@ -81,28 +87,39 @@ class Salvage {
   readonly #writer: BackupWriter
   readonly #latest: BackupManifest | undefined
   readonly #earlier: ReadonlyMap<ShardKey, FoundLog>
-  /** The nodes that have been read. This node is the last. */
+  /** The nodes that have been read. This node is the last, unless it belongs to another history. */
   readonly #nodes: readonly string[]
   readonly #uncopied: UncopiedReplicas
+  readonly #history: DirectoryHistory
+  readonly #histories: readonly DirectoryHistory[]
   readonly #totalBytes: number
   #doneBytes = 0
 
   constructor(options: SalvageOptions, survivor: Survivor, writer: BackupWriter) {
     this.#options = options
-    this.#survivor = survivor
     this.#node = survivor.identity.nodeId
     this.#writer = writer
     this.#latest = backupIds(writer).length === 0 ? undefined : openBackup(writer).manifest
     this.#earlier = earlierLogs(writer)
-    const { nodes = [], uncopied = [] } = (this.#latest && reportIn(this.#latest)) ?? {}
-    this.#nodes = [...nodes.filter((node) => node !== this.#node), this.#node]
+    const {
+      nodes = [],
+      uncopied = [],
+      histories = [],
+    } = (this.#latest && reportIn(this.#latest)) ?? {}
+    this.#history = historyOf(options.data, survivor.identity, histories)
+    this.#histories = withHistory(histories, this.#history)
+    // A node of another history contributes no replica, so the new backup has the same logs as the latest one.
+    const isRead = isMerged(this.#history)
+    this.#survivor = isRead ? survivor : { ...survivor, replicas: new Map(), strays: [] }
+    this.#nodes = isRead ? [...nodes.filter((node) => node !== this.#node), this.#node] : nodes
     this.#uncopied = new UncopiedReplicas(uncopied)
-    const replicas = [...survivor.replicas.values()].flat()
+    const replicas = [...this.#survivor.replicas.values()].flat()
     this.#totalBytes = replicas.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
   run(): SalvageResult {
-    const { partial = false, keep } = this.#options
+    const { keep } = this.#options
+    const partial = this.#options.partial === true || !isMerged(this.#history)
     const ofMetadata = this.#copyMetadata()
     const metadata = replayMetadata(this.#sourceOf([ofMetadata]))
     const wanted = metadata.topics().flatMap((topic) => {
@@ -126,6 +143,7 @@ class Salvage {
     const report = {
       ...buildReport(source, originOf, this.#nodes),
       ...(uncopied.length > 0 && { uncopied }),
+      histories: this.#histories,
     }
     const { shards, plan } = source.manifest
     const { formatVersion } = this.#survivor.identity
@@ -222,7 +240,10 @@ class Salvage {
       const name = shardName({ shard: each.shard, topic: each.topic.name })
       return `${name} (on ${othersOf(each).join(', ') || 'no other node'})`
     })
-    const others = [...new Set(missing.flatMap(othersOf))].sort()
+    const { refusedBy } = this.#history
+    const others = [...new Set(missing.flatMap(othersOf))]
+      .filter((node) => !refusedBy.includes(node))
+      .sort()
     const merge = `then run the command on each surviving node of ${others.join(', ')} with the same backup directory, which merges their logs`
     return new IncompleteSalvageError(
       `${this.#node} has no replica of ${counted(missing.length, 'partition')}, and no earlier backup has one: ${firstOf(names)}`,

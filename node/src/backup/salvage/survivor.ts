@@ -15,8 +15,10 @@ import type { LogMark } from '../../storage/log/log-view.ts'
 import { isMissing } from '../../storage/log/missing-entry.ts'
 import type { Segment, SegmentOwner } from '../../storage/log-files/segment.ts'
 import { indexBlockType } from '../../storage/log-files/segment-format.ts'
+import { RecordKind } from '../../storage/log-files/wal-format.ts'
 import { type RecoveredStore, readStoreSync } from '../../storage/recovery/recovery.ts'
 import { findReplica, type RecoveredReplica } from '../../storage/recovery/replica-recovery.ts'
+import type { RecoveredWal } from '../../storage/wal/wal-recovery.ts'
 
 export interface DataFolder {
   readonly disk: Disk
@@ -74,23 +76,34 @@ export function openSurvivor({ disk, folder }: DataFolder): Survivor {
   }
 }
 
-function partsOf({ identity }: RecoveredStore, replica: RecoveredReplica): ReplicaParts {
+function partsOf({ identity, wal }: RecoveredStore, replica: RecoveredReplica): ReplicaParts {
   const { log, record, walEntries } = replica
   const { shard, replicaId, tailUnknown } = record
   // Nothing on disk says which of these entries were committed. Any of them may have been acknowledged.
   const tail = walEntries.map(({ entry }) => entry)
-  // A write that the node's death interrupted is no damage, because the node never confirmed it.
-  const torn = tail.findIndex((entry) => isMissing(entry) && entry.loss.evidence === 'begun')
   return {
     owner: { identity, shard, replicaId },
     folder: log.folder,
     start: log.start,
     segments: log.segmentList,
-    tail: torn === -1 ? tail : tail.slice(0, torn),
+    tail: withoutTornEnd(tail, wal),
     unknownTail: tailUnknown
       ? 'a part of the WAL is lost, so its last entries may be missing'
       : undefined,
   }
+}
+
+/**
+ * Removes an interrupted write from the end of a log. That is no damage, because the node never confirmed the write. If
+ * the node has restarted and stored further entries since then, the write is a hole like any other, and stays.
+ */
+function withoutTornEnd(tail: readonly LogEntry[], { last }: RecoveredWal): readonly LogEntry[] {
+  const torn = tail.findIndex((entry) => isMissing(entry) && entry.loss.evidence === 'begun')
+  if (torn === -1) return tail
+  const isLastWrite = last?.read.some(
+    ({ record, entries }) => record.kind === RecordKind.append && entries.includes(tail[torn]!),
+  )
+  return isLastWrite || tail.slice(torn).every(isMissing) ? tail.slice(0, torn) : tail
 }
 
 /** Returns the segments of a replica that has lost its term and vote. Recovery does not replay the WAL for it. */

@@ -2,16 +2,24 @@
 // with a secret that nobody has. It never replaces another file.
 
 import { lstatSync, rmSync } from 'node:fs'
+import type { Client } from '@quorate/client'
 import { QuorateError } from '@quorate/protocol'
-import type { CredentialsFile } from '@quorate/protocol/private'
+import { type CredentialsFile, callOperation } from '@quorate/protocol/private'
 import { createSecretFile } from '../common/create-file.ts'
 import { GuidedError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
 import { jsonText } from '../common/output.ts'
-import { type Target, trustAdvice, unknownAuthority, withoutCredentials } from '../common/target.ts'
+import {
+  type Target,
+  type TargetOptions,
+  trustAdvice,
+  unknownAuthority,
+  withoutCredentials,
+} from '../common/target.ts'
 import { printable } from '../common/text.ts'
 
 const trialLoginMs = 3_000
+const membersMs = 3_000
 
 /** Refuses an existing file before the command asks for a password or connects. */
 export function checkOut(file: string | undefined): void {
@@ -27,9 +35,33 @@ export function checkOut(file: string | undefined): void {
   })
 }
 
+/**
+ * Returns the addresses for a new file. If the command has taken `servers` from its login, and some of them are no longer
+ * those of nodes, it returns the nodes' current addresses instead. It keeps a list that names no node at all, because
+ * that list leads through a load balancer or a tunnel.
+ */
+export async function currentServers(
+  { admin }: Pick<Client, 'admin'>,
+  { servers, source, via }: Pick<Target, 'servers' | 'source' | 'via'>,
+  { isServerDefault }: Pick<TargetOptions, 'isServerDefault'>,
+): Promise<string> {
+  if (!isServerDefault || source === undefined || via !== undefined) return servers
+  const known = servers.split(',').map((url) => url.trim().replace(/^\w+:\/\//, ''))
+  if (known.length < 2) return servers
+  // If this request fails, the one that stores the credential reports the cause.
+  const reply = await callOperation(admin, { verb: 'members' }, { timeout: membersMs }).catch(
+    () => undefined,
+  )
+  const current = reply?.members.map(({ address }) => address) ?? []
+  const stale = known.filter((address) => !current.includes(address))
+  if (stale.length === 0 || stale.length === known.length) return servers
+  const scheme = /^\s*(\w+:\/\/)/.exec(servers)?.[1] ?? ''
+  return current.map((address) => `${scheme}${address}`).join(',')
+}
+
 /** Returns the content of a file with which `user` reaches the same nodes as the command does. */
 export function credentialsFor(
-  { servers, ca }: Pick<Target, 'servers' | 'ca'>,
+  { servers, ca, clusterId, via }: Pick<Target, 'servers' | 'ca' | 'clusterId' | 'via'>,
   user: string,
   secret: Pick<CredentialsFile, 'password' | 'token'>,
 ): CredentialsFile {
@@ -41,7 +73,9 @@ export function credentialsFor(
       const scheme = ca !== undefined || /^tls:/i.test(address) ? 'tls' : 'nats'
       return `${scheme}://${address.replace(/^\w+:\/\//, '')}`
     })
-  return { servers: urls, user, ...secret, ...(ca !== undefined && { ca }) }
+  // Without a fabric, the id may have been copied from a file that was written before a restore.
+  const cluster = via !== undefined && clusterId !== undefined && { clusterId }
+  return { servers: urls, ...cluster, user, ...secret, ...(ca !== undefined && { ca }) }
 }
 
 export function writeCredentialsFile(file: string, content: CredentialsFile): void {

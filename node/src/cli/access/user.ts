@@ -14,6 +14,7 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { failWithoutReader, printList, printResult, rowFormat } from '../common/output.ts'
+import { listSchedules } from '../common/schedules.ts'
 import type { Target } from '../common/target.ts'
 import { type ClientOptions, withClient } from './connection.ts'
 import {
@@ -27,6 +28,7 @@ import {
   certificateWarning,
   checkOut,
   credentialsFor,
+  currentServers,
   withCredentialsFile,
 } from './credentials-file.ts'
 import {
@@ -38,6 +40,7 @@ import {
   topicNotes,
   userCommand,
 } from './grants.ts'
+import { remainingText } from './remaining-schedules.ts'
 import {
   checkUser,
   describeUser,
@@ -87,7 +90,7 @@ export function define(user: CliCommand): void {
   user
     .command('rm <user>')
     .clientOptions()
-    .description('remove a user, and close its connections')
+    .description('remove a user, close its connections, and list its schedules, which keep running')
     .option('--yes', 'do not ask for confirmation')
     .example('quorate user rm billing')
     .action(runRemove)
@@ -162,7 +165,8 @@ async function issue(
   text: string,
 ): Promise<void> {
   const { out } = options
-  const content = credentialsFor(target, request.name, secret)
+  const servers = out === undefined ? target.servers : await currentServers(client, target, options)
+  const content = credentialsFor({ ...target, servers }, request.name, secret)
   const check = userCommand('describe', request.name, '', options)
   failWithoutReader()
   const change = await withCredentialsFile(out, content, check, () =>
@@ -294,9 +298,15 @@ async function runRemove(
   checkUser(name)
   const question = `remove the user ${name}? Its clients will no longer be able to log in.`
   if (options.yes !== true) await confirmByName(question, name, 'nothing was removed')
-  const change = await withClient(options, ({ admin }) =>
-    callOperation(admin, { verb: 'user-remove', body: { name } }),
-  )
-  printResult(format, change, `removed user ${name}`)
+  const { change, schedules } = await withClient(options, async ({ admin }) => ({
+    // The list comes first, because users may remove themselves. Its failure must not prevent the removal.
+    schedules: await listSchedules(admin, { setBy: name }, { timeout: '3s' }).catch(
+      (error: Error) => error,
+    ),
+    change: await callOperation(admin, { verb: 'user-remove', body: { name } }),
+  }))
+  const result = schedules instanceof Error ? change : { ...change, schedules }
+  printResult(format, result, `removed user ${name}`)
+  process.stderr.write(remainingText(name, schedules, options))
   warnOfUnconfirmed(change)
 }

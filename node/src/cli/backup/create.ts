@@ -1,14 +1,15 @@
 // `quorate backup create` adds a backup to a directory. This file reads the flags, holds the directory's lock and prints
 // the result. backup/online copies a running cluster and salvage.ts a stopped node. Each is loaded only when it is used.
-import { requesterOf } from '@quorate/protocol/private'
-import type { BackupLock } from '../../backup/files/lock-node.ts'
-import { shardName } from '../../backup/files/manifest.ts'
+import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
+import type { BackupLock } from '../../backup/files/lock.io.ts'
+import { type BackupManifest, shardName } from '../../backup/files/manifest.ts'
 import type { Pruned } from '../../backup/files/prune.ts'
 import type { BackupResult, OnlineBackupOptions } from '../../backup/online/online-backup.ts'
 import { reportIn } from '../../backup/replay/report.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
-import { counted, roughSizeText } from '../../text/units.ts'
-import { optionalWholeNumber } from '../common/arguments.ts'
+import { limits } from '../../limits/limits.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
+import { counted, durationText, roughSizeText } from '../../text/units.ts'
+import { durationMs, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
@@ -18,15 +19,19 @@ import { targetFolderOf } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
-import { reportLines } from './report-text.ts'
+import { historyLines, reportLines } from './report-text.ts'
 
 interface CreateOptions extends ClientOptions {
   readonly keep?: string
   readonly rate: string
+  readonly maxPause: string
   readonly partial?: true
 }
 
-type Settings = Pick<OnlineBackupOptions, 'folder' | 'keep' | 'partial' | 'bytesPerSecond'>
+type Settings = Pick<
+  OnlineBackupOptions,
+  'folder' | 'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs'
+>
 
 /** A wait shorter than this is usually an election, and is not mentioned. */
 const quietMs = 3000
@@ -44,6 +49,11 @@ export function defineCreate(backup: CliCommand): void {
       '--rate <size>',
       'maximum bytes per second to read from each node, or unlimited',
       '32MiB',
+    )
+    .option(
+      '--max-pause <duration>',
+      `longest delay of acknowledgements while the backup takes its cut, up to ${durationText(limits.backupPauseMsMax)}; raise it for a busy or distant cluster`,
+      durationText(limits.backupPauseMs),
     )
     .option(
       '--partial',
@@ -68,6 +78,7 @@ async function runCreate(
     folder: targetFolderOf(folder),
     keep: optionalWholeNumber('--keep', options.keep, 1),
     bytesPerSecond: bytesPerSecondOf(options.rate),
+    pauseMs: pauseMsOf(options.maxPause),
     partial: options.partial,
   }
   const signal = interruption()
@@ -100,6 +111,16 @@ async function runCreate(
   failIfNotPruned(pruned)
 }
 
+/** Returns undefined for the default, which older nodes accept only if the request leaves it out. */
+function pauseMsOf(text: string): number | undefined {
+  const pauseMs = durationMs('--max-pause', text)
+  if (pauseMs < limits.backupPauseMs || pauseMs > limits.backupPauseMsMax) {
+    const range = `${durationText(limits.backupPauseMs)} to ${durationText(limits.backupPauseMsMax)}`
+    throw new UsageError(`--max-pause must be ${range}, not ${text}`)
+  }
+  return pauseMs === limits.backupPauseMs ? undefined : pauseMs
+}
+
 async function runSalvage(
   folder: string,
   data: string,
@@ -125,6 +146,7 @@ async function runSalvage(
   const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
   const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
   printResult(format, json, lines.map(printable).join('\n'))
+  if (format !== 'table') for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
   failIfNotPruned(pruned)
 }
 
@@ -141,15 +163,32 @@ function backUpOnline(
   return withClient(
     options,
     async ({ admin }) => {
-      const { lockBackupFolder } = await import('../../backup/files/lock-node.ts')
+      const { lockBackupFolder } = await import('../../backup/files/lock.io.ts')
       const lock = await lockBackupFolder(settings.folder)
       try {
-        return await copyCluster(settings, admin, lock, signal)
+        const result = await copyCluster(settings, admin, lock, signal)
+        await reportDone(admin, result.backup.manifest, signal)
+        return result
       } finally {
         lock.release()
       }
     },
     signal,
+  )
+}
+
+/** Tells the cluster about a complete backup, for its metric. The backup exists already, so a failure is only a warning. */
+async function reportDone(
+  admin: object,
+  { kind, level, timeMs }: BackupManifest,
+  signal: AbortSignal,
+): Promise<void> {
+  if (kind !== 'consistent' || level < backupTimeLevel) return
+  await callOperation(admin, { verb: 'backup-done', body: { timeMs } }, { signal }).catch(
+    ({ message }: Error) =>
+      process.stderr.write(
+        `the backup was added, but the metric quorate_last_backup_seconds may not show it: ${printable(message)}\n`,
+      ),
   )
 }
 

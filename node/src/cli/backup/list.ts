@@ -7,7 +7,7 @@ import {
   chooseBackup,
   readBackup,
 } from '../../backup/files/reader.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { roughSizeText } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
 import { printList, rowFormat } from '../common/output.ts'

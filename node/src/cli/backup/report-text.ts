@@ -24,6 +24,7 @@ export function reportLines(report: SalvageReport): string[] {
     'Records and acknowledgements that only the lost nodes had are missing. They would be later than the times above.',
     'Sends that failed or had an unknown outcome may be present.',
     ...damageLines(report),
+    ...historyLines(report),
     ...unreadNodeLines(report),
     ...repeatLines(report),
     ...transactionLines(report),
@@ -75,12 +76,40 @@ function damageLines({ metadata, partitions }: SalvageReport): string[] {
   return firstOf(lines, 'incomplete log')
 }
 
-function unreadNodeLines({ nodes, metadata, partitions }: SalvageReport): string[] {
+const historiesRunbook = 'see "If there are two histories" in docs/operating/disasters.md'
+
+/** Warns about the data directories that belong to another history than the backup, or may do so. */
+export function historyLines({ histories = [] }: SalvageReport): string[] {
+  return histories.flatMap(({ node, refusedBy, differsFrom }) => {
+    if (differsFrom.length > 0) {
+      return [
+        `! The records of ${node} are NOT in this backup. Its data directory has another history than that of ${differsFrom.join(', ')}, and two histories cannot be merged. Salvage ${node} into a separate backup directory, and ${historiesRunbook}.`,
+      ]
+    }
+    if (refusedBy.length === 0) return []
+    const others = refusedBy.join(', ')
+    return [
+      `! The data directory of ${node} was refused as out of date by ${others}, so there may be two histories. Use separate backup directories for ${node} and for ${others}, and ${historiesRunbook}.`,
+    ]
+  })
+}
+
+function unreadNodeLines({ nodes, metadata, partitions, histories = [] }: SalvageReport): string[] {
+  // `historyLines` gives the advice for the nodes that are on different sides.
+  const apart = histories.flatMap(({ node, refusedBy, differsFrom }) =>
+    differsFrom.length > 0 ? [node] : refusedBy,
+  )
   const replicas = new Set([metadata, ...partitions].flatMap((log) => log.replicas))
-  const unread = [...replicas].filter((node) => !nodes.includes(node)).sort()
+  const unread = [...replicas].filter((node) => ![...nodes, ...apart].includes(node)).sort()
   if (nodes.length === 0 || unread.length === 0) return []
+  if (apart.length > 0) {
+    return [
+      `Not read: ${unread.join(', ')}. Add a node to this backup directory only if it has the same history as ${nodes.join(', ')}.`,
+    ]
+  }
   return [
-    `Not read: ${unread.join(', ')}. Before you restore, run quorate backup create --data on each of them whose disk has survived, with this backup directory.`,
+    `Not read: ${unread.join(', ')}. Before you restore, run quorate backup create --data on each of them whose original disk has survived, with this backup directory.`,
+    `A node that was formatted again or started from a copy needs a separate backup directory instead; ${historiesRunbook}.`,
   ]
 }
 

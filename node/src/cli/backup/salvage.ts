@@ -2,17 +2,17 @@
 // both directories, and create.ts loads it only for that flag.
 import { resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
-import { lockBackupFolder } from '../../backup/files/lock-node.ts'
+import { lockBackupFolder } from '../../backup/files/lock.io.ts'
 import {
   IncompleteSalvageError,
   type SalvageOptions,
   type SalvageResult,
   salvageNode,
 } from '../../backup/salvage/salvage.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { quorateErrorOf } from '../../storage/disk/disk.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
 import { readIdentitySync } from '../../storage/folder/identity.ts'
-import { lockDataFolder } from '../../storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../storage/folder/lock.io.ts'
 import { GuidedError } from '../common/errors.ts'
 import { progressBar } from './progress.ts'
 

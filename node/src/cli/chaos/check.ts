@@ -4,7 +4,7 @@
 import { type HistoryCounts, reportOnHistory } from '../../laboratory/checkers/check-history.ts'
 import { type Anomaly, isFatal } from '../../laboratory/history/anomaly.ts'
 import { HistoryError, type HistoryHeader } from '../../laboratory/history/event.ts'
-import { readHistory } from '../../laboratory/history/file-node.ts'
+import { readHistory } from '../../laboratory/history/file.io.ts'
 import { UsageError } from '../common/errors.ts'
 import { outputFormat, printResult, table } from '../common/output.ts'
 

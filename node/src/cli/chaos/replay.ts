@@ -9,7 +9,7 @@ import {
   type RunSummary,
   Totals,
 } from '../../laboratory/cluster/harness/run-result.ts'
-import { writeHistory } from '../../laboratory/history/file-node.ts'
+import { writeHistory } from '../../laboratory/history/file.io.ts'
 import { runForReport, type SimulationReport } from '../../laboratory/runs/simulation-report.ts'
 import { isTraceKind, type TraceKind, traceKinds } from '../../laboratory/trace/trace-kinds.ts'
 import {

@@ -5,7 +5,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { basename } from 'node:path'
-import { writeHistory } from '../../laboratory/history/file-node.ts'
+import { writeHistory } from '../../laboratory/history/file.io.ts'
 import type { Plan } from '../../laboratory/plan/plan.ts'
 import {
   type FaultWord,

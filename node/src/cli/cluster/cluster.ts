@@ -1,21 +1,28 @@
 // `quorate cluster`, with its subcommands `status` and `degrade`.
-import type { ClusterStatus, Degradation, NodeStatus } from '@quorate/client'
-import type { NodeDamage, TimeAhead } from '@quorate/protocol'
+import type { Client, ClusterStatus, Degradation, NodeStatus } from '@quorate/client'
+import { type NodeDamage, QuorateError, type TimeAhead } from '@quorate/protocol'
+import { callOperation } from '@quorate/protocol/private'
 import { isBelow } from '../../partition/intake/degrading.ts'
+import type { NoQuorum } from '../../text/no-quorum.ts'
 import { counted } from '../../text/units.ts'
 import { addLock } from '../access/lock.ts'
 import { optionalOneOf } from '../common/arguments.ts'
+import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { type OutputRow, printResult, printRows, rowFormat } from '../common/output.ts'
 import { missingQuorum } from '../common/quorum.ts'
+import { reducedLines } from '../common/reduced-lines.ts'
+import { outOfDateFindings, refusalsOf, refusalWarnings } from '../common/refusal-warnings.ts'
 import { printable } from '../common/text.ts'
 import { tlsWarnings } from '../common/tls-warnings.ts'
 import { zoneLines } from '../common/zone-lines.ts'
 import { addMoves, shardText } from './moves.ts'
 import { addNodes } from './nodes.ts'
+import { leaderlessLines } from './partition-quorums.ts'
+import { unreachableLines } from './reach.ts'
 import { addRebuildPlan } from './rebuild-plan.ts'
 import { addRotateSecret } from './rotate-secret.ts'
 
@@ -49,11 +56,50 @@ export function define(cluster: CliCommand): void {
 
 async function runStatus(options: CheckOptions): Promise<void> {
   const format = rowFormat(options)
-  const status = await withClient(options, (client) => client.admin.clusterStatus())
+  const { status, addresses, found } = await withClient(options, async ({ admin }) => {
+    const status = await admin.clusterStatus()
+    const isJudged = format === 'table' || options.check === true
+    if (!isJudged || status.metadataLeader === null || missingQuorum(status) !== undefined)
+      return { status, addresses: undefined, found: [] }
+    const [addresses, leaderless, unreachable] = await Promise.all([
+      addressesOfDown(admin, status),
+      leaderlessLines(admin, status).catch(uncheckedLeaders),
+      unreachableLines(options, status.nodes),
+    ])
+    return { status, addresses, found: [...unreachable, ...leaderless] }
+  })
   const { nodes } = status
-  printRows(format, format === 'table' ? nodeRows(nodes) : nodes, status)
-  if (format === 'table') process.stdout.write(`${statusLines(status).join('\n')}\n`)
-  if (options.check && needsAttention(status)) process.exitCode = 1
+  printRows(
+    format,
+    format === 'table' ? nodeRows(nodes, status.metadataLeader !== null) : nodes,
+    status,
+  )
+  if (format === 'table')
+    process.stdout.write(`${[...statusLines(status, addresses), ...found].join('\n')}\n`)
+  // The JSON is the cluster's own answer, so it lacks what this command has found out.
+  else if (found.length > 0) process.stderr.write(`${found.join('\n')}\n`)
+  const hasProblem = needsAttention(status) || found.some((line) => line.startsWith('!'))
+  if (options.check && hasProblem) process.exitCode = 1
+}
+
+function uncheckedLeaders(error: unknown): string[] {
+  if (!(error instanceof QuorateError)) throw error
+  return [printable(`! could not check whether every partition has a leader: ${error.message}`)]
+}
+
+/** The addresses that the metadata log records, by node id. */
+type Addresses = ReadonlyMap<string, string>
+
+/** Asks for the nodes' addresses if a node is down, because the status has none for it. A failure is ignored. */
+async function addressesOfDown(
+  admin: Client['admin'],
+  { nodes }: ClusterStatus,
+): Promise<Addresses | undefined> {
+  if (nodes.every(({ up }) => up)) return undefined
+  return callOperation(admin, { verb: 'members' }, { timeout: '1s' }).then(
+    ({ members }) => new Map(members.map(({ id, address }) => [id, address])),
+    () => undefined,
+  )
 }
 
 /**
@@ -64,14 +110,18 @@ export function needsAttention(status: ClusterStatus): boolean {
   return status.metadataLeader === null || statusLines(status).some((line) => line.startsWith('!'))
 }
 
-/** Returns the rows of the table. The columns about zones and TLS appear only if some node uses them. */
-export function nodeRows(nodes: readonly NodeStatus[]): OutputRow[] {
+/**
+ * Returns the rows of the table. The columns about zones and TLS appear only if some node uses them. Without a metadata
+ * leader, a node that has just started has not opened its replicas, and their number would make it look empty.
+ */
+export function nodeRows(nodes: readonly NodeStatus[], hasLeader = true): OutputRow[] {
   const hasTls = nodes.some((node) => node.up && node.tls !== undefined)
   const hasZones = nodes.some(({ zone }) => zone !== undefined)
   return nodes.map((node) => ({
     node: node.node,
     ...(hasZones && { zone: node.zone }),
     ...nodeRow(node),
+    ...(node.up && !hasLeader && { replicas: 'unknown' }),
     ...(hasTls && tlsColumns(node)),
   }))
 }
@@ -97,23 +147,24 @@ function nodeRow(node: NodeStatus): OutputRow {
 }
 
 /** Returns a summary line, followed by a line for each thing that an operator should know. */
-export function statusLines(status: ClusterStatus): string[] {
+export function statusLines(status: ClusterStatus, addresses?: Addresses): string[] {
   const { clusterId, metadataLeader, metadataTerm, topics, nodes, level = 1, locked } = status
-  const leader =
-    metadataLeader === null ? 'no metadata leader' : `metadata leader ${metadataLeader}`
-  const count = topics === 1 ? '1 topic' : `${topics} topics`
   const lock = locked === undefined ? '' : `, ${locked ? 'locked' : 'not locked'}`
   const fabric = nodes.some((node) => node.up && node.fabric) ? ', over a fabric' : ''
-  const summary = `cluster ${clusterId}: ${count}, ${leader} in term ${metadataTerm}, level ${level}${lock}${fabric}`
+  const details = `in term ${metadataTerm}, level ${level}${lock}${fabric}`
+  const summary =
+    metadataLeader === null
+      ? `cluster ${clusterId}: no metadata leader ${details}; the topics and replicas on the nodes' disks are unknown until there is a leader`
+      : `cluster ${clusterId}: ${counted(topics, 'topic')}, metadata leader ${metadataLeader} ${details}`
   const missing = missingQuorum(status)
   if (missing !== undefined) {
     // Without a quorum, report on reachable nodes only, because the status of the others may be out of date.
-    const reached = nodes.filter(({ up }) => up).flatMap(attention)
+    const reached = nodes.filter(({ up }) => up).flatMap((node) => attention(node))
     return [
       summary,
-      `! ${missing.cause}`,
-      `! ${missing.advice}`,
+      ...noQuorumLines(status, missing),
       ...reached,
+      ...clockWarnings(status),
       ...tlsWarnings(status),
     ]
   }
@@ -121,14 +172,34 @@ export function statusLines(status: ClusterStatus): string[] {
     summary,
     ...heldBack(status),
     ...(status.degraded ? [`! ${degradedText(status.degraded)}`] : []),
-    ...nodes.flatMap(attention),
+    ...refusalWarnings(nodes),
+    ...nodes
+      .filter(({ up, node }) => up || refusalsOf(node, nodes).length === 0)
+      .flatMap((node) => attention(node, addresses?.get(node.node))),
+    ...clockWarnings(status),
     ...tlsWarnings(status),
     ...mixedIssuers(nodes),
     ...oldNodeWarnings(status),
     ...movement(status),
     ...underReplicated(status),
+    ...reducedLines(status),
     ...zoneLines(status),
   ]
+}
+
+function noQuorumLines(
+  { answeredBy, nodes }: ClusterStatus,
+  { cause, advice }: NoQuorum,
+): string[] {
+  const refusals = refusalWarnings(nodes)
+  // If nodes are out of date, the lines about refusals have both the cause and the advice.
+  if (outOfDateFindings(nodes).length > 0)
+    return [
+      `! ${answeredBy} has no quorum; ask the other nodes for their view with --server`,
+      ...refusals,
+    ]
+  const isNew = (line: string): boolean => !cause.endsWith(line.slice(2)) && line !== `! ${advice}`
+  return [`! ${cause}`, `! ${advice}`, ...refusals.filter(isNew)]
 }
 
 /** Names the nodes that hold back the feature level, during a rolling upgrade or on purpose. */
@@ -190,8 +261,9 @@ function firstOf(
   return count > shown.length ? [...shown, more(count - shown.length)] : shown
 }
 
-function attention(node: NodeStatus): string[] {
-  if (!node.up) return [`! ${node.node} does not answer`]
+function attention(node: NodeStatus, address?: string): string[] {
+  const where = address === undefined ? '' : `; its last recorded address is ${printable(address)}`
+  if (!node.up) return [`! ${node.node} does not answer${where}`]
   const { node: name, halted, amnesiac, retentionHeld, refusing, ready } = node
   const { damage, damageCount, timeAhead } = node
   const moreDamage = (count: number) => `! ${name}: ${counted(count, 'more damaged range')}`
@@ -223,7 +295,7 @@ function aheadText({ groups: shards, group: shard, aheadMs }: TimeAhead): string
 
 function damageText(damage: NodeDamage): string {
   const { state, group: shard, file, from, to, firstIndex, lastIndex, detail } = damage
-  const place = `${file} bytes ${from} to ${to}`
+  const place = to === 0 ? file : `${file} bytes ${from} to ${to}`
   switch (state) {
     case 'faulty':
       return firstIndex === undefined

@@ -3,6 +3,7 @@
 import type {
   CanStopReply,
   CanStopZoneReply,
+  ClusterStatus,
   PartitionMove,
   TopicDescription,
 } from '@quorate/client'
@@ -13,6 +14,7 @@ import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { type OutputRow, printResult, printRows, rowFormat } from '../common/output.ts'
+import { reducedLines } from '../common/reduced-lines.ts'
 import { type ClusterWaitOptions, checkWait, waiting, waitUntilDone } from './wait.ts'
 
 interface MoveOptions extends ClientOptions, ClusterWaitOptions {
@@ -30,7 +32,7 @@ export function addMoves(cluster: CliCommand): void {
     .action(runMove)
   waiting(cluster.command('rebalance').clientOptions())
     .description(
-      'spread replicas over the zones, and replicas and preferred leaders evenly over the nodes',
+      'spread replicas over the zones, and replicas and preferred leaders evenly over the nodes; also adds the replicas that topics lost in a restore',
     )
     .option('--dry-run', 'print the moves and change nothing')
     .example('quorate cluster rebalance --dry-run')
@@ -126,7 +128,7 @@ async function runRebalance(options: RebalanceOptions): Promise<void> {
   const format = rowFormat(options)
   checkWait(options)
   const dryRun = options.dryRun === true
-  const { moves } = await withClient(options, async (client) => {
+  const { moves, status } = await withClient(options, async (client) => {
     const planned = await client.admin.rebalance({ dryRun })
     if (!dryRun && options.wait) {
       await waitUntilDone(options, async () => {
@@ -134,13 +136,22 @@ async function runRebalance(options: RebalanceOptions): Promise<void> {
         return rebalancing ? `rebalancing: ${counted(movesCount, 'partition')} moving` : undefined
       })
     }
-    return planned
+    // The status only explains why nothing moves, so its failure is no reason to fail.
+    const status =
+      planned.moves.length > 0
+        ? undefined
+        : await client.admin.clusterStatus().catch(() => undefined)
+    return { ...planned, status }
   })
   printRows(format, moves.map(moveRow), { moves })
-  if (moves.length === 0)
-    process.stderr.write(
-      'nothing to move: replicas and preferred leaders are spread evenly over the nodes that are up\n',
-    )
+  if (moves.length === 0) process.stderr.write(`${noMovesText(status)}\n`)
+}
+
+export function noMovesText(status: ClusterStatus | undefined): string {
+  const [reduced] = status === undefined ? [] : reducedLines(status)
+  return reduced === undefined
+    ? 'nothing to move: replicas and preferred leaders are spread evenly over the nodes that are up'
+    : `nothing to move yet: ${reduced.slice('~ '.length)}`
 }
 
 function moveRow({ topic, partition, from, to }: PartitionMove): OutputRow {
@@ -176,8 +187,12 @@ export function shardText({ topic, partition }: Shard): string {
 }
 
 export function stopText(reply: CanStopReply | CanStopZoneReply): string {
-  const { canStop, checked, count } = reply
+  const { canStop, count, groups } = reply
   const name = 'zone' in reply ? `zone ${reply.zone} (${reply.nodes.join(', ')})` : reply.node
-  if (canStop) return `${name} can be stopped: its ${counted(checked, 'shard')} would keep a quorum`
-  return `${name} cannot be stopped: ${count} of its ${counted(checked, 'shard')} would have no quorum`
+  if (canStop)
+    return `${name} can be stopped: its partitions and the metadata log would keep a quorum`
+  const metadata = groups.some(({ topic }) => topic === null) ? ['the metadata log'] : []
+  const partitions = count - metadata.length
+  const affected = [...(partitions > 0 ? [counted(partitions, 'partition')] : []), ...metadata]
+  return `${name} cannot be stopped: ${affected.join(' and ')} would have no quorum`
 }

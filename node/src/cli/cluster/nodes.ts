@@ -6,12 +6,14 @@ import type { Client, ClusterStatus, NodeAddReply, NodeStatus } from '@quorate/c
 import { QuorateError } from '@quorate/protocol'
 import { type ClusterPlan, isNodeId, type JoinedNode, planNode } from '../../storage/folder/plan.ts'
 import { parseGivenAddress } from '../../text/address.ts'
+import { majorityRunbook } from '../../text/no-quorum.ts'
 import { shellWord } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
-import { UsageError } from '../common/errors.ts'
+import { GuidedError, UsageError } from '../common/errors.ts'
+import { fabricText } from '../common/fabric-flags.ts'
 import { printResult, printRows, rowFormat } from '../common/output.ts'
 import {
   pendingNode,
@@ -23,11 +25,14 @@ import {
   writePlanFile,
 } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
+import { replacementRefusal, riskOfLosing } from './partition-quorums.ts'
 import { type ClusterWaitOptions, checkWait, waiting, waitUntilDone } from './wait.ts'
 
 interface JoinOptions extends ClientOptions {
   readonly plan?: string
   readonly address?: string
+  /** Lets `replace-node` go on although a partition has no quorum without the node. */
+  readonly force?: boolean
 }
 
 export function addNodes(cluster: CliCommand): void {
@@ -47,6 +52,7 @@ export function addNodes(cluster: CliCommand): void {
       'let a node that lost its data rejoin with an empty data directory; its old directory can never rejoin',
     )
     .option('--address <address>', "the node's new HOST:PORT, if it has changed")
+    .option('--force', 'replace the node even if a partition has no quorum without it')
     .planOption('the cluster plan file, which this command updates')
     .keepDefaultServer()
     .example('quorate cluster replace-node n2 --plan plan.json')
@@ -109,11 +115,15 @@ async function replaceNode(id: string, file: string, options: JoinOptions): Prom
   const fresh = freshIncarnation()
   const known = pendingNode(plan, id, there, fresh)
   const given = address === undefined ? {} : { address }
-  await replaceAs([known.incarnation, fresh], (incarnation) =>
-    join(plan, { ...known, incarnation }, { ...options, plan: file }, ({ admin }) =>
-      admin.replaceNode({ node: id, incarnation, ...given }),
-    ),
-  )
+  await replaceAs([known.incarnation, fresh], (incarnation) => {
+    const ask = ({ admin }: Client) => admin.replaceNode({ node: id, incarnation, ...given })
+    const refusal: Refusal = async ({ admin }, status) => {
+      // If the command is repeated after a lost reply, the old replicas have been given up already.
+      const isDone = status.nodes.some((each) => each.incarnation === incarnation)
+      return options.force === true || isDone ? undefined : replacementRefusal(admin, id, status)
+    }
+    return join(plan, { ...known, incarnation }, { ...options, plan: file }, ask, refusal)
+  })
 }
 
 /**
@@ -142,35 +152,60 @@ function checkedAddress(address: string): string {
   throw new UsageError(`--address: ${address} needs a port other than 0`)
 }
 
+/** Returns the reason not to make a change, if there is one. */
+type Refusal = (client: Client, status: ClusterStatus) => Promise<GuidedError | undefined>
+
 async function join(
   plan: ClusterPlan,
   node: JoinedNode,
   options: ClientOptions & { readonly plan: string },
   ask: (client: Client) => Promise<NodeAddReply>,
+  refusal?: Refusal,
 ): Promise<void> {
   const format = rowFormat(options)
   const { plan: file } = options
   if (!isNodeId(node.id))
     throw new UsageError(`${node.id} is not a valid node id; use only A-Z a-z 0-9 -`)
-  const { members } = await withClient(options, async (client) => {
-    checkGone(node, await checkCluster(client, plan, file))
-    writePlanFile(file, withPending(plan, node))
-    try {
-      return await ask(client)
-    } catch (error) {
-      // Restore the plan file only after a definite refusal. After any other error, the cluster may have
-      // accepted the node.
-      if (isRefused(error)) writePlanFile(file, plan)
-      throw error
-    }
+  const reply = await withClient(options, async (client) => {
+    const status = await checkCluster(client, plan, file)
+    checkGone(node, status)
+    return (await refusal?.(client, status)) ?? whilePending(file, plan, node, () => ask(client))
   })
+  // The refusal is thrown only here, because `withClient` would replace its advice with a general one.
+  if (reply instanceof GuidedError) throw reply
+  const { members } = reply
   writePlanFile(file, withMembers(withPending(plan, node), members))
   const row = members.find(({ id }) => id === node.id)!
   printResult(format, row)
   process.stderr.write(
     `recorded ${node.id} in ${file}\n` +
-      `next, on its machine: quorate server format --plan ${shellWord(file)} --node ${node.id} --data DIR\n`,
+      `next, on its machine: quorate server format --plan ${shellWord(file)} --node ${node.id} --data DIR${fabricText(options)}\n`,
   )
+}
+
+/**
+ * Records the node in the plan file as unfinished, and then asks the cluster. Only a definite refusal restores the
+ * file, because after any other error the cluster may have accepted the node.
+ */
+export async function whilePending<Reply>(
+  file: string,
+  plan: ClusterPlan,
+  node: JoinedNode,
+  ask: () => Promise<Reply>,
+): Promise<Reply> {
+  writePlanFile(file, withPending(plan, node))
+  try {
+    return await ask()
+  } catch (error) {
+    if (isRefused(error)) {
+      writePlanFile(file, plan)
+      throw error
+    }
+    const unfinished = `${file} now has an unfinished add-node or replace-node, so ${node.id} cannot be formatted from it; run this command again when the cluster has a quorum`
+    throw new GuidedError(error, {
+      later: [`${unfinished}; if the quorum cannot return, ${majorityRunbook}`],
+    })
+  }
 }
 
 /**
@@ -280,7 +315,14 @@ async function runGiveUp(node: string, options: GiveUpOptions): Promise<void> {
   const format = rowFormat(options)
   // Read the incarnation before asking for confirmation, so that a replacement that joins in the meantime is not
   // declared lost by mistake.
-  const { nodes } = await withClient(options, ({ admin }) => admin.clusterStatus())
+  const { nodes } = await withClient(options, async ({ admin }) => {
+    const status = await admin.clusterStatus()
+    // This command is the last resort, so it must also work if the partitions cannot be listed.
+    const risk = await riskOfLosing(admin, node, status).catch(() => undefined)
+    if (risk !== undefined)
+      process.stderr.write(`warning: ${risk}; first start every node that still has its disk\n`)
+    return status
+  })
   const incarnation = nodes.find((each) => each.node === node)?.incarnation
   const meant = incarnation === undefined ? {} : { incarnation }
   const undone = `${node} was not given up`

@@ -5,7 +5,8 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type ClusterMember, type ErrorCode, QuorateError } from '@quorate/protocol'
 import { callOperation } from '@quorate/protocol/private'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
+import { readAgesSync } from '../../storage/folder/age-file.ts'
 import { type Identity, readIdentitySync } from '../../storage/folder/identity.ts'
 import { certificatePath } from '../../storage/folder/layout.ts'
 import { type ClusterPlan, membersOfPlan } from '../../storage/folder/plan.ts'
@@ -53,7 +54,14 @@ export async function runRebuildPlan(file: string, options: ClientOptions): Prom
   const reported = await reportedMembers(identity, options)
   const members = reported ?? (await storedMembers(folder, identity))
   const formatted: ClusterPlan = { ...identity.plan, ...secrets }
-  const plan = members === undefined ? formatted : withMembers(formatted, members)
+  const plan =
+    members === undefined
+      ? formatted
+      : withAddresses(
+          withMembers(formatted, members),
+          members,
+          unrestoredNodes(folder, identity, members),
+        )
   try {
     if (caPath !== undefined) addAuthorities(caPath, authorities)
     createSecretFile(file, jsonText(plan))
@@ -66,6 +74,43 @@ export async function runRebuildPlan(file: string, options: ClientOptions): Prom
   const membersFrom = reported === undefined ? 'data' : 'cluster'
   printResult(format, { clusterId, nodes: nodes.join(' '), membersFrom }, text)
   process.stderr.write(nextSteps(file, plan, caPath))
+}
+
+/**
+ * Gives the founding nodes their current addresses. A node that is formatted from the result begins its metadata with
+ * these addresses, and reaches the same state as the others, because the log records every change of an address.
+ */
+function withAddresses(
+  plan: ClusterPlan,
+  members: readonly ClusterMember[],
+  unrestored: readonly string[],
+): ClusterPlan {
+  const nodes = plan.nodes.map((node) => {
+    const address = members.find(
+      ({ incarnation, id }) => id === node.id && incarnation === node.incarnation,
+    )?.address
+    return { ...node, address: address || node.address }
+  })
+  const hasMoved = nodes.some(({ address }, at) => address !== plan.nodes[at]?.address)
+  if (!hasMoved || unrestored.length === 0) return { ...plan, nodes }
+  process.stderr.write(
+    `warning: the plan keeps the addresses from the restore, because ${unrestored.join(', ')} may still have to be formatted from the backup; rebuild the plan again when all nodes have run\n`,
+  )
+  return plan
+}
+
+/**
+ * Returns the founding nodes of a restored cluster that this node has never seen running. They can be formatted only
+ * with the original addresses, which are part of the checksum in the plan's `restore`.
+ */
+function unrestoredNodes(
+  folder: string,
+  { nodeId, plan }: Identity,
+  members: readonly ClusterMember[],
+): string[] {
+  if (plan.restore === undefined) return []
+  const seen = [nodeId, ...readAgesSync(createNodeDisk(), folder).peers.map((peer) => peer.nodeId)]
+  return members.flatMap(({ id, sinceIndex }) => (sinceIndex > 0 || seen.includes(id) ? [] : [id]))
 }
 
 function planExists(file: string): GuidedError {
@@ -124,7 +169,7 @@ async function reportedMembers(
     const reason = error instanceof QuorateError ? fallbacks[error.code] : undefined
     if (reason === undefined) throw thrown
     process.stderr.write(
-      `warning: ${reason}, so the plan lists the nodes that ${nodeId} last knew; if nodes were added, removed or replaced since then, rebuild the plan again when the cluster is up\n`,
+      `warning: ${reason}, so the plan lists the nodes that ${nodeId} last knew; if nodes were added, removed, replaced or moved since then, rebuild the plan again when the cluster is up\n`,
     )
     return undefined
   }
@@ -161,7 +206,7 @@ function nextSteps(file: string, { nextSecret }: ClusterPlan, caPath: string | u
   const plan = `--plan ${shellWord(file)}`
   const rotation = `next: finish the interrupted rotation of the cluster secret before you format a node: quorate cluster rotate-secret ${plan}\n`
   const authority =
-    `the key of the certificate authority cannot be recovered; the nodes' certificates keep working, and ${caPath} verifies them\n` +
-    `next: create a successor before you format a node or renew a certificate: quorate cert authority ${plan} --new\n`
+    `the key of the certificate authority cannot be recovered, unless you still have the old plan; the nodes' certificates keep working, and ${caPath} verifies them\n` +
+    `next: without the old plan, create a successor before you format a node or renew a certificate: quorate cert authority ${plan} --new\n`
   return (nextSecret === undefined ? '' : rotation) + (caPath === undefined ? '' : authority)
 }

@@ -8,10 +8,9 @@ import { callOperation, type SecretLogin, secretLogin } from '@quorate/protocol/
 import { ownerLogin } from '../../access/owner.ts'
 import { type ClusterPlan, membersOfPlan } from '../../storage/folder/plan.ts'
 import { isLoopback, parseAddress } from '../../text/address.ts'
-import { shellWord } from '../../text/shell.ts'
 import { counted } from '../../text/units.ts'
 import type { CliCommand } from '../common/command.ts'
-import { type ClientOptions, withTarget } from '../common/connection.ts'
+import { type ClientOptions, targetFlags, withTarget } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { printResult, rowFormat } from '../common/output.ts'
 import { readPlanFile, requiredPlanFile, writePlanFile } from '../common/plan-file.ts'
@@ -48,7 +47,7 @@ async function runRotateSecret(options: ClientOptions): Promise<void> {
         'rotate-secret logs in with the cluster plan; leave out --credentials and --data',
       )
     }
-    return withPlanLock(file, () => rotate(file, target))
+    return withPlanLock(file, () => rotate(file, target, options))
   })
   const text = `rotated the cluster secret on ${counted(nodes, 'node')}, and saved it in ${file}`
   printResult(format, { nodes }, text)
@@ -58,7 +57,7 @@ async function runRotateSecret(options: ClientOptions): Promise<void> {
 }
 
 /** Returns the number of nodes. */
-async function rotate(file: string, target: Target): Promise<number> {
+async function rotate(file: string, target: Target, options: ClientOptions): Promise<number> {
   const found = readPlanFile(file)
   const secret = found.nextSecret ?? randomBytes(32).toString('hex')
   if (found.nextSecret !== undefined) {
@@ -73,7 +72,7 @@ async function rotate(file: string, target: Target): Promise<number> {
   }
   const login = encryptedLogin([found.secret, secret], found, target)
   const run = (round: Round, connected?: () => void) =>
-    runRound(target, login, { round, secret }, connected)
+    runRound(target, login, { round, secret }, targetFlags(options), connected)
   // A plan that cannot log in is left as it is.
   await run('accept', () => save({ secret: found.secret, nextSecret: secret }))
   await run('prove')
@@ -89,6 +88,7 @@ async function runRound(
   target: Target,
   login: SecretLogin,
   body: { readonly round: Round; readonly secret: string },
+  flags: string,
   connected?: () => void,
 ): Promise<number> {
   const { connect } = await import('@quorate/client')
@@ -103,7 +103,7 @@ async function runRound(
   try {
     connected?.()
     const { nodes } = await callOperation(client.admin, { verb: 'secret', body }).catch(
-      (error: unknown) => Promise.reject(withRepeatAdvice(error, target)),
+      (error: unknown) => Promise.reject(withRepeatAdvice(error, flags)),
     )
     process.stderr.write(`${progress[body.round]}\n`)
     return nodes
@@ -112,8 +112,8 @@ async function runRound(
   }
 }
 
-function withRepeatAdvice(error: unknown, { source = '' }: Target): GuidedError {
-  const next = `the cluster keeps working; once the cause is fixed, finish with quorate cluster rotate-secret --plan ${shellWord(source)}`
+function withRepeatAdvice(error: unknown, flags: string): GuidedError {
+  const next = `the cluster keeps working; once the cause is fixed, finish with quorate cluster rotate-secret${flags}`
   return new GuidedError(error, { next })
 }
 

@@ -103,6 +103,7 @@ function signerOf(
   return { certificate, key }
 }
 
+/** Clients read the id from this text, to choose among several clusters on a fabric. */
 function organization(clusterId: string): string {
   return `O=quorate cluster ${clusterId}`
 }

@@ -7,6 +7,7 @@ import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { domainToASCII } from 'node:url'
 import { QuorateError } from '@quorate/protocol'
+import { type PemContent, readPem } from '@quorate/protocol/private'
 import { certificatePath } from '../../storage/folder/layout.ts'
 import { authorityPem, type ClusterPlan } from '../../storage/folder/plan.ts'
 import { parseAddress } from '../../text/address.ts'
@@ -21,9 +22,16 @@ const loopbackHosts = ['localhost', '127.0.0.1', '::1']
 export function authorityPath(planFile: string, clusterId: string): string {
   const path = join(dirname(planFile), 'ca.pem')
   if (!existsSync(path)) return path
-  const found = certificatesIn(path)
-  if (found.length > 0 && found.every((each) => isAuthorityOf(each, clusterId))) return path
-  const detail = `${path} exists and does not belong to this cluster; move it away, or keep the plan in a directory of its own`
+  const { certificates, problems } = readCertificateFile(path)
+  const isOwn =
+    certificates.length > 0 && certificates.every((each) => isAuthorityOf(each, clusterId))
+  // A damaged certificate may be somebody else's, so a file with one is not replaced.
+  const damage = problems.find(({ isDamage }) => isDamage)
+  if (isOwn && damage === undefined) return path
+  const why = isOwn
+    ? damage?.why
+    : `exists and does not belong to this cluster${damage ? ` (it ${damage.why})` : ''}`
+  const detail = `${path} ${why}; move it away, or keep the plan in a directory of its own`
   throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
@@ -86,7 +94,7 @@ export function tlsNames(given: readonly string[] = []): string[] {
  * certificate is ignored, because whoever can write the file could otherwise have any name signed.
  */
 export function certifiedHosts(folder: string, { authority }: ClusterPlan): string[] {
-  const [current] = certificatesIn(certificatePath(folder))
+  const current = certificatesIn(certificatePath(folder)).find(({ ca }) => !ca)
   const signers = parseCertificates(authority?.certificates.join('') ?? '')
   return current !== undefined && signers.some(({ publicKey }) => current.verify(publicKey))
     ? hostsOf(current)
@@ -109,21 +117,29 @@ function certifiable(host: string): string | undefined {
   return isName && isIP(name) === 0 ? name : undefined
 }
 
-/** Returns the certificates in a file, or none if it is missing or damaged. */
-export function certificatesIn(path: string): X509Certificate[] {
-  try {
-    return statSync(path).isFile() ? parseCertificates(readFileSync(path, 'utf8')) : []
-  } catch {
-    return []
-  }
+/** Returns the certificates in a file, or none if it is missing. Prints a warning for each part that it cannot read. */
+export function certificatesIn(path: string): readonly X509Certificate[] {
+  return existsSync(path) ? withWarnings(path, readCertificateFile(path)) : []
 }
 
-/** Returns the certificates in a text, or none if one is damaged. */
-export function parseCertificates(text: string): X509Certificate[] {
-  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
+/** Returns the certificates of a cluster plan's authority, which `text` holds. Prints a warning for a damaged one. */
+export function parseCertificates(text: string): readonly X509Certificate[] {
+  return text === '' ? [] : withWarnings("the plan's authority", readPem(text, X509Certificate))
+}
+
+type Found = Pick<PemContent<X509Certificate>, 'certificates' | 'problems'>
+
+function readCertificateFile(path: string): Found {
+  let why = 'is not a regular file'
   try {
-    return blocks.map((block) => new X509Certificate(block))
-  } catch {
-    return []
+    if (statSync(path).isFile()) return readPem(readFileSync(path), X509Certificate)
+  } catch (error) {
+    why = `cannot be read (${(error as NodeJS.ErrnoException).code})`
   }
+  return { certificates: [], problems: [{ why, isDamage: true }] }
+}
+
+function withWarnings(name: string, { certificates, problems }: Found): Found['certificates'] {
+  for (const { why } of problems) process.stderr.write(`warning: ${name} ${why}\n`)
+  return certificates
 }

@@ -81,7 +81,10 @@ async function withClientOf<Result>(
  */
 export function targetFlags(options: TargetOptions): string {
   const { server, isServerDefault, credentials, plan, data } = options
-  const login = Object.entries({ credentials, plan, data }).filter(([, path]) => path !== undefined)
+  // Commands that change the plan take `--plan` beside another login, but other commands accept only one.
+  const login = Object.entries({ credentials, data, plan })
+    .filter(([, path]) => path !== undefined)
+    .slice(0, 1)
   // A login may bring addresses of its own, which even the default address overrides if it is given.
   const hasLogin = login.length > 0 || options.defaultCredentials !== undefined
   const isFlag = isServerDefault === false && !process.env['QUORATE_SERVER']

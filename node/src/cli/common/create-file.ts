@@ -2,7 +2,7 @@
 
 import { closeSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 
 /** Fails with EEXIST if the file exists. After any other failure, no file is left. */
 export function createSecretFile(path: string, text: string): void {

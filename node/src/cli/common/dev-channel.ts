@@ -28,7 +28,7 @@ export function devNodeEnvironment(): NodeJS.ProcessEnv {
  */
 export async function networkControlledByDev(): Promise<Network | undefined> {
   if (!process.connected || process.env[parentVariable] !== String(process.ppid)) return undefined
-  const { IsolatableNetwork } = await import('../../mesh/isolation-node.ts')
+  const { IsolatableNetwork } = await import('../../mesh/isolation.io.ts')
   const network = new IsolatableNetwork()
   process.on('message', (message) => {
     if (message === 'isolate') network.isolate()

@@ -13,6 +13,8 @@ export class InterruptedError extends Error {
 /** Wraps an error with advice that is specific to the command that failed. */
 export class GuidedError extends Error {
   override readonly name: string = 'GuidedError'
+  /** If set, this text is printed instead of the wrapped error's message, which begins with a general text for its code. */
+  readonly headline: string | undefined
   /** If set, this text is printed as the cause instead of the wrapped error's own cause. */
   readonly reason: string | undefined
   /** Replaces the usual advice for the error's code. */
@@ -22,8 +24,9 @@ export class GuidedError extends Error {
   /** If true, the command exits with 2, as for a usage error, regardless of the wrapped error's code. */
   readonly isUsage: boolean
 
-  constructor(cause: unknown, { reason, next, later = [], isUsage = false }: Guide) {
+  constructor(cause: unknown, { headline, reason, next, later = [], isUsage = false }: Guide) {
     super(cause instanceof Error ? cause.message : String(cause), { cause })
+    this.headline = headline
     this.reason = reason
     this.next = next
     this.later = later
@@ -32,6 +35,7 @@ export class GuidedError extends Error {
 }
 
 interface Guide {
+  readonly headline?: string
   readonly reason?: string
   readonly next?: string
   readonly later?: readonly string[]

@@ -1,6 +1,7 @@
 // Prints the results of commands: tables for people and JSON for programs. Only results go to
 // standard output. If its reader stops early (`quorate consume orders | head`), the command ends
 // silently.
+import { printable, printableJson } from '../../observe/printable.ts'
 import { UsageError } from './errors.ts'
 
 export type OutputFormat = 'table' | 'json' | 'jsonl' | 'raw'
@@ -26,7 +27,7 @@ export function outputFormat<Format extends OutputFormat>(
 /** Formats rows as a table. The fields of the first row give the headings and their order. */
 export function table(rows: readonly OutputRow[]): string {
   const names = Object.keys(rows[0] ?? {})
-  const cells = rows.map((row) => names.map((name) => cell(row[name])))
+  const cells = rows.map((row) => names.map((name) => printable(cell(row[name]))))
   const widths = names.map((name, column) =>
     cells.reduce((width, texts) => Math.max(width, texts[column]!.length), heading(name).length),
   )
@@ -41,7 +42,7 @@ export function table(rows: readonly OutputRow[]): string {
 /** Formats rows as a table, as one JSON document (`whole`), or as one line of JSON per row. */
 export function formatRows(format: OutputFormat, rows: readonly object[], whole: unknown): string {
   if (format === 'json') return jsonText(whole)
-  if (format === 'jsonl') return rows.map((row) => `${JSON.stringify(row)}\n`).join('')
+  if (format === 'jsonl') return rows.map((row) => `${jsonLine(row)}\n`).join('')
   return rows.length === 0 ? '' : `${table(rows as readonly OutputRow[])}\n`
 }
 
@@ -69,7 +70,12 @@ export function printResult(format: OutputFormat, result: object, text?: string)
 }
 
 export function jsonText(value: unknown): string {
-  return `${JSON.stringify(value, null, 2)}\n`
+  return `${printableJson(JSON.stringify(value, null, 2))}\n`
+}
+
+/** Formats a value as JSON on one line, without a line break. */
+function jsonLine(value: object): string {
+  return printableJson(JSON.stringify(value))
 }
 
 /**

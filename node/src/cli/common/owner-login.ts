@@ -8,7 +8,7 @@ import type { ConnectOptions } from '@quorate/client'
 import { clusterIdField, QuorateError } from '@quorate/protocol'
 import { type SecretLogin, secretLogin } from '@quorate/protocol/private'
 import { ownerLogin } from '../../access/owner.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { readIdentitySync } from '../../storage/folder/identity.ts'
 import { certificatePath } from '../../storage/folder/layout.ts'
 import { readMembersSync } from '../../storage/folder/members-file.ts'
@@ -84,5 +84,11 @@ function secretsLogin(
     const detail = `${source} belongs to cluster ${clusterId}, but a node that answered is in cluster ${other.slice(0, 64)}`
     return new QuorateError('QUORATE_WRONG_CLUSTER', detail)
   }
-  return { kind: 'owner', login: { [secretLogin]: login } as ConnectOptions, source, wrongCluster }
+  return {
+    kind: 'owner',
+    login: { [secretLogin]: login } as ConnectOptions,
+    source,
+    clusterId,
+    wrongCluster,
+  }
 }

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, realpathSync, rmdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { QuorateError } from '@quorate/protocol'
-import { lockDataFolder } from '../../storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../storage/folder/lock.io.ts'
 import { GuidedError } from './errors.ts'
 import { readPlanFile } from './plan-file.ts'
 

@@ -1,12 +1,21 @@
 // Explains that a command is waiting, or has failed, because nodes are unreachable. Any reachable node can report
 // which nodes those are. The cluster status is queried only after a command has failed or has run for several
 // seconds. If that query fails too, the command's own error is still reported.
-import type { CallSettings, Client, ClusterStatus, NodeStatus } from '@quorate/client'
+import type { CallSettings, Client, ClusterStatus } from '@quorate/client'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { callOperation } from '@quorate/protocol/private'
 import { ifDisksLost, type NoQuorum, noQuorum } from '../../text/no-quorum.ts'
+import { isOutOfDateText, keepAdvice } from '../../text/out-of-date.ts'
 import { GuidedError } from './errors.ts'
+import {
+  addressAdvice,
+  hasMixedUpAddresses,
+  type NodeView,
+  outOfDateFindings,
+  refusalsOf,
+} from './refusal-warnings.ts'
 import { isTlsFailure, type Target } from './target.ts'
+import { printable } from './text.ts'
 
 /** These errors can be caused by unreachable nodes. */
 const maybeAway: ReadonlySet<ErrorCode> = new Set([
@@ -61,7 +70,9 @@ export async function explained(
   const next =
     missingQuorum(view)?.advice ??
     `start these nodes again, and see quorate cluster status; ${ifDisksLost}`
-  return new GuidedError(error, { reason, next, later: guide?.later ?? [] })
+  // The error of a node that is out of date has the explanation already.
+  const cause = isOutOfDateText(error.message) ? {} : { reason }
+  return new GuidedError(error, { ...cause, next, later: guide?.later ?? [] })
 }
 
 /**
@@ -84,7 +95,7 @@ export function sayWhenStuck(status: StatusSource, afterMs = 4_000): () => void 
 
 /** The part of the cluster status that says which nodes the answering node can reach. */
 interface View extends Pick<ClusterStatus, 'answeredBy' | 'metadataLeader'> {
-  readonly nodes: readonly Pick<NodeStatus, 'node' | 'up'>[]
+  readonly nodes: readonly NodeView[]
 }
 
 async function viewOf(status: StatusSource): Promise<View | undefined> {
@@ -103,16 +114,37 @@ function awayIn({ nodes }: View): string[] {
 export function missingQuorum(view: View): NoQuorum | undefined {
   const { answeredBy, metadataLeader, nodes } = view
   const away = awayIn(view)
+  const { outOfDate, ready } = nodes.find(({ node }) => node === answeredBy) ?? {}
+  const found = outOfDateFindings(nodes).join('; ')
+  if (outOfDate !== undefined && ready !== true) {
+    const cause = printable(`${answeredBy} does not serve: ${found || outOfDate}`)
+    return { cause, advice: `ask another node with --server; ${keepAdvice}` }
+  }
   // A reachable leader shows that there is a quorum. Counting unreachable nodes is not enough, because they
   // include nodes that were added but not started yet.
   const hasLeader = metadataLeader !== null && !away.includes(metadataLeader)
   if (hasLeader || away.length === 0 || away.length * 2 < nodes.length) return undefined
-  return noQuorum(answeredBy, away)
+  if (found !== '') return { cause: printable(`no quorum: ${found}`), advice: keepAdvice }
+  const [refused] = refusalsAmong(away, nodes)
+  if (refused === undefined) return noQuorum(answeredBy, away)
+  if (hasMixedUpAddresses(nodes)) return { cause: `no quorum: ${refused}`, advice: addressAdvice }
+  return {
+    cause: `no quorum: ${refused}`,
+    advice: `check that all nodes belong to this cluster, have its current secret and run compatible versions; do not delete or format any data directory; ${ifDisksLost}`,
+  }
+}
+
+/** Describes each of these nodes that runs, but that refuses its peers or is refused by them. */
+function refusalsAmong(away: readonly string[], nodes: readonly NodeView[]): string[] {
+  return away.flatMap((node) => {
+    const [first] = refusalsOf(node, nodes)
+    return first ? [printable(`${node} has no link with ${first.by}: ${first.reason}`)] : []
+  })
 }
 
 export function describeAway(view: View): string | undefined {
   const away = awayIn(view)
-  if (away.length === 0) return undefined
-  const verb = away.length === 1 ? 'does' : 'do'
-  return missingQuorum(view)?.cause ?? `${away.join(', ')} ${verb} not answer`
+  const cause = missingQuorum(view)?.cause ?? refusalsAmong(away, view.nodes)[0]
+  if (cause !== undefined || away.length === 0) return cause
+  return `${away.join(', ')} ${away.length === 1 ? 'does' : 'do'} not answer`
 }

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 
 export interface FileAccess {
   readonly mode: number

@@ -43,6 +43,8 @@ export interface Target {
   readonly user?: string | undefined
   /** The certificates of the cluster's authority, if the command knows them. */
   readonly ca?: string | undefined
+  /** The id of the cluster, if the source of the login names it. On a fabric it becomes the id that was found. */
+  readonly clusterId?: string | undefined
   /** Returns QUORATE_WRONG_CLUSTER if `error` is a refused login, and a node has named another cluster. */
   readonly wrongCluster?: (error: unknown) => QuorateError | undefined
 }
@@ -62,7 +64,14 @@ export async function targetOf(options: TargetOptions): Promise<Target> {
   const [prefix] = urlPrefix.exec(urlsIn(given)[0]!)!
   const servers = addresses?.map((address) => `${prefix}${address}`).join(',') ?? given
   const hasUrlLogin = server.includes('@') && options.overFabric === undefined
-  return { kind: hasUrlLogin ? 'url' : 'anonymous', login: {}, ...login, servers }
+  const clusterId = login?.clusterId ?? (await plannedClusterId(options))
+  return { kind: hasUrlLogin ? 'url' : 'anonymous', login: {}, ...login, servers, clusterId }
+}
+
+/** Commands that change the cluster plan take it beside another login. Only a fabric needs the id from it. */
+async function plannedClusterId({ plan, overFabric }: TargetOptions): Promise<string | undefined> {
+  if (plan === undefined || overFabric === undefined) return undefined
+  return (await import('./plan-file.ts')).readPlanFile(plan).clusterId
 }
 
 async function loginOf(options: TargetOptions): Promise<Login | undefined> {
@@ -74,9 +83,9 @@ async function loginOf(options: TargetOptions): Promise<Login | undefined> {
 }
 
 function fileLogin(file: string): Login {
-  const { servers, user, ca } = readCredentials(file, { readFileSync, statSync })
+  const { servers, user, ca, clusterId } = readCredentials(file, { readFileSync, statSync })
   // The client gets the path, so that a command which runs for a long time notices when the file is replaced.
-  return { kind: 'file', login: { credentials: file }, source: file, servers, user, ca }
+  return { kind: 'file', login: { credentials: file }, source: file, servers, user, ca, clusterId }
 }
 
 /** Removes users and passwords from a list of addresses. */

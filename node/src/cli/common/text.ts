@@ -1,7 +1,10 @@
 // Formats values for display. Text that comes from other programs, such as keys, errors and process names, is
 // escaped so that it cannot control the terminal.
 import type { DeadLetter } from '@quorate/client'
+import { escaped, printable } from '../../observe/printable.ts'
 import { roughDurationText } from '../../text/units.ts'
+
+export { printable }
 
 /** Formats a time as ISO 8601, or as a plain number if a producer set it outside the range of `Date`. */
 export function timeText(timeMs: number): string {
@@ -13,7 +16,9 @@ export function spanText(ms: number | undefined): string {
 }
 
 export function keyText({ key, keyBase64 }: Pick<DeadLetter, 'key' | 'keyBase64'>): string {
-  return printable(shortened(keyBase64 === undefined ? (key ?? '') : `base64:${keyBase64}`, 40))
+  const text = shortened(keyBase64 === undefined ? (key ?? '') : `base64:${keyBase64}`, 40)
+  // The padding of a table would hide a space at either end.
+  return printable(text).replace(/^\s|\s$/g, escaped)
 }
 
 export function errorLine(error: string): string {
@@ -23,13 +28,6 @@ export function errorLine(error: string): string {
 export function shortened(text: string, lengthMax: number): string {
   const characters = [...text.slice(0, 2 * lengthMax + 1)]
   return characters.length > lengthMax ? `${characters.slice(0, lengthMax - 1).join('')}…` : text
-}
-
-export function printable(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
 }
 
 /** Draws a progress bar. `share` is the filled fraction, from 0 to 1. */

@@ -2,10 +2,10 @@
 // soon, and strict nodes in a cluster that is not locked.
 
 import type { ClusterStatus } from '@quorate/client'
+import { nearExpiry } from '@quorate/protocol/private'
 import { counted } from '../../text/units.ts'
 
 const dayMs = 86_400_000
-const warnAheadMs = 30 * dayMs
 
 /** Returns one line for each problem. Each starts with `!`, and says what to do. */
 export function tlsWarnings(
@@ -13,18 +13,19 @@ export function tlsWarnings(
   nowMs: number = Date.now(),
 ): string[] {
   const secured = nodes.flatMap((node) => (node.up && node.tls ? [{ ...node, ...node.tls }] : []))
-  const lines = secured.flatMap(
-    ({ node, expiresMs, chainExpiresMs = Number.POSITIVE_INFINITY }) => {
-      const leftMs = Math.min(expiresMs, chainExpiresMs) - nowMs
-      if (leftMs > warnAheadMs) return []
-      // A renewal alone does not help if the issuer expires first.
-      const [what, command] =
-        chainExpiresMs <= expiresMs
-          ? ['an issuer of its certificate', 'quorate cert authority --new']
-          : ['its certificate', 'quorate cert issue']
-      return `! ${node}: ${what} ${expiryText(leftMs)}; run ${command}, or replace the file of --tls-cert`
-    },
-  )
+  const lines = secured.flatMap(({ node, ...times }) => {
+    const { validFromMs = nowMs } = times
+    if (validFromMs > nowMs) {
+      const from = new Date(validFromMs).toISOString()
+      return `! ${node}: its certificate is not valid before ${from}, so clients refuse the node; check the clock of the machine that has issued it`
+    }
+    const expiry = nearExpiry(times, nowMs)
+    if (expiry === undefined) return []
+    const [what, command] = expiry.isIssuer
+      ? ['an issuer of its certificate', 'quorate cert authority --new']
+      : ['its certificate', 'quorate cert issue']
+    return `! ${node}: ${what} ${expiryText(expiry.leftMs)}; run ${command}, or replace the file of --tls-cert`
+  })
   const strict = secured.filter((each) => each.strict).map(({ node }) => node)
   if (locked !== false || strict.length === 0) return lines
   const exposed = 'a node on loopback or with --insecure admits everybody'

@@ -8,7 +8,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
-import { dataFolderHolder } from '../../storage/folder/lock-node.ts'
+import { dataFolderHolder } from '../../storage/folder/lock.io.ts'
 import { GuidedError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
 import {

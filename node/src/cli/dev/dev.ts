@@ -6,7 +6,12 @@ import type { Command } from 'commander'
 import { wholeNumber } from '../common/arguments.ts'
 import { type CliCommand, commandPath } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import { type FabricFlags, fabricFlagsOf, fabricOptions } from '../common/fabric-flags.ts'
+import {
+  devLoginAdvice,
+  type FabricFlags,
+  fabricFlagsOf,
+  fabricOptions,
+} from '../common/fabric-flags.ts'
 import { type DevControl, openDevControl } from './control.ts'
 import { closeDevData, type DevData, openDevData, removeDevFile, writeDevFile } from './data.ts'
 import { DevFaults } from './faults.ts'
@@ -126,10 +131,14 @@ function nodeCount(text: string | undefined): number | undefined {
 
 /** The paths become absolute, because the command that restarts a node must work in any directory. */
 function fabricOf(options: DevOptions): FabricFlags | undefined {
+  if (options.fabric?.includes('@'))
+    throw new UsageError(`--fabric must not contain credentials; ${devLoginAdvice}`)
   const flags = fabricFlagsOf(options)
   if (flags === undefined) return undefined
-  const { fabricCreds: creds, fabricCa: ca } = flags
-  return { ...flags, fabricCreds: creds && resolve(creds), fabricCa: ca && resolve(ca) }
+  const absolute = { ...flags }
+  for (const name of ['fabricCreds', 'fabricCa', 'fabricCert', 'fabricKey'] as const)
+    absolute[name] &&= resolve(absolute[name])
+  return absolute
 }
 
 function consolePort({ consolePort: text, httpPort }: DevOptions): number {

@@ -5,7 +5,7 @@
 // processes.ts finds, starts and stops the processes.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { QuorateError } from '@quorate/protocol'
-import { dataFolderHolder } from '../../storage/folder/lock-node.ts'
+import { dataFolderHolder } from '../../storage/folder/lock.io.ts'
 import {
   answersOk,
   type DevNode,

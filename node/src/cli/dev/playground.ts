@@ -1,7 +1,7 @@
 // Connects the console address in console/ with the cluster of `quorate dev`: its nodes, the faults of faults.ts, and
 // the demo load in demo/. The demo load is imported when it is first switched on.
 import type { PlaygroundAction } from '@quorate/protocol/private'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { readAccessSync } from '../../storage/folder/access-file.ts'
 import { targetOf } from '../common/target.ts'
 import type { Playground } from './console/playground-routes.ts'

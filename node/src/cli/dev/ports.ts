@@ -1,7 +1,7 @@
 // Chooses the loopback ports for the nodes of a local cluster: the requested ones, or free ones.
 import net from 'node:net'
 import { QuorateError } from '@quorate/protocol'
-import { freePorts } from '../../mesh/free-ports-node.ts'
+import { freePorts } from '../../mesh/free-ports.io.ts'
 import { wholeNumber } from '../common/arguments.ts'
 import { UsageError } from '../common/errors.ts'
 

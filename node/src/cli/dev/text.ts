@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
 import { shellLine, shellWord } from '../../text/shell.ts'
-import { type FabricFlags, fabricWords } from '../common/fabric-flags.ts'
+import { type FabricFlags, fabricText, fabricWords } from '../common/fabric-flags.ts'
 import type { FaultAction, FaultOutcome } from './faults.ts'
 import type { AwayNode, DevNode } from './processes.ts'
 
@@ -147,7 +147,7 @@ export function awayText({ node, error, pid, folder, command, server }: Away): s
   const lines = [
     ...(existsSync(data) ? [`mv ${shellLine([data, freeName(`${data}.damaged`)])}`] : []),
     `${command} cluster replace-node ${id} --plan ${plan} ${wayTo(server, node.fabric)}`,
-    `${command} server format --plan ${plan} --node ${id} --data ${shellWord(data)}`,
+    `${command} server format --plan ${plan} --node ${id} --data ${shellWord(data)}${fabricText(node.fabric ?? {})}`,
     startLine,
   ]
   const how = `to let it rejoin empty and copy the data from the other nodes, paste into another terminal${where(command)}:`

@@ -20,6 +20,7 @@ interface FilterOptions extends ClientOptions {
   readonly topic?: string
   readonly key?: string
   readonly error?: string
+  readonly errorLine?: string
   readonly id?: readonly string[]
 }
 
@@ -74,6 +75,7 @@ function filtered(command: CliCommand): CliCommand {
     .option('--topic <topic>', 'only dead letters from this topic')
     .option('-k, --key <key>', 'only dead letters with this key')
     .option('--error <text>', 'only dead letters whose error contains this text')
+    .option('--error-line <text>', 'only dead letters whose error has exactly this first line')
     .option(
       '--id <id>',
       'only the dead letter with this id, such as parcels/3/17; can be repeated',
@@ -87,7 +89,8 @@ async function runList(name: string, options: ListOptions): Promise<void> {
   checkGroup(name)
   const filter = filterOf(options)
   // Allow more time for a long list or a search by key or error, because both read many dead letters from the log.
-  const timeout = limit > 1000 || (filter.key ?? filter.error) !== undefined ? '2m' : '10s'
+  const timeout =
+    limit > 1000 || (filter.key ?? filter.error ?? filter.errorLine) !== undefined ? '2m' : '10s'
   const found = await withClient(options, ({ admin }) =>
     admin.listDeadLetters(name, { ...filter, limit: limit + 1, ...searchSettings(timeout) }),
   )
@@ -125,7 +128,7 @@ function runRemove(name: string, options: TakeOptions): Promise<void> {
   const hasFilter = Object.keys(filterOf(options)).length > 0
   if (hasFilter === (options.all === true)) {
     throw new UsageError(
-      'dlq rm takes either --all or at least one of --id, --topic, --key and --error',
+      'dlq rm takes either --all or at least one of --id, --topic, --key, --error and --error-line',
     )
   }
   return take(name, options, 'deleteDeadLetters', ['remove', 'removed'])
@@ -152,9 +155,9 @@ async function take(
   printResult(format, { group: name, count, dryRun }, text)
 }
 
-function filterOf({ id: ids, topic, key, error }: FilterOptions): DeadLetterFilter {
+function filterOf({ id: ids, topic, key, error, errorLine }: FilterOptions): DeadLetterFilter {
   checkText('--key', key)
-  return givenOnly({ ids, topic, key, error })
+  return givenOnly({ ids, topic, key, error, errorLine })
 }
 
 export function deadLetterRow(deadLetter: DeadLetter): OutputRow {

@@ -1,13 +1,16 @@
 // `quorate doctor` shows why a backlog builds up, and the command that fixes it. The nodes make the
 // diagnosis. This file prints it and adds `--server` and the login to the suggested commands.
-// It also warns about certificates, the lock, zones and old nodes. Problems set the exit code only with `--check`.
+// It also warns about clocks, certificates, the lock, zones and old nodes. Problems set the exit code only with `--check`.
 import type { Diagnosis, Evidence, Finding, Scale } from '@quorate/client'
 import { counted } from '../../text/units.ts'
+import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, searchSettings, targetFlags, withClient } from '../common/connection.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { printRows, rowFormat, table } from '../common/output.ts'
 import { statusSource } from '../common/quorum.ts'
+import { reducedLines } from '../common/reduced-lines.ts'
+import { refusalWarnings } from '../common/refusal-warnings.ts'
 import { printable, spanText } from '../common/text.ts'
 import { tlsWarnings } from '../common/tls-warnings.ts'
 import { zoneLines } from '../common/zone-lines.ts'
@@ -34,7 +37,16 @@ async function runDoctor(name: string | undefined, options: CheckOptions): Promi
         target,
       )({ timeout: '5s' }).then(
         (status) =>
-          status ? [...tlsWarnings(status), ...zoneLines(status), ...oldNodeWarnings(status)] : [],
+          status
+            ? [
+                ...clockWarnings(status),
+                ...tlsWarnings(status),
+                ...reducedLines(status),
+                ...zoneLines(status),
+                ...oldNodeWarnings(status),
+                ...refusalWarnings(status.nodes),
+              ]
+            : [],
         () => [],
       ),
     ]),

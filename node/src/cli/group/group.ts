@@ -50,7 +50,8 @@ async function runRemove(
 ): Promise<void> {
   const format = rowFormat(options)
   checkGroup(name)
-  const question = `remove group ${name} with its positions and dead letters?`
+  const ofStore = 'if the group is created again, a consumer with a store repeats its database work'
+  const question = `${ofStore}\nremove group ${name} with its positions and dead letters?`
   if (options.yes !== true) await confirmByName(question, name, `group ${name} was not removed`)
   await withClient(options, (client) => client.admin.deleteGroup(name))
   printResult(format, { group: name, removed: true })

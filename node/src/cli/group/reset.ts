@@ -20,6 +20,7 @@ interface WishOptions {
   readonly to?: string
   readonly partition?: string
   readonly orderBy?: string
+  readonly keepMarks?: boolean
 }
 
 interface ResetOptions extends ClientOptions, WishOptions {
@@ -27,7 +28,9 @@ interface ResetOptions extends ClientOptions, WishOptions {
   readonly yes?: boolean
 }
 
-type Wish = Pick<ResetGroupOptions, 'to' | 'orderBy'> & { readonly partition?: number }
+type Wish = Pick<ResetGroupOptions, 'to' | 'orderBy' | 'keepMarks'> & {
+  readonly partition?: number
+}
 
 const orders = ['key', 'partition', 'none'] as const
 
@@ -47,6 +50,10 @@ export function addReset(group: CliCommand): void {
       '--order-by <order>',
       "change the group's order to key, partition or none; the group must have no members",
     )
+    .option(
+      '--keep-marks',
+      'let consumers with a store skip the records that they have handled; otherwise they repeat their database work',
+    )
     .option('--dry-run', 'show the effect and change nothing')
     .option('--yes', 'do not ask for confirmation')
     .example('quorate group reset billing orders --to 2026-12-18T09:00:00Z --dry-run')
@@ -65,7 +72,7 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
   const dryRun = options.dryRun === true
   if (!dryRun && options.yes !== true) {
     const told = await reset(true)
-    const question = `${effect(told, wish)}\nreset group ${group} at ${name}?`
+    const question = `${effect(told, wish)}${storeNote(told, group)}\nreset group ${group} at ${name}?`
     await confirmByName(question, group, `group ${group} was not reset`)
     // For `latest`, reuse the offsets that the user confirmed, so that records that arrived meanwhile are not skipped.
     const offsets = new Map(told.partitions.map(({ partition, to }) => [partition, to]))
@@ -74,7 +81,7 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
   const done = await reset(dryRun)
   printRows(format, done.partitions, done)
   process.stderr.write(
-    `${effect(done, wish)}\n${dryRun ? 'dry run: nothing was changed' : `group ${group} was reset`}\n`,
+    `${effect(done, wish)}${storeNote(done, group)}\n${dryRun ? 'dry run: nothing was changed' : `group ${group} was reset`}\n`,
   )
 }
 
@@ -87,6 +94,7 @@ function resetWish(options: WishOptions, nowMs: number = Date.now()): Wish {
   return {
     ...(options.to === undefined ? {} : { to: target(options.to, partition, nowMs) }),
     ...(orderBy === undefined ? {} : { orderBy }),
+    ...(options.keepMarks === true ? { keepMarks: true } : {}),
     ...(partition === undefined ? {} : { partition }),
   }
 }
@@ -118,6 +126,16 @@ async function inPartition(
   if (typeof to === 'object' && 'offsets' in to) return wish
   const [found] = await admin.offsets(name, { at: to, partitions: [partition] })
   return { ...wish, to: { offsets: { [partition]: found!.offset } } }
+}
+
+/** Returns a line that says what the reset means to a consumer with a store, or '' if it repeats nothing for one. */
+function storeNote({ partitions, usesStore, keepsMarks }: GroupReset, group: string): string {
+  if (usesStore === false || partitions.every(({ repeated }) => repeated === 0)) return ''
+  if (keepsMarks) {
+    return '\na consumer with a store skips the records for which it still has marks, but sends the records from their message.send again'
+  }
+  const who = usesStore ? `group ${group} uses a store, and` : `if group ${group} uses a store,`
+  return `\nwarning: ${who} this reset overrides exactly-once processing: the handler does its database work again for each repeated record. With --keep-marks, it skips those that it has handled.`
 }
 
 function effect({ partitions }: GroupReset, { orderBy }: Wish): string {

@@ -14,6 +14,7 @@ import type {
 } from '@quorate/client'
 import { QuorateError, subjectMatches } from '@quorate/protocol'
 import { hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
+import { printableJson } from '../../observe/printable.ts'
 import { utf8Text } from '../../text/encoding.ts'
 import { counted } from '../../text/units.ts'
 import {
@@ -153,7 +154,7 @@ export function jsonLine(
     ...(coded.length === 0 ? {} : { headersBase64: codedHeaders(coded) }),
     ...textOrBase64('value', value),
   }
-  return Buffer.from(`${JSON.stringify(body)}\n`)
+  return Buffer.from(`${printableJson(JSON.stringify(body))}\n`)
 }
 
 function codedHeaders(headers: readonly RecordHeader[]): Record<string, string> {

@@ -1,11 +1,12 @@
 // `quorate delayed ls` lists the delayed records of a topic that have not been delivered yet, and its schedules.
 import type { DelayedRecord } from '@quorate/client'
-import { counted, durationText } from '../../text/units.ts'
+import { counted } from '../../text/units.ts'
 import { checkText, checkTopic, givenOnly, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { type OutputRow, printList, rowFormat } from '../common/output.ts'
+import { scheduleText } from '../common/schedules.ts'
 import { keyText, printable, shortened, timeText } from '../common/text.ts'
 
 interface ListFlags extends ClientOptions {
@@ -55,6 +56,7 @@ async function runList(topic: string, options: ListFlags): Promise<void> {
 export function rowsFor(records: readonly DelayedRecord[]): (record: DelayedRecord) => OutputRow {
   const hasTimers = records.some(({ timer }) => timer !== undefined)
   const hasSchedules = records.some(({ schedule }) => schedule !== undefined)
+  const hasUsers = records.some(({ schedule }) => schedule?.setBy !== undefined)
   return (record) => {
     const { id, deliverAtMs, timer, schedule, value, valueBase64, large } = record
     const text = valueBase64 === undefined ? (value ?? '') : `base64:${valueBase64}`
@@ -67,15 +69,9 @@ export function rowsFor(records: readonly DelayedRecord[]): (record: DelayedReco
         schedule: schedule && scheduleText(schedule),
         lastTick: schedule?.lastTickMs === undefined ? undefined : timeText(schedule.lastTickMs),
       }),
+      ...(hasUsers && { setBy: schedule?.setBy }),
       key: keyText(record),
       value: large ? '(more than 64 KiB)' : printable(shortened(text, 40)),
     }
   }
-}
-
-/** Says when a schedule ticks, and what its ttl is. */
-export function scheduleText(schedule: NonNullable<DelayedRecord['schedule']>): string {
-  const { cron, timeZone, everyMs, ttlMs } = schedule
-  const rule = everyMs === undefined ? `${cron} in ${timeZone}` : `every ${durationText(everyMs)}`
-  return printable(ttlMs === undefined ? rule : `${rule}, ttl ${durationText(ttlMs)}`)
 }

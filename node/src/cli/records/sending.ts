@@ -165,10 +165,11 @@ export class Sending {
   }
 }
 
-/** Adds the line number to an error, and keeps its code and outcome. */
-function atLine(error: unknown, number: number): unknown {
+/** Adds the line number to an error, and keeps its code and outcome. A missing topic is not the fault of any line. */
+export function atLine(error: unknown, number: number): unknown {
   if (!(error instanceof QuorateError)) return error
   const { code, detail, outcome } = error
+  if (code === 'QUORATE_UNKNOWN_TOPIC' && outcome !== 'unknown') return error
   const where = detail === undefined ? `line ${number}` : `line ${number}: ${detail}`
   return new QuorateError(code, `${where} (outcome: ${outcome})`, { cause: error.cause, outcome })
 }

@@ -7,8 +7,8 @@ import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { printRows, rowFormat } from '../common/output.ts'
+import { scheduleText } from '../common/schedules.ts'
 import { errorLine, keyText, printable, timeText } from '../common/text.ts'
-import { scheduleText } from './delayed.ts'
 
 interface TraceFlags extends ClientOptions {
   readonly key?: string

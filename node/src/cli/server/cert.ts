@@ -5,8 +5,8 @@
 import { X509Certificate } from 'node:crypto'
 import { resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
-import { commonName } from '../../assembly/key-pair-node.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { commonName } from '../../mesh/key-pair.io.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { readIdentitySync } from '../../storage/folder/identity.ts'
 import { certificatePath } from '../../storage/folder/layout.ts'
 import { type Authority, authoritiesMax, type ClusterPlan } from '../../storage/folder/plan.ts'
@@ -169,7 +169,7 @@ export async function runIssue({ plan: file, data, tlsName }: IssueOptions): Pro
   process.stderr.write(
     `${certificateReport(writeNodeCertificate(folder, text), text)}` +
       'a running node uses it within 10 seconds, unless it was started with --tls-cert\n' +
-      'next: do the same for the other nodes, and check with quorate cluster status\n',
+      'next: check with quorate cluster status; if other nodes need a new certificate too, run this command on their machines\n',
   )
 }
 

@@ -6,7 +6,7 @@ import { openBackup } from '../../backup/files/reader.ts'
 import { reportIn } from '../../backup/replay/report.ts'
 import { restoreNode } from '../../backup/restore/restore-node.ts'
 import { planRestore, type RestoreSummary } from '../../backup/restore/restore-plan.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import type { ClusterPlan } from '../../storage/folder/plan.ts'
 import { counted } from '../../text/units.ts'
 import { progressBar } from '../backup/progress.ts'
@@ -73,7 +73,7 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
     ...(plan.nodes.length === 2 ? [twoNodesWarning] : []),
     ...reduced.map(
       ({ topic, replicas }) =>
-        `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, raise that with quorate topic alter`,
+        `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, run quorate cluster rebalance to get them back`,
     ),
     ...(users.length === 0
       ? []

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import { optionTable } from '../../assembly/config-table.ts'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { type ClusterPlan, type NewNode, nodesMax, planNode } from '../../storage/folder/plan.ts'
 import { formatNode } from '../../storage/offline/format.ts'
 import { parseGivenAddress } from '../../text/address.ts'
@@ -24,13 +24,22 @@ import { type CliCommand, collect } from '../common/command.ts'
 import { createSecretFile } from '../common/create-file.ts'
 import { networkControlledByDev } from '../common/dev-channel.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { natsLoginAdvice } from '../common/fabric-flags.ts'
+import {
+  type FabricFlags,
+  fabricFlagsOf,
+  fabricOptions,
+  fabricText,
+  natsLoginAdvice,
+} from '../common/fabric-flags.ts'
 import { folderError } from '../common/folder-error.ts'
 import { jsonText } from '../common/output.ts'
 import { randomPlan, readPlanFile } from '../common/plan-file.ts'
 import { authorityOf, certificateReport } from './cert.ts'
 
-interface FormatOptions {
+/** Asks the plan's other nodes about `node`. It rejects if one knows it already, and otherwise returns a note. */
+type AskPeers = (plan: ClusterPlan, node: string, planFile: string) => Promise<string>
+
+interface FormatOptions extends Partial<FabricFlags> {
   readonly newPlan?: string
   readonly nodes?: string
   readonly zones?: string
@@ -46,7 +55,7 @@ interface FormatOptions {
 
 export function define(server: CliCommand): void {
   server.example('quorate server start --data /var/lib/quorate/n1')
-  server
+  const format = server
     .command('format')
     .description(
       "write the plan file for a new cluster, or format a node's data directory from that plan",
@@ -85,7 +94,16 @@ export function define(server: CliCommand): void {
       'restore a salvaged backup, or one whose logs disagree about a transaction, without asking',
     )
     .example('quorate server format --plan plan.json --node n1 --data /var/lib/quorate/n1')
-    .action(runFormat)
+    .action((options: FormatOptions) => {
+      const flags = fabricFlagsOf(options, process.env)
+      const fabric = flags && { ...flags, isRequired: options.fabric !== undefined }
+      return runFormat(options, async (plan, node, file) =>
+        (await import('./format-check.ts')).checkUnknown(plan, node, file, fabric),
+      )
+    })
+  const overFabric =
+    'with --plan: ask the other nodes through these NATS servers whether this node has run before (QUORATE_FABRIC)'
+  for (const option of fabricOptions(overFabric)) format.addOption(option)
   const start = server
     .command('start')
     .description('run a formatted node until SIGTERM or SIGINT')
@@ -101,8 +119,8 @@ export function define(server: CliCommand): void {
   start.example('quorate server start --data /var/lib/quorate/n1 --listen 127.0.0.1:4222')
 }
 
-/** Writes the plan of a new cluster, or formats one data directory from a plan. */
-export async function runFormat(options: FormatOptions): Promise<void> {
+/** Writes the plan of a new cluster, or formats one data directory from a plan. Only `askPeers` uses the network. */
+export async function runFormat(options: FormatOptions, askPeers?: AskPeers): Promise<void> {
   const { newPlan: newFile, nodes, secure = false, plan: file, node, data, tlsName } = options
   const { backup, backupId } = options
   if (backupId !== undefined && (backup === undefined || newFile === undefined))
@@ -124,7 +142,10 @@ export async function runFormat(options: FormatOptions): Promise<void> {
       throw new UsageError('give --secure with --new-plan; a node is secure if its plan is')
     if (options.zones !== undefined)
       throw new UsageError('give --zones with --new-plan, or --zone when you start the node')
-    await formatFrom(file, node, resolve(data), tlsNames(tlsName), backup)
+    await formatFrom(file, node, resolve(data), tlsNames(tlsName), backup, askPeers)
+    process.stderr.write(
+      `next: quorate server start --data ${shellWord(resolve(data))}${fabricText(options)}\n`,
+    )
   } else {
     throw new UsageError('give --new-plan with --nodes, or --plan with --node and --data')
   }
@@ -207,6 +228,7 @@ async function formatFrom(
   data: string,
   names: readonly string[],
   backup: string | undefined,
+  askPeers: AskPeers | undefined,
 ): Promise<void> {
   const plan = readPlanFile(file)
   if (names.length > 0) authorityOf(plan, file)
@@ -214,7 +236,11 @@ async function formatFrom(
   // unknown node.
   const isSigned = plan.authority !== undefined && planNode(plan, node) !== undefined
   const text = isSigned ? await nodeCertificateOf(plan, node, names) : undefined
+  let note = ''
   try {
+    // A directory that is in use gets its own error, which says to start the node instead of replacing it.
+    if (askPeers !== undefined && createNodeDisk().listSync(data).length === 0)
+      note = await askPeers(plan, node, file)
     mkdirSync(dirname(data), { recursive: true })
     if (backup === undefined) formatNode(createNodeDisk(), plan, node, data)
     else (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
@@ -227,7 +253,7 @@ async function formatFrom(
         ? ''
         : `restored its replicas from backup ${plan.restore?.backupId}\n`) +
       (text === undefined ? '' : certificateReport(writeNodeCertificate(data, text), text)) +
-      `next: quorate server start --data ${shellWord(data)}\n`,
+      note,
   )
 }
 

@@ -2,9 +2,10 @@
 // run, and change none of its data. The code that reads and checks the files is in storage/offline/, and is loaded
 // only when one of the commands runs.
 import { relative, resolve } from 'node:path'
-import { createNodeDisk } from '../../storage/disk/disk-node.ts'
+import { printableJson } from '../../observe/printable.ts'
+import { createNodeDisk } from '../../storage/disk/disk.io.ts'
 import { type Identity, readIdentitySync } from '../../storage/folder/identity.ts'
-import { lockDataFolder } from '../../storage/folder/lock-node.ts'
+import { lockDataFolder } from '../../storage/folder/lock.io.ts'
 import { metadataShard, type ShardId } from '../../storage/log/log-entry.ts'
 import type { DumpedShard, DumpRow } from '../../storage/offline/dump.ts'
 import type { Verification } from '../../storage/offline/verify.ts'
@@ -67,7 +68,7 @@ async function print(folder: string, format: 'table' | 'jsonl', wanted: Wanted):
   const disk = createNodeDisk()
   const dump = dumpStorage(disk, folder)
   for (const { event, ...fields } of dump.events) {
-    process.stderr.write(`${event} ${JSON.stringify(fields)}\n`)
+    process.stderr.write(`${event} ${printableJson(JSON.stringify(fields))}\n`)
   }
   const names = await topicNames(dump.groups, readIdentitySync(disk, folder))
   const output = new Output()
@@ -80,7 +81,9 @@ async function print(folder: string, format: 'table' | 'jsonl', wanted: Wanted):
       const topic = nameOf(shard.group, names)
       for (const row of shard.rows) {
         const fields = dumpFields(topic, row)
-        await line(format === 'jsonl' ? JSON.stringify(fields) : tableLine(cells(fields)))
+        await line(
+          format === 'jsonl' ? printableJson(JSON.stringify(fields)) : tableLine(cells(fields)),
+        )
       }
     }
   } finally {

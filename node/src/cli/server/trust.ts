@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto'
 import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { QuorateError } from '@quorate/protocol'
 import { readCredentials } from '@quorate/protocol/private'
-import { authorityCertificates, commonName } from '../../assembly/key-pair-node.ts'
+import { authorityCertificates, commonName } from '../../mesh/key-pair.io.ts'
 import { isJsonObject } from '../../text/shown-json.ts'
 import { folderError } from '../common/folder-error.ts'
 import { jsonText } from '../common/output.ts'
@@ -36,7 +36,7 @@ export function runTrust(authorityFile: string, files: readonly string[]): void 
   process.stderr.write('a running program reads its file again when it next connects\n')
 }
 
-function readAuthorities(file: string): X509Certificate[] {
+function readAuthorities(file: string): readonly X509Certificate[] {
   let bytes: Buffer | undefined
   try {
     const found = statSync(file)
@@ -49,7 +49,9 @@ function readAuthorities(file: string): X509Certificate[] {
   if (fieldsIn(bytes) !== undefined) {
     throw invalid(`${file} is JSON; give the authority's certificate first, such as ca.pem`)
   }
-  return authorityCertificates({ name: file, bytes })
+  const { certificates, warnings } = authorityCertificates({ name: file, bytes })
+  for (const warning of warnings) process.stderr.write(`warning: ${warning}\n`)
+  return certificates
 }
 
 /** Returns the new text of a credentials file. That text is what is checked, so an invalid `ca` can be replaced. */

@@ -22,7 +22,7 @@ import {
 } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
-import { type ClientOptions, withClient } from '../common/connection.ts'
+import { type ClientOptions, targetFlags, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import {
   type OutputFormat,
@@ -154,7 +154,9 @@ async function runList(options: ClientOptions): Promise<void> {
   printRows(format, rows, topics)
   for (const each of topics) noteClosing(each)
   if (rows.length === 0)
-    process.stderr.write('there are no topics; to create one: quorate topic create orders\n')
+    process.stderr.write(
+      `there are no topics; to create one: quorate topic create orders${targetFlags(options)}\n`,
+    )
 }
 
 /** Builds a topic's row, with units in a table and plain numbers in JSON. */
@@ -260,7 +262,10 @@ async function runRemove(name: string, options: RemoveOptions): Promise<void> {
   const question = `remove topic ${name} and all its records${risk}?`
   if (options.yes !== true) await confirmByName(question, name, undone)
   const removed = await withClient(options, (client) => client.admin.deleteTopic(name, { force }))
-  printResult(format, removed)
+  // The table shows the topic's short id, which `topic create` and `topic ls` also print.
+  const { topicId } = removed
+  const isShort = format === 'table' && topicId !== undefined
+  printResult(format, isShort ? { ...removed, topicId: topicIndexOf(topicId) } : removed)
 }
 
 interface AlterOptions extends CreateOptions {

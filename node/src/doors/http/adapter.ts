@@ -2,6 +2,8 @@
 // request and returns its reply, both as JSON.
 
 import type { JsonSchema } from '@quorate/protocol/private'
+import type { Verbatim } from '../../text/json-steps.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { ReceivedRequest } from './json-body.ts'
 import type { Fields } from './parameters.ts'
 import type { ApiAnswer } from './statuses.ts'
@@ -17,6 +19,10 @@ export interface Adapter {
   readonly defaults?: Fields
   /** Validates the request and returns that of the operation. `path` holds the path parameters. */
   decode?(path: Fields, received: ReceivedRequest): unknown
+  /** Replaces `decode` for a route whose requests can take long to decode. */
+  decodeInSteps?(received: ReceivedRequest): Steps<unknown>
+  /** The members of the body that are decoded from their JSON text instead of their value. */
+  readonly verbatim?: Verbatim
   /** Turns the operation's reply into the response. */
   encode?(reply: never): ApiAnswer
   /** For the OpenAPI document, the schemas of what `decode` takes and `encode` returns. */

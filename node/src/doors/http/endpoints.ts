@@ -10,6 +10,7 @@ import {
   operationOf,
   validated,
 } from '@quorate/protocol/private'
+import type { Steps } from '../../text/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
 import { acknowledge, extend, fail, leasedValue } from './lease-adapters.ts'
@@ -97,16 +98,21 @@ function parameterIn(part: string): string | undefined {
   return /^\{(\w+)\}$/.exec(part)?.[1]
 }
 
-/** Decodes and validates a request whose path matches the endpoint. Throws a QuorateError if it is not valid. */
-export function invocationOf(endpoint: Endpoint, received: ReceivedRequest): Invocation {
+/** Returns the verb of the endpoint, and the topic and the group that a matching path names. */
+export function targetOf(endpoint: Endpoint, sentPath: string): Omit<Invocation, 'body'> {
   const { verb } = endpoint
-  const path = pathFields(endpoint, received.path)
-  const query = queryFields(received.query, endpoint.queryFields)
+  const path = pathFields(endpoint, sentPath)
   const name = (kind: 'topic' | 'group'): string =>
     operationOf(verb).names?.includes(kind) ? String(path[kind]) : ''
-  const body =
-    endpoint.decode?.(path, received) ?? requestOf(endpoint, path, query, received.body.fields)
-  return { verb, topic: name('topic'), group: name('group'), body }
+  return { verb, topic: name('topic'), group: name('group') }
+}
+
+/** Decodes and validates a request whose path matches the endpoint. Throws a QuorateError if it is not valid. */
+export function* decodedBody(endpoint: Endpoint, received: ReceivedRequest): Steps<unknown> {
+  const path = pathFields(endpoint, received.path)
+  const query = queryFields(received.query, endpoint.queryFields)
+  if (endpoint.decodeInSteps !== undefined) return yield* endpoint.decodeInSteps(received)
+  return endpoint.decode?.(path, received) ?? requestOf(endpoint, path, query, received.body)
 }
 
 function requestOf(endpoint: Endpoint, path: Fields, query: Fields, body: Fields): unknown {

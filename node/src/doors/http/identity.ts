@@ -3,6 +3,7 @@
 import { QuorateError } from '@quorate/protocol'
 import type { HttpSession } from '@quorate/protocol/private'
 import type { Admission, Claim, Verdict } from '../../access/logins.ts'
+import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
 import { type CookieSigner, cookieIn, loginOfCookie } from './cookie.ts'
 import { claimOf, type HttpAccess, type HttpRequest } from './login.ts'
@@ -16,6 +17,7 @@ export interface ApiNode extends HttpAccess, CookieSigner {
   /** The host that the node advertises. */
   readonly host: string
   readonly dispatch: Dispatch
+  readonly precheck: Precheck
 }
 
 /** The sender of a request. */

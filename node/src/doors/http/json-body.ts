@@ -2,25 +2,19 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { encodingOf, utf8Text } from '../../text/encoding.ts'
+import { JsonSyntaxError, parseJson, type Verbatim } from '../../text/json-steps.ts'
 import { isJsonObject, shownJson } from '../../text/shown-json.ts'
+import type { Steps } from '../../text/steps.ts'
 import { type Fields, invalid } from './parameters.ts'
 import { HttpError } from './statuses.ts'
-
-export interface JsonBody {
-  readonly fields: Fields
-  /** The JSON text from which `fields` was parsed. */
-  readonly text: string
-}
 
 export interface ReceivedRequest {
   /** The path below the API's prefix and the query, both as they were sent. */
   readonly path: string
   readonly query: string
-  readonly body: JsonBody
+  readonly body: Fields
   readonly idempotencyKey: string | undefined
 }
-
-export const emptyBody: JsonBody = { fields: {}, text: '{}' }
 
 /**
  * Throws unless the headers announce uncompressed JSON. A web page of another origin cannot send that media type
@@ -47,23 +41,22 @@ export function tooLarge(bytesMax: number): QuorateError {
 }
 
 /** Parses a body, which may begin with a byte-order mark. An empty body stands for `{}`. */
-export function parseBody(bytes: Uint8Array): JsonBody {
+export function* parseBody(bytes: Uint8Array, verbatim?: Verbatim): Steps<Fields> {
   const { encoding, markBytes } = encodingOf(bytes)
   const text = encoding === 'utf-8' ? utf8Text(bytes.subarray(markBytes)) : undefined
   if (text === undefined) {
     throw invalid('the body is not UTF-8; convert text to UTF-8, and send binary data in Base64')
   }
-  if (text.trim() === '') return emptyBody
+  if (text.trim() === '') return {}
   let fields: unknown
   try {
-    fields = JSON.parse(text)
+    fields = yield* parseJson(text, verbatim)
   } catch (error) {
-    // The parser's own message quotes the body, which may hold a password.
-    const place = / at position \d+/.exec(String(error))?.[0] ?? ''
+    if (!(error instanceof JsonSyntaxError)) throw error
     const advice = /^\s*\{\s*['\w]/.test(text) ? '; names and strings need double quotes' : ''
-    throw invalid(`the body is not valid JSON${place}${advice}`)
+    throw invalid(`the body is not valid JSON at position ${error.position}${advice}`)
   }
-  if (isJsonObject(fields)) return { fields, text }
+  if (isJsonObject(fields)) return fields
   throw invalid(
     `the body must be a JSON object, not ${Array.isArray(fields) ? 'an array' : shownJson(fields)}`,
   )

@@ -55,7 +55,7 @@ export const leasedValue: Adapter = {
 export const fail: Adapter = {
   summary: 'Fails a message, so that it is retried or, with `terminal`, becomes a dead letter.',
   body: failure,
-  decode: (path, { body: { fields } }): PlainAck => {
+  decode: (path, { body: fields }): PlainAck => {
     for (const name of Object.keys(fields))
       checkName('body field', name, Object.keys(failure.properties ?? {}))
     const { reason, delay, terminal } = validated(failure, fields, 'the body')
@@ -72,7 +72,7 @@ function withoutBody(kind: 'ack' | 'renew' | 'value', summary: string): Adapter 
   return {
     summary,
     decode: (path, { body }): PlainAck => {
-      for (const name of Object.keys(body.fields)) checkName('body field', name, [])
+      for (const name of Object.keys(body)) checkName('body field', name, [])
       return { lease: leaseIn(path), kind }
     },
   }

@@ -2,10 +2,15 @@
 
 export const httpLimits = {
   /**
-   * The connections without an accepted API request. At this limit, the door closes the oldest of them from the
-   * busiest address, so that health checks still get in.
+   * The connections without an accepted API request. It leaves room for a burst that fills both of the next two limits.
+   * At this limit, the door turns away the oldest of them from the busiest address, so that health checks still get in.
    */
-  idleConnectionsMax: 256,
+  idleConnectionsMax: 2048,
+  /**
+   * How long an idle connection stays open once its client has logged in. Common proxies reuse a connection for 60
+   * seconds, and answer 502 if the node closes it just as they send a request.
+   */
+  keepAliveMs: 75_000,
   /** The API requests in progress, without long polls and event streams. */
   requestsMax: 1000,
   /** The long polls and event streams. They have their own limit, so that they cannot crowd out acknowledgements. */

@@ -34,7 +34,7 @@ export function serveHttp(
   request: HttpRequest,
   sources: HttpSources,
   access: HttpAccess | undefined,
-  done: (answer: () => HttpAnswer) => void,
+  done: (answer: () => HttpAnswer, login?: Login) => void,
 ): () => void {
   const { method, target, peer, isProtected, authorization } = request
   if (access === undefined) {
@@ -43,7 +43,10 @@ export function serveHttp(
   }
   const { guard, logins } = access
   const answerAs = (login: Login | undefined, withoutLogin: HttpAnswer): void =>
-    done(() => answerHttp(method, target, sources, viewerOf(guard, peer, login, withoutLogin)))
+    done(
+      () => answerHttp(method, target, sources, viewerOf(guard, peer, login, withoutLogin)),
+      login,
+    )
   // Health checks need no login, so a request without credentials is audited only if its page needs a right.
   if (guard.current.mode === 'unknown') answerAs(undefined, unjudged)
   else if (authorization === undefined) answerAs(undefined, unauthorized(howToLogIn))

@@ -124,8 +124,11 @@ function operationFor(endpoint: Endpoint, schemas: Schemas): Json {
 
 function successOf(endpoint: Endpoint, schemas: Schemas): Json {
   const reply = endpoint.reply ?? operationOf(endpoint.verb).reply
-  if (reply === 'bytes')
-    return { description: 'The raw bytes.', content: { 'application/octet-stream': {} } }
+  if (reply === 'bytes') {
+    // Without a schema, a generated client discards the body.
+    const schema = { type: 'string', format: 'binary' }
+    return { description: 'The raw bytes.', content: { 'application/octet-stream': { schema } } }
+  }
   const content = schemas.json(reply)
   if (!endpoint.stream) return { description: 'The request has succeeded.', content }
   return {
@@ -181,6 +184,16 @@ function closedObject(properties: FieldSchemas, required: readonly string[]): Js
   return { type: 'object', properties, required, additionalProperties: false }
 }
 
+/** Returns the one type of an enumeration's values. Generators drop or mistype an enumeration that states no type. */
+function typeOfValues(values: JsonSchema['enum'] = []): string | undefined {
+  const types = new Set(
+    values.map((each) =>
+      each === null ? 'null' : Number.isInteger(each) ? 'integer' : typeof each,
+    ),
+  )
+  return types.size === 1 ? [...types][0] : undefined
+}
+
 /** Translates schemas, and collects those with a title as the document's named components. */
 class Schemas {
   readonly #named = new Map<string, Json>()
@@ -206,16 +219,16 @@ class Schemas {
   }
 
   #translated(schema: JsonSchema): Json {
-    const { type, minimum, maximum, minLength, maxLength, pattern, minItems, maxItems } = schema
+    const type = schema.type ?? typeOfValues(schema.enum)
+    const { minimum, maximum, minLength, maxLength, pattern, minItems, maxItems } = schema
     const { anyOf, items, properties, required, additionalProperties: others } = schema
-    const isText = schema.enum?.every((each) => typeof each === 'string')
     // Serializing the document drops the keywords that are undefined.
     return {
       description: schema.description && `Must be ${schema.description}.`,
-      type: isText ? 'string' : type,
+      type,
       // Without a format, generators choose 32 bits, which offsets and times exceed.
       format: { integer: 'int64', number: 'double' }[type as string],
-      enum: schema.enum,
+      enum: type === 'null' ? undefined : schema.enum,
       ...{ minimum, maximum, minLength, maxLength, pattern, minItems, maxItems },
       anyOf: anyOf?.map((each) => this.of(each)),
       items: items && this.of(items),

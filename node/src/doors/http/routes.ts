@@ -1,7 +1,8 @@
 // Computes the responses of the HTTP door: health checks, metrics, and the pages that standard NATS tools request. It
-// does no IO; the sockets are in http-node.ts.
+// does no IO; the sockets are in http.io.ts.
 import { QuorateError } from '@quorate/protocol'
 import type { Role } from '@quorate/protocol/private'
+import { printableJson } from '../../observe/printable.ts'
 
 export interface HealthCheck {
   readonly name: string
@@ -155,7 +156,7 @@ function page(sources: HttpSources, make: (pages: NatsPages) => object): HttpAns
 
 function jsonAnswer(status: number, body: object): HttpAnswer {
   const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' }
-  return { status, headers, body: JSON.stringify(body) }
+  return { status, headers, body: printableJson(JSON.stringify(body)) }
 }
 
 /** Formats a health page. A failure always lists the checks, so that the reason for the 503 is visible. */

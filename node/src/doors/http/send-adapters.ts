@@ -1,5 +1,6 @@
 // Decodes the JSON records of `sendRecord` and `sendBatch`, and encodes their results. The field that holds a value
-// says whether it is text, JSON or Base64, so the format is never guessed.
+// says whether it is text, JSON or Base64, so the format is never guessed. `valueJson` is stored as it was written,
+// because parsing and serializing it would round numbers such as 64-bit ids.
 
 import {
   chunksOf,
@@ -23,11 +24,12 @@ import {
   validated,
 } from '@quorate/protocol/private'
 import { bytesOfBase64 } from '../../text/encoding.ts'
+import { namesOf } from '../../text/json-steps.ts'
 import { isJsonObject, mustBe } from '../../text/shown-json.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
-import { compacted, sourcesIn } from './json-source.ts'
-import { checkName, invalid, shown } from './parameters.ts'
+import { checkName, type Fields, invalid, shown } from './parameters.ts'
 import { type ApiAnswer, bodyOfError, errorAnswer } from './statuses.ts'
 
 interface GivenRecord extends Partial<RecordContent> {
@@ -98,9 +100,10 @@ export const sendRecord: Adapter = {
   body: newRecord,
   reply: sent,
   takesIdempotencyKey: true,
-  decode: (_path, received): SendRequest => ({
-    records: [recordOf(received.body.fields, () => received.body.text, headerKey(received))],
-  }),
+  verbatim: { name: 'valueJson', depth: 1 },
+  *decodeInSteps(received): Steps<SendRequest> {
+    return { records: [yield* recordOf(received.body, headerKey(received))] }
+  },
   encode: ({ results: [result] }: ReplyOf<'send'>): ApiAnswer => {
     const error = errorOfBody(result)
     return error === undefined ? { status: 200, body: result as object } : errorAnswer(error, true)
@@ -121,12 +124,13 @@ export const sendBatch: Adapter = {
   reply: { title: 'SentRecords', type: 'object', properties: { results }, required: ['results'] },
   error: { ...errorReply, title: 'BatchError', properties: { ...errorReply.properties, results } },
   takesIdempotencyKey: true,
-  decode: (_path, received) => decodeBatch(received),
+  verbatim: { name: 'valueJson', depth: 3 },
+  decodeInSteps: decodeBatch,
   encode: encodeBatch,
 }
 
-function decodeBatch(received: ReceivedRequest): SendRequest {
-  const { fields, text: json } = received.body
+function* decodeBatch(received: ReceivedRequest): Steps<SendRequest> {
+  const fields = received.body
   for (const name of Object.keys(fields)) checkName('body field', name, ['records'])
   const { records } = fields
   if (!Array.isArray(records)) throw invalid(mustBe('records', 'a list of records', records))
@@ -134,24 +138,20 @@ function decodeBatch(received: ReceivedRequest): SendRequest {
     throw invalid(`records must have 1 to ${sendRecordsMax} items, not ${records.length}`)
   }
   const key = headerKey(received)
-  let sources: ReturnType<typeof sourcesIn> | undefined
-  const sourceAt = (at: number): string => {
-    sources ??= sourcesIn(sourcesIn(json).get('records') ?? '')
-    return sources.get(at) ?? ''
-  }
   // `quorate produce` derives the keys of its lines in the same way, so either can repeat what the other has sent.
   const keyAt = (at: number): string | undefined =>
     key === undefined || at === 0 ? key : `${key}\nline ${at + 1}`
-  return {
-    records: records.map((record, at) => {
-      try {
-        return recordOf(record, () => sourceAt(at), keyAt(at))
-      } catch (error) {
-        if (!(error instanceof QuorateError)) throw error
-        throw new QuorateError(error.code, `records[${at}]: ${error.detail}`)
-      }
-    }),
+  const decodedRecords: SendRecord[] = []
+  for (const [at, record] of records.entries()) {
+    try {
+      decodedRecords.push(yield* recordOf(record, keyAt(at)))
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+      throw new QuorateError(error.code, `records[${at}]: ${error.detail}`)
+    }
+    yield
   }
+  return { records: decodedRecords }
 }
 
 /** Answers with the worst failure, so that a client which checks only the status notices that a record is missing. */
@@ -187,8 +187,8 @@ function headerKey({ idempotencyKey: header }: ReceivedRequest): string | undefi
   )
 }
 
-/** `source` returns the JSON text of the record. `key` is the idempotency key that the header gives it. */
-function recordOf(fields: unknown, source: () => string, key: string | undefined): SendRecord {
+/** `key` is the idempotency key that the header gives the record. */
+function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> {
   if (!isJsonObject(fields)) throw invalid(mustBe('a record', 'an object', fields))
   const wasRead = fields['offset'] !== undefined
   if (fields['truncated'] || fields['large']) {
@@ -215,12 +215,12 @@ function recordOf(fields: unknown, source: () => string, key: string | undefined
   if (key !== undefined && (given.idempotencyKey ?? key) !== key) {
     throw invalid('give either the header Idempotency-Key or the field idempotencyKey')
   }
-  const value = isJson ? compacted(sourcesIn(source()).get('valueJson') ?? '') : given.value
+  const value = isJson ? String(fields['valueJson']) : given.value
   return {
     key: bytesOf('key', given.key, given.keyBase64),
     // The partition of a record that was read belongs to its old topic.
     partition: wasRead ? undefined : given.partition,
-    headers: headersOf(given).filter(({ key: name }) => !wasRead || !describesOldRecord(name)),
+    headers: yield* headersOf(fields, wasRead),
     value: chunksOf(bytesOf('value', value, given.valueBase64) as Uint8Array),
     delay: given.delay,
     ttl: given.ttl,
@@ -236,14 +236,28 @@ function describesOldRecord(header: string): boolean {
   return header === expiryHeader || header === originHeader || header.startsWith('q-dead-')
 }
 
-/** A header in `headersBase64` replaces the one with the same name in `headers`. */
-function headersOf({ headers = {}, headersBase64 = {} }: GivenRecord): RecordHeader[] {
-  const coded = new Map(Object.entries(headersBase64))
-  return Object.entries({ ...headers, ...headersBase64 }).map(([key, value]) => {
-    const name = `the header ${shown(key)}`
-    checkUnicode(name, key)
-    return { key, value: coded.has(key) ? decoded(name, value) : encoded(name, value) }
-  })
+/**
+ * A header in `headersBase64` replaces the one with the same name in `headers`. The schema has checked that both are
+ * objects, but it has seen only the first few thousand of their members.
+ */
+function* headersOf(record: Fields, wasRead: boolean): Steps<RecordHeader[]> {
+  const plain = (record['headers'] ?? {}) as Fields
+  const coded = (record['headersBase64'] ?? {}) as Fields
+  const headers: RecordHeader[] = []
+  for (const listed of [plain, coded]) {
+    for (const key of namesOf(listed)) {
+      yield
+      if (listed === coded && Object.hasOwn(plain, key)) continue
+      const name = `the header ${shown(key)}`
+      const isCoded = Object.hasOwn(coded, key)
+      const given = isCoded ? coded[key] : plain[key]
+      if (typeof given !== 'string') throw invalid(mustBe(name, 'a string', given))
+      checkUnicode(name, key)
+      const value = isCoded ? decoded(name, given) : encoded(name, given)
+      if (!wasRead || !describesOldRecord(key)) headers.push({ key, value })
+    }
+  }
+  return headers
 }
 
 function bytesOf(

@@ -1,7 +1,7 @@
 // Turns errors into the responses of the HTTP API. The body is the same as over NATS, and the status code says the same
 // thing to programs that read only the status.
 
-import { type ErrorBody, type ErrorCode, QuorateError } from '@quorate/protocol'
+import { type ErrorBody, type ErrorCode, errorBody, QuorateError } from '@quorate/protocol'
 
 /** The status of each error code. A code that only a starting node or the client library raises has 500. */
 export const statusOfCode: Readonly<Record<ErrorCode, number>> = {
@@ -122,8 +122,12 @@ export function bytesOfBody(body: ApiAnswer['body']): Uint8Array {
   return body instanceof Uint8Array ? body : Buffer.from(`${JSON.stringify(body)}\n`)
 }
 
-export function bodyOfError({ code, message, retriable, outcome }: QuorateError): ErrorBody {
-  return { error: { code, message, retriable, outcome } }
+export function bodyOfError(error: QuorateError): ErrorBody {
+  const body = errorBody(error)
+  // The codes differ if a newer node has sent an error that this version does not know.
+  return body.error.code === error.code
+    ? { error: { ...body.error, message: error.message } }
+    : body
 }
 
 /** `isChange` is true if the request may have changed something. An unknown outcome then has the status 504. */

@@ -9,31 +9,23 @@ import {
   validPattern,
   validSubject,
 } from '@quorate/protocol'
-import type { AccessTable } from '../../access/table.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
 import {
   type CoreMessage,
   noResponders,
   type Publisher,
-  type Subscription,
 } from '../../core-messaging/subscription.ts'
 import type { ByteLink } from '../../mesh/network.ts'
+import type { Steps } from '../../text/steps.ts'
 import { ClientRequests } from './client-requests.ts'
+import { ClientSubscription, type Subscriber } from './client-subscription.ts'
 import { type ConnectOptions, defaultConnectOptions } from './connect-options.ts'
 import type { DoorContext } from './door-context.ts'
+import { FanOutQueue } from './fan-out-queue.ts'
 import { inboxPrefix, SubjectRights } from './subject-rights.ts'
 import { userInfo, userInfoSubject } from './user-info.ts'
 import { jsonReply, replyMessage } from './wire.ts'
 import { WriteDeadline } from './write-deadline.ts'
-
-export interface ClientSubscription extends Subscription {
-  readonly id: string
-  delivered: number
-  /** The number of deliveries after which the subscription ends automatically. */
-  deliveriesMax: number
-  /** The last access table in which the client was found to have the right to this subscription. */
-  allowedIn: AccessTable | undefined
-}
 
 /** Counts the messages from and to one client. */
 export interface Traffic {
@@ -56,6 +48,8 @@ export interface ConversationEvents {
  * timeout, so its requests are not marked `impatient`.
  */
 const patientClient = 'quorate-client'
+/** What a delivery that waits for its turn counts towards the client's backlog, in addition to its message. */
+const waitingBytes = 32
 const meshPrefix = '$Q.mesh.'
 const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
@@ -70,12 +64,18 @@ export class ClientConversation {
   readonly #rights: SubjectRights
   readonly #events: ConversationEvents
   readonly #subscriptions = new Map<string, ClientSubscription>()
+  readonly #subscriber: Subscriber
+  readonly #fanOut: FanOutQueue
   readonly #deadline: WriteDeadline
   readonly traffic: Traffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
   #options: ConnectOptions = defaultConnectOptions
   #publisher: Publisher
   #open = true
   #paused = false
+  /** True while backpressure or a limit keeps the client from being read. */
+  #isFull = false
+  /** True while the client's input waits for its user's share of the node's time. The connection sets it. */
+  awaitsTurn = false
   /** True while the router has paused this client, because its messages are queueing up for a receiver. */
   #held = false
   /** The message that is blocked by backpressure. Invariant: no later message is processed until it has been routed. */
@@ -99,7 +99,20 @@ export class ClientConversation {
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
+    this.#fanOut = new FanOutQueue(context.logins.shares, this.#caller)
+    this.#subscriber = {
+      clientId,
+      fill: () => this.#backlogBytes / context.limits.backlogBytesMax,
+      hears: (pattern, subject) =>
+        !subject.startsWith(inboxPrefix) || this.#rights.hearsInboxes(pattern),
+      deliver: (subscription, message, isWide) => this.#deliver(subscription, message, isWide),
+    }
     this.#publisher = this.#asPublisher()
+  }
+
+  /** The bytes that wait to be sent to the client. */
+  get #backlogBytes(): number {
+    return this.#link.backlogBytes + this.#fanOut.bytes
   }
 
   /** The caller of this client's requests. The connection sets its `login`. */
@@ -130,7 +143,7 @@ export class ClientConversation {
 
   /** Applies the options of a CONNECT. A repeated CONNECT removes all subscriptions. */
   configure(options: ConnectOptions): void {
-    for (const subscription of this.#subscriptions.values()) this.#remove(subscription)
+    this.#removeAll()
     this.#options = options
     this.#publisher = this.#asPublisher()
     this.#ok()
@@ -202,21 +215,7 @@ export class ClientConversation {
       return
     }
     if (!this.#subscriptions.has(id)) {
-      const fill = (): number => this.#link.backlogBytes / limits.backlogBytesMax
-      const subscription: ClientSubscription = {
-        owner: this.#clientId,
-        pattern,
-        queue,
-        id,
-        delivered: 0,
-        deliveriesMax: Number.POSITIVE_INFINITY,
-        allowedIn: undefined,
-        get fill() {
-          return fill()
-        },
-        hears: (subject) => !subject.startsWith(inboxPrefix) || this.#rights.hearsInboxes(pattern),
-        deliver: (message) => this.#deliver(subscription, message),
-      }
+      const subscription = new ClientSubscription(this.#subscriber, pattern, queue, id)
       this.#subscriptions.set(id, subscription)
       if (isReserved(pattern)) events.add(subscription)
       else router.subscribe(subscription)
@@ -234,8 +233,10 @@ export class ClientConversation {
     this.#ok()
   }
 
-  /** Calls `answer` once the connected nodes know this client's subscriptions, or after a short timeout. */
-  whenKnown(answer: () => void): void {
+  /** Calls `pong` once the connected nodes know this client's subscriptions, or after a short timeout. */
+  whenKnown(pong: () => void): void {
+    // A client relies on having received all earlier messages when it gets the answer.
+    const answer = (): void => (this.#fanOut.isEmpty ? pong() : this.#fanOut.add(pong, 0))
     if (!this.#subscribed && this.#pingsWaiting === 0) {
       answer()
       return
@@ -249,18 +250,19 @@ export class ClientConversation {
   }
 
   /**
-   * Pauses or resumes reading from the client. Reading pauses while the router applies backpressure, while too many of
-   * the client's requests are unanswered, or while too much data is queued for the client.
+   * Pauses or resumes reading from the client. Reading pauses while the router applies backpressure, while input waits for
+   * its turn, while too many of the client's requests are unanswered, or while too much data is queued for the client.
    */
   checkFlow(): void {
     const { limits } = this.#context
     // Once paused, resume reading only when usage is below half of each limit, to avoid rapid pausing and resuming.
-    const share = this.#paused ? 0.5 : 1
-    const pause =
+    const share = this.#isFull ? 0.5 : 1
+    this.#isFull =
       this.#held ||
       this.waits ||
       this.#requests.isFull(share) ||
       this.#link.backlogBytes >= (limits.backlogBytesMax / 2) * share
+    const pause = this.#isFull || this.awaitsTurn
     if (pause === this.#paused || !this.#open) return
     this.#paused = pause
     if (pause) this.#link.pause()
@@ -274,7 +276,8 @@ export class ClientConversation {
 
   close(): void {
     this.#open = false
-    for (const subscription of this.#subscriptions.values()) this.#remove(subscription)
+    this.#fanOut.clear()
+    this.#removeAll()
     this.#caller.close()
   }
 
@@ -345,17 +348,25 @@ export class ClientConversation {
    * Writes a message to the client. It is called synchronously while another client's publish is processed, so it
    * must never throw.
    */
-  #deliver(subscription: ClientSubscription, message: CoreMessage): void {
+  #deliver(subscription: ClientSubscription, message: CoreMessage, isWide: boolean): void {
     if (this.#subscriptions.get(subscription.id) !== subscription) return
     if (!this.#isStillAllowed(subscription)) return
     subscription.delivered += 1
     if (subscription.delivered >= subscription.deliveriesMax) this.#remove(subscription)
-    const { counts, limits, log } = this.#context
+    if (isWide || !this.#fanOut.isEmpty) {
+      const bytes = message.payload.byteLength + (message.headers?.byteLength ?? 0) + waitingBytes
+      this.#fanOut.add(() => this.#write(subscription.id, message), bytes)
+    } else this.#write(subscription.id, message)
+    if (this.#backlogBytes > this.#context.limits.backlogBytesMax) this.#endSlow()
+  }
+
+  #write(id: string, message: CoreMessage): void {
+    const { counts, log } = this.#context
     const { subject, reply, payload } = message
     const hasHeaders = this.#options.headers && message.headers?.byteLength !== 0
     const headers = hasHeaders ? message.headers : undefined
     try {
-      const line = natsWriter.msg(subject, subscription.id, reply, headers, payload)
+      const line = natsWriter.msg(subject, id, reply, headers, payload)
       this.#link.write(line)
       this.#deadline.wrote(line.byteLength)
     } catch (error) {
@@ -368,7 +379,6 @@ export class ClientConversation {
     counts.messageBytesOut += bytes
     this.traffic.messagesOut += 1
     this.traffic.bytesOut += bytes
-    if (this.#link.backlogBytes > limits.backlogBytesMax) this.#endSlow()
   }
 
   /**
@@ -398,8 +408,29 @@ export class ClientConversation {
   }
 
   #remove(subscription: ClientSubscription): void {
-    const { events, router } = this.#context
     this.#subscriptions.delete(subscription.id)
+    this.#withdraw(subscription)
+  }
+
+  /** Ends all subscriptions at once, but takes them out of the router in steps, because there may be 100,000. */
+  #removeAll(): void {
+    const { logins, log } = this.#context
+    const ended = [...this.#subscriptions.values()]
+    this.#subscriptions.clear()
+    logins.shares.begin(this.#caller, this.#withdrawing(ended), (error) =>
+      log.error('door.connection-failed', { from: this.#link.peer, error }),
+    )
+  }
+
+  *#withdrawing(subscriptions: readonly ClientSubscription[]): Steps {
+    for (const [at, subscription] of subscriptions.entries()) {
+      if (at % 64 === 63) yield
+      this.#withdraw(subscription)
+    }
+  }
+
+  #withdraw(subscription: ClientSubscription): void {
+    const { events, router } = this.#context
     if (isReserved(subscription.pattern)) events.remove(subscription)
     else router.unsubscribe(subscription)
   }

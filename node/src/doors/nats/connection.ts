@@ -61,6 +61,8 @@ export class NatsConnection implements LinkHandlers {
   #pingsMissed = 0
   /** True once the first PONG has been sent. That PONG is followed by an INFO if the client accepts INFO updates. */
   #pongSent = false
+  /** True once the link has closed. Input that has arrived before is still served in its turn. */
+  #isLinkClosed = false
 
   constructor(
     context: DoorContext,
@@ -104,13 +106,19 @@ export class NatsConnection implements LinkHandlers {
   }
 
   closed(error?: Error): void {
-    if (this.#state.kind === 'closed') return
+    if (this.#isLinkClosed) return
+    this.#isLinkClosed = true
     const text = this.#entrance.tlsProblem(error)
     if (text !== undefined) {
       this.#context.counts.ended['protocol-error'] += 1
       this.#log.warn('door.protocol-error', { from: this.#link.peer, kind: 'tls', text })
     }
+    this.#finishClosing()
+  }
+
+  #finishClosing(): void {
     this.#attempt(() => this.#goOn(true))
+    if (this.conversation?.awaitsTurn) return
     this.#leave({ kind: 'closed' })
     this.#entrance.release()
     this.#gone(this)
@@ -224,17 +232,45 @@ export class NatsConnection implements LinkHandlers {
     // No event announces a change of the cluster secret, so an owner's login is checked before each input.
     if (this.#admission?.owner !== undefined) this.#review()
     if (this.#state.kind === 'entering') this.#entrance.read(chunk)
-    else this.#parser.push(chunk)
+    else {
+      this.#pauseIfSpent()
+      this.#parser.push(chunk)
+    }
+  }
+
+  /** Holds back a client's further input until its user's next turn, if the time for clients is used up. */
+  #pauseIfSpent(): void {
+    const { conversation } = this
+    const { shares } = this.#context.logins
+    if (conversation === undefined || conversation.awaitsTurn || !shares.isSpent) return
+    this.#parser.pause()
+    conversation.awaitsTurn = true
+    conversation.checkFlow()
+    shares.run(conversation.caller, () => {
+      conversation.awaitsTurn = false
+      this.#attempt(() => {
+        if (!conversation.waits) this.#parser.resume()
+        conversation.checkFlow()
+      })
+      if (this.#isLinkClosed) this.#finishClosing()
+    })
   }
 
   #createParser(): NatsParser {
+    const paced =
+      <Args extends unknown[]>(serve: (...args: Args) => void) =>
+      (...args: Args): void => {
+        serve(...args)
+        this.#pauseIfSpent()
+      }
     const events = {
-      connect: (options: Record<string, unknown>) => this.#connect(options),
-      pub: (message: NatsMessage) => this.#publish(message),
-      sub: (subject: string, queue: string | undefined, sid: string) =>
+      connect: paced((options: Record<string, unknown>) => this.#connect(options)),
+      pub: paced((message: NatsMessage) => this.#publish(message)),
+      sub: paced((subject: string, queue: string | undefined, sid: string) =>
         this.#client()?.subscribe(subject, queue, sid),
-      unsub: (sid: string, max: number | undefined) => this.#client()?.unsubscribe(sid, max),
-      ping: () => this.#ping(),
+      ),
+      unsub: paced((sid: string, max: number | undefined) => this.#client()?.unsubscribe(sid, max)),
+      ping: paced(() => this.#ping()),
       pong: () => {},
       protocolError: (kind: ProtocolErrorKind, text: string) => this.#protocolError(kind, text),
     }
@@ -316,6 +352,7 @@ export class NatsConnection implements LinkHandlers {
     if ('refused' in verdict) {
       const { code, message } = verdict.refused
       this.#log.warn('door.peer-refused', { from: this.#link.peer, code, reason: message })
+      if (verdict.info !== undefined) this.#sendInfo(verdict.info)
       this.end('peer-refused', `${code}: ${message}`)
       return
     }
@@ -347,7 +384,7 @@ export class NatsConnection implements LinkHandlers {
     const { conversation } = this
     if (!conversation?.waits) return
     conversation.publishWaiting(insists)
-    if (!conversation.waits) this.#parser.resume()
+    if (!conversation.waits && !conversation.awaitsTurn) this.#parser.resume()
   }
 
   /**
@@ -402,11 +439,12 @@ export class NatsConnection implements LinkHandlers {
 
   /**
    * Calls `run`, and closes this connection if it throws. An exception is a bug, after which the connection's state
-   * is unreliable.
+   * is unreliable. Unless the connection is that of a peer, the time counts as time spent on clients.
    */
   #attempt(run: () => void): void {
     try {
-      run()
+      if (this.#state.kind === 'peer') run()
+      else this.#context.logins.shares.measure(run)
     } catch (error) {
       this.#context.log.error('door.connection-failed', { from: this.#link.peer, error })
       this.end('failed')

@@ -32,7 +32,7 @@ import type { WireHandler } from './wire.ts'
 
 export interface NatsDoorOptions {
   readonly network: Network
-  readonly host: Pick<Host, 'monotonicMs' | 'setTimer'>
+  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
   /** The `host:port` to listen on. Port 0 picks a free port. */
   readonly address: string
   /** INFO shows this as `server_name`. Together with `serverId`, it identifies this process. */

@@ -25,14 +25,13 @@ import {
   SettleRequestReader,
   type Verb,
 } from '@quorate/protocol'
-import {
-  type Invocation,
-  operationOf,
-  type ReplyOf,
-  type RequestOf,
-  validated,
-} from '@quorate/protocol/private'
+import { operationOf, type ReplyOf, type RequestOf, validated } from '@quorate/protocol/private'
+import type { TimeShares } from '../../access/time-shares.ts'
+import type { PeerInvocation } from '../../api/peers.ts'
+import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
+import { finished, type Steps } from '../../text/steps.ts'
+import { onBehalfHeader, onBehalfOf } from './on-behalf.ts'
 import {
   decodeAck,
   decodeAckReply,
@@ -50,6 +49,7 @@ import { decodeSend, encodeProduced, encodeSent } from './send-codec.ts'
 import {
   errorReply,
   jsonBody,
+  jsonBodyInSteps,
   jsonReply,
   type WireHandler,
   type WireReply,
@@ -63,6 +63,8 @@ export type WireMessage = Pick<WireRequest, 'subject' | 'payload'> & {
 /** Encodes and decodes the requests and replies of one operation. Where a function is left out, the body is JSON. */
 interface Codec<Each extends Verb> {
   decodeRequest?(request: WireRequest): RequestOf<Each>
+  /** Replaces `decodeRequest` for a request that may contain JSON. */
+  decodeInSteps?(request: WireRequest): Steps<RequestOf<Each>>
   encodeReply?(reply: ReplyOf<Each>, request: WireRequest): WireReply
   /** `encodeRequest` and `decodeReply` are needed only for operations that one node sends to another. */
   encodeRequest?(body: RequestOf<Each>): Pick<WireMessage, 'payload'> & Partial<WireMessage>
@@ -103,47 +105,70 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
     encodeReply: encodeProduced,
   },
   send: { decodeRequest: decodeSend, encodeReply: encodeSent },
-  next: { decodeRequest: decodeNext, encodeReply: encodeMessage, decodeReply: decodeMessage },
+  next: { decodeInSteps: decodeNext, encodeReply: encodeMessage, decodeReply: decodeMessage },
   receive: { encodeReply: encodeReceived },
   ack: {
-    decodeRequest: decodeAck,
+    decodeInSteps: decodeAck,
     encodeRequest: encodeAck,
     encodeReply: encodeAckReply,
     decodeReply: decodeAckReply,
   },
 }
 
+/** What keeps the requests of clients from costing the node more than their rights and their share of time allow. */
+export interface ClientGate {
+  readonly precheck: Precheck
+  readonly shares: TimeShares
+}
+
 /** Returns the handler for requests on `$Q.` subjects, from clients and from peers. */
-export function natsAdapter(dispatch: Dispatch): WireHandler {
-  const serve = <Each extends Verb>(verb: Each, request: WireRequest): void => {
+export function natsAdapter(dispatch: Dispatch, gate?: ClientGate): WireHandler {
+  function* serve<Each extends Verb>(verb: Each, request: WireRequest): Steps {
     const { topic = '', group = '', caller, deadlineMs, impatient = false } = request
     const codec: Codec<Each> | undefined = codecs[verb]
+    const body = codec?.decodeRequest
+      ? codec.decodeRequest(request)
+      : yield* codec?.decodeInSteps?.(request) ?? decodeJson(verb, request.payload)
     const encode = (reply: ReplyOf<Each>): WireReply =>
       codec?.encodeReply ? codec.encodeReply(reply, request) : jsonReply(reply)
     dispatch<Each>({
       verb,
       topic,
       group,
-      body: codec?.decodeRequest ? codec.decodeRequest(request) : decodeJson(verb, request.payload),
+      body,
       caller,
       // The mesh does not mark forwarded requests. But a node sends an operation with `servedBy: 'forward'` only on
       // behalf of a client, so such a request from the mesh was forwarded.
       isForwarded: caller.door === 'mesh' && operationOf(verb).servedBy === 'forward',
+      // A forwarded request may repeat the headers that its client has chosen.
+      onBehalfOf: operationOf(verb).servedBy === 'leader' ? onBehalfOf(request) : undefined,
       deadlineMs,
       impatient,
       respond: (reply) => request.respond(encode(reply)),
       fail: (error) => request.respond(errorReply(error)),
     })
   }
-  return (request) => serve(request.verb, request)
+  return (request) => {
+    const { verb, topic = '', group = '', caller } = request
+    if (gate === undefined || caller.isTrustedPeer) {
+      finished(serve(verb, request))
+      return
+    }
+    gate.precheck({ verb, topic, group, caller })
+    gate.shares.begin(caller, serve(verb, request), (error) => {
+      const isDefect = !(error instanceof QuorateError)
+      request.respond(errorReply(isDefect ? new QuorateError('QUORATE_INTERNAL') : error))
+      if (isDefect) throw error
+    })
+  }
 }
 
-function decodeJson<Each extends Verb>(verb: Each, payload: Chunks): RequestOf<Each> {
+function* decodeJson<Each extends Verb>(verb: Each, payload: Chunks): Steps<RequestOf<Each>> {
   const schema = operationOf(verb).request
   if (schema.encoding === 'empty') return undefined as RequestOf<Each>
   let body = {}
   try {
-    body = jsonBody(payload)
+    body = yield* jsonBodyInSteps(payload)
   } catch (error) {
     // For compatibility, operations with `ignoreInvalid` treat an invalid payload as an empty body.
     if (!schema.ignoreInvalid) throw error
@@ -157,7 +182,8 @@ export function encodeRequest<Each extends Verb>({
   topic,
   group,
   body,
-}: Invocation<RequestOf<Each>> & { readonly verb: Each }): WireMessage {
+  onBehalfOf: client,
+}: PeerInvocation<Each>): WireMessage {
   const codec: Codec<Each> | undefined = codecs[verb]
   const { subject, ...message } = codec?.encodeRequest?.(body) ?? {
     payload: jsonReply(body).payload,
@@ -165,6 +191,7 @@ export function encodeRequest<Each extends Verb>({
   return {
     subject: subject ?? apiSubject(verb, topic || undefined, group || undefined),
     ...message,
+    ...(client && { headers: [onBehalfHeader(client)] }),
   }
 }
 

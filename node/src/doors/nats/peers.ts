@@ -3,8 +3,14 @@
 // have proven that they know the cluster secret have a mesh link, so no client can call a peer method.
 
 import { type Chunks, errorOfBody, QuorateError, type Verb } from '@quorate/protocol'
-import type { Invocation, ReplyOf, RequestOf } from '@quorate/protocol/private'
-import { type PeerMethod, type PeerOutcome, type Peers, together } from '../../api/peers.ts'
+import type { ReplyOf } from '@quorate/protocol/private'
+import {
+  type PeerInvocation,
+  type PeerMethod,
+  type PeerOutcome,
+  type Peers,
+  together,
+} from '../../api/peers.ts'
 import { invalidRequest, type Outcome, type Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { PeerRequest } from '../../mesh/events.ts'
@@ -79,7 +85,7 @@ export class MeshPeers<Context> implements Peers {
 
   invoke<Each extends Verb>(
     node: string,
-    request: Invocation<RequestOf<Each>> & { readonly verb: Each },
+    request: PeerInvocation<Each>,
     timeoutMs: number,
     done: (outcome: PeerOutcome<ReplyOf<Each>>) => void,
   ): void {

@@ -31,7 +31,8 @@ import { z } from 'zod'
 import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { utf8Text } from '../../text/encoding.ts'
-import { jsonBody, jsonReply, type WireReply, type WireRequest } from './wire.ts'
+import type { Steps } from '../../text/steps.ts'
+import { jsonBodyInSteps, jsonReply, type WireReply, type WireRequest } from './wire.ts'
 
 export type Header = readonly [name: string, value: string]
 
@@ -49,8 +50,8 @@ const lineBytes = 64
 const forwardedNext = z.object({ groupId: z.int().min(0), waitMs: z.int().min(0) })
 
 /** Decodes `next`. A peer that forwards it names the group and the time to wait. A client's body is ignored. */
-export function decodeNext({ payload, caller }: WireRequest): NextRequest {
-  const body = jsonBody(payload)
+export function* decodeNext({ payload, caller }: WireRequest): Steps<NextRequest> {
+  const body = yield* jsonBodyInSteps(payload)
   if (caller.door !== 'mesh') return undefined
   const { data } = forwardedNext.safeParse(body)
   if (data === undefined) throw invalidRequest('a forwarded next needs groupId and waitMs')
@@ -215,13 +216,13 @@ export function encodeRecord({ key, partition, headers, value }: RequestOf<'prod
   return { headers: all, payload: value }
 }
 
-export function decodeAck({ lease: name, payload, caller }: WireRequest): PlainAck {
+export function* decodeAck({ lease: name, payload, caller }: WireRequest): Steps<PlainAck> {
   const lease = leaseOf(name)
   const body = decoder.decode(joinChunks(payload)).trim()
   if (body === '' || body === '+ACK') return { lease, kind: 'ack' }
   if (body === '+WPI') return { lease, kind: 'renew' }
   if (body === '-NAK') return { lease, kind: 'fail', error: body }
-  if (body.startsWith('-NAK ')) return { lease, kind: 'fail', ...failureOf(body.slice(5)) }
+  if (body.startsWith('-NAK ')) return { lease, kind: 'fail', ...(yield* failureOf(body.slice(5))) }
   if (body === '+GET') return { lease, kind: 'value' }
   if (body === '+TERM') return { lease, kind: 'terminal', error: body }
   if (body.startsWith('+TERM ')) return { lease, kind: 'terminal', error: keptError(body.slice(6)) }
@@ -283,9 +284,9 @@ function leaseOf(name = ''): PlainLease {
 }
 
 /** Parses the argument of `-NAK`, which has a reason, a delay or both. */
-function failureOf(json: string): { readonly error: string; readonly afterMs?: number } {
+function* failureOf(json: string): Steps<{ readonly error: string; readonly afterMs?: number }> {
   const isObject = json.trimStart().startsWith('{')
-  const { reason, delay } = isObject ? jsonBody(chunksOf(Buffer.from(json))) : {}
+  const { reason, delay } = isObject ? yield* jsonBodyInSteps(chunksOf(Buffer.from(json))) : {}
   if (reason !== undefined && delay === undefined) {
     if (typeof reason === 'string') return { error: keptError(reason) }
     throw invalidRequest('the reason of -NAK must be a string')

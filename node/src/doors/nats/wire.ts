@@ -17,6 +17,8 @@ import {
 import type { Caller } from '../../api/caller.ts'
 import { invalidRequest } from '../../api/request.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
+import { JsonSyntaxError, parseJson } from '../../text/json-steps.ts'
+import type { Steps } from '../../text/steps.ts'
 
 export interface ReadonlyHeaders {
   /** Returns the first value of a header. The name is case-insensitive. */
@@ -72,7 +74,8 @@ export function jsonReply(body: unknown, headers?: Readonly<Record<string, strin
 
 /** Encodes an error as a JSON body, and repeats its code in the header `q-error`. */
 export function errorReply(error: QuorateError): WireReply {
-  return jsonReply(errorBody(error), { [headerNames.error]: error.code })
+  const body = errorBody(error)
+  return jsonReply(body, { [headerNames.error]: body.error.code })
 }
 
 /** Encodes a reply as a message to the subject `to`. If it carries a leased record, its reply subject settles that. */
@@ -139,6 +142,23 @@ export function jsonBody(payload: Chunks): Readonly<Record<string, unknown>> {
   } catch {
     throw invalidRequest('the body is not JSON')
   }
+  return asObject(body)
+}
+
+/** Up to this size, `JSON.parse` takes at most a few milliseconds. */
+const parsedAtOnceBytes = 16 * 1024
+
+/** Works like `jsonBody`, for a payload that a client has chosen. */
+export function* jsonBodyInSteps(payload: Chunks): Steps<Readonly<Record<string, unknown>>> {
+  if (payload.byteLength <= parsedAtOnceBytes) return jsonBody(payload)
+  try {
+    return asObject(yield* parseJson(decoder.decode(joinChunks(payload))))
+  } catch (error) {
+    throw error instanceof JsonSyntaxError ? invalidRequest('the body is not JSON') : error
+  }
+}
+
+function asObject(body: unknown): Readonly<Record<string, unknown>> {
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw invalidRequest('the body is not a JSON object')
   }

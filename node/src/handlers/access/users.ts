@@ -53,6 +53,12 @@ export const usersModule = handlerModule(
 function setUser(context: Context, request: ApiRequest<'user-set'>): void {
   const { name, create, role, grant = [], revoke = [], credential } = request.body
   const { finishRotation, cancelRotation } = request.body
+  // Only new users are refused, because one that an older version has created must keep working.
+  if (create === true && (name === '.' || name === '..')) {
+    throw invalid(
+      `a user cannot be named "${name}", because a URL cannot contain that name; choose another`,
+    )
+  }
   if (cancelRotation === true && (finishRotation === true || credential !== undefined)) {
     throw invalid('cancelRotation cannot be combined with finishRotation or a credential')
   }

@@ -5,18 +5,20 @@
 // A leader's index counts only if its pause covered that instant, and a quorum has confirmed its term afterwards. A
 // node that is down or slow is therefore no obstacle, as long as it leads no partition. The metadata is read last, so
 // it knows every group, producer and setting that the partitions refer to.
+//
+// `backup-done` stores the time of a cut in the metadata once its backup is complete, so that every node can report it.
 
 import { QuorateError } from '@quorate/protocol'
 import { z } from 'zod'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { ApiRequest } from '../../api/request.ts'
+import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { type LeaderRow, notConfirmed, notReady } from '../../partition/cut/node-pause.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
-import { synchronized } from '../common/metadata.ts'
+import { afterChange, synchronized } from '../common/metadata.ts'
 
 type Context = Needs<
   'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held' | 'pause' | 'plan'
@@ -26,20 +28,21 @@ type Request = ApiRequest<'backup-cut'>
 /** What a node contributes to a cut: the rows of its leaders, or the reason why it has none. */
 type NodeReport = readonly LeaderRow[] | string
 
-/** The nodes get this share of `limits.backupPauseMs` to answer. The rest is for the request to resume to reach them. */
+/** The nodes get this share of the pause to answer. The rest is for the request to resume to reach them. */
 const answerShare = 0.8
+const longerPause = '(see --max-pause)'
 
 /**
  * Pauses the leaders of a node. The reply is the id of the pause, or null if the node is already paused for another
  * backup. The node chooses the id, so that a repeated request cannot pass a later pause off as an expired one.
  */
-const pauseMethod: PeerMethod<object, string | null, Context> = {
+const pauseMethod: PeerMethod<{ pauseMs?: number | undefined }, string | null, Context> = {
   name: 'backup-pause',
-  request: z.object({}),
+  request: z.object({ pauseMs: z.int().min(0).max(limits.backupPauseMsMax).optional() }),
   reply: z.string().nullable(),
-  serve: ({ pause, metadataLog }, _body, done) => {
+  serve: ({ pause, metadataLog }, { pauseMs }, done) => {
     const id = metadataLog.requestId()
-    done({ value: pause.pause(id) ? id : null })
+    done({ value: pause.pause(id, pauseMs) ? id : null })
   },
 }
 
@@ -52,6 +55,11 @@ const resumeMethod: PeerMethod<{ id: string }, LeaderRow[] | null, Context> = {
 }
 
 function handleCut(context: Context, request: Request): void {
+  const { pauseMs = limits.backupPauseMs } = request.body
+  if (pauseMs < limits.backupPauseMs || pauseMs > limits.backupPauseMsMax)
+    throw invalidRequest(
+      `pauseMs must be ${limits.backupPauseMs} to ${limits.backupPauseMsMax}, not ${pauseMs}`,
+    )
   synchronized(context, request, () => {
     const before = topicsOf(context.metadata())
     pauseAndResume(context, request, (reports, timeMs) => {
@@ -78,16 +86,17 @@ function pauseAndResume(
   const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
   /** For each node that has answered, the id of its pause or the reason why it has not paused. */
   const answers = new Map<string, { readonly id: string } | string>()
-  const answerMs = answerShare * limits.backupPauseMs
+  const { pauseMs = limits.backupPauseMs } = request.body
+  const answerMs = Math.round(answerShare * pauseMs)
   const resume = (node: string, reported: (report: NodeReport) => void): void => {
-    const pause = answers.get(node) ?? `did not pause within ${answerMs} ms`
+    const pause = answers.get(node) ?? `did not pause within ${answerMs} ms ${longerPause}`
     if (typeof pause === 'string') {
       reported(pause)
       return
     }
     peers.call(node, resumeMethod, pause, (outcome) => {
       if ('error' in outcome) reported(`did not confirm its leaders (${outcome.error.message})`)
-      else reported(outcome.value ?? `was not told to resume within ${limits.backupPauseMs} ms`)
+      else reported(outcome.value ?? `was not told to resume within ${pauseMs} ms ${longerPause}`)
     })
   }
   let isResumed = false
@@ -101,7 +110,7 @@ function pauseAndResume(
   })
   host.after(answerMs, resumeAll)
   for (const node of nodes) {
-    peers.call(node, pauseMethod, {}, (outcome) => {
+    peers.call(node, pauseMethod, { pauseMs }, (outcome) => {
       if ('error' in outcome) answers.set(node, `could not be paused (${outcome.error.message})`)
       else if (outcome.value === null) answers.set(node, 'is paused for another backup')
       else answers.set(node, { id: outcome.value })
@@ -193,7 +202,13 @@ function noCut(obstacle: string): QuorateError {
   return new QuorateError('QUORATE_BACKUP_INCOMPLETE', obstacle)
 }
 
-export const backupCutModule = handlerModule({ 'backup-cut': handleCut }, [
-  pauseMethod,
-  resumeMethod,
-])
+function handleDone(context: Context, request: ApiRequest<'backup-done'>): void {
+  // A time in the future would keep the alert silent although no further backup is taken.
+  const timeMs = Math.min(request.body.timeMs, Math.floor(context.held.clusterTimeMs()))
+  afterChange(context, request, { kind: 'set-backup-time', timeMs }, () => request.respond({}))
+}
+
+export const backupCutModule = handlerModule(
+  { 'backup-cut': handleCut, 'backup-done': handleDone },
+  [pauseMethod, resumeMethod],
+)

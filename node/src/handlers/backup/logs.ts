@@ -2,17 +2,39 @@
 // The command connects to each node itself, so that a backup does not load the links that carry replication.
 
 import type { BackupLogsReply } from '@quorate/protocol/private'
-import type { ApiRequest } from '../../api/request.ts'
+import type { Caller } from '../../api/caller.ts'
+import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { metadataShard } from '../../storage/log/log-entry.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { nodeAddresses } from '../common/leaders.ts'
 import { synchronized } from '../common/metadata.ts'
 import { firstWithin, pageStart } from '../common/page.ts'
 
-type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource'>
+type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource'>
 type TopicLogs = BackupLogsReply['topics'][number]
 
+/** A connection that goes on copying is audited again after this time. */
+const auditIntervalMs = 60_000
+/** The monotonic time at which each connection's copying was last audited. */
+const auditedMs = new WeakMap<Caller, number>()
+
+/**
+ * Audits that the caller copies from this node, before anything is read. A backup makes thousands of requests, so only
+ * the first of a connection in each interval leaves an event.
+ */
+function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void {
+  const nowMs = host.monotonicMs()
+  const lastMs = auditedMs.get(caller) ?? Number.NEGATIVE_INFINITY
+  if (!guard.checks(caller) || nowMs - lastMs < auditIntervalMs) return
+  auditedMs.set(caller, nowMs)
+  guard.audit.change(caller, verb, 'backup, copy from this node', 'done')
+}
+
 function handleLogs(context: Context, request: ApiRequest<'backup-logs'>): void {
+  // The dispatcher audits the first page, as a change.
+  if (request.body.after !== undefined) auditCopy(context, request)
+  else if (context.guard.checks(request.caller))
+    auditedMs.set(request.caller, context.host.monotonicMs())
   const [afterId = -1] = pageStart(request.body, 1) ?? []
   // The command concludes from a missing topic that it was deleted, so the list must be up to date.
   synchronized(context, request, () => {
@@ -47,8 +69,9 @@ function* logsOfTopics(context: Context, ids: readonly number[]): Generator<Topi
   }
 }
 
-function handleRead({ backupSource }: Context, request: ApiRequest<'backup-read'>): void {
-  backupSource.read(
+function handleRead(context: Context, request: ApiRequest<'backup-read'>): void {
+  auditCopy(context, request)
+  context.backupSource.read(
     request.body,
     request.guard((outcome) => {
       if ('error' in outcome) request.fail(outcome.error)

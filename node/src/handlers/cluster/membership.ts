@@ -9,11 +9,12 @@ import {
   type RebalanceReply,
   type GroupName as ShardName,
 } from '@quorate/protocol'
-import { type ApiRequest, invalidRequest } from '../../api/request.ts'
+import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
-import { rebalance } from '../../metadata/rebalance.ts'
-import type { NodeRecord } from '../../metadata/state.ts'
+import { regrowthMoves } from '../../metadata/planner.ts'
+import { type ReplicaMove, rebalance } from '../../metadata/rebalance.ts'
+import type { MetadataState, NodeRecord } from '../../metadata/state.ts'
 import { isMember, type PlanMember } from '../../storage/folder/plan.ts'
 import {
   metadataKey,
@@ -26,6 +27,7 @@ import { zonePattern, zoneRule } from '../../text/zone-name.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { afterChange, synchronized } from '../common/metadata.ts'
 import { missingTopic, resolveTopic } from '../common/topic-lookup.ts'
+import { afterElections } from './elections.ts'
 import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 type Context = Needs<
@@ -107,12 +109,7 @@ function handleMove(context: Context, request: ApiRequest<'move'>): void {
 function handleRebalance(context: Context, request: ApiRequest<'rebalance'>): void {
   const dryRun = request.body.dryRun === true
   synchronized(context, request, () => {
-    const planned = rebalance(
-      context.metadata().state,
-      (node) => context.cluster.isUp(node),
-      limits.listedGroupsMax,
-    )
-    const moves = [...planned.moves, ...planned.leaders]
+    const moves = firstMoves(context.metadata().state, (node) => context.cluster.isUp(node))
     const reply: RebalanceReply = {
       moves: moves.map(({ topic, partition, from, to }) => ({ topic, partition, from, to })),
     }
@@ -124,15 +121,20 @@ function handleRebalance(context: Context, request: ApiRequest<'rebalance'>): vo
   })
 }
 
+/** Returns the moves with which a rebalance would begin. */
+function firstMoves(state: MetadataState, isUp: (node: string) => boolean): ReplicaMove[] {
+  const regrowth = regrowthMoves(state, isUp)
+  if (regrowth.length > 0) return regrowth.slice(0, limits.listedGroupsMax)
+  const { moves, leaders } = rebalance(state, isUp, limits.listedGroupsMax)
+  return [...moves, ...leaders]
+}
+
 function handleCanStop(context: Context, request: ApiRequest<'can-stop'>): void {
   const node = request.body.node
   synchronized(context, request, () => {
     const machine = context.metadata()
     if (machine.nodeById(node) === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', node)
-    const done = request.guard((answer: ShardsAnswer) =>
-      request.respond({ node, ...stopVerdict(machine, [node], answer) }),
-    )
-    gatherShards(context, [node], done)
+    judgeStop(context, request, [node], (verdict) => request.respond({ node, ...verdict }))
   })
 }
 
@@ -149,18 +151,35 @@ function handleCanStopZone(context: Context, request: ApiRequest<'can-stop-zone'
       const detail = `there is no zone ${zone}; ${known}`
       throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
     }
-    const done = request.guard((answer: ShardsAnswer) =>
-      request.respond({ zone, nodes, ...stopVerdict(machine, nodes, answer) }),
-    )
-    gatherShards(context, nodes, done)
+    judgeStop(context, request, nodes, (verdict) => request.respond({ zone, nodes, ...verdict }))
   })
+}
+
+type StopVerdict = Omit<CanStopReply, 'node'>
+
+/** Finds out whether the nodes can be stopped. A refusal that an election may have caused waits for that election. */
+function judgeStop(
+  context: Context,
+  request: AnyRequest,
+  nodes: readonly string[],
+  done: (verdict: StopVerdict) => void,
+): void {
+  const collect = (collected: (verdict: StopVerdict, showsElection: boolean) => void): void => {
+    const answered = request.guard((answer: ShardsAnswer) => {
+      const verdict = stopVerdict(context.metadata(), nodes, answer)
+      const isCertain = answer.critical.length > 0 && !answer.hasNewLeader
+      collected(verdict, !verdict.canStop && !isCertain)
+    })
+    gatherShards(context, nodes, answered)
+  }
+  afterElections(context, request, collect, done)
 }
 
 function stopVerdict(
   machine: MetadataMachine,
   nodes: readonly string[],
   { led, critical }: ShardsAnswer,
-): Omit<CanStopReply, 'node'> {
+): StopVerdict {
   const answered = new Set(led)
   const own = [...new Set(nodes.flatMap((node) => keysOn(machine, node)))]
   const reasons = new Map<ShardKey, 'no-leader' | 'quorum'>()

@@ -7,6 +7,7 @@ import type { Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import {
   hasVoter,
+  isProbing,
   losesQuorum,
   missingNodes,
   withoutNodesDown,
@@ -26,6 +27,8 @@ const answerSchema = z.object({
   missingCount: z.int(),
   /** The shards that would lose their quorum if the nodes named in the request were stopped. */
   critical: keys,
+  /** True if `missing` and `critical` may say too much, because a leader is new. Older versions leave it out. */
+  hasNewLeader: z.boolean().optional(),
 })
 export type ShardsAnswer = Shape<typeof answerSchema>
 
@@ -56,6 +59,7 @@ function shardsHere(
         .filter(({ health }) => stopped.some((node) => hasVoter(health, node)))
         .filter(({ health }) => losesQuorum(health, ...stopped))
         .map(({ shard }) => shardKey(shard)),
+      ...(shards.some(({ health }) => isProbing(health)) && { hasNewLeader: true }),
     })
   })
 }
@@ -93,6 +97,7 @@ export function gatherShards(
         missing: answers.flatMap(({ missing }) => missing).slice(0, limits.listedGroupsMax),
         missingCount: answers.reduce((sum, { missingCount }) => sum + missingCount, 0),
         critical: answers.flatMap(({ critical }) => critical),
+        hasNewLeader: answers.some(({ hasNewLeader }) => hasNewLeader),
       })
     },
   )

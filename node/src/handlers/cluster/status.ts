@@ -7,11 +7,14 @@ import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { reducedTopics } from '../../metadata/reduced-topics.ts'
+import { wantedReplicas } from '../../metadata/state.ts'
 import { zoneRisks } from '../../metadata/zone-risks.ts'
 import { isInFlight } from '../../replication/places.ts'
 import { handlerModule, type Needs, type OwnStatus } from '../common/context.ts'
 import { afterChange, catchUpMethod } from '../common/metadata.ts'
 import { callUnlessSilent } from '../common/silent-nodes.ts'
+import { afterElections } from './elections.ts'
 import { shardName } from './membership.ts'
 import { gatherShards, type ShardsAnswer, shardsMethod } from './shards.ts'
 
@@ -36,10 +39,27 @@ const statusMethod: PeerMethod<object, OwnStatus, Context> = {
 }
 
 function handleStatus(context: Context, request: ApiRequest<'status'>): void {
+  afterElections<ClusterStatus>(
+    context,
+    request,
+    (collected) => collectStatus(context, request, collected),
+    (status) => request.respond(status),
+  )
+}
+
+function collectStatus(
+  context: Context,
+  request: ApiRequest<'status'>,
+  collected: (status: ClusterStatus, showsElection: boolean) => void,
+): void {
   let nodes: NodeStatus[] | undefined
   let shards: ShardsAnswer | undefined
   const finish = request.guard(() => {
-    if (nodes && shards) request.respond(statusOf(context, nodes, shards))
+    if (!nodes || !shards) return
+    const status = statusOf(context, nodes, shards)
+    // A node is not ready while it knows no metadata leader, or opens a replica that it has just been given.
+    const isAnyUnready = nodes.some((node) => node.up && !node.ready)
+    collected(status, isAnyUnready || status.metadataLeader === null || !!shards.hasNewLeader)
   })
   together<string, NodeStatus>(
     context.cluster.nodeIds().toSorted(),
@@ -112,8 +132,20 @@ function statusOf(
       zoneRisks: risks.slice(0, limits.listedGroupsMax),
       zoneRisksCount: risks.length,
     }),
+    ...reducedOf(machine),
     ...degradedNow(context),
   }
+}
+
+function reducedOf({
+  state,
+}: MetadataMachine): Pick<ClusterStatus, 'reducedTopics' | 'reducedTopicsCount'> {
+  const all = reducedTopics(state)
+  if (all.length === 0) return {}
+  const listed = all.slice(0, limits.listedGroupsMax).map(({ topic, replicasBeforeRestore }) => {
+    return { topic: topic.name, replicas: wantedReplicas(topic), replicasBeforeRestore }
+  })
+  return { reducedTopics: listed, reducedTopicsCount: all.length }
 }
 
 function movesOf(machine: MetadataMachine): ClusterStatus['moves'] {

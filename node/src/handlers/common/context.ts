@@ -6,6 +6,7 @@ import type { ActorRef } from '@quorate/actors'
 import type { NodeState, QuorateError, Verb } from '@quorate/protocol'
 import type { Guard } from '../../access/guard.ts'
 import type { SecretRotation } from '../../access/rotation.ts'
+import type { TimeShares } from '../../access/time-shares.ts'
 import type { PeerMethod, Peers } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
 import type { ClusterLevel } from '../../limits/level.ts'
@@ -22,6 +23,7 @@ import type { NodeHolds } from '../../partition/held/node-holds.ts'
 import type { AttemptLog } from '../../partition/inspection/attempt-log.ts'
 import type { Senders } from '../../partition/inspection/senders.ts'
 import type { Degrading } from '../../partition/intake/degrading.ts'
+import type { BatchDecoder } from '../../partition/leader/batch-decoder.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
 import type { BackupSource } from '../../replication/backup-source.ts'
 import type { LeaderTable } from '../../replication/leader-table.ts'
@@ -38,6 +40,8 @@ export interface NodeContext {
   /** The cluster plan from which this node was formatted. */
   readonly plan: PublicPlan
   readonly guard: Guard
+  /** Spreads work that could take long over several turns of the event loop. */
+  readonly shares: TimeShares
   readonly access: { report(): AccessReport }
   /** Returns this node's copy of the cluster metadata, which may lag behind the metadata leader. */
   metadata(): MetadataMachine
@@ -55,6 +59,7 @@ export interface NodeContext {
   readonly degrading: Pick<Degrading, 'now'>
   readonly attempts: Pick<AttemptLog, 'of'>
   readonly senders: Pick<Senders, 'of'>
+  readonly decoder: BatchDecoder
   readonly history: NodeHistory
   readonly pause: Pick<NodePause, 'pause' | 'resume'>
   readonly backupSource: Pick<BackupSource, 'logOf' | 'read'>
@@ -78,6 +83,7 @@ export function handlerModule<Verbs extends Verb>(
 
 interface HostServices {
   monotonicMs(): number
+  /** Returns cluster time, which can be compared with the times in logs even if this node's own clock is wrong. */
   wallMs(): number
   /** Returns a uniformly distributed integer from 0 to `bound - 1`. */
   draw(purpose: string, bound: number): number

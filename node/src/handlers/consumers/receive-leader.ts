@@ -13,6 +13,7 @@ import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { PlainRecord } from '../../partition/delivery/local-groups.ts'
+import { shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
 import { positionOf, recordsBytesMax } from '../common/record-replies.ts'
@@ -92,9 +93,11 @@ function messageOf(
     lease: leaseName({ node, id: taken.lease }),
   }
   const sized = (message: ReceivedMessage) => ({ bytes: jsonBytes(message), message })
+  const bare = { ...fields, headers: {}, large: true } as const
+  if (record.headers.length > shownHeadersMax) return sized(bare)
   const whole = sized({ ...fields, ...recordContent(record) })
   if (whole.bytes <= recordsBytesMax) return whole
   const described = sized({ ...fields, ...recordContent({ ...record, value: null }), large: true })
   if (described.bytes <= recordsBytesMax) return described
-  return sized({ ...fields, headers: {}, large: true })
+  return sized(bare)
 }

@@ -17,6 +17,7 @@ export const filterSchema = z.object({
   ids: z.array(z.string()).optional(),
   key: z.string().optional(),
   error: z.string().optional(),
+  errorLine: z.string().optional(),
 })
 export type Filter = Shape<typeof filterSchema>
 
@@ -33,12 +34,18 @@ export function originTest(context: Context, { groupIds, ids }: Filter): OriginT
   }
 }
 
-/** Returns a predicate that matches a dead letter by its key and error text, or undefined if the filter has neither. */
-export function contentTest({ key, error = '' }: Filter): ((of: Content) => boolean) | undefined {
-  if (key === undefined && error === '') return undefined
+/** Returns a predicate that matches a dead letter by its key and error text, or undefined if the filter tests neither. */
+export function contentTest({
+  key,
+  error = '',
+  errorLine,
+}: Filter): ((of: Content) => boolean) | undefined {
+  if ((key ?? errorLine) === undefined && error === '') return undefined
   const wanted = key === undefined ? undefined : Buffer.from(key)
   return ({ record, error: text }) =>
-    text.includes(error) && (!wanted || (record.key !== null && wanted.equals(record.key)))
+    text.includes(error) &&
+    (errorLine === undefined || text.split('\n', 1)[0] === errorLine) &&
+    (!wanted || (record.key !== null && wanted.equals(record.key)))
 }
 
 export function topicOf(context: Context, groupId: number): string | undefined {

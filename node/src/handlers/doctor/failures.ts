@@ -3,7 +3,7 @@
 // findings.ts orders them.
 
 import type { ErrorCode, Finding } from '@quorate/protocol'
-import { counted, roughDurationText } from '../../text/units.ts'
+import { counted, durationUnits, roughDurationText } from '../../text/units.ts'
 import { type GroupFacts, hasBacklog, lastErrorOf, rounded } from './facts.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
@@ -31,6 +31,14 @@ export function noneSucceeds({ progress, worst }: GroupFacts): boolean {
   return hasNoAck || sinceAckMs >= (worst?.failingMs ?? thresholds.ageMs)
 }
 
+/**
+ * Returns true if the group has got past all its failing records with other keys. Nothing may have succeeded for a while
+ * then, merely because only the failing keys are left. A filter also settles records, so it makes this unknowable.
+ */
+function onlySomeKeysFail({ group, sums, progress }: GroupFacts): boolean {
+  return group.filter === undefined && (progress.overtaken ?? 0) >= sums.failing
+}
+
 /** Returns true if no attempt has failed for a while, and records have been acknowledged since the last failure. */
 export function failuresHaveStopped(facts: GroupFacts): boolean {
   const { sinceAckMs, sinceFailureMs } = facts.progress
@@ -41,7 +49,9 @@ export function failuresHaveStopped(facts: GroupFacts): boolean {
 export function timeoutAdvice(facts: GroupFacts, error: string | undefined): string | undefined {
   if (!error?.includes(timeoutCode)) return undefined
   const { handlerMs } = facts
-  const timeoutMs = Number(/after (\d+) ms/.exec(error)?.[1])
+  // Older clients write the timeout in milliseconds, with a space before the unit.
+  const [, amount, unit] = /after (\d+) ?(ms|s|m|h|d)\b/.exec(error) ?? []
+  const timeoutMs = Number(amount) * Number(durationUnits.find(([name]) => name === unit)?.[1])
   if (handlerMs !== undefined && thresholds.stuckFactor * handlerMs < timeoutMs)
     return `successful calls took only ${rounded(handlerMs)} ms, so check what the calls that time out are waiting for, such as a connection pool; raise the timeout option only if they really need that long`
   return 'raise the timeout option above the time that a call needs; if calls should be faster, check what they are waiting for'
@@ -62,7 +72,7 @@ export function outage(facts: GroupFacts): Finding | undefined {
     })
   }
   if (worst === undefined || sums.failing < 2 || failuresHaveStopped(facts)) return undefined
-  const isTotal = noneSucceeds(facts)
+  const isTotal = noneSucceeds(facts) && !onlySomeKeysFail(facts)
   const isRepeated = worst.attempts >= thresholds.poisonAttempts
   // Compare the current rates instead of counting retries: with a long backoff, no record may have been retried
   // yet.
@@ -70,7 +80,10 @@ export function outage(facts: GroupFacts): Finding | undefined {
   const isGeneral =
     sums.failing >= thresholds.outageRecords ? mostFail || isTotal : isRepeated && isTotal
   if (!isGeneral) return undefined
-  const succeed = isTotal ? 'none has succeeded since the failures began' : 'most attempts fail'
+  // Leaders know only how long they have seen no success. The failures may have begun earlier, with other records.
+  const since =
+    progress.sinceAckMs === neverMs ? 'recently' : `for ${roughDurationText(progress.sinceAckMs)}`
+  const succeed = isTotal ? `none has succeeded ${since}` : 'most attempts fail'
   return finding('handlers-fail', {
     cause: `${sums.failing} records are failing, and ${succeed}${errorClause(worst.error)}`,
     advice: `${adviceFor(worst.error)}${retryClause(facts)}`,
@@ -118,20 +131,28 @@ export function poisonMessage(facts: GroupFacts): Finding | undefined {
   const timeout = timeoutAdvice(facts, worst.error)
   if (!isAlone) {
     if (progress.sinceAckMs < (worst.failedAgoMs?.at(-1) ?? 0)) return undefined
+    const known = onlySomeKeysFail(facts)
+      ? 'the group has finished later records with other keys, so check what the failing records have in common'
+      : 'no other record is known to have succeeded meanwhile, so check the handler and what it depends on first'
     return finding('poison-message', {
       cause,
       advice:
         timeout ??
-        `no other record is known to have succeeded meanwhile, so check the handler and what it depends on first. If the error turns out to be specific to this record, run ${inline(park(facts, option('--id', id)))}`,
+        `${known}. If the error turns out to be specific to this record, run ${inline(park(facts, option('--id', id)))}`,
       look: command('group describe', group.name, '--inflight'),
     })
   }
   const { repeated, failingAlone } = progress.counts
-  const selector =
-    failingAlone >= repeated ? option('--attempts', thresholds.poisonAttempts) : option('--id', id)
+  const { poisonAttempts } = thresholds
+  const takesAll = failingAlone >= repeated
+  const selector = takesAll ? option('--attempts', poisonAttempts) : option('--id', id)
+  const which =
+    takesAll && sums.failing > 1
+      ? `the record, and every other that has failed ${poisonAttempts} times, to unblock their keys`
+      : 'the record to unblock its key'
   return finding('poison-message', {
     cause,
-    advice: `${timeout ? `${timeout}. Meanwhile` : 'if the error is specific to this record'}, park the record to unblock its key; ${afterParking(facts)}`,
+    advice: `${timeout ? `${timeout}. Meanwhile` : 'if the error is specific to this record'}, park ${which}; ${afterParking(facts)}`,
     run: [park(facts, selector)],
   })
 }

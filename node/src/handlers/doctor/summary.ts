@@ -39,6 +39,8 @@ const progressSchema = z.object({
   sinceFailureMs: z.number(),
   acksAgoMs: z.array(z.number()),
   sessionEnds: z.number(),
+  /** Nodes of older versions leave this out. */
+  overtaken: z.number().optional(),
   crashed: z.array(failingRecord.extend({ crashes: z.int() })),
 })
 
@@ -145,6 +147,7 @@ function progressHere(state: GroupPartition, flow: FlowFacts, obstacles: Obstacl
     sinceFailureMs: flow.sinceFailureMs ?? neverMs,
     acksAgoMs: [...flow.acksAgoMs],
     sessionEnds: flow.sessionEnds,
+    overtaken: obstacles.overtaken,
     crashed: obstacles.crashed.map((each) => ({ partition, ...each })),
   }
 }
@@ -206,6 +209,7 @@ function sumOfProgress(all: readonly Progress[]): Progress {
     acksAgoMs: [...bySecond.values()].slice(0, acksMax),
     sinceFailureMs: Math.min(neverMs, ...all.map(({ sinceFailureMs }) => sinceFailureMs)),
     sessionEnds: Math.max(0, ...all.map(({ sessionEnds }) => sessionEnds)),
+    overtaken: sum(all.map(({ overtaken = 0 }) => overtaken)),
     crashed: most(
       all.flatMap(({ crashed }) => crashed),
       ({ crashes }) => crashes,

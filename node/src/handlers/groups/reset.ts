@@ -10,9 +10,10 @@ import {
   isErrorCode,
   QuorateError,
 } from '@quorate/protocol'
+import { keptMarksLevel } from '@quorate/protocol/private'
 import { z } from 'zod'
 import { type PeerMethod, type Shape, together } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import type { ApiRequest, Outcome } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
@@ -47,6 +48,8 @@ const wantedSchema = z.object({
   dryRun: z.boolean(),
   /** True if the requesting node has reached `heldLevel`, the feature level from which a cursor counts its resets. */
   counted: z.exactOptional(z.boolean()),
+  /** It is set only if the requesting node has reached `keptMarksLevel`. */
+  keepsMarks: z.exactOptional(z.boolean()),
 })
 const resultSchema = z.union([
   z.object({
@@ -56,6 +59,7 @@ const resultSchema = z.union([
     repeated: whole,
     skipped: whole,
     moved: z.exactOptional(whole),
+    usesStore: z.exactOptional(z.boolean()),
   }),
   z.object({ partition: whole, code: z.string().refine(isErrorCode), detail: z.string() }),
 ])
@@ -69,21 +73,26 @@ const resetMethod: PeerMethod<Shape<typeof wantedSchema>, Result[], Context> = {
   name: 'group-reset',
   request: wantedSchema,
   reply: z.array(resultSchema),
-  serve: ({ groups, cluster: { level } }, { groupId, targets, dryRun, counted }, done) => {
+  serve: ({ groups, cluster: { level } }, request, done) => {
+    const { groupId, targets, dryRun, counted, keepsMarks } = request
     const kind = level.has(heldLevel) ? 'reset' : 'start'
     // The requester has reached `heldLevel`, but this node has not. A reset here would not increment the cursor's reset
     // counter, so a consumer with a store could skip the repeated records as already handled. Reset nothing for now:
     // the requester retries, and this node will soon reach that feature level.
     if (counted && kind === 'start') return done({ value: [] })
+    const usesStore = groups.usesStore(groupId)
+    const ofMembers = usesStore === undefined ? {} : { usesStore }
     const wanted = new Map(targets.map(({ partition, to }) => [partition, to]))
-    const reset = (led: LedGroup, ended: (result: Result) => void): void =>
-      led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, (outcome) => {
-        if ('value' in outcome) ended(outcome.value)
+    const reset = (led: LedGroup, ended: (result: Result) => void): void => {
+      const report = (outcome: Outcome<PartitionReset>): void => {
+        if ('value' in outcome) ended({ ...outcome.value, ...ofMembers })
         else {
           const { code, detail = '' } = outcome.error
           ended({ partition: led.partition, code, detail: cutText(detail, detailBytesMax) })
         }
-      })
+      }
+      led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, report, keepsMarks)
+    }
     const led = groups.ledOf(groupId).filter(({ partition }) => wanted.has(partition))
     together(led, reset, (value) => done({ value }))
   },
@@ -92,15 +101,16 @@ const resetMethod: PeerMethod<Shape<typeof wantedSchema>, Result[], Context> = {
 /** Resets the partitions and calls `done`. On an error, it fails the request and does not call `done`. */
 function resetPartitions(
   context: Context,
-  request: AnyRequest,
+  request: ApiRequest<'group-reset'>,
   { record, topic }: GroupAtTopic,
   targets: readonly PartitionTarget[],
   dryRun: boolean,
-  done: (resets: readonly PartitionReset[]) => void,
+  done: (resets: readonly PartitionReset[], usesStore: boolean | undefined) => void,
 ): void {
   const longestMs = context.host.monotonicMs() + limits.groupStartWaitMs
   const untilMs = Math.min(longestMs, adminDeadlineMs(context, request))
   const moved = new Map<number, PartitionReset>()
+  let anyStore: boolean | undefined
   const open = (): PartitionTarget[] => targets.filter(({ partition }) => !moved.has(partition))
   const openText = (): string => `${topic.name}/${some(open().map(({ partition }) => partition))}`
   const failure = ({ code, detail, retriable }: QuorateError): QuorateError => {
@@ -112,9 +122,17 @@ function resetPartitions(
   }
   const answered = (answers: Result[][], errors: QuorateError[]): void => {
     const results = answers.flat()
-    for (const result of results) if (!('code' in result)) moved.set(result.partition, result)
+    for (const result of results) {
+      if ('code' in result) continue
+      const { usesStore, ...reset } = result
+      moved.set(result.partition, reset)
+      if (usesStore !== undefined) anyStore ||= usesStore
+    }
     if (moved.size === targets.length) {
-      done([...moved.values()].sort((one, other) => one.partition - other.partition))
+      done(
+        [...moved.values()].sort((one, other) => one.partition - other.partition),
+        anyStore,
+      )
       return
     }
     for (const result of results) {
@@ -134,14 +152,28 @@ function resetPartitions(
   }
   const attempt = (): void => {
     const counted = context.cluster.level.has(heldLevel)
-    const wanted = { groupId: record.id, targets: open(), dryRun, counted }
+    const wanted = { groupId: record.id, targets: open(), dryRun, counted, ...marksOf(request) }
     context.peers.callAll(resetMethod, wanted, request.guard(answered))
   }
-  if (targets.length === 0) done([])
+  if (targets.length === 0) done([], undefined)
   else attempt()
 }
 
+function marksOf({ body }: ApiRequest<'group-reset'>): { readonly keepsMarks?: true } {
+  return body.keepMarks === true ? { keepsMarks: true } : {}
+}
+
 function handleGroupReset(context: Context, request: ApiRequest<'group-reset'>): void {
+  const { level } = context.cluster
+  const atLevel = (error: QuorateError | undefined): void => {
+    if (error !== undefined) throw error
+    resetGroup(context, request)
+  }
+  if (request.body.keepMarks !== true || level.has(keptMarksLevel)) atLevel(undefined)
+  else level.await(keptMarksLevel, request.guard(atLevel))
+}
+
+function resetGroup(context: Context, request: ApiRequest<'group-reset'>): void {
   const { to, orderBy, dryRun = false } = request.body
   if (to === undefined && orderBy === undefined)
     throw invalid('a reset needs `to`, `orderBy`, or both')
@@ -163,8 +195,10 @@ function handleGroupReset(context: Context, request: ApiRequest<'group-reset'>):
       } else request.respond(reply)
     }
     const reset = (isDry: boolean, then: (reply: GroupReset) => void): void =>
-      resetPartitions(context, request, group, targets, isDry, (resets) =>
-        forgetDeadLetters(context, request, group.record, resets, isDry, then),
+      resetPartitions(context, request, group, targets, isDry, (resets, usesStore) =>
+        forgetDeadLetters(context, request, group.record, resets, isDry, (reply) =>
+          then({ ...reply, ...(usesStore !== undefined && { usesStore }), ...marksOf(request) }),
+        ),
       )
     const check = (): void => reset(true, dryRun ? finish : () => reset(false, finish))
     if (reorders) withoutMembers(context, request, [group], check)

@@ -4,6 +4,7 @@
 import { type Chunks, QuorateError } from '@quorate/protocol'
 import { readRecord } from '@quorate/protocol/private'
 import { z } from 'zod'
+import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
 import { conforming, type PeerMethod, type Shape, together } from '../../api/peers.ts'
 import type { Outcome, Respond } from '../../api/request.ts'
@@ -17,7 +18,7 @@ import { recordsBytesMax } from '../common/record-replies.ts'
 import { PartitionWalk, type Walk } from './browse-partition.ts'
 import { fittedRecord } from './browse-record.ts'
 
-type Context = Needs<'host' | 'replicas' | 'held' | 'longPolls'>
+type Context = Needs<'host' | 'shares' | 'replicas' | 'held' | 'longPolls'>
 
 const offset = z.int().min(0)
 const placeSchema = { topicId: z.int(), partitions: z.array(offset) }
@@ -53,6 +54,8 @@ export type NodePage = Shape<typeof nodePageSchema>
 const [workBytesMax, workMsMax] = [48 * 1024 * 1024, 250]
 /** The event loop gets a turn after this many bytes. */
 const turnBytes = 1024 * 1024
+/** A leader does not know for whom a page is, so all pages together get the time of one user. */
+const allPages: Payer = { login: undefined, door: 'mesh', peer: 'all pages' }
 
 export const pageMethod: PeerMethod<PageWanted, NodePage, Context> = {
   name: 'read-page',
@@ -167,10 +170,13 @@ class Merge {
 
   /** Continues in a later turn, so that the merge never runs inside a partition's actor. */
   goOn(): void {
-    this.#context.host.after(0, () => {
-      this.#pauseAtBytes = this.#walk.workBytes + turnBytes
-      if (this.#run()) this.#finish()
-    })
+    const { host, shares } = this.#context
+    host.after(0, () =>
+      shares.run(allPages, () => {
+        this.#pauseAtBytes = this.#walk.workBytes + turnBytes
+        if (this.#run()) this.#finish()
+      }),
+    )
   }
 
   /** Returns true if the page is complete, and false if the merge continues later. */
@@ -183,13 +189,17 @@ class Merge {
         if (!this.#take(next)) return true
       } else if (isSpent) return true
       else if (next.needsLoad) {
-        next.load((error) => (error === undefined ? this.goOn() : this.#done({ error })))
+        next.load((error) => {
+          this.#hasBegun ||= next.hasBegun
+          if (error === undefined) this.goOn()
+          else this.#done({ error })
+        })
         return false
       } else {
         next.seek()
-        this.#hasBegun = true
+        this.#hasBegun ||= next.hasBegun
       }
-      if (this.#walk.workBytes >= this.#pauseAtBytes) {
+      if (this.#walk.workBytes >= this.#pauseAtBytes || this.#context.shares.isSpent) {
         this.goOn()
         return false
       }

@@ -8,8 +8,8 @@ import {
   type QuorateError,
   type WalkedBatch,
 } from '@quorate/protocol'
+import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
-import { walkBatch } from '../../partition/leader/log-reads.ts'
 
 /** What all partitions of one request share. */
 export interface Walk {
@@ -58,8 +58,8 @@ export class PartitionWalk {
   readonly #end: number
   /** The batches that were read and not passed yet. The last one contains the next record. */
   #batches: StoredBatch[] = []
-  /** The decoded records of the last of `#batches`. */
-  #records: WalkedBatch | undefined
+  /** The decoded records of the last of `#batches`. It is `large` while they wait for `load` to decode them. */
+  #records: WalkedBatch | 'large' | 'undecodable' | undefined
   /** How many records the next backward read covers. It adapts to their size. */
   #span: number
 
@@ -80,15 +80,33 @@ export class PartitionWalk {
 
   /** True if `load` must be called before `seek`. */
   get needsLoad(): boolean {
-    return this.#batches.length === 0
+    return this.#batches.length === 0 || this.#records === 'large'
   }
 
   get #offset(): number {
     return this.#walk.backwards ? this.position - 1 : this.position
   }
 
-  /** Reads the next batches. A backward read may fall short, in which case `needsLoad` stays true. */
+  /** Reads the next batches, or decodes a large one. A backward read may fall short, and `needsLoad` then stays true. */
   load(done: (error: QuorateError | undefined) => void): void {
+    if (this.#records !== 'large') {
+      this.#read(done)
+      return
+    }
+    this.#log.decoder.inTurn(this.#batches.at(-1)!.payload, (records) => {
+      this.#decoded(records)
+      // The page is not complete without this batch, even if decoding it has used up the limits on work.
+      this.seek()
+      done(undefined)
+    })
+  }
+
+  #decoded(records: WalkedBatch | undefined): void {
+    this.#records = records ?? 'undecodable'
+    this.#walk.workBytes += records?.bytes.byteLength ?? maxDecompressedBytes
+  }
+
+  #read(done: (error: QuorateError | undefined) => void): void {
     const walk = this.#walk
     const { position } = this
     const { gaps } = this.#log
@@ -119,13 +137,15 @@ export class PartitionWalk {
   seek(): void {
     const walk = this.#walk
     const batch = this.#batches.at(-1)!
-    this.hasBegun = true
     if (this.#records === undefined) {
-      this.#records = walkBatch(batch).records
-      walk.workBytes += this.#records?.bytes.byteLength ?? maxDecompressedBytes
+      const decoded = this.#log.decoder.atOnce(batch.payload)
+      if (decoded === 'large') this.#records = decoded
+      else this.#decoded(decoded)
     }
-    const records = this.#records
-    this.head = records === undefined ? this.#undecodable(batch) : this.#find(batch, records)
+    const records = this.#records!
+    if (records === 'large') return
+    this.hasBegun = true
+    this.head = records === 'undecodable' ? this.#undecodable(batch) : this.#find(batch, records)
     if (this.head === undefined) this.#leaveIfPassed()
     else {
       const { appendTimeMs } = batch
@@ -148,7 +168,7 @@ export class PartitionWalk {
       const offset = this.#offset
       if (hash !== undefined && records.keyHashOf(offset) !== hash) continue
       if (records.expiryOf(offset) <= nowMs) continue
-      const record = records.recordAt(offset)
+      const record = recordToShow(records, offset)
       if (key === undefined || Buffer.compare(record.key!, key) === 0) return { record }
     }
     return undefined

@@ -4,6 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { type DecodedRecord, maxLetterBatchBytes } from '@quorate/protocol'
 import { type ReadRecord, recordContent } from '@quorate/protocol/private'
 import { jsonBytes } from '../../metadata/group-settings.ts'
+import { shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
 import { positionOf, recordsBytesMax } from '../common/record-replies.ts'
 
 /**
@@ -19,7 +20,8 @@ export function shownRecord(
   const valueBytes = record.value?.byteLength ?? 0
   const bytesMax = Math.min(maxValueBytes, maxLetterBatchBytes)
   const value = record.value && beginningOf(record.value, bytesMax)
-  const isLarge = keyAndHeaderBytes(record) > maxLetterBatchBytes
+  const isLarge =
+    record.headers.length > shownHeadersMax || keyAndHeaderBytes(record) > maxLetterBatchBytes
   return {
     ...positionOf(topic, partition, record),
     ...recordContent(isLarge ? { key: null, headers: [], value } : { ...record, value }),

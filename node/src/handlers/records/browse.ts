@@ -2,11 +2,12 @@
 // merges the pages by time. If there are no records yet, it waits at those nodes and then asks again. The request keeps
 // no state: the position in each partition travels in the cursor.
 
-import { type ErrorCode, partitionForKey, QuorateError, WalkedBatch } from '@quorate/protocol'
+import { type ErrorCode, partitionForKey, QuorateError } from '@quorate/protocol'
 import type { ReadRecord, RequestOf } from '@quorate/protocol/private'
 import { together } from '../../api/peers.ts'
 import { type ApiRequest, invalidRequest, type Outcome } from '../../api/request.ts'
 import type { Topic } from '../../metadata/machine.ts'
+import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
@@ -23,7 +24,7 @@ import {
 import { shownRecord } from './browse-record.ts'
 import { unanswered, unreached } from './retries.ts'
 
-type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls'>
+type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls' | 'decoder'>
 
 /** How long a request keeps trying while a partition has no leader. It is long enough for an election. */
 const failoverMs = 3000
@@ -256,8 +257,16 @@ class Reading {
       { topicId: this.#topic.id, partition, offset },
       guard((outcome) => {
         if ('error' in outcome) throw outcome.error
-        const record = new WalkedBatch(outcome.value).recordAt(offset)
-        then([shownRecord(topic, partition, record, body.maxValueBytes), ...others])
+        this.#context.decoder.decode(
+          outcome.value,
+          guard((run) => run()),
+          (whole) => {
+            if (whole === undefined)
+              throw new QuorateError('QUORATE_CORRUPT_BATCH', `${topic}/${partition}@${offset}`)
+            const record = recordToShow(whole, offset)
+            then([shownRecord(topic, partition, record, body.maxValueBytes), ...others])
+          },
+        )
       }),
     )
   }

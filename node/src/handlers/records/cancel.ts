@@ -7,13 +7,14 @@ import { QuorateError, type TransactResult } from '@quorate/protocol'
 import { delayedId, invalid, shown, timerName } from '@quorate/protocol/private'
 import type { ApiRequest, Outcome } from '../../api/request.ts'
 import type { Topic } from '../../metadata/machine.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
+import { type TransactContext, transactAt } from '../transactions/transact.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { findTimerMethod, placeOfTimer, type TimerState } from './find-timer.ts'
 import { Retries, unanswered, unreached } from './retries.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'held' | 'peers'>
+type Context = TransactContext
 
 interface Cancellation {
   readonly request: ApiRequest<'cancel'>
@@ -100,10 +101,12 @@ function cancelRecord(
       : new QuorateError(error, detail, options)
   }
   const attempt = (): void =>
-    context.held.others.transact(
+    transactAt(
+      context,
       { topicId: topic.id, partition },
       [{ kind: 'cancel', number }],
       request.guard(([result]) => answered(result!)),
+      request.caller,
     )
   attempt()
 }

@@ -4,10 +4,10 @@
 import {
   type Chunks,
   type DecodedRecord,
-  decodeBatch,
   heldLimits,
   QuorateError,
   recordByteLength,
+  WalkedBatch,
 } from '@quorate/protocol'
 import {
   type DelayedRecord,
@@ -22,6 +22,7 @@ import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import { readHeld } from '../../partition/held/copy-queue.ts'
 import type { LedHolds } from '../../partition/held/node-holds.ts'
+import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import type { BatchPlace, Schedule } from '../../partition/parts/held-change.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
@@ -30,7 +31,7 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { compareRanks, firstWithin } from '../common/page.ts'
 
-type Context = Needs<'host' | 'cluster' | 'held'>
+type Context = Needs<'host' | 'cluster' | 'held' | 'decoder'>
 
 /** The sort key of a record: its due time, its partition and its number in that partition. */
 const rankSchema = z.array(z.number()).length(3)
@@ -42,6 +43,8 @@ const searchSchema = z.object({
   number: z.int().optional(),
   /** If given, only the timer whose name has this hash is wanted. */
   hash: z.string().length(32).optional(),
+  /** If true, a schedule is listed with the user who set it. */
+  showsUsers: z.boolean().optional(),
   after: rankSchema.optional(),
   limit: z.int().min(1),
 })
@@ -53,12 +56,13 @@ const foundSchema = z.object({
 export type Search = Shape<typeof searchSchema>
 export type Found = z.infer<typeof foundSchema>
 
-interface Candidate {
+export interface Candidate {
   readonly rank: [dueMs: number, partition: number, number: number]
   readonly held: LedHolds
   readonly place: BatchPlace
   readonly isNamed: boolean
   readonly schedule: Schedule | undefined
+  readonly setBy: string | undefined
 }
 
 /** A listing leaves out a larger value, and also a key and headers that are larger together. */
@@ -86,11 +90,7 @@ function searchHere(context: Context, search: Search, done: Respond<Found>): voi
     led.set(partition, held)
   }
   const first = firstDue(led, search)
-  const chosen = firstWithin(
-    first.slice(0, search.limit),
-    readBytesMax,
-    ({ place }) => place.byteLength,
-  )
+  const chosen = readable(first.slice(0, search.limit))
   read(chosen, (batches) => {
     if (chosen.some((candidate) => batches.get(candidate) === undefined)) {
       const detail = `a delayed record of ${topic} cannot be read at the moment`
@@ -98,9 +98,42 @@ function searchHere(context: Context, search: Search, done: Respond<Found>): voi
       return
     }
     const name = { topic, topicId: context.cluster.topicIds.toClient(topicId) }
-    const rows = rowsOf(name, chosen, batches)
-    done({ value: { rows, isCut: rows.length < first.length } })
+    const stored = chosen.map((candidate) => batches.get(candidate)!)
+    decodeFirst(context, stored, (records) => {
+      const rows = rowsOf(name, chosen, records)
+      done({ value: { rows, isCut: rows.length < first.length } })
+    })
   })
+}
+
+/** Decodes the record of each batch, until `readBytesMax` are decompressed. A malformed batch gives undefined. */
+function decodeFirst(
+  context: Context,
+  batches: readonly Chunks[],
+  done: (records: readonly (DecodedRecord | undefined)[]) => void,
+): void {
+  const records: (DecodedRecord | undefined)[] = []
+  let decodedBytes = 0
+  const add = (batch: WalkedBatch | undefined): void => {
+    records.push(batch && recordToShow(batch, batch.baseOffset))
+    decodedBytes += batch?.bytes.byteLength ?? readBytesMax
+  }
+  const goOn = (): void => {
+    while (records.length < batches.length && decodedBytes < readBytesMax) {
+      const batch = batches[records.length]!
+      const decoded = context.decoder.atOnce(batch)
+      if (decoded === 'large') {
+        context.decoder.inTurn(batch, (large) => {
+          add(large)
+          goOn()
+        })
+        return
+      }
+      add(decoded)
+    }
+    done(records)
+  }
+  goOn()
 }
 
 /** Returns the first `limit + 1` records after the search's cursor, in order. */
@@ -128,6 +161,7 @@ function firstDue(led: ReadonlyMap<number, LedHolds>, search: Search): Candidate
           place,
           isNamed: names.isNamed(number),
           schedule: recurring.get(number),
+          setBy: search.showsUsers ? recurring.setterOf(number)?.user : undefined,
         })
       if (kept.length > 2 * limit) trim()
       return true
@@ -145,15 +179,25 @@ function order(dueMs: number, partition: number, number: number, rank: readonly 
   return dueMs - rank[0]! || partition - rank[1]! || number - rank[2]!
 }
 
-type Batches = ReadonlyMap<Candidate, Chunks | undefined>
+type Batches<Each = Candidate> = ReadonlyMap<Each, Chunks | undefined>
 
-function read(candidates: readonly Candidate[], done: (batches: Batches) => void): void {
-  const byLeader = new Map<LedHolds, Candidate[]>()
+/** Returns as many of the candidates as a node reads for one page. */
+export function readable<Each extends Pick<Candidate, 'place'>>(
+  candidates: readonly Each[],
+): Each[] {
+  return firstWithin(candidates, readBytesMax, ({ place }) => place.byteLength)
+}
+
+export function read<Each extends Pick<Candidate, 'held' | 'place'>>(
+  candidates: readonly Each[],
+  done: (batches: Batches<Each>) => void,
+): void {
+  const byLeader = new Map<LedHolds, Each[]>()
   for (const each of candidates) {
     if (byLeader.get(each.held)?.push(each) === undefined) byLeader.set(each.held, [each])
   }
-  const batches = new Map<Candidate, Chunks | undefined>()
-  together<[LedHolds, Candidate[]], void>(
+  const batches = new Map<Each, Chunks | undefined>()
+  together<[LedHolds, Each[]], void>(
     [...byLeader],
     ([{ leadership }, own], ended) =>
       readHeld(
@@ -168,18 +212,18 @@ function read(candidates: readonly Candidate[], done: (batches: Batches) => void
   )
 }
 
-/** Returns as many of the candidates as fit on a page, and at least one if there is any. */
+/** Returns as many of the decoded candidates as fit on a page, and at least one if there is any. */
 function rowsOf(
   name: { readonly topic: string; readonly topicId: number },
   candidates: readonly Candidate[],
-  batches: Batches,
+  records: readonly (DecodedRecord | undefined)[],
 ): Found['rows'] {
   const rows: Found['rows'] = []
-  let [pageBytes, decodedBytes] = [0, 0]
-  for (const candidate of candidates) {
+  let pageBytes = 0
+  for (const [at, decoded] of records.entries()) {
+    const candidate = candidates[at]!
     const { rank } = candidate
     const [deliverAtMs, partition, number] = rank
-    const decoded = decodedOf(batches.get(candidate)!)
     const id = delayedId({ ...name, partition, number })
     const timer = candidate.isNamed ? timerOf(decoded) : {}
     const record = {
@@ -188,22 +232,21 @@ function rowsOf(
       partition,
       deliverAtMs,
       ...timer,
-      ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule) }),
+      ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule, candidate.setBy) }),
       ...contentOf(decoded),
     }
     pageBytes += jsonBytes({ rank, record })
     if (pageBytes > limits.pageBytesMax && rows.length > 0) break
     rows.push({ rank, record })
-    decodedBytes += decoded === undefined ? readBytesMax : recordByteLength(decoded)
-    if (decodedBytes >= readBytesMax) break
   }
   return rows
 }
 
 /** Returns undefined if the batch cannot be decoded. Leaders check only the CRC of what they store. */
-function decodedOf(batch: Chunks): DecodedRecord | undefined {
+export function decodedOf(batch: Chunks): DecodedRecord | undefined {
   try {
-    return decodeBatch(batch)[0]
+    const records = new WalkedBatch(batch)
+    return recordToShow(records, records.baseOffset)
   } catch (error) {
     if (error instanceof QuorateError) return undefined
     throw error
@@ -211,14 +254,22 @@ function decodedOf(batch: Chunks): DecodedRecord | undefined {
 }
 
 /** Returns the name of a timer, which is its record's key. */
-function timerOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'timer'> {
+export function timerOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'timer'> {
   if (!record?.key) return {}
   return { timer: decoder.decode(record.key.subarray(0, heldLimits.timerNameBytes)) }
 }
 
-function scheduleOf({ recurrence, lastTickMs }: Schedule): NonNullable<DelayedRecord['schedule']> {
+export function scheduleOf(
+  { recurrence, lastTickMs }: Schedule,
+  setBy: string | undefined,
+): NonNullable<DelayedRecord['schedule']> {
   const { ttlMs, ...when } = recurrence
-  return { ...when, ...(ttlMs !== undefined && { ttlMs }), ...(lastTickMs > 0 && { lastTickMs }) }
+  return {
+    ...when,
+    ...(ttlMs !== undefined && { ttlMs }),
+    ...(lastTickMs > 0 && { lastTickMs }),
+    ...(setBy !== undefined && { setBy }),
+  }
 }
 
 function contentOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 'headers' | 'large'> {

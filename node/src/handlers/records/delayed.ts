@@ -11,6 +11,7 @@ import type { Topic } from '../../metadata/machine.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { compareRanks, firstWithin, pageStart, some } from '../common/page.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
+import { seesAll } from '../common/visibility.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { delayedMethod, type Found, type Search } from './delayed-search.ts'
 import { placeOfTimer } from './find-timer.ts'
@@ -27,12 +28,21 @@ function handleDelayed(context: Context, request: ApiRequest<'delayed'>): void {
   if (id !== undefined && timer !== undefined)
     throw invalid('delayed takes either id or timer, not both')
   const after = pageStart(request.body, 3)
+  const showsUsers = seesAll(context, request)
   const list = (
     topic: Topic,
     partitions: number[],
     only: Pick<Search, 'number' | 'hash'> = {},
   ): void => {
-    const search = { topic: topic.name, topicId: topic.id, partitions, ...only, after, limit }
+    const search = {
+      topic: topic.name,
+      topicId: topic.id,
+      partitions,
+      ...only,
+      showsUsers,
+      after,
+      limit,
+    }
     askLeaders(context, request, search, (answers) =>
       request.respond(pageOf(answers, limit, request.caller.replyBytesMax)),
     )

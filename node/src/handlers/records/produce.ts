@@ -16,11 +16,9 @@ import { handlerModule, type Needs } from '../common/context.ts'
 import { atLeader } from '../common/leaders.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { withShownRefusal } from '../common/visibility.ts'
-import { writeBatch } from './write.ts'
+import { type WriteContext, writeBatch } from './write.ts'
 
-type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'held'
->
+type Context = WriteContext & Needs<'peers'>
 
 const encoder = new TextEncoder()
 

@@ -35,6 +35,7 @@ import {
   ttlMsOf,
 } from '@quorate/protocol/private'
 import type { Topic } from '../../metadata/machine.ts'
+import type { Steps } from '../../text/steps.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 
 /** A valid record of a `send` request. */
@@ -51,29 +52,37 @@ export interface CheckedRecord extends RecordInput {
 export type Run = readonly CheckedRecord[]
 
 /** Validates the records, and throws for the first one that is invalid. `nowMs` becomes their timestamp. */
-export function checkRecords(records: readonly SendRecord[], nowMs: number): CheckedRecord[] {
-  return records.map((given, at) =>
-    naming(at, records.length, () => {
-      const { partition, headers, delay, ttl, idempotencyKey, timer } = given
-      const recurrence = scheduleOf(given)
-      const key = timer === undefined ? (given.key ?? null) : timerKey(timer, given)
-      const content = { key, value: joinChunks(given.value) }
-      const terms = {
-        timer,
-        recurrence,
-        delay: delay === undefined ? undefined : delayOf(delay),
-        // The time to live of a schedule is part of its recurrence, because it counts from each tick.
-        ttlMs: ttl === undefined || recurrence ? undefined : ttlMsOf(ttl, quietDurationMs),
-        idempotency:
-          idempotencyKey === undefined ? undefined : idempotencyHashes(idempotencyKey, content),
-      }
-      const record = { ...content, headers, timestampMs: nowMs, at, partition, terms }
-      const sizeBytes = sizeOf(record)
-      const refusal = sizeRefusal(sizeBytes)
-      if (refusal !== undefined) throw refusal
-      return { ...record, sizeBytes }
-    }),
-  )
+export function* checkRecords(
+  records: readonly SendRecord[],
+  nowMs: number,
+): Steps<CheckedRecord[]> {
+  const checked: CheckedRecord[] = []
+  for (const [at, given] of records.entries()) {
+    if (at > 0) yield
+    checked.push(naming(at, records.length, () => checkRecord(given, at, nowMs)))
+  }
+  return checked
+}
+
+function checkRecord(given: SendRecord, at: number, nowMs: number): CheckedRecord {
+  const { partition, headers, delay, ttl, idempotencyKey, timer } = given
+  const recurrence = scheduleOf(given)
+  const key = timer === undefined ? (given.key ?? null) : timerKey(timer, given)
+  const content = { key, value: joinChunks(given.value) }
+  const terms = {
+    timer,
+    recurrence,
+    delay: delay === undefined ? undefined : delayOf(delay),
+    // The time to live of a schedule is part of its recurrence, because it counts from each tick.
+    ttlMs: ttl === undefined || recurrence ? undefined : ttlMsOf(ttl, quietDurationMs),
+    idempotency:
+      idempotencyKey === undefined ? undefined : idempotencyHashes(idempotencyKey, content),
+  }
+  const record = { ...content, headers, timestampMs: nowMs, at, partition, terms }
+  const sizeBytes = sizeOf(record)
+  const refusal = sizeRefusal(sizeBytes)
+  if (refusal !== undefined) throw refusal
+  return { ...record, sizeBytes }
 }
 
 /** Runs a check of one record. If the request has several records, an error says which one is meant. */

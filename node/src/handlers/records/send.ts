@@ -25,6 +25,7 @@ import type { ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Topic } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
+import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
@@ -37,11 +38,9 @@ import {
   type Run,
   runsOf,
 } from './send-plan.ts'
-import { writeBatch } from './write.ts'
+import { failing, type WriteContext, writeBatch } from './write.ts'
 
-type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'held'
->
+type Context = WriteContext & Needs<'peers'>
 type Result = Sent | QuorateError
 
 /** The timeout of a write that may be repeated. It is long enough for an unresponsive leader to be replaced. */
@@ -51,7 +50,11 @@ function handleSend(context: Context, request: ApiRequest<'send'>): void {
   const { length } = request.body.records
   if (length < 1 || length > sendRecordsMax)
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
-  const records = checkRecords(request.body.records, context.held.clusterTimeMs())
+  context.shares.begin(request.caller, checkAndStore(context, request), failing(request))
+}
+
+function* checkAndStore(context: Context, request: ApiRequest<'send'>): Steps {
+  const records = yield* checkRecords(request.body.records, context.held.clusterTimeMs())
   resolveTopic(context, request, request.topic, { forProduce: true }, (topic) => {
     const draw = (count: number): number => context.host.draw(`produce/${topic.id}`, count)
     const send = new Send(context, request, topic)
@@ -155,10 +158,11 @@ class Send {
     else if (leader === cluster.self) writeBatch(context, item, this.#request.caller, written)
     else {
       const body = [{ ...item, topicId: cluster.topicIds.toClient(item.topicId) }]
+      const onBehalfOf = item.bundle && this.#request.caller
       const timeoutMs = isRepeatable ? Math.min(leftMs, repeatableMs) : leftMs
       context.peers.invoke(
         leader,
-        { verb: 'write', topic: '', group: '', body },
+        { verb: 'write', topic: '', group: '', body, onBehalfOf },
         timeoutMs,
         (outcome) => ('value' in outcome ? written(outcome.value[0]!) : done(outcome)),
       )

@@ -2,6 +2,7 @@
 // producer ids. Each batch is authorized and validated here, including its CRC, and then passed to the partition actor.
 
 import {
+  type Bundle,
   decodeBundle,
   maxBatchBytes,
   QuorateError,
@@ -10,22 +11,45 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
-import type { Caller } from '../../api/caller.ts'
-import { type ApiRequest, invalidRequest, type Outcome } from '../../api/request.ts'
+import type { Actor, Caller } from '../../api/caller.ts'
+import {
+  type AnyRequest,
+  type ApiRequest,
+  invalidRequest,
+  type Outcome,
+} from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import type { WriteCommand } from '../../partition/partition-message.ts'
+import { prepareRecurrence } from '../../partition/schedules/tick-times.ts'
+import type { Steps } from '../../text/steps.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
 import { handlerModule, type MetadataLog, type Needs } from '../common/context.ts'
 import { leaderHint } from '../common/leaders.ts'
 import { isDeleted } from '../common/metadata.ts'
+import { ScheduleAudit } from '../common/schedule-audit.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
 
-type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'replicas'>
+/** What `writeBatch` needs from the node. */
+export type WriteContext = Needs<
+  'guard' | 'shares' | 'held' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'replicas'
+>
 
-function handleWrite(context: Context & Authorizing, request: ApiRequest<'write'>): void {
+function handleWrite(context: WriteContext & Authorizing, request: ApiRequest<'write'>): void {
+  context.shares.begin(request.caller, writeItems(context, request), failing(request))
+}
+
+/** Returns a function that fails the request with whatever its steps have thrown. */
+export function failing(request: Pick<AnyRequest, 'guard'>): (error: unknown) => void {
+  return request.guard((error: unknown) => {
+    throw error
+  })
+}
+
+/** A request can have tens of thousands of items, so it may pause between them. */
+function* writeItems(context: WriteContext & Authorizing, request: ApiRequest<'write'>): Steps {
   const items = request.body
   const results: (WriteResult | undefined)[] = new Array(items.length)
   let open = items.length
@@ -40,7 +64,8 @@ function handleWrite(context: Context & Authorizing, request: ApiRequest<'write'
   }
   if (open === 0) request.respond([])
   const isChecked = context.guard.checks(request.caller)
-  items.forEach((item, position) => {
+  for (const [position, item] of items.entries()) {
+    if (position > 0) yield
     const refusal = isChecked
       ? refusalOf(context, request, [onTopicId('produce', item.topicId)])
       : undefined
@@ -48,20 +73,33 @@ function handleWrite(context: Context & Authorizing, request: ApiRequest<'write'
     if (topicId === undefined) settle(position, failed(item, 'QUORATE_UNKNOWN_TOPIC'))
     else if (refusal !== undefined) settle(position, refused(item, refusal))
     else {
-      writeBatch(context, { ...item, topicId }, request.caller, (result) =>
-        settle(position, { ...result, topicId: item.topicId }),
-      )
+      const written = (result: WriteResult): void =>
+        settle(position, { ...result, topicId: item.topicId })
+      yield* writeSteps(context, { ...item, topicId }, request.caller, written, request.onBehalfOf)
     }
-  })
+  }
 }
 
 /** Passes one batch to this node's replica, which refuses it unless it is the leader. Calls `respond` exactly once. */
 export function writeBatch(
-  context: Context,
+  context: WriteContext,
   item: WriteItem,
   caller: Caller,
   respond: (result: WriteResult) => void,
 ): void {
+  context.shares.begin(caller, writeSteps(context, item, caller, respond), (error) => {
+    respond(failed(item, 'QUORATE_INTERNAL'))
+    throw error
+  })
+}
+
+function* writeSteps(
+  context: WriteContext,
+  item: WriteItem,
+  caller: Caller,
+  respond: (result: WriteResult) => void,
+  actor: Actor = caller,
+): Steps {
   const partition = context.replicas.get(item)
   if (partition === undefined) {
     respond(misplaced(context, item))
@@ -74,7 +112,8 @@ export function writeBatch(
     const command: WriteCommand = item.bundle
       ? { type: 'write', ...checkedBundle(context, item), batch, caller, respond }
       : { type: 'write', header: validateBatch(batch), batch, caller, respond }
-    if (!partition.send(command)) {
+    if (command.bundle !== undefined) yield* prepareTimers(context, command.bundle)
+    if (!partition.send(audited(context, item, actor, command))) {
       respond(failed(item, 'QUORATE_OVERLOADED'))
     }
   } catch (error) {
@@ -83,8 +122,40 @@ export function writeBatch(
   }
 }
 
+/** Returns the command with an audit of the schedules that it changes, if it has named records. */
+function audited(
+  context: WriteContext,
+  item: WriteItem,
+  actor: Actor,
+  command: WriteCommand,
+): WriteCommand {
+  if (!command.bundle?.records.some(({ timer }) => timer !== undefined)) return command
+  const author = new ScheduleAudit(context, actor, item)
+  const respond = (result: WriteResult): void => {
+    author.ended(result.error ?? 'done')
+    command.respond(result)
+  }
+  return { ...command, author, respond }
+}
+
+/**
+ * Computes the first ticks of a bundle's schedules, so that the partition can admit them all at once. Every named record
+ * waits for its turn, so that a timer does not overtake the schedule that it replaces.
+ */
+function* prepareTimers({ host, held }: WriteContext, { records }: Bundle): Steps {
+  const untilMs = host.monotonicMs() + limits.plainRequestTimeoutMs
+  for (const { timer, recurrence } of records) {
+    if (timer === undefined) continue
+    yield
+    // A peer that has given up goes on sending, so only this bounds the bundles that wait.
+    if (host.monotonicMs() > untilMs)
+      throw new QuorateError('QUORATE_OVERLOADED', 'too many schedules are waiting to be set')
+    if (recurrence !== undefined) prepareRecurrence(recurrence, held.clusterTimeMs())
+  }
+}
+
 function checkedBundle(
-  { cluster: { level } }: Context,
+  { cluster: { level } }: WriteContext,
   item: WriteItem,
 ): Pick<WriteCommand, 'header' | 'bundle'> {
   // Fail with a retriable error. The sender learned from another node that the cluster supports its bundle, and that
@@ -115,7 +186,7 @@ function checkedBundle(
   return { bundle, header: { ...headers[0]!, ...sequence, lastOffsetDelta: records.length - 1 } }
 }
 
-function misplaced(context: Context, item: WriteItem): WriteResult {
+function misplaced(context: WriteContext, item: WriteItem): WriteResult {
   if (isDeleted(context, item.topicId)) return failed(item, 'QUORATE_UNKNOWN_TOPIC')
   const leader = leaderHint(context, item)
   return { ...failed(item, 'QUORATE_NOT_LEADER'), ...(leader === undefined ? {} : { leader }) }
@@ -139,7 +210,7 @@ class ProducerIds {
   #end = 0
   #waiting: ApiRequest<'producer'>[] = []
 
-  handle(context: Context, request: ApiRequest<'producer'>): void {
+  handle(context: WriteContext, request: ApiRequest<'producer'>): void {
     if (this.#next < this.#end) {
       this.#give(request)
       return
@@ -153,7 +224,7 @@ class ProducerIds {
     this.#next += 1
   }
 
-  #fetchBlock(context: Context): void {
+  #fetchBlock(context: WriteContext): void {
     const deadlineMs = context.host.monotonicMs() + limits.adminTimeoutMs
     const command = {
       kind: 'allocate-producer-ids' as const,
@@ -195,7 +266,7 @@ function blockOf(
  */
 const producerIds = new WeakMap<MetadataLog, ProducerIds>()
 
-function handleProducer(context: Context, request: ApiRequest<'producer'>): void {
+function handleProducer(context: WriteContext, request: ApiRequest<'producer'>): void {
   const ids = producerIds.get(context.metadataLog) ?? new ProducerIds()
   producerIds.set(context.metadataLog, ids)
   ids.handle(context, request)

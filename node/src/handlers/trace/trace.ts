@@ -30,6 +30,7 @@ import {
   findDeadLetter,
 } from '../../partition/delivery/find-dead-letter.ts'
 import type { StateHere } from '../../partition/inspection/inspection.ts'
+import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import { readEntries, walkBatch } from '../../partition/leader/log-reads.ts'
 import { idempotencyKeys } from '../../partition/parts/idempotency-keys.ts'
 import { batchesOf } from '../../storage/log/compound-entry.ts'
@@ -160,26 +161,27 @@ function storedHere(context: Context, place: RecordPlace, done: Respond<StoredHe
     }
     const batch = batchesOf(entry).find((each) => each.nextOffset > offset)!
     const { producerId } = readBatchHeader(batch.payload)
-    const records = walkBatch(batch).records
-    const stored = records?.recordAt(offset)
-    const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
-    const record = {
-      ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
-      storedTimestampMs: entry.appendTimeMs,
-      ...(producerId >= 0 && { producerId }),
-      ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
-    }
-    const states = groupsOf(context, place).flatMap(({ id: groupId }) => {
-      const led = context.groups.ledOf(groupId).find((each) => each.partition === partition)
-      return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
-    })
-    done({
-      value: {
-        term: leadership.host.term,
-        storedTerm: entry.term,
-        record,
-        states: firstWithin(states),
-      },
+    walkBatch(leadership, batch, ({ records }) => {
+      const stored = records && recordToShow(records, offset)
+      const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
+      const record = {
+        ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
+        storedTimestampMs: entry.appendTimeMs,
+        ...(producerId >= 0 && { producerId }),
+        ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
+      }
+      const states = groupsOf(context, place).flatMap(({ id: groupId }) => {
+        const led = context.groups.ledOf(groupId).find((each) => each.partition === partition)
+        return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
+      })
+      done({
+        value: {
+          term: leadership.host.term,
+          storedTerm: entry.term,
+          record,
+          states: firstWithin(states),
+        },
+      })
     })
   })
 }

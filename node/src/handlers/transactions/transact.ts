@@ -16,6 +16,7 @@ import {
   validateBatch,
 } from '@quorate/protocol'
 import { onTopic, timerName, timersLevel, transactNeeds } from '@quorate/protocol/private'
+import type { Actor } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -23,11 +24,13 @@ import type { MayProduce } from '../../partition/checks/producer-members.ts'
 import { unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
 import { allRefused } from '../../partition/held/transact-queue.ts'
+import { schedules } from '../../partition/parts/schedules.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { isAllowed, refusalOf } from '../common/authorize.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { isDeleted, withRequestId } from '../common/metadata.ts'
+import { ScheduleAudit } from '../common/schedule-audit.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
 
@@ -82,11 +85,46 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
     typeof result === 'string' || result.detail === undefined
       ? result
       : { ...result, detail: shownRefusal(context, request, result.detail) }
-  transactHere(context, shard, admitted, (answers) => {
+  transactFor(context, request.onBehalfOf ?? request.caller, shard, admitted, (answers) => {
     const rest = answers.values()
     const results = own.map((result) => result ?? shown(rest.next().value!))
     const leader = context.held.led.has(shardKey(shard)) ? undefined : leaderHint(context, shard)
     request.respond({ results, leader })
+  })
+}
+
+/** Works like `transactHere`, and audits the schedules that the operations end. */
+function transactFor(
+  context: TransactContext,
+  actor: Actor,
+  shard: ShardId,
+  operations: readonly HeldOperation[],
+  done: Transacted,
+): void {
+  const recurring = context.held.led.get(shardKey(shard))?.leadership.admission?.part(schedules)
+  const audits = new Map<number, ScheduleAudit>()
+  const auditAt = (at: number): ScheduleAudit => {
+    const audit = new ScheduleAudit(context, actor, shard)
+    audits.set(at, audit)
+    return audit
+  }
+  const audited = operations.map((operation, at) => {
+    if ('delay' in operation && operation.delay?.timer !== undefined)
+      return { ...operation, author: auditAt(at) }
+    // A number is never reused, so it is already known whether this one belongs to a schedule.
+    if (operation.kind === 'cancel' && recurring?.get(operation.number) !== undefined) {
+      const { number } = operation
+      auditAt(at).proposed({ action: 'cancel', number, timer: recurring.setterOf(number)?.timer })
+    }
+    return operation
+  })
+  transactHere(context, shard, audited, (results) => {
+    for (const [at, audit] of audits) {
+      const result = results[at]!
+      // With the verdict `unknown`, another request has replaced the schedule first.
+      if (result !== 'unknown') audit.ended(typeof result === 'string' ? 'done' : result.error)
+    }
+    done(results)
   })
 }
 
@@ -232,22 +270,25 @@ export function otherPartitions(context: () => TransactContext): OtherPartitions
   }
 }
 
-function transactAt(
+/** Sends the operations once to the partition's leader. `onBehalfOf` is the client that has asked for them, if any. */
+export function transactAt(
   context: TransactContext,
   shard: ShardId,
   operations: readonly TransactOperation[],
   done: Transacted,
+  onBehalfOf?: Actor,
 ): void {
   const leader = context.cluster.leaders.get(shard)?.node ?? context.cluster.self
   if (leader === context.cluster.self || isDeleted(context, shard.topicId)) {
-    transactHere(context, shard, operations.map(ofPeer), done)
+    if (onBehalfOf === undefined) transactHere(context, shard, operations.map(ofPeer), done)
+    else transactFor(context, onBehalfOf, shard, operations.map(ofPeer), done)
     return
   }
   const topicId = context.cluster.topicIds.toClient(shard.topicId)
   const body = { topicId, partition: shard.partition, operations }
   context.peers.invoke(
     leader,
-    { verb: 'transact', topic: '', group: '', body },
+    { verb: 'transact', topic: '', group: '', body, onBehalfOf },
     attemptMs,
     (outcome) =>
       done('value' in outcome ? outcome.value.results : allRefused(operations, 'QUORATE_TIMEOUT')),

@@ -35,6 +35,8 @@ export interface GroupEntry {
 
 interface Partition {
   term: number
+  /** The highest term whose leader has delivered a record without first waiting for its predecessor to stop. */
+  hastyTerm?: number
   readonly stored: StoredRecord[]
   /**
    * The checker's state for each group, by group id. Each start or reset appends an account, so the last is
@@ -60,6 +62,11 @@ export class GroupLedger {
   }
   /** Whether the topic has, or may have had, `unsettled: 'expire'`. */
   mayExpire = false
+  /**
+   * Returns whether the leader of a lease has led for as long as a successor must wait before it delivers. A deposed
+   * leader may still overlap with such a successor, for example if the last replies of its followers were delayed.
+   */
+  hasWaited: (lease: LeaseName) => boolean = () => false
   readonly #partitions = new Map<number, Partition>()
   /** The `$dlq.<group>` partition of each group, by group id. */
   readonly #deadLetterIndexes = new Map<number, Partition>()
@@ -151,6 +158,9 @@ export class GroupLedger {
     const run = this.#runs.get(runOf(sending)) ?? []
     const lease: Lease = { ...sending, account, follows: run.at(-1), said: new Set() }
     this.#tell(lease, judgeSending(lease, term < own!.term, nowMs))
+    if (term < (own!.hastyTerm ?? 0))
+      this.#tell(lease, "is sent although the leader's successor already delivers")
+    else if (!this.hasWaited(sending)) own!.hastyTerm = term
     run.push(lease)
     this.#runs.set(runOf(sending), run)
     account.at(offset).leases.push(lease)

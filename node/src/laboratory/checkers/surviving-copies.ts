@@ -72,6 +72,17 @@ export function checkSurvivingCopies(run: SurvivingCopies): string[] {
   return survivors.violations
 }
 
+/** Returns the records of a topic that are fsynced on a disk, each as its mark followed by its position. */
+export function recordsOn(
+  disk: SimulatedDisk,
+  folder: string,
+  topicId: number,
+): ReadonlySet<string> {
+  const survivors = new Survivors()
+  readAll(disk, folder, topicId, survivors)
+  return new Set(survivors.copies.keys())
+}
+
 /** Adds a disk's entries of the topic to `survivors`. Returns true if some part was unreadable. */
 function readAll(
   disk: SimulatedDisk,

@@ -71,7 +71,7 @@ export interface NameHistory {
 
 /** What the rules need to know about the run. */
 export interface TimerTerms {
-  /** Whether the wall clocks of all nodes showed the true time throughout the run. */
+  /** Whether cluster time must have been the true time throughout the run. */
   readonly hasRightClocks: boolean
   /** An upper bound on how far cluster time has ever been ahead of the true time. */
   readonly aheadMs: number

@@ -154,8 +154,8 @@ export class SimulatedCluster implements Aim {
   nodeStarted: ((node: SimulatedNode) => void) | undefined
   /** The id of the topic under test and the nodes of each partition, once the topic exists. */
   topic: { readonly id: number; readonly members: readonly (readonly string[])[] } | undefined
+  readonly clusterPlan: ClusterPlan
   readonly #trace: Trace | undefined
-  readonly #clusterPlan: ClusterPlan
 
   constructor(plan: Plan, trace?: Trace, origin: Origin = emptyOrigin) {
     this.plan = plan
@@ -183,15 +183,15 @@ export class SimulatedCluster implements Aim {
     this.addresses = this.nodes.map(({ address }) => address)
     const places = this.nodes.map(({ name, address }) => ({ id: name, address }))
     const empty = newPlan(places, (digits) => this.drawHex(digits), settings.formedAtLevel)
-    this.#clusterPlan = origin.plan(empty)
-    const { clusterId } = this.#clusterPlan
+    this.clusterPlan = origin.plan(empty)
+    const { clusterId } = this.clusterPlan
     this.fabric = plan.fabric && new ClusterFabric(this.network, plan.fabric, clusterId)
-    for (const { name, disk } of this.nodes) origin.format(disk.process(), this.#clusterPlan, name)
+    for (const { name, disk } of this.nodes) origin.format(disk.process(), this.clusterPlan, name)
     this.splitBytes()
   }
 
   get clusterId(): string {
-    return this.#clusterPlan.clusterId
+    return this.clusterPlan.clusterId
   }
 
   get nodeNames(): readonly string[] {
@@ -209,7 +209,7 @@ export class SimulatedCluster implements Aim {
   /** Formats the empty disk of a node that the cluster has accepted. `members` are the cluster's current nodes. */
   format({ name, disk }: SimulatedNode, members: readonly ClusterMember[]): void {
     const joined = members.filter(({ sinceIndex }) => sinceIndex > 0)
-    formatNode(disk.process(), { ...this.#clusterPlan, joined }, name, dataFolder)
+    formatNode(disk.process(), { ...this.clusterPlan, joined }, name, dataFolder)
   }
 
   /** Whether the nodes require TLS and a login, as they do on a fabric without `--insecure`. */
@@ -229,7 +229,7 @@ export class SimulatedCluster implements Aim {
    */
   get login(): SecretLogin | undefined {
     if (this.plan.users === undefined && !this.isStrict) return undefined
-    return ownerLogin([this.#clusterPlan.secret], () => 'simulated', false)
+    return ownerLogin([this.clusterPlan.secret], () => 'simulated', false)
   }
 
   drawHex(digits: number): string {
@@ -516,6 +516,10 @@ class Roles {
     this.#latest.set(election.group, election)
     this.#elections += 1
     this.elected?.(election)
+  }
+
+  electionOf(shard: string): Election | undefined {
+    return this.#latest.get(shard)
   }
 
   /** Returns the shard's latest leader, or undefined before its first election. */

@@ -13,6 +13,7 @@ import {
   joinChunks,
   letterTopicName,
   readBatchHeader,
+  replayPartition,
 } from '@quorate/protocol'
 import type { Witness } from '../../assembly/node-environment.ts'
 import type { WireReply, WireRequest } from '../../doors/nats/wire.ts'
@@ -21,8 +22,8 @@ import { groupsLevel } from '../../limits/level.ts'
 import { changesOf } from '../../partition/parts/change-codec.ts'
 import { type CursorChange, decodeCursorEntry } from '../../partition/parts/cursor-entry.ts'
 import { decodeLogStart } from '../../replication/log-start.ts'
-import { EntryType, type LogEntry, type ShardId } from '../../storage/log/log-entry.ts'
-import type { StoredRecord } from '../checkers/group-account.ts'
+import { EntryType, type LogEntry, type ShardId, shardKey } from '../../storage/log/log-entry.ts'
+import type { LeaseName, StoredRecord } from '../checkers/group-account.ts'
 import { type GroupEntry, GroupLedger } from '../checkers/group-ledger.ts'
 import { groupNameOf, passingValue } from '../plan/plan-consumers.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -46,11 +47,27 @@ export class GroupWitness {
   readonly #applied = new Map<number, LogEntry>()
   /** The index of the last applied entry in each dead-letter queue, by topic id. */
   readonly #shelved = new Map<number, number>()
+  /** The topic id of each group's dead-letter queue, by group id. */
+  readonly #deadLetterTopicIds = new Map<number, number>()
   /** The topic names by id. A node may apply entries before it has read its metadata. */
   readonly #topicNames = new Map<number, string>()
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
+    this.ledger.hasWaited = (lease) => this.#hasWaited(lease)
+  }
+
+  #hasWaited({ groupId, partition, term }: LeaseName): boolean {
+    const { plan, roles, simulation, topic } = this.#cluster
+    const { electionTimeoutMinMs, suspectAfterMs } = plan.settings
+    const shard =
+      partition === replayPartition
+        ? { topicId: this.#deadLetterTopicIds.get(groupId)!, partition: 0 }
+        : { topicId: topic!.id, partition }
+    const election = roles.electionOf(shardKey(shard))
+    const waitMs = suspectAfterMs ? electionTimeoutMinMs - suspectAfterMs : 0
+    // Timers have a resolution of one millisecond.
+    return election?.term !== term || simulation.nowMs - election.atMs > waitMs - 1
   }
 
   /**
@@ -135,6 +152,7 @@ export class GroupWitness {
     for (const [groupId, { name }] of this.ledger.rules) {
       if (topic !== letterTopicName(name)) continue
       this.#shelved.set(topicId, entry.index)
+      this.#deadLetterTopicIds.set(groupId, topicId)
       this.#findEnded()
       const meaning = meaningOf(entry)
       this.#cluster.trace('call.letters', { consumerGroup: name, ...meaning })

@@ -20,6 +20,7 @@ export const planKindTable = {
     'plans of the kinds before it with named timers, schedules and delays in transactions',
   'sim-zones': 'whole zones fail in turn, and clusters with zones change their membership',
   'sim-backup': 'plans of all other kinds with online backups, lost majorities and restores',
+  'sim-mistakes': 'nodes are formatted again from the old cluster plan, or start from old copies',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

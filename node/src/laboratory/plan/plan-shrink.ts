@@ -29,6 +29,7 @@ import {
   splitsPerMille,
   usualTiming,
 } from './plan-menu.ts'
+import { tameMistake } from './plan-mistake.ts'
 import { tameHeld } from './plan-senders.ts'
 import { tameTimers } from './plan-timers.ts'
 import { tameUsers } from './plan-users.ts'
@@ -203,6 +204,11 @@ const inBackup =
   (plan: Plan): Plan =>
     plan.backup === undefined ? plan : { ...plan, backup: { ...plan.backup, [name]: value } }
 
+const inMistake =
+  ([name, value]: readonly [string, number]) =>
+  (plan: Plan): Plan =>
+    plan.mistake === undefined ? plan : { ...plan, mistake: { ...plan.mistake, [name]: value } }
+
 /** Removes the traffic of the plan to which the timers were added. */
 function onlyTimers(plan: Plan): Plan {
   const { groups: _, held: __, combined: ___, ...rest } = plan
@@ -239,6 +245,7 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 /** Each function resets one setting of a plan to its simplest value. */
 const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...Object.entries(tameBackup).map(inBackup),
+  ...Object.entries(tameMistake).map(inMistake),
   ...Object.entries(tameHeld).map(inHeld),
   ({ provoke: _, ...plan }) => plan,
   ...provokeSites.map(without),

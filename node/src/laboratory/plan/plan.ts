@@ -26,6 +26,7 @@ import {
   versionRanges,
 } from './plan-features.ts'
 import { limitNames, limitRanges, type PlanLimits } from './plan-limits.ts'
+import { mistakeRanges, type PlanMistake } from './plan-mistake.ts'
 import { heldRanges, type PlanHeld } from './plan-senders.ts'
 import { type PlanTimers, timerRanges } from './plan-timers.ts'
 import { type PlanUsers, userRanges } from './plan-users.ts'
@@ -70,6 +71,8 @@ export interface Plan {
   readonly fabric?: PlanFabric
   /** Puts the nodes into zones. By default they have none. */
   readonly zones?: PlanZones
+  /** An operator's mistake after all other checks. Defaults to none. */
+  readonly mistake?: PlanMistake
   /** The value of the topic's `unsettled` option. */
   readonly unsettled?: 'keep' | 'expire'
 }
@@ -269,6 +272,7 @@ export function parsePlan(value: unknown): Plan {
     ...backupOf(plan),
     ...fabricOf(plan['fabric']),
     ...(zones && { zones }),
+    ...mistakeOf(plan, settings),
     ...choiceOf(plan, 'unsettled', ['keep', 'expire']),
   }
 }
@@ -320,6 +324,15 @@ function backupOf({ backup: given, nodes }: Record<string, unknown>): Pick<Plan,
 
 function fabricOf(value: unknown): Pick<Plan, 'fabric'> {
   return value === undefined ? {} : { fabric: numbersOf<PlanFabric>(value, 'fabric', fabricRanges) }
+}
+
+function mistakeOf(plan: Record<string, unknown>, settings: PlanSettings): Pick<Plan, 'mistake'> {
+  if (plan['mistake'] === undefined) return {}
+  // The checks need a second node, and compare the records on its disk before and after the mistake.
+  const deletes = settings.retentionBytes > 0 || settings.retentionMs !== undefined
+  if (plan['nodes'] === 1 || deletes)
+    throw new Error('plan: "mistake" needs three or five nodes, and cannot be used with retention')
+  return { mistake: numbersOf<PlanMistake>(plan['mistake'], 'mistake', mistakeRanges) }
 }
 
 function zonesOf(value: unknown): Pick<Plan, 'zones'> {

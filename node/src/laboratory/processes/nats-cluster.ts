@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../mesh/free-ports-node.ts'
+import { freePorts } from '../../mesh/free-ports.io.ts'
 import { temporaryFolder } from './local-cluster.ts'
 import { NatsServer, type NatsServerOptions } from './nats-server.ts'
 import { TcpProxy } from './tcp-proxy.ts'

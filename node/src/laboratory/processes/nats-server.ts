@@ -2,7 +2,7 @@
 // frozen with SIGSTOP, and restarted on the same ports.
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { freePorts } from '../../mesh/free-ports-node.ts'
+import { freePorts } from '../../mesh/free-ports.io.ts'
 import { LocalNode } from './local-node.ts'
 import { signalProcess } from './own-processes.ts'
 import { waitUntil } from './wait-until.ts'

@@ -3,7 +3,7 @@
 // and nothing passes. When the mode returns to `pass`, connections that are still open deliver the waiting
 // bytes, as TCP would. In mode `refuse` it acts as a closed port: connections break and new ones are refused.
 import net from 'node:net'
-import { freePorts } from '../../mesh/free-ports-node.ts'
+import { freePorts } from '../../mesh/free-ports.io.ts'
 
 export type ProxyMode = 'pass' | 'drop' | 'refuse'
 

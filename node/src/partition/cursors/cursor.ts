@@ -239,6 +239,14 @@ function resetsAfter(cursor: Cursor, offset: number, endOffset: number): Resets 
   return repeats ? { count, endOffset } : resets
 }
 
+/**
+ * Returns the lowest offset from which a consumer's store can find the mark of every settled record. Below it, a record's
+ * mark has the count of whichever reset last repeated that record, and the cursor keeps only the latest count.
+ */
+export function marksKnownFrom({ resets }: Cursor): number {
+  return resets.endOffset
+}
+
 export function resetsAt({ resets }: Cursor, offset: number): number {
   return offset < resets.endOffset ? resets.count : 0
 }

@@ -1,6 +1,6 @@
 // Pauses all partition leaders of this node for the cut of a backup, which handlers/backup/cut.ts coordinates. A node
-// has at most one pause at a time, and ends it by itself after `limits.backupPauseMs`. Neither a lost message nor
-// overlapping backups can therefore delay acknowledgements for longer than that.
+// has at most one pause at a time, and ends it by itself when the time that it was asked for is over. Neither a lost
+// message nor overlapping backups can therefore delay acknowledgements for longer than that.
 
 import type { Host } from '@quorate/actors'
 import { together } from '../../api/peers.ts'
@@ -36,12 +36,12 @@ export class NodePause {
   }
 
   /** Stops applying entries at every leader. Returns false, and does nothing, while another pause is in effect. */
-  pause(id: string): boolean {
+  pause(id: string, pauseMs: number = limits.backupPauseMs): boolean {
     if (this.#pause !== undefined) return false
     const leaders = [...this.leaders].map((leader) => ({ leader, at: leader.pause() }))
     const pause = { id, leaders }
     this.#pause = pause
-    this.#host.setTimer(() => this.#expire(id), limits.backupPauseMs)
+    this.#host.setTimer(() => this.#expire(id), pauseMs)
     return true
   }
 

@@ -35,6 +35,7 @@ import type { Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
+import { boundedRecord } from '../leader/batch-decoder.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type Leadership } from '../leader/leader-service.ts'
 import { BatchReader, type ReadyBatch } from '../leader/log-reads.ts'
@@ -224,11 +225,17 @@ function copyOf(source: Source, way: Way, failure: Failure, batch: ReadyBatch): 
     error: error.text,
   }
   const bare = { offset, timestampMs: timeMs, key: null, value: null, headers: [] }
-  const original = originalOf(way.topic, source.partition, batch.records?.recordAt(offset) ?? bare)
-  // A replayed record that becomes a dead letter again keeps its `resets`, which `original` supplies.
-  const kept = { resets: resetsAt(source.cursor, offset), ...original, ...death }
+  const { records } = batch
+  const original = originalOf(
+    way.topic,
+    source.partition,
+    records ? boundedRecord(records, offset) : bare,
+  )
+  // A replayed record that becomes a dead letter again keeps its `resets` and `identity`, which `original` supplies.
+  const ofMark = { resets: resetsAt(source.cursor, offset), identity: batch.identityAt?.(offset) }
+  const kept = { ...ofMark, ...original, ...death }
   const whole = encodeLetterCopy({ ...kept, cause: causeOf(source, failure) })
-  if (attempts > 0 && fits(whole)) return whole
+  if (attempts > 0 && !records?.isTooLarge(offset) && fits(whole)) return whole
   const record = { ...bare, offset: original.record.offset }
   const empty = encodeLetterCopy({ ...kept, record, cause: 'undecodable' })
   const stored = { ...empty, value: joinChunks(batch.bytes) }

@@ -24,8 +24,10 @@ import {
   type Cursor,
   firstOpen,
   firstUnsettled,
+  marksKnownFrom,
   neededBelow,
   openBelow,
+  passedEnd,
 } from '../cursors/cursor.ts'
 import type { Failure } from '../cursors/failures.ts'
 import { Inspection } from '../inspection/inspection.ts'
@@ -376,10 +378,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#roster.wake()
   }
 
-  #startAt(offset: number, kind: 'start' | 'reset' = 'start'): void {
+  #startAt(offset: number, kind: 'start' | 'reset' = 'start', keepsMarks = false): void {
     this.beginCounting()
     this.abandoned.clear()
-    this.writer.add({ kind, groupId: this.group.id, offset })
+    this.writer.add({ kind, ...(keepsMarks && { keepsMarks }), groupId: this.group.id, offset })
     this.beginAnew()
   }
 
@@ -432,13 +434,19 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     return owner === undefined ? state : { ...state, member: owner.told.name }
   }
 
-  reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void {
-    planReset(this.#led.leadership, this, to, (plan) => {
+  reset(
+    to: ResetTarget,
+    way: ResetWay,
+    done: (outcome: Outcome<PartitionReset>) => void,
+    keepsMarks = false,
+  ): void {
+    planReset(this.#led.leadership, this, to, (planned) => {
+      const plan = keepsMarks && 'value' in planned ? ifMarksAreKnown(this, planned.value) : planned
       if (this.#closed) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
       else if ('error' in plan) done(plan)
       else if (way === 'dry-run') done(this.#withMoved(plan.value))
       else {
-        this.#startAt(plan.value.to, way)
+        this.#startAt(plan.value.to, way, keepsMarks)
         this.writer.afterCommit((isCommitted) => {
           if (isCommitted) done(this.#withMoved(plan.value))
           else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })
@@ -501,6 +509,14 @@ function planReset(
     const detail = `cannot reset partition ${group.partition} to offset ${offset}; choose an offset from ${startOffset} to ${group.endOffset}`
     done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
   }
+}
+
+/** Refuses a reset that must keep marks, if a store might not find the marks of some records that it repeats. */
+function ifMarksAreKnown({ cursor }: GroupContext, reset: PartitionReset): Outcome<PartitionReset> {
+  const knownFrom = Math.min(marksKnownFrom(cursor), passedEnd(cursor))
+  if (cursor.gaps.recordsBetween(reset.to, knownFrom) <= 0) return { value: reset }
+  const detail = `a reset that keeps marks cannot go back before offset ${knownFrom}, because an earlier reset did not keep them; choose that offset or a later one, or reset without keeping marks`
+  return { error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) }
 }
 
 function resetTo({ partition, cursor, endOffset }: GroupContext, to: number): PartitionReset {

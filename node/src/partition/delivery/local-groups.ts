@@ -33,6 +33,8 @@ export interface LocalGroups {
   membersOf(groupId: number): readonly GroupMember[]
   /** Returns the same members as `membersOf`, together with their latest reports. */
   describeMembers(groupId: number): readonly MemberDescription[]
+  /** Returns whether any member with a session here has a store, or undefined if there is no such member. */
+  usesStore(groupId: number): boolean | undefined
   /** Returns the members with a session here, and those that have left recently. */
   attendeesOf(groupId: number): readonly Attendee[]
   /** Returns true if a plain consumer has a lease, or has recently asked for a record or settled one. */
@@ -77,9 +79,15 @@ export interface LedGroup {
   /**
    * Moves the group to `to`. This ends all leases, and forgets failed attempts and the dead letters that are
    * not in `$dlq.<group>` yet. `done` is called after the commit, or with QUORATE_OFFSET_OUT_OF_RANGE,
-   * QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME or a read error.
+   * QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME or a read error. With `keepsMarks`, consumers' stores still recognise
+   * the repeated records.
    */
-  reset(to: ResetTarget, way: ResetWay, done: (outcome: Outcome<PartitionReset>) => void): void
+  reset(
+    to: ResetTarget,
+    way: ResetWay,
+    done: (outcome: Outcome<PartitionReset>) => void,
+    keepsMarks?: boolean,
+  ): void
   inspect(): Inspection
   /** Runs the next step of an operator's command, such as a park or forward. See ../selections/selections.ts. */
   select(order: Order, done: Respond<SelectionReply>): void

@@ -128,6 +128,12 @@ export class NodeGroups implements LocalGroups {
     return [...inSessions, ...this.plain.membersOf(groupId)]
   }
 
+  usesStore(groupId: number): boolean | undefined {
+    const members = [...(this.#dispatcher.rosters.get(groupId)?.members ?? [])]
+    const inSessions = members.filter(({ recipient }) => recipient.process !== undefined)
+    return inSessions.length === 0 ? undefined : inSessions.some(({ told }) => told.marks === true)
+  }
+
   /** Returns the member's entry for a listing, or undefined for a plain consumer, which is listed separately. */
   #listed(member: Member): GroupMember | undefined {
     const { process } = member.recipient

@@ -8,6 +8,7 @@ import { idempotencyWindowOf, type TopicConfig } from '../../metadata/topic-conf
 import { changeBatch } from '../parts/change-codec.ts'
 import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { CompoundDraft } from './compound-draft.ts'
+import { reportReplacement, type ScheduleAuthor } from './schedule-changes.ts'
 import { admitSchedule } from './schedule-rules.ts'
 import { addDelayed, hasRoomFor, longestDelayMs } from './timer-rules.ts'
 
@@ -21,6 +22,7 @@ export function admitBundle(
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
+  author?: ScheduleAuthor,
 ): Receipt[] {
   const { producerId, producerEpoch, baseSequence, records } = bundle
   draft.reserve(0)
@@ -31,7 +33,7 @@ export function admitBundle(
     receipts.push(
       isCutOff
         ? refused('QUORATE_OUT_OF_ORDER_SEQUENCE')
-        : admitRecord(record, draft, config, nowMs),
+        : admitRecord(record, draft, config, nowMs, author),
     )
   }
   if (producerId !== -1)
@@ -50,9 +52,10 @@ function admitRecord(
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
+  author: ScheduleAuthor | undefined,
 ): Receipt {
   const hashes = record.idempotency
-  if (hashes === undefined) return store(record, draft, config, nowMs)
+  if (hashes === undefined) return store(record, draft, config, nowMs, author)
   const keys = draft.part(idempotencyKeys)
   const first = keys.find(hashes.key, draft.logTimeMs)
   if (first !== undefined) {
@@ -61,7 +64,7 @@ function admitRecord(
     return { error: undefined, duplicate: true, offset, number, dueMs }
   }
   if (keys.size >= limits.idempotencyKeysMax) return refused('QUORATE_IDEMPOTENCY_WINDOW_FULL')
-  const receipt = store(record, draft, config, nowMs)
+  const receipt = store(record, draft, config, nowMs, author)
   if (receipt.error === undefined) draft.add({ kind: 'key', hashes, receipt })
   return receipt
 }
@@ -71,9 +74,10 @@ function store(
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
+  author: ScheduleAuthor | undefined,
 ): Receipt {
   if (timer !== undefined && recurrence !== undefined) {
-    const result = admitSchedule({ batch, timer, recurrence }, draft, config, nowMs)
+    const result = admitSchedule({ batch, timer, recurrence, author }, draft, config, nowMs)
     return typeof result === 'string' ? refused(result) : result
   }
   if (delay === undefined) {
@@ -85,6 +89,7 @@ function store(
   if (delayMs > longestDelayMs(config)) return refused('QUORATE_DELAY_TOO_LONG')
   const hash = timer === undefined ? undefined : timerHash(timer)
   if (!hasRoomFor(draft, config, { batch, hash })) return refused('QUORATE_HELD_FULL')
+  reportReplacement(author, 'replace', timer, draft)
   const dueMs = nowMs + delayMs
   const number = addDelayed(draft, { batch, dueMs, hash })
   return { error: undefined, duplicate: false, offset: -1, number, dueMs }

@@ -204,12 +204,12 @@ export class Carrier {
  * it has moved to `$dlq.<group>`.
  */
 export class DiskAllowance {
-  readonly #storage: Storage
+  readonly #storage: Pick<Storage, 'writable'>
   readonly #bytesMax: number
   /** The bytes written since the disk became full. */
   #spentBytes = 0
 
-  constructor(storage: Storage, bytesMax: number) {
+  constructor(storage: Pick<Storage, 'writable'>, bytesMax: number) {
     this.#storage = storage
     this.#bytesMax = bytesMax
   }

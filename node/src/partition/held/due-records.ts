@@ -16,6 +16,8 @@ import { Ticks } from './ticks.ts'
  * because timers cannot span the longest delays and do not follow the wall clock.
  */
 const timedMs = 10_000
+/** How often a record is looked at that waits only because cluster time is in doubt. */
+const doubtedMs = 250
 /**
  * The number of due batches that a node reads in one round of copying, shared among its partitions with a
  * backlog. One partition gets at most half. The number is large because records that fall due together may be
@@ -50,9 +52,11 @@ export class DueRecords {
     this.#follow(leadership.machine.part(delays))
     if (this.#copies.size > 0) return true
     if (this.#heap.size === 0) return false
-    const leftMs = this.#heap.firstDueMs - leadership.clusterTimeMs()
-    if (leftMs > 0 && leftMs < timedMs) leadership.wakeAt(leadership.clock.monotonicMs() + leftMs)
-    return leftMs <= 0
+    const leftMs = this.#heap.firstDueMs - leadership.earliestTimeMs()
+    if (leftMs <= 0) return true
+    if (this.#heap.firstDueMs - leadership.clusterTimeMs() < timedMs)
+      leadership.wakeAt(leadership.clock.monotonicMs() + (leftMs < timedMs ? leftMs : doubtedMs))
+    return false
   }
 
   /** Implements `LedHolds.visitDelayed`. Due records that wait for their release have already left the heap. */
@@ -86,7 +90,7 @@ export class DueRecords {
 
   propose(draft: CompoundDraft): void {
     if (this.#heap.size + this.#copies.size === 0 && !this.#ticks.isDue) return
-    const nowMs = this.#leadership.clusterTimeMs()
+    const nowMs = this.#leadership.earliestTimeMs()
     const share = Math.max(roundBatches, backlogBatches / Math.max(2, this.#backlogged.size))
     while (this.#heap.firstDueMs <= nowMs && this.#copies.size < share) {
       const number = this.#heap.takeFirst()

@@ -1,7 +1,13 @@
 // The rules for the delayed records of transactions: whether a partition may hold one, and what its commit does.
 // Every limit is checked at the hold, because a participant cannot refuse a commit. This file does no IO.
-import type { HeldPart, TransactResult } from '@quorate/protocol'
-import { durationText, timerHash } from '@quorate/protocol/private'
+import {
+  chunksOf,
+  type HeldPart,
+  joinChunks,
+  readBatchHeader,
+  type TransactResult,
+} from '@quorate/protocol'
+import { durationText, tagBatch, tagOf, timerHash } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
@@ -50,6 +56,17 @@ export function unlessDelayFits(
   const names = draft.part(timers).size + reserved.nameCount
   if (names < limits.timersMax) return undefined
   return { error: 'QUORATE_HELD_FULL', detail: `it has ${names} timers` }
+}
+
+/**
+ * Tags the batch of a delayed record, unless its sender has. The record gets its number only at the commit, so a cluster
+ * that is restored from an earlier backup gives it another one. The tag is its identity in both clusters.
+ */
+export function withDelayTagged(held: HeldPart, partition: number): HeldPart {
+  if (held.delay === undefined || tagOf(readBatchHeader(held.batch)) !== undefined) return held
+  const batch = new Uint8Array(joinChunks(held.batch))
+  tagBatch(batch, `${held.id}/${partition}/${held.part}`)
+  return { ...held, batch: chunksOf(batch) }
 }
 
 /** Logs the delay of the batch that the preceding change has held. */

@@ -26,6 +26,7 @@ import { CommitNotifier } from './commit-notifier.ts'
 import { CompoundDraft } from './compound-draft.ts'
 import { Carrier, CopyQueue, DiskAllowance, readHeld, roundBatches } from './copy-queue.ts'
 import { DueRecords } from './due-records.ts'
+import { withDelayTagged } from './held-delay-rules.ts'
 import { InDoubtResolver } from './in-doubt-resolver.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
 import { ReleaseOrder } from './release-order.ts'
@@ -316,9 +317,10 @@ export class HeldService implements LeaderService, LedHolds {
           error: 'QUORATE_OVERLOADED',
           detail: "the leader does not know the topic's options yet",
         }
-      if (operation.kind === 'hold') return judgeHold(operation, operation.home, draft, config)
+      const held = withDelayTagged(operation, this.leadership.host.shard.partition)
+      if (operation.kind === 'hold') return judgeHold(held, operation.home, draft, config)
       const { producerGroup, sender, keyHashes } = operation
-      return judgeHold(operation, { producerGroup, sender, keyHashes }, draft, config)
+      return judgeHold(held, { producerGroup, sender, keyHashes }, draft, config)
     }
     if (operation.kind === 'check') return judgeCheck(id, operation.checks, draft)
     if (operation.kind === 'drop') return judgeDrop(id, draft)

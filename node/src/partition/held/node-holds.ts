@@ -22,6 +22,8 @@ export interface NodeHolds {
   readonly others: OtherPartitions
   /** Returns the wall-clock time that the nodes agree on. */
   clusterTimeMs(): number
+  /** Returns the time by which records are due. It is earlier than cluster time while that is in doubt. */
+  earliestTimeMs(): number
 }
 
 /**

@@ -12,17 +12,19 @@ import { timers } from '../parts/timers.ts'
 import { definitionOf, templateOf } from '../schedules/template.ts'
 import { isValidRecurrence, nextTickMs } from '../schedules/tick-times.ts'
 import type { CompoundDraft } from './compound-draft.ts'
+import type { ScheduleAuthor } from './schedule-changes.ts'
 import { addDelayed, hasRoomFor } from './timer-rules.ts'
 
 interface ScheduleRecord {
   readonly batch: Chunks
   readonly timer: string
   readonly recurrence: Recurrence
+  readonly author: ScheduleAuthor | undefined
 }
 
 /** Sets a schedule, and returns its receipt or the reason for refusing it. `nowMs` must be cluster time. */
 export function admitSchedule(
-  { batch, timer, recurrence }: ScheduleRecord,
+  { batch, timer, recurrence, author }: ScheduleRecord,
   draft: CompoundDraft,
   config: TopicConfig,
   nowMs: number,
@@ -32,7 +34,13 @@ export function admitSchedule(
   const hash = timerHash(timer)
   const definition = definitionOf(template, recurrence)
   const old = scheduleNamed(draft, hash)
+  const recordSetter = (number: number): void => {
+    if (author?.user !== undefined && draft.part(schedules).setterOf(number) === undefined)
+      draft.add({ kind: 'set-by', number, timer, user: author.user })
+  }
   if (old?.definition === definition) {
+    // A schedule whose user is unknown gets the first user who sets it again, as services do when they start.
+    recordSetter(old.number)
     // Although nothing changes, this is the latest request to set the name. A timer that a transaction has held since
     // earlier must therefore not replace the schedule at its commit.
     const held = draft.part(heldDelays)
@@ -51,6 +59,8 @@ export function admitSchedule(
     kind: 'schedule',
     schedule: { number, definition, lastTickMs, throughMs, recurrence },
   })
+  recordSetter(number)
+  author?.proposed({ action: 'set', number, timer })
   return { error: undefined, duplicate: false, offset: -1, number, dueMs }
 }
 

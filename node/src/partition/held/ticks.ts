@@ -186,7 +186,7 @@ export class Ticks {
     const template = required(templateOf(batch, recurrence), 'admission has checked the template')
     const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
     // If the clock has gone back since the schedule was added, no tick is due.
-    const nowMs = this.#leadership.clusterTimeMs()
+    const nowMs = this.#leadership.earliestTimeMs()
     return { template, dueMs, nowMs, searches: dueTicks(recurrence, dueMs, nowMs) }
   }
 

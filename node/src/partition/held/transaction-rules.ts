@@ -22,6 +22,7 @@ import type { CompoundDraft } from './compound-draft.ts'
 import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
 import { activateDelays, holdDelay, unlessDelayFits } from './held-delay-rules.ts'
 import type { HeldOperation } from './node-holds.ts'
+import { reportReplacement, type ScheduleAuthor } from './schedule-changes.ts'
 
 /** Decides a commit request at the coordinator. For `mayDecide`, see `OtherPartitions.mayDecide`. */
 export function judgeCommit(
@@ -59,7 +60,7 @@ export function judgeClose(draft: CompoundDraft): TransactResult {
 }
 
 export function judgeHold(
-  held: HeldPart,
+  held: HeldPart & { readonly author?: ScheduleAuthor },
   owner: Owner,
   draft: CompoundDraft,
   config: TopicConfig,
@@ -93,6 +94,8 @@ export function judgeHold(
     return fullOf(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
   holdDelay(held, draft)
+  // A schedule that is set after this hold supersedes the timer, so the commit can end no other schedule.
+  reportReplacement(held.author, 'hold', held.delay?.timer, draft)
   return 'open'
 }
 

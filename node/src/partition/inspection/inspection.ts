@@ -192,6 +192,11 @@ export interface Obstacles {
   /** How many records have failed `poisonAttempts` times, and how many keep failing while others succeed. */
   readonly failures: { readonly repeated: number; readonly failingAlone: number }
   /**
+   * The number of failing records that a later record has overtaken, by being settled first. It comes from the cursor,
+   * so unlike `failingAlone` it survives a change of leader, and does not depend on when that record was settled.
+   */
+  readonly overtaken: number
+  /**
    * The number of records that an operator has parked, if one of them is the oldest record that the group
    * needs. Otherwise 0.
    */
@@ -233,6 +238,7 @@ function obstaclesOf(
   const { failing, worst, crashed, failures, nextAttemptMs } = failuresOf(group, attempts)
   const parkedHolding = parkedHoldingOf(group)
   const withoutWindow = {
+    overtaken: overtakenOf(group),
     failing,
     worst,
     crashed,
@@ -262,6 +268,13 @@ function obstaclesOf(
     })
   const ofKeys = keysOf(group, handOut, new Set(runs.map(({ key }) => key)))
   return { ...withoutWindow, ...ofKeys, stuckCount: runs.length, stuck }
+}
+
+function overtakenOf({ cursor }: GroupContext): number {
+  // `passed` also contains the unsettled records of cuts, which must not count as settled.
+  const isCutEnd = cursor.cuts.some(({ to }) => to >= cursor.passed.end)
+  const end = isCutEnd ? 0 : cursor.passed.end
+  return cursor.failures.all.filter(({ dead, offset }) => !dead && offset < end).length
 }
 
 function failuresOf(

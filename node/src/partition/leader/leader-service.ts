@@ -13,6 +13,7 @@ import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { Admission } from '../machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from '../machine/machine.ts'
+import type { BatchDecoder } from './batch-decoder.ts'
 
 /** The address at which clients reach a leader. */
 export interface LeaderAddress {
@@ -41,7 +42,9 @@ export interface LeaderService {
 export interface Leadership {
   readonly host: RaftHost
   readonly machine: PartitionMachine
-  readonly storage: Storage
+  /** Says why new records cannot be stored, on this node or on a quorum of the partition's replicas. */
+  readonly storage: Pick<Storage, 'writable'>
+  readonly decoder: BatchDecoder
   readonly probe: NodeProbe
   readonly clock: Clock
   readonly commitTimes: Pick<RecentTimes, 'typicalMs'>
@@ -57,6 +60,8 @@ export interface Leadership {
   wouldRefuse(): string | undefined
   /** Returns the wall-clock time that the nodes agree on. */
   clusterTimeMs(): number
+  /** Returns the time by which records are due. It is earlier than cluster time while that is in doubt. */
+  earliestTimeMs(): number
   /** Schedules a call of each service's `propose`, after the actor has handled the messages that are already queued. */
   proposeSoon(): void
   /** Requests a call of `woken` at this time. */

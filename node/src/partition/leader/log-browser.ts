@@ -33,6 +33,10 @@ export class LogBrowser {
     return this.#leadership.machine.gaps
   }
 
+  get decoder(): Leadership['decoder'] {
+    return this.#leadership.decoder
+  }
+
   /** Returns the times between which a record was stored, without reading it. */
   storedBetween(offset: number): TimeRange {
     return this.#leadership.host.log.storedBetween(offset)

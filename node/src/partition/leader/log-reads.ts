@@ -9,13 +9,15 @@ import {
   type ErrorCode,
   maxDecompressedBytes,
   QuorateError,
-  WalkedBatch,
+  type WalkedBatch,
 } from '@quorate/protocol'
 import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import { firstThat } from '../tables/first-that.ts'
+import { boundedRecord } from './batch-decoder.ts'
+import { type IdentifiedBatch, identifiedBatchesOf } from './identities.ts'
 import type { Leadership } from './leader-service.ts'
 
 export type OffsetPosition = 'earliest' | 'latest' | { readonly timeMs: number }
@@ -26,7 +28,7 @@ export type OffsetsAnswer =
   | { readonly error: ErrorCode }
 
 /** One stored batch, decompressed and indexed. */
-export interface ReadyBatch {
+export interface ReadyBatch extends Pick<IdentifiedBatch, 'identityAt'> {
   readonly from: number
   readonly to: number
   /** The batch as it is stored. */
@@ -35,17 +37,20 @@ export interface ReadyBatch {
   readonly records: WalkedBatch | undefined
 }
 
-export function walkBatch({
-  baseOffset: from,
-  nextOffset: to,
-  payload,
-}: ReadableBatch): ReadyBatch {
-  try {
-    return { from, to, bytes: payload, records: new WalkedBatch(payload) }
-  } catch (error) {
-    if (error instanceof QuorateError) return { from, to, bytes: payload, records: undefined }
-    throw error
-  }
+export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undefined): ReadyBatch {
+  const { baseOffset: from, nextOffset: to, payload: bytes, identityAt } = stored
+  return records === undefined
+    ? { from, to, bytes, records }
+    : { from, to, bytes, records, identityAt }
+}
+
+/** Decodes a batch. `done` is called at once, or later inside the partition actor if the batch is large. */
+export function walkBatch(
+  { decoder, runLater }: Leadership,
+  stored: IdentifiedBatch,
+  done: (batch: ReadyBatch) => void,
+): void {
+  decoder.decode(stored.payload, runLater, (records) => done(readyBatch(stored, records)))
 }
 
 function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableBatch | undefined {
@@ -94,7 +99,11 @@ export function readRecord(
 ): void {
   readEntries(leadership, offset, 1, (error, [entry]) => {
     const stored = entry && batchesOf(entry).find(({ nextOffset }) => nextOffset > offset)
-    done(error, stored && walkBatch(stored).records?.recordAt(offset))
+    if (stored === undefined) done(error)
+    else
+      walkBatch(leadership, stored, ({ records }) =>
+        done(error, records && boundedRecord(records, offset)),
+      )
   })
 }
 
@@ -165,14 +174,17 @@ export class BatchReader {
       return
     }
     readEntries(this.#leadership, offset, 1, (error, [entry]) => {
-      if (entry !== undefined) {
-        const stored = batchesOf(entry).find(({ nextOffset }) => nextOffset > offset)!
-        const batch = walkBatch(stored)
+      if (entry === undefined) {
+        done(error, this.#keptAt(offset))
+        return
+      }
+      const stored = identifiedBatchesOf(entry).find(({ nextOffset }) => nextOffset > offset)!
+      walkBatch(this.#leadership, stored, (batch) => {
         this.readBytes +=
           entry.sizeBytes + (batch.records?.bytes.byteLength ?? maxDecompressedBytes)
         if (this.#kept.unshift(batch) > keptMax) this.#kept.pop()
-      }
-      done(error, this.#keptAt(offset))
+        done(error, this.#keptAt(offset))
+      })
     })
   }
 
@@ -214,6 +226,8 @@ export class LogScanner {
   #last: ReadyBatch | undefined
   /** The bytes decompressed since the last `read`. */
   #walkedBytes = 0
+  /** The offset of the last `read`. */
+  #readOffset = 0
 
   constructor(leadership: Leadership) {
     this.#leadership = leadership
@@ -222,12 +236,22 @@ export class LogScanner {
   /** Returns the batch with this offset, or undefined if `read` must be called first. */
   at(offset: number): ReadyBatch | undefined {
     const last = this.#last
-    if (last !== undefined && offset >= last.from && offset < last.to) return last
+    if (last !== undefined && offset >= last.from && offset < last.to)
+      return this.#isTooFar(last, offset) ? undefined : last
     const stored = batchWith(this.#batches, offset)
     if (stored === undefined || this.#walkedBytes >= walkedBytesMax) return undefined
-    this.#last = walkBatch(stored)
+    const records = this.#leadership.decoder.atOnce(stored.payload)
+    if (records === 'large') return undefined
+    this.#last = readyBatch(stored, records)
     this.#walkedBytes += this.#last.records?.bytes.byteLength ?? walkedBytesMax
     return this.#last
+  }
+
+  /** Returns true if the task has passed so much of a large batch since the last `read` that it must pause. */
+  #isTooFar({ from, records }: ReadyBatch, offset: number): boolean {
+    if (records === undefined || offset <= this.#readOffset) return false
+    const first = Math.max(from, this.#readOffset)
+    return records.positionOf(offset) - records.positionOf(first) > walkedBytesMax
   }
 
   /**
@@ -236,13 +260,26 @@ export class LogScanner {
    */
   read(offset: number, done: (error?: QuorateError) => void): void {
     this.#walkedBytes = 0
+    this.#readOffset = offset
+    const decode = (): void => {
+      const stored = batchWith(this.#batches, offset)
+      if (stored === undefined) done(outOfRange(offset))
+      else if (this.at(offset) !== undefined) done()
+      else
+        walkBatch(this.#leadership, stored, (batch) => {
+          this.#last = batch
+          this.#walkedBytes = walkedBytesMax
+          done()
+        })
+    }
     if (batchWith(this.#batches, offset) !== undefined) {
-      this.#leadership.runLater(done)
+      this.#leadership.runLater(decode)
       return
     }
     readEntries(this.#leadership, offset, scanBytes, (error, entries) => {
       this.#batches = entries.flatMap(batchesOf)
-      done(error ?? (batchWith(this.#batches, offset) ? undefined : outOfRange(offset)))
+      if (error === undefined) decode()
+      else done(error)
     })
   }
 

@@ -64,6 +64,7 @@ export class HandOut {
       isolated: false,
       dedicated: false,
       resets: undefined,
+      identity: undefined,
     }
   }
 
@@ -268,6 +269,9 @@ export class HandOut {
     fields.last = isLastAttempt(this.#context.group.retry, attempt)
     fields.isolated = isolated
     fields.resets = run.member.told.marks ? resetsAt(this.#context.cursor, offset) : undefined
+    fields.identity = run.member.told.identities
+      ? this.#context.batches.at(offset, this.#context)?.identityAt?.(offset)
+      : undefined
     this.#rate?.use()
     this.leases.lease(run)
     fields.dedicated = run.member.isDedicated

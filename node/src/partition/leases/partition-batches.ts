@@ -4,10 +4,11 @@
 
 import { maxDecompressedBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
+import type { ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { identifiedBatchesOf } from '../leader/identities.ts'
 import type { Leadership } from '../leader/leader-service.ts'
-import { type ReadyBatch, walkBatch } from '../leader/log-reads.ts'
+import { type ReadyBatch, readyBatch } from '../leader/log-reads.ts'
 import { firstThat } from '../tables/first-that.ts'
 
 /** The identity of a caller. Each reader has at most one read in progress. */
@@ -47,6 +48,14 @@ export class PartitionBatches {
   readonly #arrived: () => void
   /** The cached results of reads. Invariant: they are sorted by offset and do not overlap. */
   readonly #stretches: Stretch[] = []
+  /**
+   * The large batches that are being decoded or that no reader has taken yet, by their first offset. They are kept apart
+   * from the stretches, which may be evicted in the meantime.
+   */
+  readonly #large = new Map<
+    number,
+    'waiting' | { readonly records: ReadyBatch['records']; isFresh: boolean }
+  >()
   #last: ReadyBatch | undefined
   /** The readers with a read in progress. Each reader reads independently, so a lagging group does not delay others. */
   readonly #reading = new Set<Reader>()
@@ -74,6 +83,11 @@ export class PartitionBatches {
       if (!stretch.isUsed || this.#closed) this.#budget.drop(stretch)
       stretch.isUsed = false
     }
+    for (const [offset, large] of this.#large) {
+      if (large === 'waiting') continue
+      if (!large.isFresh || this.#closed) this.#large.delete(offset)
+      large.isFresh = false
+    }
     if (this.#stretches.length === 0) this.#budget.partitions.delete(this)
   }
 
@@ -95,12 +109,30 @@ export class PartitionBatches {
     return batch
   }
 
-  #walk(stretch: Stretch, entry: ReadableBatch): ReadyBatch {
+  /** Decodes a batch. For a large one it returns undefined, and the readers are woken when it is ready. */
+  #walk(stretch: Stretch, entry: ReadableBatch): ReadyBatch | undefined {
+    const { decoder, runLater } = this.#leadership
+    const large = this.#large.get(entry.baseOffset)
+    if (large === 'waiting') return undefined
+    this.#large.delete(entry.baseOffset)
+    const records = large === undefined ? decoder.atOnce(entry.payload) : large.records
+    if (records !== 'large') return this.#add(stretch, entry, readyBatch(entry, records))
+    this.#large.set(entry.baseOffset, 'waiting')
+    decoder.inTurn(entry.payload, (records) =>
+      runLater(() => {
+        if (this.#closed) return
+        this.#large.set(entry.baseOffset, { records, isFresh: true })
+        this.#arrived()
+      }),
+    )
+    return undefined
+  }
+
+  #add(stretch: Stretch, entry: ReadableBatch, batch: ReadyBatch): ReadyBatch {
     if (stretch.batchBytes > inflatedBytesMax) {
       stretch.batches.clear()
       stretch.batchBytes = 0
     }
-    const batch = walkBatch(entry)
     stretch.batches.set(entry, batch)
     stretch.batchBytes += overheadBytes + ownBytesOf(batch, entry)
     this.walkedBytes += batch.records?.bytes.byteLength ?? maxDecompressedBytes
@@ -151,7 +183,7 @@ export class PartitionBatches {
     const end = this.#stretches[place]?.from ?? Number.POSITIVE_INFINITY
     const entries = read
       .filter(({ nextOffset }) => nextOffset > offset && nextOffset <= end)
-      .flatMap(batchesOf)
+      .flatMap(identifiedBatchesOf)
     if (entries.length === 0) return
     const [from, to] = [entries[0]!.baseOffset, entries.at(-1)!.nextOffset]
     const forget = (): void => {

@@ -16,6 +16,7 @@
 //          | 24 id part:uint8 due:uint64 named:uint8 [name-hash]                  ; hold-delay
 //          | 25 id part:uint8 number:uint64 due:uint64 place                      ; activate
 //          | 26 id part:uint8 | 27 name-hash order:uint64                         ; discard, supersede
+//          | 28 setter                                                            ; set-by
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -23,6 +24,7 @@
 //   checks = count:uint32 time:uint64 unanswered:uint8 last-error:string
 //   step   = number:uint64 through:uint64 next:uint64
 //   schedule = number:uint64 definition-hash last-tick:uint64 through:uint64 recurrence
+//   setter = number:uint64 name:string user:string
 
 import {
   ChunkCursor,
@@ -49,6 +51,7 @@ import type {
   HeldName,
   Owner,
   Schedule,
+  ScheduleSetter,
 } from './held-change.ts'
 
 const kinds = [
@@ -80,6 +83,7 @@ const kinds = [
   'activate',
   'discard',
   'supersede',
+  'set-by',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -104,6 +108,7 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
     fields.hex128(change.hash)
     fields.uint64(change.order)
   } else if (change.kind === 'schedule') writeSchedule(fields, change.schedule)
+  else if (change.kind === 'set-by') writeSetter(fields, change)
   else if (change.kind === 'tick' || change.kind === 'skip') {
     for (const value of [change.number, change.throughMs, change.nextMs]) fields.uint64(value)
   } else if (change.kind === 'key') {
@@ -205,12 +210,7 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
     case 'records':
       return { kind, batch: readBatch(fields, readable) }
     case 'delay':
-      return {
-        kind,
-        number: fields.uint64(),
-        dueMs: fields.uint64(),
-        batch: readBatch(fields, held),
-      }
+      return { kind, ...readDue(fields), batch: readBatch(fields, held) }
     case 'cancel':
     case 'replace':
       return { kind, number: fields.uint64() }
@@ -262,6 +262,7 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
     case 'close':
       return { kind }
     case 'schedule':
+    case 'set-by':
     case 'tick':
     case 'skip':
       return readOfSchedule(kind, fields, readable)
@@ -270,12 +271,17 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
   }
 }
 
+function readDue(fields: FieldReader): { number: number; dueMs: number } {
+  return { number: fields.uint64(), dueMs: fields.uint64() }
+}
+
 function readOfSchedule(
-  kind: 'schedule' | 'tick' | 'skip',
+  kind: 'schedule' | 'set-by' | 'tick' | 'skip',
   fields: FieldReader,
   readable: ChunkCursor,
 ): HeldChange {
   if (kind === 'schedule') return { kind, schedule: readSchedule(fields) }
+  if (kind === 'set-by') return { kind, ...readSetter(fields) }
   const step = { number: fields.uint64(), throughMs: fields.uint64(), nextMs: fields.uint64() }
   return kind === 'skip' ? { kind, ...step } : { kind, ...step, batch: readBatch(fields, readable) }
 }
@@ -368,4 +374,19 @@ export function readSchedule(fields: FieldReader): Schedule {
     throughMs: fields.uint64(),
     recurrence: readRecurrence(fields),
   }
+}
+
+/** A valid user name consists of ASCII characters. */
+export function setterBytes({ timer, user }: ScheduleSetter): number {
+  return 12 + encoder.encode(timer).byteLength + user.length
+}
+
+export function writeSetter(fields: FieldWriter, { number, timer, user }: ScheduleSetter): void {
+  fields.uint64(number)
+  fields.string(timer)
+  fields.string(user)
+}
+
+export function readSetter(fields: FieldReader): ScheduleSetter {
+  return { number: fields.uint64(), timer: fields.string(), user: fields.string() }
 }

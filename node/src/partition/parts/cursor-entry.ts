@@ -12,6 +12,7 @@
 //            | progress ended | removal ended   ; from level 6 on: 14 progress, 15 remove,
 //            | offset:number | offset:number    ; 16 count, 17 lose-letters,
 //            | ranges | ranges                  ; 18 discard as dropped, 19 discard as skipped
+//            | offset:number                ; from level 7 on: 20 reset that keeps marks
 //   ended    = count:number *(kind:uint8 ranges)    ; the kind is an index into `endKinds`
 //   removal  = ranges(settled) ranges(parked) ranges(uncut) count:number *cut
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
@@ -34,8 +35,8 @@ export type CursorChange = { readonly groupId: number } & (
   | ({ readonly kind: 'progress' } & CursorProgress)
   /** The group starts or restarts at this offset, and its earlier progress is forgotten. */
   | { readonly kind: 'start'; readonly offset: number }
-  /** Works like `start`, and is counted among the cursor's resets. */
-  | { readonly kind: 'reset'; readonly offset: number }
+  /** Works like `start`, and is counted among the cursor's resets unless `keepsMarks` is set. */
+  | { readonly kind: 'reset'; readonly offset: number; readonly keepsMarks?: true }
   /** Records that the group has a member at the time of this entry, so that it does not count as idle. */
   | { readonly kind: 'seen' }
   | { readonly kind: 'drop' }
@@ -85,10 +86,12 @@ const kinds = [
   'lose-letters',
   'dropped',
   'skipped',
+  'reset+marks',
 ] as const
 
 function storedKindOf(change: CursorChange): (typeof kinds)[number] {
   if (change.kind === 'discard') return change.reason ?? change.kind
+  if ('keepsMarks' in change) return 'reset+marks'
   return 'ended' in change ? `${change.kind}+ended` : change.kind
 }
 
@@ -126,6 +129,8 @@ function readChange(reader: FieldReader): CursorChange {
     return { kind: 'remove', groupId, ...readRemoval(reader), ended: readEnded(reader) }
   if (kind === 'dropped' || kind === 'skipped')
     return { kind: 'discard', groupId, ranges: readRanges(reader), reason: kind }
+  if (kind === 'reset+marks')
+    return { kind: 'reset', groupId, offset: readNumber(reader), keepsMarks: true }
   if (kind === 'seen' || kind === 'drop' || kind === 'forget') return { kind, groupId }
   if (kind === 'start' || kind === 'reset' || kind === 'count' || kind === 'lose-letters')
     return { kind, groupId, offset: readNumber(reader) }

@@ -164,8 +164,10 @@ export class Cursors implements Part<void> {
     const { groupId } = change
     const cursor = this.get(groupId) ?? cursorAt(groupId, replaysStart, nowMs, gaps)
     if (change.kind === 'start') return { ...afterStart(cursor, change.offset), seenMs: nowMs }
-    if (change.kind === 'reset')
-      return { ...afterReset(cursor, change.offset, endOffset), seenMs: nowMs }
+    if (change.kind === 'reset') {
+      const kept = change.keepsMarks && { resets: cursor.resets }
+      return { ...afterReset(cursor, change.offset, endOffset), ...kept, seenMs: nowMs }
+    }
     if (change.kind === 'count') return { ...cursor, endings: endingsOf(cursor, change.offset) }
     if (change.kind === 'replay') {
       return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }

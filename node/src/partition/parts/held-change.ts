@@ -61,6 +61,15 @@ export interface Schedule {
   readonly recurrence: Recurrence
 }
 
+/** Says who set a schedule. It is a row of schedules.ts. */
+export interface ScheduleSetter {
+  /** The number of the schedule's delayed record. */
+  readonly number: number
+  /** The schedule's name. The audit log needs it when the schedule is cancelled by its id. */
+  readonly timer: string
+  readonly user: string
+}
+
 /** Moves a schedule past the time `throughMs`, and makes `nextMs` its due time. */
 interface ScheduleStep {
   readonly number: number
@@ -87,6 +96,8 @@ export type HeldChange =
   | { readonly kind: 'replace'; readonly number: number }
   /** Makes a named delayed record recur. */
   | { readonly kind: 'schedule'; readonly schedule: Schedule }
+  /** Records who set a schedule. It needs `scheduleUsersLevel`. */
+  | ({ readonly kind: 'set-by' } & ScheduleSetter)
   /** Appends the readable record of the tick that was scheduled for `throughMs`. */
   | ({ readonly kind: 'tick'; readonly batch: ChangeBatch } & ScheduleStep)
   /** Skips the overdue ticks before `nextMs` without writing them. */

@@ -4,11 +4,19 @@
 // big-endian:
 //
 //   schedule = number:uint64 definition:16 last-tick:uint64 through:uint64 recurrence   ; see change-codec.ts
+//   setter   = number:uint64 name:string user:string
 
 import { cronLengthMax, timeZoneLengthMax } from '@quorate/protocol/private'
 import { EntryType } from '../../storage/log/log-entry.ts'
-import { readSchedule, scheduleBytes, writeSchedule } from './change-codec.ts'
-import type { HeldChange, Schedule } from './held-change.ts'
+import {
+  readSchedule,
+  readSetter,
+  scheduleBytes,
+  setterBytes,
+  writeSchedule,
+  writeSetter,
+} from './change-codec.ts'
+import type { HeldChange, Schedule, ScheduleSetter } from './held-change.ts'
 import type { PartKind } from './part.ts'
 import { type RowFormat, TabledPart } from './tabled-part.ts'
 
@@ -28,8 +36,19 @@ const scheduleFormat: RowFormat<number, Schedule> = {
   },
 }
 
+const setterFormat: RowFormat<number, ScheduleSetter> = {
+  bytesOf: setterBytes,
+  write: (fields, _number, setter) => writeSetter(fields, setter),
+  read: (fields) => {
+    const setter = readSetter(fields)
+    return [setter.number, setter]
+  },
+}
+
 export class Schedules extends TabledPart {
   readonly #rows = this.table(scheduleFormat)
+  /** Invariant: every key is also a key of `#rows`. */
+  readonly #setters = this.table(setterFormat)
 
   constructor(below?: Schedules) {
     super({}, below)
@@ -48,6 +67,11 @@ export class Schedules extends TabledPart {
     return this.#rows.get(number)
   }
 
+  /** Returns who set the schedule. It is unknown if that client had no login, or the feature level was too low. */
+  setterOf(number: number): ScheduleSetter | undefined {
+    return this.#setters.get(number)
+  }
+
   all(): Iterable<Schedule> {
     return this.#rows.values()
   }
@@ -57,6 +81,10 @@ export class Schedules extends TabledPart {
       const { number } = change.schedule
       if (this.get(number) !== undefined) return `delayed record ${number} is a schedule already`
       this.#rows.set(number, change.schedule)
+    } else if (change.kind === 'set-by') {
+      const { number, timer, user } = change
+      if (this.get(number) === undefined) return `set-by of ${number}, which is not a schedule`
+      this.#setters.set(number, { number, timer, user })
     } else if (change.kind === 'tick' || change.kind === 'skip') {
       const { number, throughMs, nextMs } = change
       const schedule = this.get(number)
@@ -67,6 +95,7 @@ export class Schedules extends TabledPart {
       this.#rows.set(number, { ...schedule, lastTickMs, throughMs })
     } else if (change.kind === 'cancel' || change.kind === 'replace') {
       if (this.get(change.number) !== undefined) this.#rows.delete(change.number)
+      if (this.setterOf(change.number) !== undefined) this.#setters.delete(change.number)
     } else if (change.kind === 'release' && change.id === '' && this.get(change.number)) {
       return `release of schedule ${change.number}`
     }

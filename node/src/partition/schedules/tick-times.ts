@@ -1,7 +1,7 @@
 // Computes the times at which a schedule ticks, and which overdue ticks are written or skipped. Only leaders call it, and
 // the log stores the results, so replicas with different time zone data cannot diverge.
 import { lastTimeMs, type Recurrence, recurrenceOf } from '@quorate/protocol/private'
-import { type CronTimes, cronTimes } from './croner-node.ts'
+import { type CronTimes, cronTimes } from './croner.io.ts'
 
 /** The maximum number of overdue ticks that a schedule writes. Older ones are skipped. */
 const overdueTicksMax = 1000
@@ -23,8 +23,28 @@ export interface DueTicks {
   readonly nextMs: number
 }
 
+/** The first tick after `afterMs` of each valid cron recurrence that `prepareRecurrence` has been given. */
+const prepared = new WeakMap<Recurrence, { readonly afterMs: number; readonly tickMs: number }>()
+
+/**
+ * Validates a recurrence and finds its first tick ahead of time. That takes up to a millisecond, and a leader must admit
+ * a whole bundle of schedules without a pause. The functions below give the same results with or without this call.
+ */
+export function prepareRecurrence(recurrence: Recurrence, nowMs: number): void {
+  if ('cron' in recurrence && isValidRecurrence(recurrence, nowMs))
+    prepared.set(recurrence, { afterMs: nowMs, tickMs: nextTickMs(recurrence, nowMs) })
+}
+
+function preparedTickMs(recurrence: Recurrence, afterMs: number): number | undefined {
+  const known = prepared.get(recurrence)
+  return known !== undefined && known.afterMs <= afterMs && afterMs < known.tickMs
+    ? known.tickMs
+    : undefined
+}
+
 /** Returns whether the recurrence is valid and in normalised form, and this node knows its time zone. */
 export function isValidRecurrence(recurrence: Recurrence, nowMs: number): boolean {
+  if (preparedTickMs(recurrence, nowMs) !== undefined) return true
   const options = 'everyMs' in recurrence ? { every: recurrence.everyMs } : recurrence
   try {
     const valid = recurrenceOf<number>(options, (_name, ms) => ms)
@@ -42,6 +62,8 @@ export function isValidRecurrence(recurrence: Recurrence, nowMs: number): boolea
 export function nextTickMs(recurrence: Recurrence, afterMs: number): number {
   if ('everyMs' in recurrence)
     return (Math.floor(afterMs / recurrence.everyMs) + 1) * recurrence.everyMs
+  const knownMs = preparedTickMs(recurrence, afterMs)
+  if (knownMs !== undefined) return knownMs
   // Ticks fall on whole seconds. Rounding lets schedules that are set together share a cached result.
   return cached(recurrence).after(Math.floor(afterMs / 1000) * 1000) ?? lastTimeMs
 }

@@ -61,7 +61,7 @@ export class Choice {
   #hasKey(records: WalkedBatch, offset: number): boolean {
     if (this.#keys === undefined) return true
     const alike = this.#keys.get(records.keyHashOf(offset))
-    const key = alike && records.recordAt(offset).key
+    const key = alike && records.recordAt(offset, 0).key
     return key ? alike.some((each) => Buffer.compare(each, key) === 0) : false
   }
 }

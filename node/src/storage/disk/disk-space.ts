@@ -22,6 +22,8 @@ export interface DiskSpaceOptions {
   readonly belowReserve: (below: boolean) => void
   /** Receives the free space after each successful measurement. */
   readonly found: (freeBytes: number) => void
+  /** Called before each measurement, for other checks of the data directory that are due equally often. */
+  readonly ticked?: () => void
   readonly probe: NodeProbe
 }
 
@@ -80,6 +82,7 @@ export class DiskSpaceActor implements Actor<DiskSpaceMessage> {
 
   #tick(): void {
     mayFail(this.#options.probe, 'disk-space')
+    this.#options.ticked?.()
     this.#measuring = true
     const { disk, folder } = this.#options
     const { self } = this.#context

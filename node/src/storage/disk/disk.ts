@@ -1,4 +1,4 @@
-// The file system interface of storage. It is implemented by disk-node.ts and by
+// The file system interface of storage. It is implemented by disk.io.ts and by
 // simulation/simulated-disk.ts, which models the page cache and can lose, tear or delay unsynced
 // writes. The blocking `…Sync` methods are meant for start-up and formatting, and a running node
 // uses the ones with callbacks. A callback is always called asynchronously.
@@ -83,6 +83,21 @@ export interface Disk {
   syncFolder(folder: string, done: Done): void
   /** Reports how many bytes an unprivileged process can still allocate on the volume of `path`. */
   freeBytes(path: string, done: (error: DiskError | undefined, bytes: number) => void): void
+  /** Only the real disk has this, because no other program changes the files of a simulated one. */
+  readonly guard?: FileGuard
+}
+
+/** Detects and undoes what other programs do to the files of a running node. Each `file` must come from the same disk. */
+export interface FileGuard {
+  /** Fails with ENOENT if the path does not exist, and with another error if it cannot be read and written. */
+  checkAccess(path: string, done: Done): void
+  /** Fails with ENOENT if the path of an open file or directory no longer leads to it. */
+  checkPlace(file: DiskFile, done: Done): void
+  /**
+   * Copies an open file durably back to its path, and continues with the copy. Reads and writes wait
+   * meanwhile. If the file is closed before the copy is complete, its path is left alone.
+   */
+  restore(file: DiskFile, done: Done): void
 }
 
 export function folderOf(path: string): string {

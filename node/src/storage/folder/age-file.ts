@@ -9,7 +9,7 @@ import type { Disk, Done } from '../disk/disk.ts'
 import { replaceBoth } from '../disk/replace-file.ts'
 import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked-text.ts'
 import { formatVersion } from './layout.ts'
-import { isMember } from './plan.ts'
+import { isMember, isNodeId } from './plan.ts'
 
 /**
  * The age counter of one data directory, identified by node id and incarnation. A replacement
@@ -19,11 +19,22 @@ export interface FolderAge {
   readonly nodeId: string
   readonly incarnation: string
   readonly age: number
+  /** The runs of the node's process that made the directory older, oldest first. Older versions record none. */
+  readonly runs?: readonly AgeRun[]
 }
 
-export interface SavedAges {
-  readonly age: number
+/** One run of a node's process: the first age to which it took the directory, and its boot id. */
+export type AgeRun = readonly [fromAge: number, bootId: number]
+
+/** A peer's refusal of this directory as out of date. */
+export interface Objection {
+  readonly nodeId: string
+  readonly reason: string
+}
+
+export interface SavedAges extends Pick<FolderAge, 'age' | 'runs'> {
   readonly peers: readonly FolderAge[]
+  readonly objections?: readonly Objection[]
 }
 
 const magic = 'quorate-age'
@@ -33,8 +44,8 @@ function agePaths(folder: string): readonly [string, string] {
 }
 
 export function saveAges(disk: Disk, folder: string, ages: SavedAges, done: Done): void {
-  const { age, peers } = ages
-  const bytes = encodeCheckedText({ magic, formatVersion, age, peers })
+  const { age, runs, peers, objections } = ages
+  const bytes = encodeCheckedText({ magic, formatVersion, age, runs, peers, objections })
   replaceBoth(disk, agePaths(folder), bytes, done)
 }
 
@@ -43,17 +54,34 @@ export function readAgesSync(disk: Disk, folder: string): SavedAges {
 }
 
 /**
- * Decodes both copies of the age file, and returns the one with the higher age. They differ if a
- * crash happened between the two writes.
+ * Decodes both copies of the age file, and returns the one with the higher age, or else the first.
+ * They differ if a crash happened between the two writes.
  */
 export function agesFrom(copies: readonly (Uint8Array | undefined)[]): SavedAges {
-  let found: SavedAges = { age: 0, peers: [] }
+  let found: SavedAges | undefined
   for (const bytes of copies) {
     const fields = bytes === undefined ? undefined : checkedFields(bytes, { magic, formatVersion })
-    const { age } = fields ?? {}
-    if (isAge(age) && age > found.age) found = { age, peers: agesIn(fields!['peers']) }
+    const { age, runs, peers, objections } = fields ?? {}
+    if (!isAge(age) || (found !== undefined && age <= found.age)) continue
+    found = {
+      age,
+      ...(areRuns(runs) && { runs }),
+      peers: agesIn(peers),
+      ...(Array.isArray(objections) && { objections: objections.filter(isObjection) }),
+    }
   }
-  return found
+  return found ?? { age: 0, peers: [] }
+}
+
+function isObjection(value: unknown): value is Objection {
+  const { nodeId, reason } = Object(value) as Record<string, unknown>
+  return isNodeId(nodeId) && typeof reason === 'string'
+}
+
+function areRuns(value: unknown): value is readonly AgeRun[] {
+  const isRun = (run: unknown): boolean =>
+    Array.isArray(run) && run.length === 2 && run.every(isAge)
+  return Array.isArray(value) && value.every(isRun)
 }
 
 export function isAge(value: unknown): value is number {
@@ -67,5 +95,6 @@ export function agesIn(value: unknown): readonly FolderAge[] {
 
 function isFolderAge(value: unknown): value is FolderAge {
   if (typeof value !== 'object' || value === null) return false
-  return isMember({ ...value, address: 'host:1' }) && isAge((value as { age?: unknown }).age)
+  const { age, runs = [] } = value as Record<string, unknown>
+  return isMember({ ...value, address: 'host:1' }) && isAge(age) && areRuns(runs)
 }

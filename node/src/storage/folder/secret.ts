@@ -110,6 +110,14 @@ export function decodeSecrets(
     : { secret, next: { secret: next, isProven: stage === 'proven' } }
 }
 
+/**
+ * Returns true if the copy without a checksum agrees with the other one, or is one round of a rotation behind it. Only
+ * this comparison can show that one of its hex digits has changed into another.
+ */
+export function isInStep(plain: StoredSecrets, checked: StoredSecrets): boolean {
+  return textOf(plain) === textOf(checked) || isEarlierRound(plain, checked)
+}
+
 /** Returns true if one round of a rotation leads from `before` to `after`. A crash can leave two such copies. */
 function isEarlierRound(before: StoredSecrets, after: StoredSecrets): boolean {
   const { secret, next } = before

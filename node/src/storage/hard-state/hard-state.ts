@@ -86,6 +86,10 @@ export class HardStateActor implements Actor<HardStateMessage> {
     }
   }
 
+  get files(): readonly DiskFile[] {
+    return this.#files.map(({ file }) => file)
+  }
+
   started(context: ActorContext<HardStateMessage>): void {
     this.#context = context
   }
@@ -277,6 +281,10 @@ class HardStateFile {
   constructor(disk: Disk, file: DiskFile) {
     this.#disk = disk
     this.#file = file
+  }
+
+  get file(): DiskFile {
+    return this.#file
   }
 
   /** Calls `done` once all ranges are synced. After an error, their state on disk is unknown. */

@@ -4,6 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { type AccessTable, openTable } from '../../access/table.ts'
 import { accessLevel } from '../../limits/level.ts'
+import { ifDisksLost } from '../../text/no-quorum.ts'
 import { type Disk, DiskError, folderOf, quorateErrorOf } from '../disk/disk.ts'
 import { accessPath, encodeAccess } from '../folder/access-file.ts'
 import { writeNewFileSync } from '../folder/checked-text.ts'
@@ -64,7 +65,7 @@ export function formatNodeWith(
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', `the cluster plan has no node ${nodeId}`)
   }
   if ('sinceIndex' in node && node.sinceIndex === 0) {
-    const detail = `the cluster has not accepted ${nodeId} yet; repeat the command that adds the node`
+    const detail = `the cluster plan has an unfinished add-node or replace-node, and the cluster has not accepted ${nodeId} yet; run that command again when the cluster has a quorum; ${ifDisksLost}`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
   const problem = backupProblem(checked, node, restore !== undefined)

@@ -12,7 +12,7 @@ import { decodeCheckedText, readFileSync } from '../folder/checked-text.ts'
 import { identityPaths, isFounder } from '../folder/identity.ts'
 import { checkpointIndexOf, checkpointPath } from '../folder/layout.ts'
 import { decodeManifest, manifestPaths } from '../folder/manifest.ts'
-import { decodeSecrets, secretPaths } from '../folder/secret.ts'
+import { decodeSecrets, isInStep, secretPaths } from '../folder/secret.ts'
 import type { LostReplica } from '../hard-state/amnesia.ts'
 import {
   checkHardStateHeader,
@@ -153,12 +153,16 @@ function copies(disk: Disk, folder: string): VerifiedRange[] {
     const state = whole(bytes) ? 'good' : 'damaged'
     return { kind, file, from: 0, to: bytes.byteLength, state } as const
   }
+  const checkedSecrets = decodeSecrets(readFileSync(disk, secretPaths(folder)[1]), 1)
   return [
     ...identityPaths(folder).map((path) =>
       text('identity', path, (bytes) => decodeCheckedText(bytes) !== undefined),
     ),
     ...secretPaths(folder).map((path, position) =>
-      text('secret', path, (bytes) => decodeSecrets(bytes, position) !== undefined),
+      text('secret', path, (bytes) => {
+        const secrets = decodeSecrets(bytes, position)
+        return secrets !== undefined && isInStep(secrets, checkedSecrets ?? secrets)
+      }),
     ),
     ...manifestPaths(folder).map((path) =>
       text('manifest', path, (bytes) => decodeManifest(bytes, path) !== undefined),

@@ -1,6 +1,7 @@
 // Builds the damage reports for operators from the findings of start-up and of later reads. A range
 // of unreadable entries (a hole) is reported as `faulty` while its log still has it, and as
-// `repaired` once it has been filled.
+// `repaired` once it has been filled. A loss in the WAL is `repaired` once no replica lacks entries
+// because of it.
 
 import type { DamageReport, LogHole } from '../log/damage.ts'
 import { shardKey } from '../log/log-entry.ts'
@@ -39,17 +40,21 @@ export class DamageBook {
   #fixed: readonly DamageReport[]
   readonly #logs: () => Iterable<ShardLogState>
   readonly #repaired: DamageReport[] = []
+  /** The WAL files in which start-up found a loss. It is emptied when the loss has been repaired. */
+  readonly #lostWal: Set<string>
 
   constructor(store: RecoveredStore, logs: () => Iterable<ShardLogState>) {
     this.#fixed = foundAtStart(store)
     this.#logs = logs
+    const { lostFiles, lostPlaces } = store.wal
+    this.#lostWal = new Set([...lostFiles, ...lostPlaces].map(({ path }) => path))
   }
 
   repaired(log: ShardLogState, hole: LogHole): void {
     this.#repaired.push(holeReport(log.key, hole, 'repaired'))
   }
 
-  /** Marks a file as repaired after it was rewritten because of a damaged header or index. */
+  /** Marks a file as repaired, for example after it was rewritten because of a damaged header or index. */
   rewritten(path: string): void {
     this.#fixed = this.#fixed.map((report) => {
       const isOf = report.file === path && report.state === 'faulty'
@@ -77,6 +82,25 @@ export class DamageBook {
   }
 
   reports(): readonly DamageReport[] {
-    return [...this.#fixed, ...this.#repaired, ...[...this.#logs()].flatMap(holesOf)]
+    this.#settleWalLoss()
+    const fixed = this.#fixed.map((report) => {
+      if (report.state !== 'faulty' || !this.#lostWal.has(report.file)) return report
+      const advice = 'the node fetches the lost entries from the other nodes, so keep them running'
+      return { ...report, detail: `${report.detail}; ${advice}` }
+    })
+    return [...fixed, ...this.#repaired, ...[...this.#logs()].flatMap(holesOf)]
+  }
+
+  /** Marks the losses in the WAL as repaired, unless a replica still has an unknown tail or a hole in the WAL. */
+  #settleWalLoss(): void {
+    if (this.#lostWal.size === 0) return
+    const unknown = new Set(
+      this.#fixed.filter(({ state }) => state === 'unknown-tail').map(({ group }) => group),
+    )
+    for (const log of this.#logs()) {
+      if (unknown.has(log.key) || log.holes().some(({ where }) => where === 'wal')) return
+    }
+    for (const path of this.#lostWal) this.rewritten(path)
+    this.#lostWal.clear()
   }
 }

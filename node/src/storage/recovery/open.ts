@@ -376,6 +376,8 @@ function removeLeftoversSync(
   for (const name of disk.listSync(walFolder(folder))) {
     const number = walNumberOf(name)
     if (number !== undefined && !listed.has(number)) disk.removeSync(walPath(folder, number))
+    // This is the copy of a deleted WAL file whose restore was interrupted.
+    if (/^wal-\d+\.tmp$/.test(name)) disk.removeSync(`${walFolder(folder)}/${name}`)
   }
   const live = new Map(store.replicas.map(({ log }) => [replicaName(log), log]))
   const lost = new Set(store.lost.map(replicaName))

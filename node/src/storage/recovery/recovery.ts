@@ -217,6 +217,9 @@ function reportsOf(
   }
   for (const path of found.damaged) add('repaired', path, 'it was not readable')
   for (const { path, reason } of wal.lostFiles) add('faulty', path, reason)
-  for (const { path, from, to, detail } of wal.lostPlaces) add('faulty', path, detail, from, to)
+  for (const { path, from, to, detail } of wal.lostPlaces) {
+    const isReported = wal.lostFiles.some((file) => file.path === path && file.reason === detail)
+    if (!isReported) add('faulty', path, detail, from, to)
+  }
   return reports
 }

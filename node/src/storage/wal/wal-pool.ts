@@ -93,6 +93,11 @@ export class WalPool {
     return { size, live }
   }
 
+  /** The files that the next start would read: those in use, and the spare. */
+  get listed(): readonly WalFile[] {
+    return this.#spare === undefined ? this.#used : [...this.#used, this.#spare]
+  }
+
   /** True while a spare file is being prepared. */
   get preparing(): boolean {
     return this.#preparing
@@ -181,7 +186,9 @@ export class WalPool {
     const path = walPath(folder, number)
     old.file.close()
     disk.rename(old.path, path, (error) => {
-      if (error !== undefined) this.#preparationFailed(error, path)
+      // Another program may have deleted the old file, which held nothing that is needed.
+      if (error?.code === 'ENOENT') this.#create(number)
+      else if (error !== undefined) this.#preparationFailed(error, path)
       else {
         disk.open(path, 'write', (openError, file) => {
           if (openError !== undefined) this.#preparationFailed(openError, path)

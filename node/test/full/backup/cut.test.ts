@@ -3,6 +3,7 @@ import { maxPayloadBytes } from '@quorate/protocol'
 import { afterEach, expect, test } from 'vitest'
 import { limits } from '../../../src/limits/limits.ts'
 import { createOn, fill } from '../../backup/online-rig.ts'
+import { startBackup, takeBackup } from '../../backup/take-backup.ts'
 import { jsonBytes } from '../../handlers/fake-node.ts'
 import type { Pending, TestClient } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'
@@ -21,10 +22,17 @@ function begin(seed: string): void {
 }
 
 const askCut = (by = client): Pending => by.askJson('backup-cut', undefined)
+const askLonger = (pauseMs: number): Pending => client.askJson('backup-cut', undefined, { pauseMs })
 const obstacleOf = (cut: Pending): string | undefined =>
   JSON.parse(client.wait(cut).text).error?.message
 const delay = (from: string, to: string, extraMs: number): void =>
   cluster.network.delay(from, to, { extraMs, jitterMs: 0 })
+
+/** Delays every link between two nodes, so that it does not matter which node takes the cut. */
+function delayAll(extraMs: number): void {
+  for (const from of cluster.names)
+    for (const to of cluster.names) if (from !== to) delay(from, to, extraMs)
+}
 
 /** Lets time pass until n2 stops acknowledging, and returns the write that waits. */
 function untilPaused(atFar: TestClient): Pending {
@@ -61,6 +69,45 @@ test('a slow node is an obstacle only if it leads a partition', () => {
   cluster.pass(500)
   delay('n1', 'n2', 100)
   expect(obstacleOf(askCut())).toContain('topic far, n2, did not pause within 80 ms')
+})
+
+test('a distant cluster finds a cut if it may pause for longer', () => {
+  begin('distant')
+  delayAll(75)
+  expect(obstacleOf(askCut())).toContain('did not pause within 80 ms (see --max-pause)')
+  cluster.pass(500)
+  expect(takeBackup(cluster, { pauseMs: 400 }).backup.manifest.kind).toBe('consistent')
+  for (const pauseMs of [99, 1001])
+    expect(obstacleOf(askLonger(pauseMs))).toContain(`pauseMs must be 100 to 1000, not ${pauseMs}`)
+})
+
+test('a longer pause ends by itself when its time is over', () => {
+  begin('longer')
+  const atFar = cluster.client('n2')
+  delay('n1', 'n2', 30)
+  askLonger(400)
+  const write = untilPaused(atFar)
+  // The request to resume has not been sent yet, and now arrives too late.
+  delay('n1', 'n2', 450)
+  cluster.pass(350)
+  expect(write.answer).toBeUndefined()
+  cluster.pass(60)
+  expect(JSON.parse(write.answer!.text)).toHaveProperty('offset')
+})
+
+test('attempts with a longer pause are further apart', () => {
+  begin('spaced')
+  delayAll(140)
+  let attempts = 0
+  const waiting = (): void => {
+    attempts += 1
+  }
+  const backup = startBackup(cluster, { pauseMs: 300, waiting })
+  cluster.until('the first attempt has failed', () => attempts === 1)
+  cluster.pass(2900)
+  expect(attempts).toBe(1)
+  cluster.network.healAll()
+  expect(backup.finish().backup.manifest.kind).toBe('consistent')
 })
 
 test('a leader that no quorum confirms gives no cut', () => {

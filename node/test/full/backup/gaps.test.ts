@@ -1,5 +1,5 @@
 // What a restore means to readers, groups and held records, in restored simulated clusters.
-import { memoryStore, topic, topics } from '@quorate/client'
+import { topic, topics } from '@quorate/client'
 import {
   apiSubject,
   decodeTransactReply,
@@ -255,37 +255,6 @@ describe('held records', () => {
     const cancelled = []
     for (const { id } of [lost, kept, later]) cancelled.push(await producer.cancel(id))
     expect(cancelled).toEqual([false, true, true])
-  })
-
-  scenario('get new offsets, so only an idempotency key lets a store skip them', async (scene) => {
-    const [store, receipts] = [memoryStore(), topic<string>('receipts')]
-    const handled = { byId: '', byKey: '' }
-    const handleAll = async (): Promise<void> => {
-      const { client } = scene
-      for (const group of ['byId', 'byKey'] as const) {
-        const options = { group, store, ...(group === 'byKey' && { idempotencyKey: String }) }
-        const consumer = await client.consume(jobs, options, ({ value, send }) => {
-          handled[group] += value
-          if (group === 'byKey') send(receipts, value)
-        })
-        await scene.until(async () => (await client.admin.describeGroup(group))[0]!.lag === 0)
-        await consumer.close()
-      }
-    }
-    await scene.client.admin.createTopic(receipts, { partitions: 1 })
-    await handleAll()
-    await scene.send('a')
-    await scene.client.producer().send(jobs, 'b', { delay: '10s' })
-    const backup = scene.backUp()
-    await scene.until(async () => (await scene.read()) === 'ab')
-    await handleAll()
-    expect([handled, await scene.read({}, receipts)]).toEqual([{ byId: 'ab', byKey: 'ab' }, 'ab'])
-
-    await scene.restore(backup, dayMs)
-    expect(await scene.read()).toBe('ab')
-    await handleAll()
-    // Only the message that created a mark sends its records, so the receipt for `b` stays lost.
-    expect([handled, await scene.read({}, receipts)]).toEqual([{ byId: 'abb', byKey: 'ab' }, 'a'])
   })
 
   scenario('of a schedule catch up with the ticks since the backup', async (scene) => {

@@ -49,7 +49,7 @@ describe('a node whose disk is put back to an earlier image', () => {
     expect(cluster.events('n3', 'raft.leader-elected')).toEqual([])
     const [refusal] = cluster.events('n3', 'mesh.link-failed')
     expect(refusal!.fields).toMatchObject({ code: 'QUORATE_WRONG_NODE' })
-    expect(String(refusal!.fields['detail'])).toContain('quorate cluster replace-node n3')
+    expect(String(refusal!.fields['detail'])).toMatch(/of n3 .* older copy.* n[12] has the data/)
     // However often it is started, and however long it waits, it grows no older by that.
     for (let at = 0; at < 5; at += 1) {
       cluster.crash('n3')

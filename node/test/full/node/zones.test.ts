@@ -37,7 +37,7 @@ test('a running cluster adopts zones node by node, names what is at risk, and is
     '! 2 shards would not survive the loss of a zone: orders/0 (zone a), orders/1 (zone a); run quorate cluster rebalance while all nodes are up',
   ])
   expect(stopText(canStop('a'))).toBe(
-    'zone a (n1, n2) cannot be stopped: 2 of its 3 shards would have no quorum',
+    'zone a (n1, n2) cannot be stopped: 2 partitions would have no quorum',
   )
   expect(canStop('A').error.message).toContain('there is no zone A; the zones are a, b, c')
 

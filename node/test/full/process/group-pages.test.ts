@@ -171,6 +171,7 @@ test('a delayed record is cancelled by the id that was printed, and nothing is u
 test('a schedule is set, listed and cancelled as its page says', async () => {
   const { lines, run } = reader('docs/guides/schedules.md')
   expect(await run('echo ')).toMatch(/^reports\/\d+\/h\S+$/m)
+  expect(await run('quorate schedule ls')).toContain('daily-report')
   expect(await run('quorate delayed ls')).toMatch(/daily-report.*30 2 \* \* \*/)
   expect(await run('quorate cancel')).toContain('cancelled')
   expect([...lines.left]).toEqual([])

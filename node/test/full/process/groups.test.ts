@@ -1,4 +1,4 @@
-import { connect, TerminalError, topic, topics } from '@quorate/client'
+import { connect, memoryStore, TerminalError, topic, topics } from '@quorate/client'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { Bench } from '../../process/command-line.ts'
 
@@ -82,6 +82,29 @@ test('an operator finds a dead letter, takes records from its group, pauses, mov
   )
   await quorate('group rm shipping --yes')
   await expect(described()).rejects.toMatchObject({ code: 'QUORATE_UNKNOWN_GROUP' })
+})
+
+test('a reset warns that it overrides a store, and --keep-marks repeats no work', async () => {
+  const { server } = await bench.dev(['--nodes', '1'])
+  const client = await connect(server)
+  onTestFinished(() => client.close({ signal: AbortSignal.abort() }))
+  const invoices = topic('invoices', { codec: 'text' })
+  await client.admin.createTopic(invoices, { partitions: 1 })
+  await client.producer().send(invoices, 'a')
+  const handled: string[] = []
+  await client.consume(invoices, { group: 'billing', store: memoryStore() }, ({ value }) => {
+    handled.push(value)
+  })
+  const lag = async () => (await client.admin.describeGroup('billing'))[0]!.lag
+  const reset = async (flags: string): Promise<string> => {
+    await expect.poll(lag, { timeout: 20_000 }).toBe(0)
+    const line = `group reset billing invoices --to earliest ${flags} --server ${server}`
+    return (await bench.run(line.split(' '))).stderr
+  }
+  expect(await reset('--dry-run')).toMatch(/warning: group billing uses a store.*--keep-marks/)
+  expect(await reset('--keep-marks --yes')).toMatch(/still has marks.*\ngroup billing was reset/)
+  await expect.poll(lag, { timeout: 20_000 }).toBe(0)
+  expect(handled).toEqual(['a'])
 })
 
 test('a topic that `quorate consume` finds first inherits the settings of the pattern of its group', async () => {

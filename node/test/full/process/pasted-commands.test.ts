@@ -45,6 +45,7 @@ async function makeDeadLetter(server: string): Promise<string> {
 
 async function manageGroups(terminal: Terminal, lines: Lines): Promise<void> {
   const run = (begin: string) => terminal.run(lines.take(begin))
+  await run('quorate schedule ls')
   await terminal.run('quorate consume orders --group billing')
   await terminal.run('quorate consume orders --group shipping')
   const id = '$(echo later | quorate produce orders --delay 1h)'

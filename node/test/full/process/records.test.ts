@@ -272,7 +272,11 @@ describe('topic and cluster', () => {
       chainAtCommit: expect.stringMatching(/^[0-9a-f]{16}$/),
     })
     expect((await quorate('topic rm t1')).stderr).toContain('--yes')
-    expect((await quorate('topic rm t1 --yes')).exitCode).toBe(0)
+    const idOf = ({ stdout }: { stdout: string }) => /\bt1\s+(\d+)/.exec(stdout)?.[1]
+    const table = await quorate('topic ls -o table')
+    const removed = await quorate('topic rm t1 --yes -o table')
+    expect(removed.exitCode).toBe(0)
+    expect(idOf(removed)).toBe(idOf(table) ?? 'an id')
     expect((await quorate('topic describe t1')).stderr).toContain('QUORATE_UNKNOWN_TOPIC')
   })
 

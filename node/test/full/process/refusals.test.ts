@@ -2,7 +2,7 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
-import { freePorts } from '../../../src/mesh/free-ports-node.ts'
+import { freePorts } from '../../../src/mesh/free-ports.io.ts'
 import { Bench, isReady, script, until } from '../../process/command-line.ts'
 
 const bench = new Bench()

@@ -67,6 +67,13 @@ async function checkTimerRights(folder: string): Promise<void> {
   ).toEqual(['produce', 'produce', 'consume', 'consume'])
   expect(await succeeds(folder, as('billing', list))).toMatch(/every 100d .* v\n/)
   await succeeds(folder, as('shop', cancel))
+  await succeeds(folder, 'user add temp --produce orders --out temp.json --credentials ada.json')
+  await succeeds(folder, as('temp', set), 'v\n')
+  const { stderr } = await quorate(folder, 'user rm temp --yes --credentials ada.json')
+  expect(stderr).toMatch(/1 schedule that temp set keeps running:\n.*\norders +t +every 100d/)
+  await succeeds(folder, 'user add ops --role operator --out ops.json --credentials ada.json')
+  expect(await succeeds(folder, 'schedule ls --credentials ops.json')).toMatch(/ temp +orders\//)
+  await succeeds(folder, as('ops', cancel))
 }
 
 test('a secure cluster is set up, and a lost password is replaced without a restart', async () => {

@@ -5,6 +5,7 @@ import type { DemoLoadState, PlaygroundAction, PlaygroundState } from '@quorate/
 import { hasRole } from '../../../access/rights.ts'
 import { checkMediaType, parseBody } from '../../../doors/http/json-body.ts'
 import { HttpError } from '../../../doors/http/statuses.ts'
+import { finished } from '../../../text/steps.ts'
 import { type Answer, type NodeProxy, type ProxyRequest, sessionIn } from './proxy.ts'
 import type { ConsoleNode, Routing } from './routing.ts'
 
@@ -88,7 +89,7 @@ async function loginRefusal(
 }
 
 function runningOf({ body = new Uint8Array() }: ProxyRequest): boolean {
-  const { running } = parseBody(body).fields
+  const { running } = finished(parseBody(body))
   if (typeof running === 'boolean') return running
   throw new QuorateError(invalidRequest, 'the body must be {"running": true} or {"running": false}')
 }

@@ -4,7 +4,11 @@
 import { QuorateError } from '@quorate/protocol'
 import { shardName } from '../../../backup/files/manifest.ts'
 import type { Backup } from '../../../backup/files/reader.ts'
-import { type SalvageOptions, salvageNode } from '../../../backup/salvage/salvage.ts'
+import {
+  type SalvageOptions,
+  type SalvageResult,
+  salvageNode,
+} from '../../../backup/salvage/salvage.ts'
 import { metadataKey, type ShardKey, shardKey } from '../../../storage/log/log-entry.ts'
 import type { EntryFacts } from '../../checkers/commit-history.ts'
 import { losses } from '../../plan/plan-backup.ts'
@@ -50,15 +54,15 @@ export class MajorityLoss {
     this.#wait(aloneMs)
     for (const node of this.#survivors) node.leave()
     this.#machine.cutPower()
-    const backup = this.#survivors.map((node) => this.#salvage(node)).at(-1)!
-    alarms.push(...this.#checkKept(backup, isSequential))
+    const result = this.#survivors.map((node) => this.#salvage(node)).at(-1)!
+    alarms.push(...this.#checkKept(result, isSequential))
     this.#count(isSequential ? 'sequential losses' : 'simultaneous losses')
     for (const node of this.#lost) {
       node.callBack()
       node.start()
     }
     this.#wait(returnedMs)
-    return backup
+    return result.backup
   }
 
   /** Loses all nodes but a bare majority. Returns whether the survivors catch up, and so take part in every commit. */
@@ -79,29 +83,40 @@ export class MajorityLoss {
   }
 
   /** Salvages a node as an operator would, who adds `--partial` if the command asks for it. */
-  #salvage({ disk }: SimulatedNode): Backup {
+  #salvage({ disk }: SimulatedNode): SalvageResult {
     const data = { disk: disk.process(), folder: dataFolder }
     const options: SalvageOptions = { ...this.#machine.directory, data }
     try {
-      return salvageNode(options).backup
+      return salvageNode(options)
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'QUORATE_BACKUP_INCOMPLETE')
         throw error
       this.#count('partial recoveries')
-      return salvageNode({ ...options, partial: true }).backup
+      return salvageNode({ ...options, partial: true })
     }
   }
 
-  /** Checks that the backup has every committed entry that a survivor has synced, or all after a sequential loss. */
-  #checkKept({ manifest }: Backup, isSequential: boolean): string[] {
+  /**
+   * Checks that the backup has every committed entry that a survivor has synced, or all after a sequential loss. A log
+   * may end at an entry that no survivor has, but if they have later entries, the report must call that log partial.
+   */
+  #checkKept({ backup, report }: SalvageResult, isSequential: boolean): string[] {
     const { history } = this.#cluster.backups
-    return manifest.shards.flatMap((log) => {
+    return backup.manifest.shards.flatMap((log) => {
       const shard = shardKey(log.shard)
       const isWhole = isSequential && this.#hasReplica(shard)
       const lost = [...(history.logs.get(shard)?.values() ?? [])].filter(
         ({ index }) => index > log.end.index,
       )
-      const wrong = lost.find((entry) => isWhole || this.#isOnSurvivor(shard, entry))
+      const reported =
+        report.partitions.find(
+          ({ topic, partition }) => topic === log.topic && partition === log.shard.partition,
+        ) ?? report.metadata
+      const isDue = ({ index }: EntryFacts): boolean =>
+        reported.state !== 'partial' || index === log.end.index + 1
+      const wrong = lost.find(
+        (entry) => isWhole || (isDue(entry) && this.#isOnSurvivor(shard, entry)),
+      )
       const isMetadataLost = shard === metadataKey && log.end.index < history.metadataIndex
       if (lost.length > 0) this.#count('logs that lost entries')
       if (wrong === undefined && !(isWhole && isMetadataLost)) return []

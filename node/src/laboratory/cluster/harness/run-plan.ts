@@ -24,6 +24,7 @@ import { UserTraffic } from '../workloads/user-traffic.ts'
 import { Workload } from '../workloads/workload.ts'
 import { BackupRun } from './backup-run.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
+import { MistakeRun } from './mistake-run.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
 import { ZoneChecks } from './zone-checks.ts'
@@ -70,6 +71,7 @@ class Run {
   readonly #topic: TopicUnderTest
   readonly #violations: string[] = []
   readonly #checks: FinalChecks
+  #mistake: MistakeRun | undefined
   #healedAtMs = 0
 
   constructor(plan: Plan, trace: Trace | undefined) {
@@ -135,8 +137,18 @@ class Run {
     if (this.#damages.beyond.length > 0) this.#passBeyond()
     else this.#passWithin()
     this.#violations.push(...this.#cluster.violations, ...(this.#timers?.check() ?? []))
-    if (this.#backups === undefined || this.#violations.length > 0) return
-    this.#violations.push(...this.#backups.finish(this.#damages.beyond.length === 0))
+    if (this.#backups !== undefined && this.#violations.length === 0)
+      this.#violations.push(...this.#backups.finish(this.#damages.beyond.length === 0))
+    this.#makeMistake()
+  }
+
+  /** Ends the run with an operator's mistake. Its checks assume that all nodes run, and that no disk is damaged. */
+  #makeMistake(): void {
+    const { mistake } = this.#plan
+    const harm = this.#violations.length + this.#damages.done.length + this.#cluster.away.size
+    if (mistake === undefined || harm > 0) return
+    this.#mistake = new MistakeRun(this.#cluster, mistake)
+    this.#violations.push(...this.#mistake.run(this.#workload.sends))
   }
 
   #passWithin(): void {
@@ -432,6 +444,7 @@ class Run {
       ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
       ...(this.#zones && { zoneOutages: this.#zones.survived }),
       ...(this.#backups && { backup: this.#backups.tally }),
+      ...(this.#mistake && { mistake: this.#mistake.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }

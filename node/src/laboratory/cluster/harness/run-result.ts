@@ -74,6 +74,8 @@ export interface RunResult {
   readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */
   readonly backup?: Readonly<Record<string, number>>
+  /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
+  readonly mistake?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
   readonly fabric?: Readonly<Record<string, number>>
   /** In a fault plan with zones, in how many outages of a zone every partition was seen to take a write. */
@@ -154,6 +156,7 @@ export class Totals {
     this.#add('users ', result.users ?? {})
     this.#add('timers ', result.timers ?? {})
     this.#add('backup ', result.backup ?? {})
+    this.#add('mistake ', result.mistake ?? {})
     this.#add('fabric ', result.fabric ?? {})
     if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })
     for (const name of Object.keys(result.coverage)) {

@@ -8,7 +8,7 @@ import {
   type GroupDescription,
   letterTopicName,
 } from '@quorate/protocol'
-import { latestLevel } from '../../../limits/level.ts'
+import { groupSettingsLevel } from '../../../limits/level.ts'
 import { sameSettings, settingsOf } from '../../../metadata/group-settings.ts'
 import type { EndAccount, PlannedGroup } from '../../checkers/end-account.ts'
 import { exceededRate, missedRate, rampUpMs } from '../../checkers/rate-bound.ts'
@@ -78,7 +78,7 @@ export class CombinedEnding {
 
   #noteReached(): void {
     const { combined, plan } = this.#cluster
-    if (plan.combined!.upgradeAtMs > 0 && combined.allHave(latestLevel))
+    if (plan.combined!.upgradeAtMs > 0 && combined.allHave(groupSettingsLevel))
       combined.ledger.note('upgrades')
     for (const { members } of this.#groups) {
       if (members.isPredictable && members.haveDisagreed)
@@ -123,7 +123,7 @@ export class CombinedEnding {
     // next member joins.
     const records = combined.metadata.state.groups.ofName(name)
     const areAlike = records.every((record) => sameSettings(record, records[0]!))
-    if (areAlike && combined.allHave(latestLevel) && !combined.hasPattern(group))
+    if (areAlike && combined.allHave(groupSettingsLevel) && !combined.hasPattern(group))
       return [`${name} does not share its settings among the topics of its pattern`]
     if (!members.isPredictable) return []
     return this.#operator.topicsOf(group).flatMap((topic) => {
@@ -187,7 +187,7 @@ export class CombinedEnding {
           ...account.counts,
         }
         const reported: Record<string, unknown> = { lag, parked, deadLetters, ...unhandled }
-        if (account.counts === undefined && combined.allHave(latestLevel))
+        if (account.counts === undefined && combined.allHave(groupSettingsLevel))
           return [`${group.name} reports no counts for ${account.place}`]
         return Object.entries(counted)
           .filter(([name, count]) => reported[name] !== count)
@@ -220,7 +220,8 @@ export class CombinedEnding {
     const version = this.#versionAt(group, topic)
     // With `orderBy: 'partition'`, each record waits for the previous one's commit, so the rate may be out of reach.
     const { orderBy } = group.plan
-    if (!version?.rate || orderBy === 'partition' || !combined.allHave(latestLevel)) return []
+    if (!version?.rate || orderBy === 'partition' || !combined.allHave(groupSettingsLevel))
+      return []
     // The rate is promised for a healthy cluster, and some plans heal only a majority of the nodes.
     if (this.#cluster.away.size > 0) return []
     // Retention would delete the backlog while it is measured.

@@ -3,7 +3,7 @@
 // to a delayed send. combined-group.ts starts and replaces it.
 import { type ConsumerCore, type Lease, streamRecord, type Work } from '@quorate/client/testing'
 import { letterTopicName, type QuorateError, replayPartition } from '@quorate/protocol'
-import { latestLevel } from '../../../limits/level.ts'
+import { groupSettingsLevel } from '../../../limits/level.ts'
 import type { PlannedGroup } from '../../checkers/end-account.ts'
 import type { MemberIncarnation } from '../../checkers/member-history.ts'
 import {
@@ -47,7 +47,11 @@ export class CombinedMember {
     this.client = client
     this.#gone = gone
     this.#isLoop = cluster.clientNames.indexOf(client.name) < plan.loops
-    this.incarnation = facts.members.join(version, nowMs, cluster.combined.allHave(latestLevel))
+    this.incarnation = facts.members.join(
+      version,
+      nowMs,
+      cluster.combined.allHave(groupSettingsLevel),
+    )
     this.#trace('joins', version)
     this.core = client.core.consumer(
       {
@@ -87,7 +91,7 @@ export class CombinedMember {
       if (this.incarnation.leftMs < Infinity) return
       if (this.incarnation.joinedAtLevel || combined.hasPattern(this.#context.facts))
         index ??= combined.metadata.applied.index
-      if (index !== undefined && combined.allHave(latestLevel, index))
+      if (index !== undefined && combined.allHave(groupSettingsLevel, index))
         this.incarnation.knownMs = simulation.nowMs
       else this.client.host.setTimer(poll, this.incarnation.joinedAtLevel ? pollMs : 10 * pollMs)
     }

@@ -128,10 +128,18 @@ export class TimerSender {
 
   /** Runs a two-phase commit. One in four is abandoned within the time that it needs, which often aborts it. */
   sendTransaction(): void {
+    const abandon = this.transact(this.#plan.timeoutMs, () => {})
+    if (this.#below('abandons', 4) > 0) return
+    const { diskMaxMs, latencyMaxMs } = this.#cluster.plan.settings
+    this.host.setTimer(abandon, this.#below('abandons-after', 2 * (diskMaxMs + latencyMaxMs) + 1))
+  }
+
+  /** Starts a two-phase commit, and returns the function that abandons it. */
+  transact(timeoutMs: number, done: (error: QuorateError | undefined) => void): () => void {
     const call = this.#history.begin()
     const { records, about } = this.#recordsOf(call)
     const end = this.#begin('transaction', about)
-    const untilMs = this.host.monotonicMs() + this.#plan.timeoutMs
+    const untilMs = this.host.monotonicMs() + timeoutMs
     let isOver = false
     const finish = (outcome: 'stored' | 'committed' | 'refused' | 'unknown'): void => {
       isOver = true
@@ -139,14 +147,14 @@ export class TimerSender {
       end(outcome)
     }
     const request = { records, compression: 'none', untilMs } as const
-    const transaction = this.#core.transaction(request, (error, isReadable) =>
-      finish(error ? this.#outcomeOf(error) : isReadable ? 'stored' : 'committed'),
-    )
-    if (this.#below('abandons', 4) > 0) return
-    const { diskMaxMs, latencyMaxMs } = this.#cluster.plan.settings
+    const transaction = this.#core.transaction(request, (error, isReadable) => {
+      finish(error ? this.#outcomeOf(error) : isReadable ? 'stored' : 'committed')
+      done(error)
+    })
     const outcomes = { applied: 'committed', 'not-applied': 'refused', unknown: 'unknown' } as const
-    const abandon = () => isOver || finish(outcomes[transaction.abandon()])
-    this.host.setTimer(abandon, this.#below('abandons-after', 2 * (diskMaxMs + latencyMaxMs) + 1))
+    return () => {
+      if (!isOver) finish(outcomes[transaction.abandon()])
+    }
   }
 
   /** Sends a half message. After the database has committed, somebody who has read the row may cancel the timer. */

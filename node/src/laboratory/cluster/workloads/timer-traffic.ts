@@ -5,10 +5,11 @@ import { simulatedEpochMs } from '@quorate/actors/testing'
 import type { TopicDescription } from '@quorate/protocol'
 import type { DelayedRecord } from '@quorate/protocol/private'
 import { topicIndexOf } from '../../../handlers/common/topic-ids.ts'
+import { limits } from '../../../limits/limits.ts'
 import type { TimerTerms } from '../../checkers/timer-history.ts'
 import { checkTimers, missingTimers } from '../../checkers/timer-rules.ts'
 import { valueMark } from '../../history/values.ts'
-import type { Plan } from '../../plan/plan.ts'
+import type { Plan, Step } from '../../plan/plan.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { SimulatedClient } from '../simulated-client.ts'
 import { type SenderCommons, scheduleNames, TimerSender, timerTopicName } from './timer-senders.ts'
@@ -28,6 +29,10 @@ const settleMs = 150_000
 /** The time after the last cancel in which a cancelled schedule would tick again. */
 const silenceMs = 1_500
 const defaultJumpMs = 7_000
+/** The timeout of the transaction that must commit once a wrong clock has been corrected. */
+const commitMs = 30_000
+/** After cluster time has jumped, partitions may refuse every deadline that a client can set for this long. */
+const refusedMs = 35_000
 
 export class TimerTraffic {
   readonly #cluster: SimulatedCluster
@@ -93,7 +98,7 @@ export class TimerTraffic {
 
   /** Lets a healed cluster finish its timers, and returns all violations. */
   finish(): string[] {
-    const { simulation } = this.#cluster
+    const { simulation, plan } = this.#cluster
     const untilMs = simulation.nowMs + settleMs
     let wrong = this.check()
     let open = ['the timers were not checked']
@@ -103,12 +108,31 @@ export class TimerTraffic {
       open = this.#unfinished()
       wrong = this.check()
     }
+    if (wrong.length === 0 && hasOneWrongClock(plan)) wrong = this.#commitAfterCorrection()
     if (wrong.length > 0) return wrong
     const [sender] = this.#senders.values()
     for (const name of scheduleNames) sender!.cancel(name)
     this.#cluster.waitUntil(() => sender!.open === 0, settleMs)
     this.#pause(silenceMs)
     return this.check()
+  }
+
+  /** Returns a violation if a wrong clock has left the partitions unable to commit a transaction. */
+  #commitAfterCorrection(): string[] {
+    const { writeTimeoutMs, diskMaxMs, latencyMaxMs } = this.#cluster.plan.settings
+    // A client that gives up on each request sooner than a few commits take may never finish a transaction.
+    if (writeTimeoutMs < 4 * (diskMaxMs + 4 * latencyMaxMs)) return []
+    const [sender] = this.#senders.values()
+    if (!isOutvoted(this.#cluster.plan)) this.#pause(refusedMs)
+    let violations: string[] | undefined
+    sender!.transact(commitMs, (error) => {
+      violations = error
+        ? [`a transaction fails after a clock was corrected: ${error.message}`]
+        : []
+    })
+    this.#cluster.waitUntil(() => violations !== undefined, 2 * commitMs)
+    this.#cluster.timers.history.count('corrected clocks')
+    return violations ?? ['a transaction does not end after a clock was corrected']
   }
 
   /** Lists the pending records, and describes what the cluster and the clients still have to do. */
@@ -179,8 +203,32 @@ export class TimerTraffic {
   }
 }
 
-function termsOf({ steps, settings, workload }: Plan): TimerTerms {
-  const ofNodes = steps.filter(({ fault }) => /^\w+-clock$/.test(fault))
+function clockFaultsOf({ steps }: Plan): Step[] {
+  return steps.filter(({ fault }) => /^\w+-clock$/.test(fault))
+}
+
+/** Returns true if only one node's clock is ever wrong, and by so much that the nodes notice it. */
+function hasOneWrongClock(plan: Plan): boolean {
+  const [step, ...others] = clockFaultsOf(plan)
+  if (step === undefined || others.length > 0 || plan.settings.calendarSpeed !== undefined)
+    return false
+  const isFar = Math.abs(Number(step.detail)) > 2 * limits.retentionClockSkewMsMax
+  return step.fault === 'jump-clock' && step.target.startsWith('node:') && isFar
+}
+
+/**
+ * Returns true if a wrong clock must not affect cluster time. A leader uses its own clock until it has heard another
+ * one, so this excludes partitions with one replica, and plans in which gossip may fail.
+ */
+function isOutvoted(plan: Plan): boolean {
+  const { provoke = 'none', steps, workload } = plan
+  const losesGossip = provoke !== 'none' || steps.some(({ fault }) => fault.endsWith('-messages'))
+  return hasOneWrongClock(plan) && workload.replicas > 1 && !losesGossip
+}
+
+function termsOf(plan: Plan): TimerTerms {
+  const { settings, workload } = plan
+  const ofNodes = isOutvoted(plan) ? [] : clockFaultsOf(plan)
   const gainsMs = ofNodes.map(({ fault, detail = defaultJumpMs }) => {
     if (fault === 'jump-clock') return Math.max(0, Number(detail))
     // A clock drifts by at most 10%, and so does a node's estimate of the other clocks.

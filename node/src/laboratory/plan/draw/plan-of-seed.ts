@@ -16,6 +16,7 @@ import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
 import { longPlans } from './long-plans.ts'
 import { membershipPlans } from './membership-plans.ts'
+import { mistakePlans } from './mistake-plans.ts'
 import { mixedPlans } from './mixed-plans.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
@@ -43,6 +44,7 @@ const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   'sim-held': heldPlans,
   'sim-combined': combinedPlans,
   'sim-zones': zonePlans,
+  'sim-mistakes': mistakePlans,
 }
 
 /** For one seed in this many, the cluster starts at the first feature level and upgrades during the faults. */

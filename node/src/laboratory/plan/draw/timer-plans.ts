@@ -5,6 +5,7 @@ import type { FaultName } from '../fault-table.ts'
 import type { Plan, Step } from '../plan.ts'
 import { sizes } from '../plan-menu.ts'
 import type { PlanTimers } from '../plan-timers.ts'
+import { withColdStart } from './cold-start-plans.ts'
 import { stepDraft, stepOf } from './steps.ts'
 
 const stepsMax = 6
@@ -34,6 +35,8 @@ const jumpOfAll: Step = {
   detail: '+5000',
 }
 const jumpsEvery = 3
+/** One seed in this many gets a cold start with a wrong clock. */
+const coldStartsEvery = 7
 
 const traffic: fc.Arbitrary<PlanTimers> = fc.record({
   timerEveryMs: fc.constantFrom(150, 400),
@@ -96,11 +99,12 @@ export function withTimers(base: Plan, seed: number): fc.Arbitrary<Plan> {
     drafts: fc.array(stepDraft, { minLength: 1, maxLength: stepsMax }),
     hasSnapshots: fc.boolean(),
   })
-  return fc.noBias(drawn).map(({ timers, swarm, drafts, hasSnapshots }) => {
+  const plans = fc.noBias(drawn).map(({ timers, swarm, drafts, hasSnapshots }) => {
     const own = drafts.map((draft) => stepOf(draft, swarm, plan.workload.durationMs, lengthsMs))
     if (seed % jumpsEvery === 2 && !plan.combined) own.push(jumpOfAll)
     const whole = { ...plan, steps: [...plan.steps, ...own], timers }
     const hasRoom = !hasGroups && plan.held === undefined && plan.nodes > 1
     return hasSnapshots && hasRoom ? withSnapshots(whole, timers) : whole
   })
+  return seed % coldStartsEvery === 4 && !plan.combined ? plans.chain(withColdStart) : plans
 }

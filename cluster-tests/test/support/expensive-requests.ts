@@ -1,0 +1,365 @@
+// The most expensive requests that the limits allow, at every door. Each kind is sent over and over by several
+// connections at once, as by a program that has gone wrong.
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { Agent, request } from 'node:http'
+import { createConnection } from 'node:net'
+import {
+  chunksOf,
+  emptyChunks,
+  encodeBatch,
+  encodeBundle,
+  encodeWriteRequest,
+  joinChunks,
+  type RecordInput,
+} from '@quorate/protocol'
+import { noProducer } from '@quorate/protocol/private'
+
+/** Where the requests go. The topic `heavy` has one partition, and the ports are those of its leader unless noted. */
+export interface Doors {
+  readonly nats: string
+  readonly http: string
+  /** The HTTP port of a node that has to forward to the leader. */
+  readonly otherHttp: string
+  readonly fabric: string
+  readonly topicId: number
+  /** The tokens of a user with all rights on `heavy`, and of a user without any right. */
+  readonly token: string
+  readonly rightlessToken: string
+}
+
+/** Sends a round of requests, and resolves with a summary of each distinct answer. */
+export type Round = (doors: Doors) => Promise<string[]>
+
+const mebibyte = 1024 * 1024
+const times = <Item>(count: number, make: (at: number) => Item): Item[] =>
+  Array.from({ length: count }, (_unused, at) => make(at))
+const nested = (bytes: number): string => '['.repeat(bytes / 2) + ']'.repeat(bytes / 2)
+const wide = (count: number): string => `{${times(count, (at) => `"k${at.toString(36)}":""`)}}`
+const shapes = (count: number): string => `[${times(count, (at) => `{"k${at.toString(36)}":0}`)}]`
+
+/** Builds a large input only when it is first needed. */
+function lazy<Value>(make: () => Value): () => Value {
+  let value: Value | undefined
+  return () => {
+    value ??= make()
+    return value
+  }
+}
+
+const agent = new Agent({ keepAlive: false })
+
+export async function askHttp(
+  address: string,
+  token: string,
+  line: string,
+  body?: Buffer,
+): Promise<string> {
+  const [method = '', path = ''] = line.split(' ')
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  const url = `http://${address}${path.startsWith('/') ? '' : '/api/v1/'}${path}`
+  const sent = request(url, { method, headers, agent })
+  // The node may answer and close before it has read the body.
+  const [response] = await once(sent.end(body), 'response')
+  sent.on('error', () => {})
+  await once(response.resume(), 'end')
+  return `${response.statusCode}`
+}
+
+function overHttp(
+  count: number,
+  line: string,
+  body?: () => string,
+  door: 'http' | 'otherHttp' = 'http',
+  user: 'token' | 'rightlessToken' = 'token',
+): Round {
+  const bytes = body && lazy(() => Buffer.from(body()))
+  return (doors) =>
+    Promise.all(times(count, () => askHttp(doors[door], doors[user], line, bytes?.())))
+}
+
+function publish(subject: string, payload: string | Uint8Array = '', headers = ''): Buffer {
+  const block = headers && `NATS/1.0\r\n${headers}\r\n`
+  const size = block.length + Buffer.byteLength(payload)
+  const line = block
+    ? `HPUB ${subject} _INBOX.a ${block.length} ${size}`
+    : `PUB ${subject} _INBOX.a ${size}`
+  return Buffer.concat([`${line}\r\n${block}`, payload, '\r\n'].map((each) => Buffer.from(each)))
+}
+
+/** Sends `input` on a new connection, and waits for `replies` replies and for the answer to a final PING. */
+async function converse(
+  address: string,
+  token: string | undefined,
+  input: Buffer,
+  replies: number,
+): Promise<string[]> {
+  const [host = '', port] = address.split(':')
+  const socket = createConnection(Number(port), host)
+  const options = { headers: true, verbose: false, auth_token: token }
+  socket.write(`CONNECT ${JSON.stringify(options)}\r\nSUB _INBOX.a 0\r\n`)
+  socket.write(input)
+  socket.write('PING\r\n')
+  const answers = new Set<string>()
+  let [left, hasPong, rest] = [replies, false, '']
+  for await (const chunk of socket) {
+    const lines = (rest + chunk.toString('latin1')).split('\r\n')
+    rest = lines.pop()?.slice(-100) ?? ''
+    for (const line of lines) {
+      if (/^H?MSG _INBOX\.a 0 /.test(line)) left -= 1
+      if (line.startsWith('MSG ')) answers.add('ok')
+      if (/^(?:q-error|-ERR)/.test(line)) answers.add(line.replace('q-error: ', ''))
+      hasPong ||= line === 'PONG'
+    }
+    if (hasPong && left <= 0) return [...answers]
+  }
+  return [...answers, 'closed']
+}
+
+function overNats(
+  connections: number,
+  repeats: number,
+  one: (doors: Doors) => Buffer,
+  user: 'token' | 'rightlessToken' | 'fabric' = 'token',
+): Round {
+  let input: Buffer | undefined
+  return async (doors) => {
+    const bytes = input ?? Buffer.concat(Array(repeats).fill(one(doors)))
+    input = bytes
+    // On the fabric, all connections would get each other's replies.
+    if (user === 'fabric') return converse(doors.fabric, undefined, bytes, repeats)
+    const all = times(connections, () => converse(doors.nats, doors[user], bytes, repeats))
+    return (await Promise.all(all)).flat()
+  }
+}
+
+function write({ topicId }: Doors, count: number, batch: Uint8Array | undefined): Buffer {
+  const item = { topicId, partition: 0, batch: batch === undefined ? emptyChunks : chunksOf(batch) }
+  return publish('$Q.1.write', joinChunks(encodeWriteRequest(Array(count).fill(item))))
+}
+
+const tiny: RecordInput = { key: null, value: null, timestampMs: 0 }
+const compressed = (records: RecordInput[]): Uint8Array =>
+  encodeBatch(records, { ...noProducer, compression: 'zstd' })
+const manyHeaders = (count: number): RecordInput => ({
+  ...tiny,
+  headers: Array(count).fill({ key: 'h', value: null }),
+})
+
+async function newestOffset({ http, token }: Doors): Promise<number | undefined> {
+  const url = `http://${http}/api/v1/topics/heavy/records?order=newest&limit=1&maxValueBytes=0`
+  const response = await fetch(url, { headers: { authorization: `Bearer ${token}` } })
+  const { records } = (await response.json()) as { records: { offset: number }[] }
+  return records[0]?.offset
+}
+
+/** Writes a batch, and then makes the leader decode the latest records for several requests at once. */
+function decoded(batch: () => Uint8Array): Round {
+  const store = overNats(1, 1, (doors) => write(doors, 1, batch()))
+  let groups = 0
+  const group = Math.random().toString(36).slice(2)
+  return async (doors) => {
+    groups += 1
+    const joined = `groups/heavy-${group}-${groups}/topics/heavy`
+    const ask = (line: string, body?: string): Promise<string> =>
+      askHttp(doors.http, doors.token, line, body === undefined ? undefined : Buffer.from(body))
+    const before = await newestOffset(doors)
+    const answers = [await ask(`PUT ${joined}`, '{"from":"latest"}'), ...(await store(doors))]
+    if ((await newestOffset(doors)) === before) answers.push('not stored')
+    const asked = [
+      ...times(4, () => ask('GET topics/heavy/records?order=newest&limit=1')),
+      ask(`POST ${joined}/receive`, '{"waitMs":1000}'),
+    ]
+    return [...answers, ...(await Promise.all(asked))]
+  }
+}
+
+/** Registers a new group, stores a batch whose records have many headers, and asks `route` of the group about them. */
+function examined(count: number, settings: object, route: string, body: object): Round {
+  const store = overNats(1, 1, (doors) =>
+    write(doors, 1, compressed(Array(count).fill(manyHeaders(320_000)))),
+  )
+  return async (doors) => {
+    const call = randomBytes(16).toString('hex')
+    const group = `groups/heavy-${call}/topics/heavy`
+    const ask = (line: string, fields: object): Promise<string> =>
+      askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
+    const answers = [
+      await ask(`PUT ${group}`, { from: 'latest', ...settings }),
+      ...(await store(doors)),
+    ]
+    const asked = route === 'receive' ? body : { call, ...body }
+    // The first forward to a topic times out while the cluster records the destination, and must be repeated.
+    let answer = '504'
+    while (answer === '504') answer = await ask(`POST ${group}/${route}`, asked)
+    return [...answers, answer]
+  }
+}
+
+/** Stores a delayed record with millions of headers, and lists it several times at once. */
+function delayedListings(): Round {
+  const store = overNats(1, 1, ({ topicId }) => {
+    const record = {
+      batch: chunksOf(compressed([manyHeaders(15_000_000)])),
+      delay: { afterMs: 600_000 },
+    }
+    const batch = encodeBundle({ ...noProducer, records: [record] })
+    const request = encodeWriteRequest([{ topicId, partition: 0, batch, bundle: true }])
+    return publish('$Q.1.write', joinChunks(request))
+  })
+  const list = overHttp(4, 'GET topics/heavy/delayed')
+  return async (doors) => [...(await store(doors)), ...(await list(doors))]
+}
+
+const zones = Intl.supportedValuesOf('timeZone')
+let schedules = 0
+/** Every schedule differs from the one that it replaces, and from all others of its request. */
+function cronRules(door: 'http' | 'otherHttp'): Round {
+  return (doors) => {
+    const body = (): Buffer => {
+      const records = times(1000, (at) => {
+        schedules += 1
+        const cron = `${schedules % 59} ${schedules % 23} 29 2 *`
+        return { timer: `t${at}`, cron, timeZone: zones[at % zones.length], value: '' }
+      })
+      return Buffer.from(JSON.stringify({ records }))
+    }
+    return Promise.all(
+      times(2, () => askHttp(doors[door], doors.token, 'POST topics/heavy/records/batch', body())),
+    )
+  }
+}
+
+function subscriptions(count: number, pattern: (at: number) => string): Round {
+  const input = lazy(() =>
+    Buffer.from(times(count, (at) => `SUB ${pattern(at)} s${at}\r\n`).join('')),
+  )
+  return async ({ nats, rightlessToken }) => {
+    const asked = Buffer.concat([input(), ...times(3, () => publish('$Q.1.clock'))])
+    return converse(nats, rightlessToken, asked, 3)
+  }
+}
+
+const batchPath = 'POST topics/heavy/records/batch'
+const nestedBatch = (): string => `{"records":[{"valueJson":${nested(2 * mebibyte - 100)}}]}`
+const headerLines = (count: number): string =>
+  times(count, (at) => `h${at.toString(36)}:\r\n`).join('')
+
+/** Each kind of request with the answers that it must get, which show that the node has done the expensive work. */
+export const expensiveRequests: Readonly<
+  Record<string, readonly [round: Round, ...answers: string[]]>
+> = {
+  'HTTP, nested JSON without a right': [
+    overHttp(5, batchPath, nestedBatch, 'http', 'rightlessToken'),
+    '403',
+  ],
+  'HTTP, nested JSON': [overHttp(5, batchPath, nestedBatch), '413'],
+  'HTTP, many small objects': [
+    overHttp(2, batchPath, () => `{"records":${shapes(150_000)}}`),
+    '400',
+  ],
+  'HTTP, many headers': [
+    overHttp(2, 'POST topics/heavy/records', () => `{"value":"","headers":${wide(120_000)}}`),
+    '200',
+  ],
+  'HTTP, a wide filter': [
+    overHttp(2, 'PUT groups/heavy-wide/topics/heavy', () => `{"filter":${wide(180_000)}}`),
+    '400',
+  ],
+  'HTTP, many tiny records': [
+    overHttp(40, batchPath, () =>
+      JSON.stringify({
+        records: times(1000, (at) => ({ value: '', key: `${at}`, delay: '1h', timer: `${at}` })),
+      }),
+    ),
+    '200',
+  ],
+  'HTTP, cron rules': [cronRules('http'), '200'],
+  'HTTP, cron rules that are forwarded': [cronRules('otherHttp'), '200'],
+  'HTTP, metrics': [overHttp(200, 'GET /metrics'), '200'],
+  'NATS, nested JSON without a right': [
+    overNats(
+      4,
+      4,
+      () => publish('$Q.1.session', `{"a":${nested(mebibyte - 100)}}`),
+      'rightlessToken',
+    ),
+    'QUORATE_INVALID_REQUEST',
+  ],
+  'NATS, many small objects': [
+    overNats(4, 2, () => publish('$Q.1.next.heavy-wide.missing', `{"a":${shapes(75_000)}}`)),
+    'QUORATE_PERMISSION',
+  ],
+  'NATS, a wide object': [overNats(4, 2, () => publish('$Q.1.list', wide(90_000))), 'ok'],
+  'NATS, many refused requests': [
+    overNats(4, 10_000, () => publish('$Q.1.status'), 'rightlessToken'),
+    'QUORATE_PERMISSION',
+  ],
+  'NATS, many requests that ask all nodes': [
+    overNats(4, 200, () => publish('$Q.1.diagnose')),
+    'ok',
+  ],
+  'NATS, many refused batches': [
+    overNats(2, 1, (doors) => write(doors, 10_000, undefined), 'rightlessToken'),
+    'ok',
+  ],
+  'NATS, many tiny batches': [
+    overNats(2, 1, (doors) => write(doors, 11_000, encodeBatch([tiny], noProducer))),
+    'ok',
+  ],
+  'NATS, many headers': [
+    overNats(4, 100, () => publish('$Q.1.send.heavy', '', headerLines(1000))),
+    'ok',
+  ],
+  'NATS, long patterns': [subscriptions(2000, (at) => `_INBOX.b.${at}${'.*'.repeat(2000)}`), 'ok'],
+  'NATS, many subscriptions to one inbox': [subscriptions(99_999, () => '_INBOX.a'), 'ok'],
+  'a compressed batch of many tiny records': [
+    decoded(() => compressed(Array(200_000).fill(tiny))),
+    '200',
+    'ok',
+  ],
+  'a compressed batch of 63 MiB': [
+    decoded(() => compressed(Array(70).fill({ ...tiny, key: new Uint8Array(0.9 * 1_024_000) }))),
+    '200',
+    'ok',
+  ],
+  'a compressed record with millions of headers': [
+    decoded(() => compressed([manyHeaders(5_000_000)])),
+    '200',
+    'ok',
+  ],
+  'a record with many headers': [
+    decoded(() => encodeBatch([manyHeaders(320_000)], noProducer)),
+    '200',
+    'ok',
+  ],
+  'searches through all of those records': [
+    overHttp(20, 'GET topics/heavy/records?key=absent&from=earliest'),
+    '200',
+  ],
+  'headers that a filter examines': [
+    examined(64, { filter: { h: 'x' } }, 'receive', { waitMs: 1500 }),
+    '200',
+    'ok',
+  ],
+  'headers that a selection examines': [
+    examined(64, {}, 'partitions/0/park', { headers: { h: 'x' } }),
+    '200',
+    'ok',
+  ],
+  'headers that are forwarded': [
+    examined(4, {}, 'partitions/0/forward', { to: 'heavy-copy' }),
+    '200',
+    'ok',
+  ],
+  'headers of a delayed record': [delayedListings(), '200', 'ok'],
+  'fabric, nested JSON': [
+    overNats(1, 8, () => publish('$Q.1.list', `{"a":${nested(mebibyte - 100)}}`), 'fabric'),
+    'ok',
+  ],
+  'fabric, many headers': [
+    overNats(1, 8, () => publish('$Q.1.produce.heavy', '', headerLines(100_000)), 'fabric'),
+    'QUORATE_INVALID_REQUEST',
+  ],
+  'fabric, many requests': [overNats(1, 10_000, () => publish('$Q.1.list'), 'fabric'), 'ok'],
+}

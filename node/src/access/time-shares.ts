@@ -1,0 +1,135 @@
+// Shares the time of the event loop between the users of a node. The work that clients cause at all doors together gets
+// a few milliseconds in each turn of the event loop. What does not fit waits for a later turn, in which the users that
+// are waiting are served in rotation. Without this, one user could delay heartbeats until other nodes start an election.
+//
+// Work is measured, not estimated, so no operation needs a price. Simulated time stands still while code runs, so
+// nothing ever waits in a simulation.
+
+import type { Host } from '@quorate/actors'
+import type { Caller } from '../api/caller.ts'
+import type { Steps } from '../text/steps.ts'
+
+/** The time that all clients together get when their input arrives, and again when the waiting work is served. */
+const turnMs = 10
+/** The time that one user gets before the next waiting user is served. */
+const sliceMs = 2
+
+/** Whose work it is. A caller without a login has a share of its own. */
+export type Payer = Pick<Caller, 'login' | 'door' | 'peer'>
+type Work = () => void
+
+export class TimeShares {
+  readonly #host: Pick<Host, 'monotonicMs' | 'nextTurn'>
+  /**
+   * The waiting work of each account, oldest first. The first account is served next. Whoever adds work must bound it.
+   * Invariant: outside `#serve`, work waits only while the turn is spent, so new work never overtakes it.
+   */
+  readonly #waiting = new Map<string, Work[]>()
+  #spentMs = 0
+  /** The time at which the running work should stop. It is undefined while none runs. */
+  #untilMs: number | undefined
+  /** The account that `#serve` is serving, and the steps that its running work has left unfinished. */
+  #served: { readonly account: string; readonly unfinished: Work[] } | undefined
+  #isScheduled = false
+
+  constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
+    this.#host = host
+  }
+
+  /** True if further work must wait for a later turn. */
+  get isSpent(): boolean {
+    if (this.#untilMs === undefined) return this.#spentMs >= turnMs
+    return this.#host.monotonicMs() >= this.#untilMs
+  }
+
+  /** Runs `work` now, and counts its time. Work that has several parts should check `isSpent` between them. */
+  measure(work: Work): void {
+    if (this.#untilMs === undefined) this.#within(turnMs - this.#spentMs, work)
+    else work()
+  }
+
+  /** Runs `work` now if the turn has time left, and otherwise after the payer's earlier work. */
+  run(payer: Payer, work: Work): void {
+    if (this.isSpent) this.#queue(accountOf(payer), work)
+    else this.measure(work)
+  }
+
+  /**
+   * Takes the first step now, and the others as time allows. Work that the payer adds afterwards with `run` waits until
+   * the steps have ended. `failed` is called with whatever they throw.
+   */
+  begin(payer: Payer, steps: Steps, failed: (error: unknown) => void): void {
+    const advance = (): void => {
+      try {
+        do if (steps.next().done) return
+        while (!this.isSpent)
+      } catch (error) {
+        failed(error)
+        return
+      }
+      const account = accountOf(payer)
+      if (this.#served?.account === account) this.#served.unfinished.push(advance)
+      else this.#queue(account, advance)
+    }
+    this.measure(advance)
+  }
+
+  #queue(account: string, work: Work): void {
+    if (this.#waiting.get(account)?.push(work) === undefined) this.#waiting.set(account, [work])
+    this.#schedule()
+  }
+
+  #within(allowedMs: number, work: Work): void {
+    const fromMs = this.#host.monotonicMs()
+    this.#untilMs = fromMs + allowedMs
+    try {
+      work()
+    } finally {
+      this.#untilMs = undefined
+      this.#spentMs += this.#host.monotonicMs() - fromMs
+      if (this.#spentMs > 0) this.#schedule()
+    }
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#host.nextTurn(() => this.#serve())
+  }
+
+  #serve(): void {
+    this.#isScheduled = false
+    this.#spentMs = 0
+    try {
+      // An account with work left moves to the end of the map, so this loop serves the accounts in rotation.
+      for (const [account, queue] of this.#waiting) {
+        if (this.isSpent) return
+        this.#within(sliceMs, () => this.#serveAccount(account, queue))
+      }
+    } finally {
+      // Work has thrown if any is left in a turn that is not spent. It keeps its place ahead of new work.
+      if (this.#waiting.size > 0) {
+        this.#spentMs = turnMs
+        this.#schedule()
+      }
+    }
+  }
+
+  #serveAccount(account: string, queue: Work[]): void {
+    const unfinished: Work[] = []
+    this.#served = { account, unfinished }
+    try {
+      do queue.shift()?.()
+      while (queue.length > 0 && !this.isSpent)
+    } finally {
+      this.#served = undefined
+      queue.unshift(...unfinished)
+      this.#waiting.delete(account)
+      if (queue.length > 0) this.#waiting.set(account, queue)
+    }
+  }
+}
+
+function accountOf({ login, door, peer }: Payer): string {
+  return login?.user ?? `${door} ${peer}`
+}

@@ -1,0 +1,334 @@
+// Routes the requests to the HTTP API and the console. A request to the API is checked for its origin, logged in,
+// checked for the rights that its path needs, decoded as endpoints.ts describes, and passed to the dispatcher. The door
+// loads this file with the first such request, so that it does not slow down the start of a node.
+
+import { performance } from 'node:perf_hooks'
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import { QuorateError } from '@quorate/protocol'
+import { httpApiPrefix } from '@quorate/protocol/private'
+import { type Context, Hono } from 'hono'
+import type { EventLog } from '../../observe/log.ts'
+import type { Steps } from '../../text/steps.ts'
+import { ConsoleFiles, pageText } from './console-files.io.ts'
+import { setCookie } from './cookie.ts'
+import { decodedBody, type Endpoint, endpoints, type Invocation, targetOf } from './endpoints.ts'
+import { openStream, retryAnswer } from './event-stream.io.ts'
+import { type Exchange, waitMsOf } from './exchange.io.ts'
+import {
+  type ApiNode,
+  type Identity,
+  identify,
+  lapseOf,
+  logIn,
+  requireLogin,
+  sessionOf,
+} from './identity.ts'
+import { parseBody } from './json-body.ts'
+import type { HttpLimits } from './limits.ts'
+import { openApiDocument } from './openapi.ts'
+import { hostProblem, type KnownSites, originProblem } from './origins.ts'
+import { type Fields, invalid, shown } from './parameters.ts'
+import {
+  type ApiAnswer,
+  apiHeaders,
+  bodyOfError,
+  bytesOfBody,
+  errorAnswer,
+  HttpError,
+} from './statuses.ts'
+
+export interface ApiOptions {
+  readonly log: EventLog
+  /** Returns the node, or undefined while it starts. */
+  node?(): ApiNode | undefined
+  /** The values of `--http-url`. */
+  readonly urls?: readonly string[] | undefined
+  /** The folder with the console's files, if it is not the one in the package. */
+  readonly consoleFolder?: string | undefined
+}
+
+type Bindings = { Bindings: HttpBindings }
+/** Serves one method of one path. It resolves with undefined if it has begun the response itself. */
+type Serve = (exchange: Exchange, url: URL) => Promise<ApiAnswer | undefined>
+
+/** The interval at which an open request checks whether its cookie has expired or its secret has been rotated. */
+const reviewMs = 1000
+
+export class HttpApi {
+  readonly #options: ApiOptions
+  readonly #limits: HttpLimits
+  readonly #console: ConsoleFiles
+  readonly #exchanges = new WeakMap<object, Exchange>()
+  readonly #listener: ReturnType<typeof getRequestListener>
+  /** For each running long poll, a function that ends it if its login has ended. */
+  readonly #reviews = new Set<() => void>()
+  #isWatchingTable = false
+  #document: Uint8Array | undefined
+
+  constructor(options: ApiOptions, limits: HttpLimits) {
+    this.#options = options
+    this.#limits = limits
+    this.#console = new ConsoleFiles(options.consoleFolder)
+    // By default, Hono decodes a path before it matches it. The parameters are cut from the path as it was sent.
+    const app = new Hono<Bindings>({ getPath: ({ url }) => new URL(url).pathname })
+    const handler = (serve: Serve) => (context: Context<Bindings>) => this.#respond(context, serve)
+    const file = byMethod({ GET: (exchange, url) => this.#file(exchange, url) })
+    app.all('/', handler(file)).all('/assets/*', handler(file))
+    for (const [path, methods] of this.#paths()) {
+      app.all(path, handler(this.#sameOrigin(byMethod(methods))))
+    }
+    app.notFound(handler(this.#sameOrigin(notFound)))
+    this.#listener = getRequestListener(app.fetch, {
+      overrideGlobalObjects: false,
+      autoCleanupIncoming: false,
+      // The listener calls this if it cannot make a URL of the request.
+      errorHandler: () => {
+        const body = bodyOfError(invalid('the request needs a valid Host header'))
+        return Response.json(body, { status: 400, headers: apiHeaders })
+      },
+    })
+  }
+
+  serve(exchange: Exchange): void {
+    this.#exchanges.set(exchange.incoming, exchange)
+    void this.#listener(exchange.incoming, exchange.outgoing)
+  }
+
+  /** Throws a retriable error while the node starts, because it does not know its advertised host yet. */
+  #knownSites(): KnownSites {
+    return { host: this.#node().host, urls: this.#options.urls }
+  }
+
+  /** Serves a file of the console. Other sites may link to it, so only its host is checked. */
+  async #file({ incoming: { headers } }: Exchange, { pathname }: URL): Promise<ApiAnswer> {
+    if (this.#options.node?.() === undefined) {
+      return pageText(503, 'The node is starting. Reload this page in a moment.\n')
+    }
+    const problem = hostProblem(headers.host, this.#knownSites())
+    if (problem !== undefined) return pageText(403, `${problem}\n`)
+    return this.#console.answer(pathname, headers['accept-encoding'])
+  }
+
+  /** Returns `serve` with a check that refuses the requests of other sites. */
+  #sameOrigin(serve: Serve): Serve {
+    return (exchange, url) => {
+      const { incoming, request } = exchange
+      const problem = originProblem(incoming.headers, request.isHttps, this.#knownSites())
+      if (problem !== undefined) throw new QuorateError('QUORATE_PERMISSION', problem)
+      return serve(exchange, url)
+    }
+  }
+
+  /** Returns the methods of each path of the API, with parameters in Hono's syntax. */
+  #paths(): Map<string, Readonly<Record<string, Serve>>> {
+    const paths = new Map<string, Readonly<Record<string, Serve>>>([
+      [`${httpApiPrefix}/openapi.json`, { GET: (exchange) => this.#describe(exchange) }],
+      ['/api/session', { GET: (exchange) => this.#session(exchange) }],
+      ['/api/login', { POST: (exchange) => this.#logIn(exchange) }],
+      ['/api/logout', { POST: (exchange) => this.#logOut(exchange) }],
+    ])
+    for (const endpoint of endpoints) {
+      const path = httpApiPrefix + endpoint.path.replaceAll(/\{(\w+)\}/g, ':$1')
+      const serve: Serve = (exchange, url) => this.#operate(endpoint, exchange, url)
+      paths.set(path, { ...paths.get(path), [endpoint.method]: serve })
+    }
+    return paths
+  }
+
+  async #respond({ env, req }: Context<Bindings>, serve: Serve): Promise<Response> {
+    const exchange = this.#exchanges.get(env.incoming) as Exchange
+    const isChange = req.method !== 'GET' && req.method !== 'HEAD'
+    try {
+      const answer = await serve(exchange, new URL(req.url))
+      if (answer !== undefined) send(exchange, answer)
+    } catch (thrown) {
+      const error = this.#errorOf(thrown, exchange)
+      const answer = errorAnswer(error, isChange)
+      const isTemporary = !isChange && (error.retriable || answer.status === 503)
+      send(exchange, (isTemporary && retryAnswer(exchange, error)) || answer)
+    }
+    return RESPONSE_ALREADY_SENT
+  }
+
+  #errorOf(thrown: unknown, { request }: Exchange): QuorateError {
+    if (thrown instanceof QuorateError) return thrown
+    // The query is left out, because a client may have put a secret there.
+    this.#options.log.error('http.answer-failed', {
+      error: thrown,
+      url: request.target.split('?', 1)[0],
+    })
+    return new QuorateError(
+      'QUORATE_INTERNAL',
+      'see the event http.answer-failed in the log of the node',
+    )
+  }
+
+  #node(): ApiNode {
+    const node = this.#options.node?.()
+    if (node === undefined)
+      throw new QuorateError('QUORATE_CONNECTION_FAILED', 'the node is starting')
+    if (!this.#isWatchingTable) {
+      this.#isWatchingTable = true
+      node.guard.current.whenChanged(() => {
+        for (const review of this.#reviews) review()
+      })
+    }
+    return node
+  }
+
+  /** The document needs a login, because it tells the node's version. */
+  async #describe({ request, whenClosed }: Exchange): Promise<ApiAnswer> {
+    const node = this.#node()
+    const identity = await identify(node, request, Date.now(), whenClosed)
+    requireLogin(node, identity, request.peer, 'GET openapi')
+    this.#document ??= Buffer.from(JSON.stringify(openApiDocument(node.version, node.clusterId)))
+    return { status: 200, body: this.#document }
+  }
+
+  async #session(exchange: Exchange): Promise<ApiAnswer> {
+    const { request, whenClosed } = exchange
+    const node = this.#node()
+    const { admission } = await identify(node, request, Date.now(), whenClosed)
+    if (admission !== undefined) exchange.logIn(admission.login)
+    return { status: 200, body: sessionOf(node, admission) }
+  }
+
+  async #logIn(exchange: Exchange): Promise<ApiAnswer> {
+    const { request, whenClosed } = exchange
+    const node = this.#node()
+    const admission = await logIn(node, await this.#loginBody(exchange), request, whenClosed)
+    exchange.logIn(admission?.login)
+    const headers = { 'set-cookie': setCookie(node, admission?.login, Date.now(), request.isHttps) }
+    return { status: 200, headers, body: sessionOf(node, admission) }
+  }
+
+  async #loginBody(exchange: Exchange): Promise<Fields> {
+    const bytes = await exchange.readBody(this.#limits.loginBytesMax)
+    return exchange.compute(this.#node().logins.shares, parseBody(bytes))
+  }
+
+  async #logOut(exchange: Exchange): Promise<ApiAnswer> {
+    const node = this.#node()
+    await this.#loginBody(exchange)
+    const headers = {
+      'set-cookie': setCookie(node, undefined, Date.now(), exchange.request.isHttps),
+    }
+    return { status: 200, headers, body: sessionOf(node, undefined) }
+  }
+
+  async #operate(endpoint: Endpoint, exchange: Exchange, url: URL): Promise<ApiAnswer | undefined> {
+    const { request } = exchange
+    const { method, stream } = endpoint
+    const node = this.#node()
+    const identity = await identify(node, request, Date.now(), exchange.whenClosed)
+    requireLogin(node, identity, request.peer, endpoint.verb)
+    exchange.logIn(identity.admission?.login)
+    const invocation = await this.#invocationOf(endpoint, exchange, url)
+    // `receive` waits even if it is not asked to.
+    const waits = stream === true || endpoint.verb === 'receive' || waitMsOf(invocation) > 0
+    exchange.admit(waits ? 'waiting' : 'requests')
+    const call = (each: Invocation): Promise<unknown> =>
+      waits
+        ? this.#whileLoggedIn(node, identity, () => exchange.call(node, each))
+        : exchange.call(node, each)
+    if (stream) {
+      const errorOf = (thrown: unknown): QuorateError => this.#errorOf(thrown, exchange)
+      const { heartbeatMs } = this.#limits
+      await openStream(exchange, invocation, { heartbeatMs, call, errorOf })
+      return undefined
+    }
+    const before = performance.eventLoopUtilization()
+    const reply = await call(invocation)
+    // The console repeats a request less often the longer it keeps the node busy. Waiting for other nodes does not count.
+    const busyMs = performance.eventLoopUtilization(before).active
+    const headers = { 'server-timing': `busy;dur=${busyMs.toFixed(1)}` }
+    return (
+      endpoint.encode?.(reply as never) ?? {
+        status: endpoint.status ?? 200,
+        body: reply as object,
+        ...(method === 'GET' && { headers }),
+      }
+    )
+  }
+
+  /** Reads and decodes a request, unless its path already shows that the caller lacks a right. */
+  async #invocationOf(endpoint: Endpoint, exchange: Exchange, url: URL): Promise<Invocation> {
+    const { precheck, logins } = this.#node()
+    const path = url.pathname.slice(httpApiPrefix.length)
+    const target = targetOf(endpoint, path)
+    try {
+      precheck({ ...target, caller: exchange.caller })
+    } catch (refusal) {
+      await exchange.discardBody(this.#limits.bodyBytesMax)
+      throw refusal
+    }
+    const bytes =
+      endpoint.method === 'GET' ? undefined : await exchange.readBody(this.#limits.bodyBytesMax)
+    const idempotencyKey = exchange.incoming.headers['idempotency-key']?.toString()
+    function* decode(): Steps<unknown> {
+      const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)
+      return yield* decodedBody(endpoint, {
+        path,
+        query: url.search.slice(1),
+        body,
+        idempotencyKey,
+      })
+    }
+    return { ...target, body: await exchange.compute(logins.shares, decode()) }
+  }
+
+  /** Runs a call that may wait for a long time. It rejects as soon as the login ends, so no later record is revealed. */
+  async #whileLoggedIn(
+    node: ApiNode,
+    identity: Identity,
+    call: () => Promise<unknown>,
+  ): Promise<unknown> {
+    const earlier = lapseOf(node, identity, Date.now())
+    if (earlier !== undefined) throw earlier
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>()
+    const review = (): void => {
+      const lapse = lapseOf(node, identity, Date.now())
+      if (lapse !== undefined) reject(lapse)
+    }
+    const timer = identity.cookie === undefined ? undefined : setInterval(review, reviewMs)
+    this.#reviews.add(review)
+    call().then(resolve, reject)
+    try {
+      return await promise
+    } finally {
+      clearInterval(timer)
+      this.#reviews.delete(review)
+    }
+  }
+}
+
+function byMethod(methods: Readonly<Record<string, Serve>>): Serve {
+  return (exchange, url) => {
+    const { method } = exchange.request
+    const serve = methods[method === 'HEAD' ? 'GET' : method]
+    if (serve !== undefined) return serve(exchange, url)
+    const allow = Object.keys(methods).join(', ').replace('GET', 'GET, HEAD')
+    const detail = `this path does not take the method ${method}; use ${allow}, or look for another route in ${httpApiPrefix}/openapi.json`
+    throw new HttpError(405, 'QUORATE_INVALID_REQUEST', detail, { allow })
+  }
+}
+
+function notFound(_exchange: Exchange, { pathname }: URL): never {
+  const detail = `there is no route ${shown(pathname)}; ${httpApiPrefix}/openapi.json lists the routes`
+  throw new HttpError(404, 'QUORATE_INVALID_REQUEST', detail)
+}
+
+function send(exchange: Exchange, { status, headers, body }: ApiAnswer): void {
+  if (exchange.caller.closed) return
+  const bytes = bytesOfBody(body)
+  exchange.expectReader()
+  exchange.outgoing
+    .writeHead(status, {
+      ...apiHeaders,
+      'content-type': 'application/json',
+      ...headers,
+      'content-length': bytes.byteLength,
+    })
+    .end(bytes)
+}

@@ -1,0 +1,191 @@
+// `schedule-list` lists the schedules of all topics that the caller may describe, without their values and headers. It
+// lets an operator, who may read no record, find out what keeps producing. Each node returns the first schedules of the
+// partitions that it leads, and a page ends at the earliest point at which a node's list was truncated.
+
+import { QuorateError } from '@quorate/protocol'
+import {
+  matches as conforms,
+  delayedId,
+  operationOf,
+  type ReplyOf,
+} from '@quorate/protocol/private'
+import { z } from 'zod'
+import type { PeerMethod, Shape } from '../../api/peers.ts'
+import type { ApiRequest, Respond } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
+import type { Topic } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
+import { delays } from '../../partition/parts/delays.ts'
+import type { Schedule } from '../../partition/parts/held-change.ts'
+import { schedules } from '../../partition/parts/schedules.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
+import { synchronized } from '../common/metadata.ts'
+import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
+import { resolveTopic } from '../common/topic-lookup.ts'
+import { partitionsText, seesAll, seesTopic } from '../common/visibility.ts'
+import { type Candidate, decodedOf, read, readable, scheduleOf, timerOf } from './delayed-search.ts'
+
+type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
+
+/** The sort key of a schedule is its topic id, its partition and its number. A tick changes none of them. */
+const rankSchema = z.array(z.number()).length(3)
+const searchSchema = z.object({
+  /** The ids of the topics to search, in ascending order. */
+  topicIds: z.array(z.int()),
+  setBy: z.string().optional(),
+  showsUsers: z.boolean(),
+  after: rankSchema.optional(),
+})
+type Listed = ReplyOf<'schedule-list'>['schedules'][number]
+const listedSchedule = z.custom<Listed>((schedule) =>
+  conforms(operationOf('schedule-list').reply, { schedules: [schedule] }),
+)
+const foundSchema = z.object({
+  /** The keys of the partitions that the answer covers. */
+  led: z.array(z.string()),
+  rows: z.array(z.object({ rank: rankSchema, schedule: listedSchedule })),
+  /** True if the node has further schedules after these. */
+  isCut: z.boolean(),
+})
+type Search = Shape<typeof searchSchema>
+type Found = z.infer<typeof foundSchema>
+type Ranked = { readonly rank: readonly number[] }
+
+interface Match extends Pick<Candidate, 'held' | 'place' | 'setBy'> {
+  readonly rank: [topicId: number, partition: number, number: number]
+  readonly topic: string
+  readonly schedule: Schedule
+  readonly nextTickMs: number
+}
+
+const rowsMax = 500
+
+const schedulesMethod: PeerMethod<Search, Found, Context> = {
+  name: 'schedules',
+  request: searchSchema,
+  reply: foundSchema,
+  serve: searchHere,
+}
+
+function handleScheduleList(context: Context, request: ApiRequest<'schedule-list'>): void {
+  const { topic, setBy } = request.body
+  const after = pageStart(request.body, 3)
+  const list = (topics: readonly Topic[]): void => {
+    const topicIds = topics.map(({ id }) => id).sort((one, other) => one - other)
+    const search = { topicIds, setBy, showsUsers: seesAll(context, request), after }
+    // A read on this node never ends if its partition loses the leadership meanwhile.
+    context.host.after(2 * limits.peerQuestionTimeoutMs, () =>
+      request.fail(new QuorateError('QUORATE_TIMEOUT', 'a leader did not answer')),
+    )
+    const answered = (answers: Found[]): void => {
+      checkCovered(context, request, topics, answers)
+      request.respond(pageOf(answers, request.caller.replyBytesMax))
+    }
+    context.peers.callAll(schedulesMethod, search, request.guard(answered))
+  }
+  if (topic !== undefined) resolveTopic(context, request, topic, {}, (found) => list([found]))
+  else
+    synchronized(context, request, () =>
+      list(
+        context
+          .metadata()
+          .topics()
+          .filter(({ name }) => seesTopic(context, request, name)),
+      ),
+    )
+}
+
+/** Throws if no node has answered for a partition, because a partial list would look complete. */
+function checkCovered(
+  context: Context,
+  request: ApiRequest<'schedule-list'>,
+  topics: readonly Topic[],
+  answers: readonly Found[],
+): void {
+  const led = new Set(answers.flatMap((answer) => answer.led))
+  const missing = topics.flatMap(({ id: topicId, name, partitions }) =>
+    partitions.flatMap(({ partition }) =>
+      led.has(shardKey({ topicId, partition })) ? [] : { topic: name, partition },
+    ),
+  )
+  if (missing.length > 0)
+    throw new QuorateError('QUORATE_NO_LEADER', partitionsText(context, request, missing))
+}
+
+function pageOf(
+  answers: readonly Found[],
+  replyBytesMax = Number.POSITIVE_INFINITY,
+): ReplyOf<'schedule-list'> {
+  const [until] = answers.flatMap(({ rows, isCut }) => (isCut ? rows.slice(-1) : [])).sort(byRank)
+  // While a leader changes, two nodes may answer for one partition.
+  const distinct = new Map(answers.flatMap(({ rows }) => rows).map((row) => [row.rank.join(), row]))
+  const certain = [...distinct.values()]
+    .filter((row) => byRank(row, until ?? row) <= 0)
+    .sort(byRank)
+  // On a fabric, the reply must fit into one NATS message. The ranks, which the reply omits, leave room for `next`.
+  const page = firstWithin(certain, Math.min(limits.pageBytesMax, replyBytesMax - 128))
+  const last = page.length < certain.length ? page.at(-1) : until
+  return {
+    schedules: page.map(({ schedule }) => schedule),
+    ...(last === undefined ? {} : { next: last.rank.join('-') }),
+  }
+}
+
+function searchHere(context: Context, search: Search, done: Respond<Found>): void {
+  const { led, matches } = firstMatches(context, search)
+  const chosen = readable(matches.slice(0, rowsMax))
+  read(chosen, (batches) => {
+    if (chosen.some((match) => batches.get(match) === undefined)) {
+      done({
+        error: new QuorateError('QUORATE_TIMEOUT', 'a schedule cannot be read at the moment'),
+      })
+      return
+    }
+    const all = chosen.map((match) => {
+      const { rank, topic, nextTickMs } = match
+      const [, partition, number] = rank
+      const topicId = context.cluster.topicIds.toClient(rank[0])
+      const id = delayedId({ topic, topicId, partition, number })
+      const { timer = '' } = timerOf(decodedOf(batches.get(match)!))
+      const details = scheduleOf(match.schedule, search.showsUsers ? match.setBy : undefined)
+      return { rank, schedule: { id, topic, partition, timer, nextTickMs, ...details } }
+    })
+    const rows = firstWithin(all)
+    done({ value: { led, rows, isCut: rows.length < matches.length } })
+  })
+}
+
+/** Returns the schedules after the search's cursor, in order. It stops after the partition that fills a page. */
+function firstMatches(context: Context, search: Search): { led: string[]; matches: Match[] } {
+  const [led, matches]: [string[], Match[]] = [[], []]
+  const start = { rank: search.after ?? [0, 0, 0] }
+  for (const topicId of search.topicIds) {
+    const { name: topic = '', partitions = [] } = context.metadata().topicById(topicId) ?? {}
+    for (const { partition } of partitions) {
+      const key = shardKey({ topicId, partition })
+      const held = context.held.led.get(key)
+      if (held === undefined) continue
+      led.push(key)
+      const isPassed = byRank({ rank: [topicId, partition + 1, 0] }, start) <= 0
+      if (isPassed || matches.length > rowsMax) continue
+      const { machine } = held.leadership
+      for (const schedule of machine.part(schedules).all()) {
+        const rank: Match['rank'] = [topicId, partition, schedule.number]
+        const setBy = machine.part(schedules).setterOf(schedule.number)?.user
+        if (byRank({ rank }, start) <= 0 || setBy !== (search.setBy ?? setBy)) continue
+        const place = required(machine.part(delays).get(schedule.number), 'a schedule has a record')
+        matches.push({ rank, topic, held, place, schedule, setBy, nextTickMs: place.dueMs })
+      }
+    }
+  }
+  return { led, matches: matches.sort(byRank) }
+}
+
+function byRank(one: Ranked, other: Ranked): number {
+  return compareRanks(one.rank, other.rank)
+}
+
+export const scheduleListModule = handlerModule({ 'schedule-list': handleScheduleList }, [
+  schedulesMethod,
+])

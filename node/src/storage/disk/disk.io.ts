@@ -1,0 +1,494 @@
+// The real Disk, over node:fs. On Linux, a durable write is one writev on a second descriptor that
+// is opened with O_DSYNC, which needs only one trip through the thread pool. Elsewhere it is writev
+// followed by fdatasync. After a durable write or an fsync has failed, the file is never written or
+// synced again: the kernel has marked the lost pages clean, so a second fsync would falsely
+// succeed.
+import * as fs from 'node:fs'
+import {
+  type Disk,
+  DiskError,
+  type DiskErrorCode,
+  type DiskFile,
+  type Done,
+  type FileGuard,
+  folderOf,
+  type OpenMode,
+} from './disk.ts'
+import { fewEnough } from './gather.ts'
+import { copyOpenFile, isSameFile } from './open-file-copy.io.ts'
+
+const openFlags: Record<OpenMode, number> = {
+  read: fs.constants.O_RDONLY,
+  write: fs.constants.O_RDWR,
+  create: fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL,
+}
+/**
+ * The permissions of new files and directories. Only the owner has access, because they hold users'
+ * records and the cluster secret.
+ */
+const fileMode = 0o600
+const folderMode = 0o700
+
+const codes: Readonly<Record<string, DiskErrorCode>> = {
+  ENOSPC: 'ENOSPC',
+  EDQUOT: 'ENOSPC',
+  EMFILE: 'EMFILE',
+  ENFILE: 'EMFILE',
+  EIO: 'EIO',
+  EROFS: 'EIO',
+  ENOENT: 'ENOENT',
+  ENOTDIR: 'ENOENT',
+  EEXIST: 'EEXIST',
+  ENOTEMPTY: 'EEXIST',
+  EACCES: 'EACCES',
+  EPERM: 'EACCES',
+}
+
+export function createNodeDisk(options: { readonly synchronousWrites?: boolean } = {}): Disk {
+  return new NodeDisk(options.synchronousWrites ?? process.platform === 'linux')
+}
+
+const guard: FileGuard = {
+  checkAccess: (path, done) =>
+    fs.access(path, fs.constants.R_OK | fs.constants.W_OK, settle(path, done)),
+  checkPlace: (file, done) => (file as NodeFile).checkPlace(done),
+  restore: (file, done) => (file as NodeFile).restore(done),
+}
+
+class NodeDisk implements Disk {
+  readonly guard = guard
+  readonly #synchronousWrites: boolean
+
+  constructor(synchronousWrites: boolean) {
+    this.#synchronousWrites = synchronousWrites
+  }
+
+  openSync(path: string, mode: OpenMode): DiskFile {
+    return attempt(path, () => this.#wrap(path, fs.openSync(path, openFlags[mode], fileMode)))
+  }
+
+  open(
+    path: string,
+    mode: OpenMode,
+    done: (error: DiskError | undefined, file: DiskFile) => void,
+  ): void {
+    fs.open(path, openFlags[mode], fileMode, (error, descriptor) => {
+      if (error !== null) done(wrap(path, error), undefined as never)
+      else done(undefined, this.#wrap(path, descriptor))
+    })
+  }
+
+  listSync(folder: string): string[] {
+    try {
+      return fs.readdirSync(folder).sort()
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+      throw wrap(folder, error)
+    }
+  }
+
+  existsSync(path: string): boolean {
+    try {
+      fs.accessSync(path)
+      return true
+    } catch (error) {
+      // An inaccessible file must not look missing, or recovery would treat it as lost data.
+      const failure = wrap(path, error)
+      if (failure.code === 'EACCES') throw failure
+      return false
+    }
+  }
+
+  makeFolderSync(path: string): void {
+    attempt(path, () => fs.mkdirSync(path, { mode: folderMode }))
+  }
+
+  makeFolder(path: string, done: Done): void {
+    fs.mkdir(path, { mode: folderMode }, settle(path, done))
+  }
+
+  renameSync(from: string, to: string): void {
+    attempt(from, () => fs.renameSync(from, to))
+  }
+
+  rename(from: string, to: string, done: Done): void {
+    fs.rename(from, to, settle(from, done))
+  }
+
+  removeSync(path: string): void {
+    attempt(path, () => {
+      if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path)
+      else fs.unlinkSync(path)
+    })
+  }
+
+  remove(path: string, done: Done): void {
+    fs.lstat(path, (error, found) => {
+      if (error !== null) done(wrap(path, error))
+      else if (found.isDirectory()) fs.rmdir(path, settle(path, done))
+      else fs.unlink(path, settle(path, done))
+    })
+  }
+
+  syncFolderSync(folder: string): void {
+    attempt(folder, () => {
+      const descriptor = fs.openSync(folder, fs.constants.O_RDONLY)
+      try {
+        fs.fsyncSync(descriptor)
+      } finally {
+        fs.closeSync(descriptor)
+      }
+    })
+  }
+
+  syncFolder(folder: string, done: Done): void {
+    fs.open(folder, fs.constants.O_RDONLY, (openError, descriptor) => {
+      if (openError !== null) {
+        done(wrap(folder, openError))
+        return
+      }
+      fs.fsync(descriptor, (error) => {
+        fs.close(descriptor, () => done(error === null ? undefined : wrap(folder, error)))
+      })
+    })
+  }
+
+  freeBytes(path: string, done: (error: DiskError | undefined, bytes: number) => void): void {
+    fs.statfs(path, (error, found) => {
+      if (error !== null) done(wrap(path, error), 0)
+      // `bavail` counts units of `frsize`. `bsize` may differ, and is used only as a fallback.
+      else done(undefined, found.bavail * (found.frsize || found.bsize))
+    })
+  }
+
+  #wrap(path: string, descriptor: number): DiskFile {
+    return new NodeFile(path, descriptor, this.#synchronousWrites)
+  }
+}
+
+class NodeFile implements DiskFile {
+  readonly path: string
+  #descriptor: number
+  readonly #synchronousWrites: boolean
+  /** The O_DSYNC descriptor, or -1 until the first durable write opens it. */
+  #durable = -1
+  /** The error of the first failed fsync or durable write. Every later write and fsync fails with the same error. */
+  #failed: DiskError | undefined
+  #closed = false
+  /** The number of asynchronous operations in progress. */
+  #running = 0
+  /** The operations that wait for `restore`. It is undefined unless the file is being restored. */
+  #held: (() => void)[] | undefined
+  /** Starts the restore that waits for the operations in progress. */
+  #whenIdle: (() => void) | undefined
+
+  constructor(path: string, descriptor: number, synchronousWrites: boolean) {
+    this.path = path
+    this.#descriptor = descriptor
+    this.#synchronousWrites = synchronousWrites
+  }
+
+  readSync(into: Uint8Array, position: number): number {
+    return attempt(this.path, () => {
+      let read = 0
+      while (read < into.byteLength) {
+        const count = fs.readSync(
+          this.#descriptor,
+          into,
+          read,
+          into.byteLength - read,
+          position + read,
+        )
+        if (count === 0) break
+        read += count
+      }
+      return read
+    })
+  }
+
+  read(
+    into: Uint8Array,
+    position: number,
+    done: (error: DiskError | undefined, bytesRead: number) => void,
+  ): void {
+    this.#run(done, (ended) => this.#read(into, position, ended))
+  }
+
+  #read(
+    into: Uint8Array,
+    position: number,
+    done: (error: DiskError | undefined, bytesRead: number) => void,
+  ): void {
+    let read = 0
+    const next = (): void => {
+      const wanted = into.byteLength - read
+      fs.read(this.#descriptor, into, read, wanted, position + read, (error, count) => {
+        if (error !== null) {
+          done(wrap(this.path, error), read)
+          return
+        }
+        read += count
+        if (count === 0 || read === into.byteLength) done(undefined, read)
+        else next()
+      })
+    }
+    next()
+  }
+
+  writeSync(bytes: Uint8Array, position: number): void {
+    this.#refuseAfterFailure()
+    attempt(this.path, () => {
+      let written = 0
+      while (written < bytes.byteLength) {
+        const rest = bytes.byteLength - written
+        written += fs.writeSync(this.#descriptor, bytes, written, rest, position + written)
+      }
+    })
+  }
+
+  write(pieces: readonly Uint8Array[], position: number, done: Done): void {
+    this.#run(done, (ended) => this.#write(pieces, position, ended))
+  }
+
+  #write(pieces: readonly Uint8Array[], position: number, done: Done): void {
+    if (this.#failed !== undefined) {
+      this.#failLater(done)
+      return
+    }
+    writeAll(this.path, this.#descriptor, pieces, position, done)
+  }
+
+  writeDurable(pieces: readonly Uint8Array[], position: number, done: Done): void {
+    this.#run(done, (ended) => this.#writeDurable(pieces, position, ended))
+  }
+
+  #writeDurable(pieces: readonly Uint8Array[], position: number, done: Done): void {
+    if (this.#failed !== undefined) {
+      this.#failLater(done)
+      return
+    }
+    if (!this.#opensDurable()) {
+      writeAll(this.path, this.#descriptor, pieces, position, (error) => {
+        if (error === undefined) this.#sync(done)
+        else done(this.#remember(error))
+      })
+      return
+    }
+    writeAll(this.path, this.#durable, pieces, position, (error) => done(this.#remember(error)))
+  }
+
+  syncSync(): void {
+    this.#refuseAfterFailure()
+    try {
+      fs.fdatasyncSync(this.#descriptor)
+    } catch (error) {
+      throw this.#remember(wrap(this.path, error))!
+    }
+  }
+
+  sync(done: Done): void {
+    this.#run(done, (ended) => this.#sync(ended))
+  }
+
+  #sync(done: Done): void {
+    if (this.#failed !== undefined) {
+      this.#failLater(done)
+      return
+    }
+    fs.fdatasync(this.#descriptor, (error) => {
+      done(this.#remember(error === null ? undefined : wrap(this.path, error)))
+    })
+  }
+
+  sizeSync(): number {
+    return attempt(this.path, () => fs.fstatSync(this.#descriptor).size)
+  }
+
+  close(): void {
+    // Never close twice, because the descriptor's number may by then belong to another file or socket.
+    if (this.#closed) return
+    this.#closed = true
+    // A restore still uses the descriptors, and closes them when it ends.
+    if (this.#held === undefined) this.#closeDescriptors()
+  }
+
+  checkPlace(done: Done): void {
+    fs.stat(this.path, { bigint: true }, (error, found) => {
+      if (this.#closed) done(undefined)
+      else if (error !== null) done(wrap(this.path, error))
+      else {
+        fs.fstat(this.#descriptor, { bigint: true }, (ownError, own) => {
+          if (this.#closed || ownError !== null || isSameFile(found, own)) done(undefined)
+          else done(new DiskError('ENOENT', this.path, 'it has been replaced'))
+        })
+      }
+    })
+  }
+
+  /** Implements `FileGuard.restore`. The previous restore of this file must have ended. */
+  restore(done: Done): void {
+    if (this.#held !== undefined) throw new Error(`${this.path} is already being restored`)
+    if (this.#closed) {
+      setImmediate(() => done(undefined))
+      return
+    }
+    const held: (() => void)[] = []
+    this.#held = held
+    const finish: Done = (error) => {
+      this.#held = undefined
+      for (const start of held) start()
+      if (this.#closed) this.#closeDescriptors()
+      done(error)
+    }
+    const start = (): void => {
+      this.#whenIdle = undefined
+      this.#restore().then(finish, (error) => finish(wrap(this.path, error)))
+    }
+    if (this.#running === 0) start()
+    else this.#whenIdle = start
+  }
+
+  async #restore(): Promise<DiskError | undefined> {
+    const temporary = `${this.path}.tmp`
+    const folder = await fs.promises.open(folderOf(this.path), 'r')
+    try {
+      await copyOpenFile(this.#descriptor, temporary, fileMode)
+      if (this.#closed) return undefined
+      this.#continueWith(temporary)
+      // Until the directory is synced, a power cut could undo the rename, so no write may succeed without it.
+      return await folder.sync().then(
+        () => undefined,
+        (error) => this.#remember(wrap(this.path, error)),
+      )
+    } finally {
+      await fs.promises.unlink(temporary).catch(ignore)
+      await folder.close()
+    }
+  }
+
+  /** Renames the copy to this file's path. It is synchronous, so that the owner cannot recycle the file in between. */
+  #continueWith(copy: string): void {
+    const descriptor = fs.openSync(copy, openFlags.write)
+    try {
+      fs.renameSync(copy, this.path)
+    } catch (error) {
+      fs.close(descriptor, ignore)
+      throw error
+    }
+    this.#closeDescriptors()
+    this.#descriptor = descriptor
+    this.#durable = -1
+  }
+
+  /** Starts an asynchronous operation, or holds it back while the file is being restored. */
+  #run<Result extends unknown[]>(
+    done: (...result: Result) => void,
+    start: (ended: (...result: Result) => void) => void,
+  ): void {
+    if (this.#held !== undefined) {
+      this.#held.push(() => this.#run(done, start))
+      return
+    }
+    this.#running += 1
+    start((...result) => {
+      this.#running -= 1
+      if (this.#running === 0) this.#whenIdle?.()
+      done(...result)
+    })
+  }
+
+  #closeDescriptors(): void {
+    fs.close(this.#descriptor, ignore)
+    if (this.#durable !== -1) fs.close(this.#durable, ignore)
+  }
+
+  /** Opens the O_DSYNC descriptor if needed. Returns false if writes must use fdatasync instead. */
+  #opensDurable(): boolean {
+    if (!this.#synchronousWrites || this.#durable !== -1) return this.#synchronousWrites
+    try {
+      const durable = fs.openSync(this.path, fs.constants.O_WRONLY | fs.constants.O_DSYNC)
+      const statOf = (descriptor: number) => fs.fstatSync(descriptor, { bigint: true })
+      // If another file has taken this path, the writes must not go there.
+      if (isSameFile(statOf(durable), statOf(this.#descriptor))) this.#durable = durable
+      else fs.close(durable, ignore)
+      return this.#durable !== -1
+    } catch {
+      // The usual cause is that no file descriptor is free. Nothing has been written yet, so it is
+      // safe to fall back to fdatasync.
+      return false
+    }
+  }
+
+  #remember(error: DiskError | undefined): DiskError | undefined {
+    if (error !== undefined) this.#failed ??= error
+    return error
+  }
+
+  #refuseAfterFailure(): void {
+    if (this.#failed !== undefined) throw this.#failed
+  }
+
+  #failLater(done: Done): void {
+    const failed = this.#failed
+    setImmediate(() => done(failed))
+  }
+}
+
+/** Writes all pieces, and continues after a short write. */
+function writeAll(
+  path: string,
+  descriptor: number,
+  pieces: readonly Uint8Array[],
+  position: number,
+  done: Done,
+): void {
+  const list = fewEnough(pieces)
+  fs.writev(descriptor, list as Uint8Array[], position, (error, written) => {
+    if (error !== null) {
+      done(wrap(path, error))
+      return
+    }
+    const rest = dropBytes(list, written)
+    if (rest.length === 0) done(undefined)
+    else writeAll(path, descriptor, rest, position + written, done)
+  })
+}
+
+function dropBytes(pieces: readonly Uint8Array[], bytes: number): Uint8Array[] {
+  let left = bytes
+  const rest: Uint8Array[] = []
+  for (const piece of pieces) {
+    if (left >= piece.byteLength) {
+      left -= piece.byteLength
+      continue
+    }
+    rest.push(left === 0 ? piece : piece.subarray(left))
+    left = 0
+  }
+  return rest
+}
+
+function settle(path: string, done: Done): (error: NodeJS.ErrnoException | null) => void {
+  return (error) => done(error === null ? undefined : wrap(path, error))
+}
+
+function attempt<Result>(path: string, run: () => Result): Result {
+  try {
+    return run()
+  } catch (error) {
+    throw wrap(path, error)
+  }
+}
+
+function wrap(path: string, error: unknown): DiskError {
+  if (error instanceof DiskError) return error
+  const { code, message } = error as NodeJS.ErrnoException
+  const known = codes[code ?? ''] ?? 'OTHER'
+  const help = known === 'EMFILE' ? '; raise the limit that `ulimit -n` shows' : ''
+  // Node's message has the code and the path too, which DiskError adds.
+  const start = message.startsWith(`${known}: `) ? known.length + 2 : 0
+  const end = message.endsWith(` '${path}'`) ? -(path.length + 3) : undefined
+  return new DiskError(known, path, message.slice(start, end) + help, error)
+}
+
+function ignore(): void {}

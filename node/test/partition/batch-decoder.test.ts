@@ -1,0 +1,46 @@
+// Decodes batches with the inflater of a real node.
+import { chunksOf, decodeBatch, encodeBatch, type WalkedBatch } from '@quorate/protocol'
+import { noProducer } from '@quorate/protocol/private'
+import { expect, test } from 'vitest'
+import { TimeShares } from '../../src/access/time-shares.ts'
+import {
+  BatchDecoder,
+  boundedRecord,
+  shownHeadersMax,
+} from '../../src/partition/leader/batch-decoder.ts'
+import { inflater } from '../../src/partition/leader/inflater.io.ts'
+
+const host = { monotonicMs: () => performance.now(), nextTurn: setImmediate }
+const decoder = new BatchDecoder(new TimeShares(host), inflater)
+const empty = { key: null, value: null, timestampMs: 0 }
+const decoded = (batch: Uint8Array): Promise<WalkedBatch | undefined> =>
+  new Promise((resolve) => decoder.decode(chunksOf(batch), (run) => run(), resolve))
+
+test.each(['gzip', 'zstd'] as const)(
+  'only a large %s batch waits for its turn',
+  async (compression) => {
+    const records = Array.from({ length: 5 }, (_, at) => ({
+      ...empty,
+      key: Uint8Array.of(at),
+      value: new Uint8Array(500_000),
+    }))
+    const small = encodeBatch(records.slice(0, 1), { ...noProducer, compression })
+    const large = encodeBatch(records, { ...noProducer, compression })
+    expect(decoder.atOnce(chunksOf(small))).toMatchObject({ baseOffset: 0 })
+    expect(decoder.atOnce(chunksOf(large))).toBe('large')
+    const damaged = large.slice().fill(7, 70, 90)
+    const [first, second] = await Promise.all([decoded(damaged), decoded(large)])
+    expect(first).toBeUndefined()
+    expect(second?.recordAt(4).key).toEqual(decodeBatch(large)[4]!.key)
+  },
+)
+
+test('headers are left out only of a record that is too large to be delivered', async () => {
+  const records = [40_000, 1_000_000, 1].map((count) => ({
+    ...empty,
+    headers: Array(count).fill({ key: 'h', value: null }),
+  }))
+  const walked = await decoded(encodeBatch(records, { ...noProducer, compression: 'zstd' }))
+  const counts = [0, 1, 2].map((offset) => boundedRecord(walked!, offset).headers.length)
+  expect(counts).toEqual([40_000, shownHeadersMax + 1, 1])
+})

@@ -1,0 +1,85 @@
+// Validates the decompressed records of a batch, and notes each one's position and key hash without creating an object
+// for it. It validates as strictly as `readRecord` in record-codec.ts, so members can decode every accepted record.
+// It works in steps, so that a node can let its event loop run while it indexes a large batch.
+import { QuorateError } from './error.ts'
+import { namesExpiry } from './expiry.ts'
+import { murmur2Between } from './partitioner.ts'
+import type { BatchHeader } from './record-batch.ts'
+import { VarintReader } from './varint.ts'
+
+/** The number of bytes that one step covers. That takes at most a few milliseconds. */
+const stepBytes = 128 * 1024
+
+export class RecordIndex {
+  readonly bytes: Uint8Array
+  /** Two numbers for each record, its position in `bytes` and its key hash, followed by the end of the last record. */
+  readonly entries: Int32Array
+  /** True if any record has an expiry header. */
+  hasExpiry = false
+  readonly #header: BatchHeader
+  readonly #reader: VarintReader
+  /** The number of records that have been begun, and the end and the unread headers of the last of them. */
+  #begun = 0
+  #end = 0
+  #headersLeft = 0
+
+  constructor(header: BatchHeader, bytes: Uint8Array) {
+    this.#header = header
+    this.bytes = bytes
+    this.entries = new Int32Array(2 * header.recordCount + 1)
+    this.#reader = new VarintReader(bytes)
+  }
+
+  /** Indexes further records, and returns true once all are done. Throws QUORATE_CORRUPT_BATCH. */
+  step(): boolean {
+    const reader = this.#reader
+    const pauseAt = reader.position + stepBytes
+    for (;;) {
+      for (; this.#headersLeft > 0; this.#headersLeft -= 1) {
+        if (reader.position >= pauseAt) return false
+        const nameFrom = skipField(reader)
+        if (nameFrom < 0) throw corrupt('header without a name')
+        this.hasExpiry ||= namesExpiry(this.bytes, nameFrom, reader.position)
+        skipField(reader)
+      }
+      if (reader.position !== this.#end)
+        throw corrupt(`record ${this.#begun - 1} is not as long as it says`)
+      if (this.#begun === this.#header.recordCount) break
+      if (reader.position >= pauseAt) return false
+      this.#beginRecord()
+    }
+    if (reader.remaining !== 0) throw corrupt('bytes after the last record')
+    return true
+  }
+
+  /** Reads the next record up to its headers. */
+  #beginRecord(): void {
+    const reader = this.#reader
+    const record = this.#begun++
+    this.#end = reader.varint() + reader.position
+    reader.byte()
+    const timestampMs = this.#header.baseTimestampMs + reader.varlong()
+    if (!Number.isSafeInteger(timestampMs)) throw corrupt(`record ${record} has no valid timestamp`)
+    if (reader.varint() !== record) throw corrupt(`record ${record} has another offset delta`)
+    const keyFrom = skipField(reader)
+    this.entries[2 * record + 1] =
+      keyFrom < 0 ? 0 : murmur2Between(this.bytes, keyFrom, reader.position) || 1
+    this.entries[2 * record + 2] = this.#end
+    skipField(reader)
+    this.#headersLeft = reader.varint()
+    if (this.#headersLeft < 0) throw corrupt(`${this.#headersLeft} headers`)
+  }
+}
+
+/** Skips a field and returns the position of its bytes, or -1 if it is null. */
+export function skipField(reader: VarintReader): number {
+  const length = reader.varint()
+  if (length === -1) return -1
+  if (length < 0 || length > reader.remaining) throw corrupt(`field of ${length} bytes`)
+  reader.position += length
+  return reader.position - length
+}
+
+function corrupt(detail: string): QuorateError {
+  return new QuorateError('QUORATE_CORRUPT_BATCH', detail)
+}
