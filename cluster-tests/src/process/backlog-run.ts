@@ -2,7 +2,7 @@
 // nodes are killed and the calls are broken off and made again. For the test and for backlog-chaos.ts.
 import { type Client, type SelectionOptions, type Topic, topic } from '@quorate/client'
 import { PlannedCluster } from 'quorate/laboratory'
-import { untilSettled } from './workers.ts'
+import { describeWithLag, untilSettled } from './workers.ts'
 
 export interface BacklogResult {
   readonly records: number
@@ -121,7 +121,7 @@ class BacklogRun {
   }
 
   async #expect(group: string, wanted: { lag: number; parked: number }): Promise<void> {
-    const { lag, parked = 0 } = (await this.#client.admin.describeGroup(group))[0]!
+    const { lag, parked } = await describeWithLag(this.#client, group, 30_000)
     if (lag !== wanted.lag || parked !== wanted.parked)
       this.#problems.push(`${group} has a lag of ${lag}, and ${parked} parked`)
   }

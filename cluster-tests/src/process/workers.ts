@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Client, type GroupOptions, topic } from '@quorate/client'
+import { type Client, type GroupDescription, type GroupOptions, topic } from '@quorate/client'
 import { disownProcess, type LocalCluster, ownProcess, waitUntil } from 'quorate/laboratory'
 
 export interface Job {
@@ -115,6 +115,22 @@ export async function sendJobs(client: Client, name: string, jobs: readonly Job[
   const target = topic<Job>(name, { key: ({ key }) => key })
   await using producer = client.producer()
   await Promise.all(jobs.map((job) => producer.send(target, job)))
+}
+
+/**
+ * Returns the first description of a group that has a lag. The lag is unknown while a partition changes its leader,
+ * which also happens without a fault: a restarted node takes its partitions back about a second after it is ready.
+ */
+export function describeWithLag(
+  client: Client,
+  group: string,
+  timeoutMs: number,
+): Promise<GroupDescription> {
+  const withLag = async (): Promise<GroupDescription | false> => {
+    const [described] = await client.admin.describeGroup(group)
+    return described?.lag !== undefined && described
+  }
+  return waitUntil(`the lag of ${group} is known`, withLag, { timeoutMs })
 }
 
 export async function untilSettled(

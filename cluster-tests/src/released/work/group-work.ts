@@ -100,10 +100,13 @@ export const unhandledRecords: Work<void> = {
     await client.admin.replayParked(group, {})
   },
   async finish(context) {
-    const { client, topic, group } = context
+    const { client, topic, group, waitUntil } = context
     assert.deepEqual(await drain(context), ['replayed#1'])
-    const [described] = await client.admin.describeGroup(group)
-    assert.partialDeepStrictEqual(described?.unhandled, { skipped: 1, dropped: 1, expired: 0 })
+    const unhandled = await waitUntil(
+      `the counts of ${group} are known`,
+      async () => (await client.admin.describeGroup(group))[0]?.unhandled,
+    )
+    assert.partialDeepStrictEqual(unhandled, { skipped: 1, dropped: 1, expired: 0 })
     for (const [offset, state] of ['skipped', 'dropped', 'settled'].entries()) {
       const [trace] = await client.admin.trace(topic, { partition: 0, offset })
       assert.partialDeepStrictEqual(trace?.groups, [{ group, state }])

@@ -11,6 +11,7 @@ import { restore as rewindFiles } from '../../../src/power-cut/restore.ts'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { cuttable } from '../../../src/process/power-cuts.ts'
 import { audit, type Entry, entries, post, postings } from '../../../src/process/transfer-books.ts'
+import { describeWithLag } from '../../../src/process/workers.ts'
 import { needs } from '../../support/needs.ts'
 import { blocks } from '../../support/page-blocks.ts'
 import {
@@ -268,10 +269,7 @@ test('backups taken under load, a kill and a power cut restore balanced books, a
   expect(await site.restore()).toContain('restored users: ada, backup')
   expect((await desk.paste(backups('quorate user ls'))).stdout).toContain(', locked')
   const client = await site.connect()
-  // A group's lag is unknown until all its partitions have a leader.
-  const lag = async () => (await client.admin.describeGroup('ledger'))[0]!.lag
-  await waitUntil('the lag is known', async () => (await lag()) !== undefined, patiently)
-  expect(await lag()).toBeGreaterThan(0)
+  expect((await describeWithLag(client, 'ledger', patiently.timeoutMs)).lag).toBeGreaterThan(0)
   await Promise.all([post(client), keepLedger(client, pool)])
   const later = teller.told.size
   teller.start(client)
