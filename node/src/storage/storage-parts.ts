@@ -103,12 +103,20 @@ export function startParts(
   const openFiles = new OpenFiles(disk, settings.openFilesMax)
   const pending = new Pending()
   const remover = new Remover(disk, openFiles, pending)
-  const shared = { disk, folder, identity, settings, remover, openFiles, pending }
+  const watch: FileWatch | undefined =
+    disk.guard &&
+    new FileWatch(disk.guard, {
+      disk,
+      folder,
+      files: () => [...hardStateActor.files, ...walActor.files.listed.map(({ file }) => file)],
+      writeManifest: (done) => manifest.reply({ type: 'change', change: (same) => same, done }),
+      event: owner.event,
+    })
+  const shared = { disk, folder, identity, settings, remover, openFiles, pending, watch }
   const hardStateActor = createHardState(disk, settings, opened, owner)
   const hardState = spawner.spawn('hard-state', () => hardStateActor, spawnOptions)
   const manifestActor = new ManifestActor(opened.manifest, {
-    disk,
-    folder,
+    ...shared,
     failed,
     workFailed,
     retryMs: settings.diskRetryMs,
@@ -139,18 +147,9 @@ export function startParts(
   })
   const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
   const reader = new LogReader(gate, openFiles, pending)
-  const watch =
-    disk.guard &&
-    new FileWatch(disk.guard, {
-      disk,
-      folder,
-      files: () => [...hardStateActor.files, ...walActor.files.listed.map(({ file }) => file)],
-      writeManifest: (done) => manifest.reply({ type: 'change', change: (same) => same, done }),
-      event: owner.event,
-    })
-  const monitors = startMonitors({ ...shared, gate, walActor, watch }, spawner, owner)
+  const monitors = startMonitors({ ...shared, gate, walActor }, spawner, owner)
   const refs = { hardState, manifest, wal, segments }
-  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader, watch }
+  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader }
 }
 
 type Shared = Pick<StorageParts, 'disk' | 'folder' | 'identity' | 'settings' | 'openFiles'>

@@ -464,6 +464,7 @@ export class Storage {
       this.#later(() => done(this.#failure))
       return
     }
+    this.#parts.watch?.stopWaiting()
     this.#lifecycle.whenIdle(() => {
       let open = this.#replicas.size
       if (open === 0) closeParts(this.#parts, done)

@@ -34,16 +34,18 @@ async function start(data: string, checkEveryMs = 5, disk: Disk = createNodeDisk
   const events: StorageEvent[] = []
   const options = { ...smallOptions, random, diskRetryMs: checkEveryMs, diskReserveBytes: 0 }
   const opened = openStorage(disk, data, options)
+  const failures: Error[] = []
+  onTestFinished(() => expect(failures).toEqual([]))
   const nextWalFile = () => readManifestSync(disk, data)!.manifest.nextWalFile
   const spare = nextWalFile()
   const storage = opened.start(new ActorSystem({ name: 'n1', host, random }), {
-    failed: (error) => expect(error).toBeUndefined(),
+    failed: (error) => failures.push(error),
     event: (event) => events.push(event),
   })
   const { log } = storage.shards.get(metadata)!
-  const append = () =>
+  const append = (bytes = 100) =>
     new Promise((done) => {
-      const entries = makeRecords(log.pointAt(log.lastIndex)!, log.endOffset, [100], 1)
+      const entries = makeRecords(log.pointAt(log.lastIndex)!, log.endOffset, [bytes], 1)
       storage.persist(metadata, { hardState: { term: 1, votedFor: 1 }, entries }, done)
     })
   await append()
@@ -55,7 +57,8 @@ async function start(data: string, checkEveryMs = 5, disk: Disk = createNodeDisk
   })
   await append()
   const names = () => events.map(({ event }) => event)
-  return { storage, log, append, names, close: () => new Promise((done) => storage.close(done)) }
+  const close = () => new Promise((done) => storage.close(done))
+  return { storage, log, append, names, close, failures }
 }
 
 function walFiles(data: string): string[] {
@@ -117,6 +120,70 @@ test('a node refuses records while its directory is gone, and leaves a replaceme
   await until(() => expect(node.storage.writable()).toBeUndefined())
   expect([...new Set(node.names())]).toEqual(['storage.unusable', 'storage.usable-again'])
   await node.close()
+})
+
+/** Moves the data directory away, and starts more writes than the current WAL file and its spare can hold. */
+async function outgrowWithoutFolder(data: string) {
+  const node = await start(data, 100)
+  fs.renameSync(data, `${data}.moved`)
+  const bytes = smallOptions.walFileBytes! / 16
+  const written = Promise.all(Array.from({ length: 48 }, () => node.append(bytes)))
+  await until(() => {
+    expect(node.storage.fault).toMatchObject({ kind: 'lost' })
+    expect(node.storage.metrics().walFiles).toBe(2)
+  })
+  return { ...node, written }
+}
+
+/** Puts another directory in place of the moved one for three checks, and then moves the node's own back. */
+async function expectReplacementUntouched(data: string): Promise<void> {
+  fs.mkdirSync(`${data}/wal`, { recursive: true })
+  const checks = vi.spyOn(createNodeDisk().guard!, 'checkPlace')
+  await until(() => expect(checks.mock.calls.length).toBeGreaterThan(2))
+  checks.mockRestore()
+  expect(fs.readdirSync(data, { recursive: true })).toEqual(['wal'])
+  fs.renameSync(data, `${data}.other`)
+  fs.renameSync(`${data}.moved`, data)
+}
+
+test('a node that needs a new WAL file waits for its directory, and writes nothing into another', async () => {
+  const data = formatted()
+  const node = await outgrowWithoutFolder(data)
+  expect(node.failures).toEqual([])
+  await expectReplacementUntouched(data)
+  await node.written
+  await node.close()
+  await expectWhole(data, node.log.lastIndex)
+})
+
+test('a manifest is written only after the directory is back', async () => {
+  const data = formatted()
+  const disk = createNodeDisk()
+  const node = await start(data, 5, disk)
+  // The directory is moved just as the next spare WAL file is about to be added to the manifest.
+  const open = disk.open.bind(disk)
+  const spy = vi.spyOn(disk, 'open').mockImplementation((path, mode, done) => {
+    if (path.endsWith('manifest.A.tmp')) {
+      spy.mockRestore()
+      fs.renameSync(data, `${data}.moved`)
+    }
+    open(path, mode, done)
+  })
+  const bytes = smallOptions.walFileBytes! / 16
+  const written = Promise.all(Array.from({ length: 48 }, () => node.append(bytes)))
+  await until(() => expect(node.storage.fault).toMatchObject({ kind: 'lost' }))
+  await expectReplacementUntouched(data)
+  await written
+  await node.close()
+  await expectWhole(data, node.log.lastIndex)
+})
+
+test('a node that is told to stop does not wait for its directory, and reports the failure', async () => {
+  const node = await outgrowWithoutFolder(formatted())
+  expect(node.failures).toEqual([])
+  void node.close()
+  await until(() => expect(node.failures).not.toEqual([]))
+  expect(node.failures.splice(0)[0]).toMatchObject({ code: 'QUORATE_STORAGE_FAILED' })
 })
 
 test('a node reports a directory that it may not use, until the owner is restored', async () => {

@@ -100,6 +100,20 @@ export interface FileGuard {
   restore(file: DiskFile, done: Done): void
 }
 
+/** Tells the writers of new WAL files and manifests whether the data directory is in place. */
+export interface FolderWatch {
+  /**
+   * The error for a write by path while a watched directory is gone. No such write may be tried then, because
+   * another node's directory may have taken the path.
+   */
+  readonly folderLoss: DiskError | undefined
+  /**
+   * Returns true if a write that failed with this error should be retried until its directory is back. The node must not
+   * exit for that reason, because its open files may be the only copies of the newest records.
+   */
+  awaitsRepair(error: DiskError): boolean
+}
+
 export function folderOf(path: string): string {
   const slash = path.lastIndexOf('/')
   return slash <= 0 ? path.slice(0, slash + 1) : path.slice(0, slash)

@@ -1,9 +1,9 @@
 // The actor that changes the manifest while the node runs. Changes that arrive during a write are
 // gathered into the next one. A change's `done` is called once copy A and then copy B are synced.
-// The write is retried if the disk is full or no file descriptor is free. Any other error stops the
-// node's storage.
+// The write is retried if the disk is full, no file descriptor is free, or the data directory is
+// gone. Any other error stops the node's storage.
 import type { Actor, ActorContext } from '@quorate/actors'
-import { type Disk, type DiskError, mayPass } from '../disk/disk.ts'
+import { type Disk, type DiskError, type Done, type FolderWatch, mayPass } from '../disk/disk.ts'
 import { replaceFile } from '../disk/replace-file.ts'
 import { encodeManifest, type Manifest, manifestPaths } from './manifest.ts'
 
@@ -28,6 +28,7 @@ export type ManifestMessage =
 export interface ManifestOptions {
   readonly disk: Disk
   readonly folder: string
+  readonly watch: FolderWatch | undefined
   readonly retryMs: number
   readonly failed: (error: DiskError) => void
   /** Reports a transient error other than a full disk. The write is retried. */
@@ -119,15 +120,16 @@ export class ManifestActor implements Actor<ManifestMessage> {
   }
 
   #write(copy: 0 | 1): void {
-    const { disk } = this.#options
+    const { disk, watch } = this.#options
     const { self } = this.#context
-    replaceFile(disk, this.#paths[copy], this.#bytes, (error) => {
-      self.reply({ type: 'written', copy, error })
-    })
+    const written: Done = (error) => self.reply({ type: 'written', copy, error })
+    const loss = watch?.folderLoss
+    if (loss === undefined) replaceFile(disk, this.#paths[copy], this.#bytes, written)
+    else written(loss)
   }
 
   #written(copy: 0 | 1, error: DiskError | undefined): void {
-    if (error !== undefined && !mayPass(error)) {
+    if (error !== undefined && !mayPass(error) && !this.#options.watch?.awaitsRepair(error)) {
       this.#dead = true
       this.#options.failed(error)
       return

@@ -5,7 +5,13 @@
 // needing its file once it is in a segment that both manifests name, or was truncated, dropped or
 // copied forward. At start-up, recovery/open.ts prepares the first file to write to.
 import type { ActorRef } from '@quorate/actors'
-import { type Disk, type DiskError, type DiskFile, mayPass } from '../disk/disk.ts'
+import {
+  type Disk,
+  type DiskError,
+  type DiskFile,
+  type FolderWatch,
+  mayPass,
+} from '../disk/disk.ts'
 import type { Remover } from '../disk/remover.ts'
 import { create } from '../disk/replace-file.ts'
 import type { ManifestMessage } from '../folder/manifest-store.ts'
@@ -26,6 +32,7 @@ export interface WalPoolOptions {
   readonly settings: StorageSettings
   readonly manifest: ActorRef<ManifestMessage>
   readonly remover: Remover
+  readonly watch: FolderWatch | undefined
   /** Schedules a function to run asynchronously inside the WAL actor. */
   readonly continueWith: (run: () => void) => void
   readonly retryLater: (delayMs: number) => void
@@ -120,7 +127,13 @@ export class WalPool {
   /** Prepares a spare, unless one is ready or already being prepared. */
   prepare(): void {
     if (this.#preparing || this.#spare !== undefined) return
-    if (!this.#isAwaited && this.#options.movesNeedSpace()) {
+    const { watch, movesNeedSpace } = this.#options
+    const loss = watch?.folderLoss
+    if (loss !== undefined && !watch?.awaitsRepair(loss)) {
+      this.#options.failed(loss)
+      return
+    }
+    if (loss !== undefined || (!this.#isAwaited && movesNeedSpace())) {
       this.#options.retryLater(this.#options.settings.diskRetryMs)
       return
     }
@@ -284,12 +297,12 @@ export class WalPool {
   }
 
   /**
-   * Handles an error while preparing a spare file. If the disk is full or no file descriptor is
-   * free, it retries later with a new file. Any other error stops the node's storage.
+   * Handles an error while preparing a spare file. If the disk is full, no file descriptor is free
+   * or the directory is gone, it retries later with a new file. Any other error stops the node's storage.
    */
   #preparationFailed(error: DiskError, path: string, file?: DiskFile): void {
     file?.close()
-    if (!mayPass(error)) {
+    if (!mayPass(error) && !this.#options.watch?.awaitsRepair(error)) {
       this.#options.failed(error)
       return
     }
