@@ -1,5 +1,6 @@
 // Runs the transactions of an SQLite store. Each takes the write lock when it begins. SQLite's own busy
 // timeout would block the event loop, so it is disabled and a timer polls for the lock instead.
+import type { Host } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
 import type { Caller } from '../caller.ts'
@@ -40,6 +41,8 @@ export class SqliteConnection {
   /** The start and end of the latest period in which other connections had no chance to take the lock. */
   #lockedFromMs = 0
   #lockedUntilMs = Number.NEGATIVE_INFINITY
+  /** The host of the last transaction, until its event loop has had another turn. */
+  #awaitsTurnOf: Host | undefined
 
   constructor(database: DriverDatabase) {
     this.database = database
@@ -81,7 +84,7 @@ export class SqliteConnection {
       }
       throw namedDiskError(error) ?? error
     } finally {
-      this.#lockedUntilMs = caller.host.monotonicMs()
+      this.#unlocked(caller.host)
     }
   }
 
@@ -140,6 +143,15 @@ export class SqliteConnection {
     }
   }
 
+  #unlocked(host: Host): void {
+    this.#lockedUntilMs = host.monotonicMs()
+    if (this.#awaitsTurnOf === host) return
+    this.#awaitsTurnOf = host
+    host.nextTurn(() => {
+      this.#awaitsTurnOf = undefined
+    })
+  }
+
   /**
    * Pauses after a long series of transactions. SQLite has no queue for its lock, so back-to-back
    * transactions would starve other processes, as well as the event loop.
@@ -147,7 +159,9 @@ export class SqliteConnection {
   async #leaveToOthers(caller: Caller): Promise<void> {
     const gapMs = 2 * storeLimits.busyMs
     const nowMs = caller.host.monotonicMs()
-    if (Math.abs(nowMs - this.#lockedUntilMs) >= gapMs) this.#lockedFromMs = nowMs
+    // A gap in which the event loop did not run, for example because the process had no CPU, does not end the series.
+    if (this.#awaitsTurnOf !== caller.host && Math.abs(nowMs - this.#lockedUntilMs) >= gapMs)
+      this.#lockedFromMs = nowMs
     if (nowMs - this.#lockedFromMs < storeLimits.lockedMs) return
     await pause(caller, gapMs)
     this.#lockedFromMs = caller.host.monotonicMs()

@@ -258,6 +258,29 @@ describe('sqliteStore', () => {
     expect(result).toMatchObject({ first: true })
   })
 
+  test('transactions back to back let the event loop run, also if the process loses its CPU between them', async () => {
+    const busy = kind.open()
+    await busy.once(entry('first'), nothing)
+    let [nowMs, turns] = [0, 0]
+    const host = {
+      monotonicMs: () => nowMs,
+      wallMs: Date.now,
+      nextTurn: setImmediate,
+      setTimer: setTimeout,
+      clearTimer: (timer: unknown) => clearTimeout(timer as never),
+    }
+    const caller = { host, random: { integer: () => 0 }, warn: undefined }
+    setImmediate(() => turns++)
+    for (; nowMs < 2000; nowMs += 20) {
+      let done: Promise<unknown> | undefined
+      withStoreCaller(caller, () => {
+        done = busy.once(entry('first'), nothing)
+      })
+      await done
+    }
+    expect(turns).toBe(1)
+  })
+
   test('after a swallowed error that has rolled back, no statement commits by itself', async () => {
     const done = kind.open().once(entry('a'), async (tx) => {
       const insert = tx.prepare('insert or rollback into things values (?)')
