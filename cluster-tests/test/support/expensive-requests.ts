@@ -174,11 +174,26 @@ function decoded(batch: () => Uint8Array): Round {
   }
 }
 
-/** Registers a new group, stores a batch whose records have many headers, and asks `route` of the group about them. */
-function examined(count: number, settings: object, route: string, body: object): Round {
-  const store = overNats(1, 1, (doors) =>
-    write(doors, 1, compressed(Array(count).fill(manyHeaders(320_000)))),
-  )
+/** Returns a record with `count` headers `h` whose value is empty, followed by one header for each of `names`. */
+function emptyHeaders(count: number, names: readonly string[] = []): RecordInput {
+  const header = (key: string) => ({ key, value: new Uint8Array() })
+  return { ...tiny, headers: Array(count).fill(header('h')).concat(names.map(header)) }
+}
+
+/** The largest filters that fit in 4 KiB: one with many names, and one with many values for one name. */
+const filterNames = times(450, (at) => (at + 36).toString(36))
+const manyNames = Object.fromEntries(filterNames.map((name) => [name, '']))
+const manyValues = { h: times(800, (at) => at.toString(36)) }
+
+/** Registers a new group, stores a batch of `count` copies of a record, and asks `route` of the group about them. */
+function examined(
+  count: number,
+  settings: object,
+  route: string,
+  body: object,
+  record = (): RecordInput => manyHeaders(320_000),
+): Round {
+  const store = overNats(1, 1, (doors) => write(doors, 1, compressed(Array(count).fill(record()))))
   return async (doors) => {
     const call = randomBytes(16).toString('hex')
     const group = `groups/heavy-${call}/topics/heavy`
@@ -339,6 +354,25 @@ export const expensiveRequests: Readonly<
   ],
   'headers that a filter examines': [
     examined(64, { filter: { h: 'x' } }, 'receive', { waitMs: 1500 }),
+    '200',
+    'ok',
+  ],
+  'headers that a filter with many names examines': [
+    examined(8, { filter: manyNames }, 'receive', { waitMs: 1500 }, () =>
+      emptyHeaders(320_000, filterNames.slice(0, -1)),
+    ),
+    '200',
+    'ok',
+  ],
+  'millions of headers and a filter with many values': [
+    examined(1, { filter: manyValues }, 'receive', { waitMs: 1500 }, () =>
+      emptyHeaders(15_000_000),
+    ),
+    '200',
+    'ok',
+  ],
+  'headers that a selection with many values examines': [
+    examined(8, {}, 'partitions/0/park', { headers: manyValues }, () => emptyHeaders(320_000)),
     '200',
     'ok',
   ],

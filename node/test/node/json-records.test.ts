@@ -230,4 +230,18 @@ describe('receive', () => {
     for (const kind of ['sms', 'mail']) client.produce(topic, kind, { kind })
     expect(valuesOf(receive({ max: 9 }))).toEqual(['mail'])
   })
+
+  test('filters a record whose value is too large, but not one whose headers are', () => {
+    create(1)
+    admin('join', { topic, filter: { kind: 'mail' } })
+    const large = new Uint8Array(1_100_000)
+    write([{ value: large }])
+    write([{ headers: [{ key: 'large', value: large }] }])
+    client.produce(topic, 'mail', { kind: 'mail' })
+    expect(valuesOf(receive({ waitMs: 5000 }))).toEqual(['mail'])
+    const stateOf = (offset: number) =>
+      client.call('trace', topic, { partition: 0, offset }).groups[0].state
+    cluster.pass(1000)
+    expect([0, 1].map(stateOf)).toEqual(['filtered', 'dead-letter'])
+  })
 })

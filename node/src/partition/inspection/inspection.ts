@@ -13,8 +13,8 @@ import { endingAt } from '../cursors/endings.ts'
 import type { FlowFacts } from '../leases/flow.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import type { HandOut } from '../leases/hand-out.ts'
+import { isFilterable, recordTest } from '../leases/header-filter.ts'
 import { type Run, sessionEnded } from '../leases/leases.ts'
-import { recordTest } from '../leases/unwanted-records.ts'
 import { none } from '../leases/window.ts'
 import type { AttemptLog } from './attempt-log.ts'
 
@@ -90,9 +90,9 @@ export class Inspection {
     const tried = this.#triedState(offset)
     if (tried !== undefined) return tried
     // Below feature level 6 the cursor does not store why records left the group, so guess from the current filter.
-    const guesses = !isCounting && partition !== replayPartition
-    if (guesses && records && !recordTest(group.filter)(records, offset))
-      return { state: 'filtered' }
+    const guesses =
+      !isCounting && partition !== replayPartition && records && isFilterable(records, offset)
+    if (guesses && !recordTest(group.filter)(records, offset)) return { state: 'filtered' }
     const hash = records?.keyHashOf(offset)
     const cut = cursor.cuts.find(({ keyHash }) => keyHash === hash)
     const isInCut = cut !== undefined && offset >= cut.from && offset < cut.to

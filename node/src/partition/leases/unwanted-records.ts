@@ -2,17 +2,12 @@
 // live, and stores the reason. A record that was replayed from parking is exempt from both. The check runs when
 // a record enters the window, again before it is handed out, and when an operator parks or forwards it.
 
-import {
-  type HeaderFilter,
-  type HeaderTest,
-  neverMs,
-  replayPartition,
-  type WalkedBatch,
-} from '@quorate/protocol'
+import { neverMs, replayPartition, type WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { type Cursor, type EndKind, scatteredPages } from '../cursors/cursor.ts'
 import type { GroupContext } from './group-context.ts'
+import { isFilterable, type RecordTest, recordTest } from './header-filter.ts'
 
 /**
  * Why the group's filter rejects a record. `displaced` means that a protected filter (an earlier one that
@@ -40,6 +35,7 @@ export class Sieve {
     const { group, partition } = this.#context
     // A replayed dead letter has already passed a filter, and a later filter must not drop it.
     if (group.filter === undefined || partition === replayPartition) return undefined
+    if (!isFilterable(records, offset)) return undefined
     if (this.#tests?.of !== group) {
       const ofProtected = (group.protectedFilters ?? []).map(recordTest)
       this.#tests = { of: group, isWanted: recordTest(group.filter), ofProtected }
@@ -90,39 +86,4 @@ export function endUnwanted(context: GroupContext, why: Unwanted, offset: number
   if (why !== 'expired') return
   context.flow.expired += 1
   context.counts.expired += 1
-}
-
-export type RecordTest = (batch: WalkedBatch, offset: number) => boolean
-
-const encoder = new TextEncoder()
-
-/** Compiles a header filter. The test compares bytes in place, so it allocates nothing for a record. */
-export function recordTest(filter: HeaderFilter = {}): RecordTest {
-  const tests = Object.entries(filter).map(([name, values]) => headerTest(name, [values].flat()))
-  return (batch, offset) => {
-    for (const test of tests) if (!batch.hasHeader(offset, test)) return false
-    return true
-  }
-}
-
-function headerTest(nameText: string, texts: readonly string[]): HeaderTest {
-  const name = encoder.encode(nameText)
-  const values = texts.map((text) => {
-    const hasRest = text.endsWith('*')
-    return { start: encoder.encode(hasRest ? text.slice(0, -1) : text), hasRest }
-  })
-  return (bytes, nameFrom, nameTo, valueFrom, valueTo) => {
-    if (nameTo - nameFrom !== name.length || !standsAt(bytes, nameFrom, name)) return false
-    for (const { start, hasRest } of values) {
-      const rest = valueTo - valueFrom - start.length
-      if ((hasRest ? rest >= 0 : rest === 0) && standsAt(bytes, valueFrom, start)) return true
-    }
-    return false
-  }
-}
-
-function standsAt(bytes: Uint8Array, position: number, wanted: Uint8Array): boolean {
-  for (let at = 0; at < wanted.length; at += 1)
-    if (bytes[position + at] !== wanted[at]) return false
-  return true
 }

@@ -8,7 +8,7 @@ import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import type { Leadership } from '../leader/leader-service.ts'
 import { findPosition } from '../leader/log-reads.ts'
-import { type RecordTest, recordTest } from '../leases/unwanted-records.ts'
+import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
 
 const encoder = new TextEncoder()
 
@@ -22,7 +22,7 @@ export class Choice {
   readonly #attempts: number
   /** The selected keys, grouped by hash. */
   readonly #keys: ReadonlyMap<number, readonly Uint8Array[]> | undefined
-  readonly #hasHeaders: RecordTest
+  readonly #headerTest: RecordTest | undefined
 
   /** `stored` is the range of offsets that corresponds to the selector's time range. */
   constructor(selector: Selector, stored: { readonly from: number; readonly to: number }) {
@@ -35,7 +35,7 @@ export class Choice {
     this.#attempts = selector.attempts ?? 0
     const keyBytes = keys?.map((key) => encoder.encode(key))
     this.#keys = keyBytes && groupBy(keyBytes, (key) => murmur2(key) || 1)
-    this.#hasHeaders = recordTest(headers)
+    this.#headerTest = headers && recordTest(headers)
   }
 
   /** True if the selector matches every record between two offsets. */
@@ -56,6 +56,11 @@ export class Choice {
     if ((cursor.failures.at(offset)?.attempts ?? 0) < this.#attempts) return false
     if (records === undefined) return !this.readsRecords
     return this.#hasKey(records, offset) && this.#hasHeaders(records, offset)
+  }
+
+  #hasHeaders(records: WalkedBatch, offset: number): boolean {
+    if (this.#headerTest === undefined) return true
+    return isFilterable(records, offset) && this.#headerTest(records, offset)
   }
 
   #hasKey(records: WalkedBatch, offset: number): boolean {
