@@ -1,8 +1,8 @@
-// Validates the decompressed records of a batch, and notes each one's position and key hash without creating an object
+// Validates the decompressed records of a batch, and notes each one's position, key hash and expiry without creating an object
 // for it. It validates as strictly as `readRecord` in record-codec.ts, so members can decode every accepted record.
 // It works in steps, so that a node can let its event loop run while it indexes a large batch.
 import { QuorateError } from './error.ts'
-import { namesExpiry } from './expiry.ts'
+import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
 import { murmur2Between } from './partitioner.ts'
 import type { BatchHeader } from './record-batch.ts'
 import { VarintReader } from './varint.ts'
@@ -14,8 +14,8 @@ export class RecordIndex {
   readonly bytes: Uint8Array
   /** Two numbers for each record, its position in `bytes` and its key hash, followed by the end of the last record. */
   readonly entries: Int32Array
-  /** True if any record has an expiry header. */
-  hasExpiry = false
+  /** The expiry of each record. It is undefined if no record has an expiry header. */
+  expiries: Float64Array | undefined
   readonly #header: BatchHeader
   readonly #reader: VarintReader
   /** The number of records that have been begun, and the end and the unread headers of the last of them. */
@@ -39,8 +39,9 @@ export class RecordIndex {
         if (reader.position >= pauseAt) return false
         const nameFrom = skipField(reader)
         if (nameFrom < 0) throw corrupt('header without a name')
-        this.hasExpiry ||= namesExpiry(this.bytes, nameFrom, reader.position)
-        skipField(reader)
+        const isExpiry = namesExpiry(this.bytes, nameFrom, reader.position)
+        const valueFrom = skipField(reader)
+        if (isExpiry && valueFrom >= 0) this.#noteExpiry(valueFrom, reader.position)
       }
       if (reader.position !== this.#end)
         throw corrupt(`record ${this.#begun - 1} is not as long as it says`)
@@ -50,6 +51,11 @@ export class RecordIndex {
     }
     if (reader.remaining !== 0) throw corrupt('bytes after the last record')
     return true
+  }
+
+  #noteExpiry(valueFrom: number, valueTo: number): void {
+    this.expiries ??= new Float64Array(this.#header.recordCount).fill(neverMs)
+    this.expiries[this.#begun - 1] = expiryBetween(this.bytes, valueFrom, valueTo)
   }
 
   /** Reads the next record up to its headers. */

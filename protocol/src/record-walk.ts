@@ -2,7 +2,7 @@
 // by one.
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
 import { decompress } from './compression.ts'
-import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
+import { neverMs } from './expiry.ts'
 import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
 import { RecordIndex, skipField } from './record-index.ts'
@@ -25,10 +25,9 @@ export class WalkedBatch {
   /** Two numbers for each record, its position in `bytes` and its key hash, followed by the end of the last record. */
   readonly #index: Int32Array
   readonly #reader: VarintReader
-  readonly #holdsLetters: boolean
   readonly #recordBytesMax: number
-  /** True if any record has an expiry header. */
-  readonly #hasExpiry: boolean
+  /** The expiry of each record. It is undefined if no record expires. */
+  readonly #expiries: Float64Array | undefined
 
   /**
    * Decompresses and indexes a batch whose CRC the caller has checked. Throws QUORATE_CORRUPT_BATCH or
@@ -37,7 +36,6 @@ export class WalkedBatch {
   constructor(batch: Chunks, begun?: RecordIndex) {
     const header = readBatchHeader(batch)
     const { baseOffset, baseTimestampMs, compression } = header
-    this.#holdsLetters = holdsLetters(header)
     this.#recordBytesMax = batchBytesMax(header)
     this.baseOffset = baseOffset
     this.baseTimestampMs = baseTimestampMs
@@ -50,7 +48,7 @@ export class WalkedBatch {
     while (!index.step());
     this.bytes = index.bytes
     this.#index = index.entries
-    this.#hasExpiry = index.hasExpiry
+    this.#expiries = holdsLetters(header) ? undefined : index.expiries
     this.#reader = new VarintReader(this.bytes)
   }
 
@@ -84,16 +82,7 @@ export class WalkedBatch {
 
   /** Returns a record's expiry. A dead letter never expires, although it keeps the original header. */
   expiryOf(offset: number): number {
-    return this.#hasExpiry && !this.#holdsLetters ? this.#readExpiry(offset) : neverMs
-  }
-
-  #readExpiry(offset: number): number {
-    let expiryMs = neverMs
-    this.hasHeader(offset, (bytes, nameFrom, nameTo, valueFrom, valueTo) => {
-      if (namesExpiry(bytes, nameFrom, nameTo)) expiryMs = expiryBetween(bytes, valueFrom, valueTo)
-      return false
-    })
-    return expiryMs
+    return this.#expiries?.[offset - this.baseOffset] ?? neverMs
   }
 
   hasHeader(offset: number, test: HeaderTest): boolean {

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { expiryHeader, neverMs } from '../src/expiry.ts'
 import {
   batchHeaderBytes,
   type Chunks,
@@ -90,6 +91,21 @@ function takeReplyOf(given: readonly RecordInput[]): Uint8Array {
   for (const offset of given.keys()) writer.add(fields, walked, offset)
   return joinChunks(writer.finish(4, [run]))
 }
+
+test('the expiry of a stored record is that of its last expiry header with a value', () => {
+  const given = [[], ['5'], ['5', '7'], ['5', null], ['5', 'soon'], [null], []].map((values) => ({
+    key: null,
+    value: null,
+    timestampMs: 0,
+    headers: values.map((text) => ({
+      key: expiryHeader,
+      value: text === null ? null : Buffer.from(text),
+    })),
+  }))
+  const walked = new WalkedBatch(chunksOf(encodeBatch(given, noProducer)))
+  const expiries = given.map((_, offset) => walked.expiryOf(offset))
+  expect(expiries).toEqual([neverMs, 5, 7, 5, neverMs, neverMs, neverMs])
+})
 
 function cutAt(bytes: Uint8Array, positions: readonly number[]): Chunks {
   const ends = [...positions.toSorted((one, other) => one - other), bytes.length]
