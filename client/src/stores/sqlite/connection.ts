@@ -41,8 +41,8 @@ export class SqliteConnection {
   /** The start and end of the latest period in which other connections had no chance to take the lock. */
   #lockedFromMs = 0
   #lockedUntilMs = Number.NEGATIVE_INFINITY
-  /** The host of the last transaction, until its event loop has had another turn. */
-  #awaitsTurnOf: Host | undefined
+  /** True from the end of a transaction until the event loop has had another turn. */
+  #awaitsTurn = false
 
   constructor(database: DriverDatabase) {
     this.database = database
@@ -145,10 +145,10 @@ export class SqliteConnection {
 
   #unlocked(host: Host): void {
     this.#lockedUntilMs = host.monotonicMs()
-    if (this.#awaitsTurnOf === host) return
-    this.#awaitsTurnOf = host
+    if (this.#awaitsTurn) return
+    this.#awaitsTurn = true
     host.nextTurn(() => {
-      this.#awaitsTurnOf = undefined
+      this.#awaitsTurn = false
     })
   }
 
@@ -160,9 +160,9 @@ export class SqliteConnection {
     const gapMs = 2 * storeLimits.busyMs
     const nowMs = caller.host.monotonicMs()
     // A gap in which the event loop did not run, for example because the process had no CPU, does not end the series.
-    if (this.#awaitsTurnOf !== caller.host && Math.abs(nowMs - this.#lockedUntilMs) >= gapMs)
+    if (!this.#awaitsTurn && Math.abs(nowMs - this.#lockedUntilMs) >= gapMs)
       this.#lockedFromMs = nowMs
-    if (nowMs - this.#lockedFromMs < storeLimits.lockedMs) return
+    if (Math.abs(nowMs - this.#lockedFromMs) < storeLimits.lockedMs) return
     await pause(caller, gapMs)
     this.#lockedFromMs = caller.host.monotonicMs()
   }

@@ -269,11 +269,11 @@ describe('sqliteStore', () => {
       setTimer: setTimeout,
       clearTimer: (timer: unknown) => clearTimeout(timer as never),
     }
-    const caller = { host, random: { integer: () => 0 }, warn: undefined }
     setImmediate(() => turns++)
     for (; nowMs < 2000; nowMs += 20) {
       let done: Promise<unknown> | undefined
-      withStoreCaller(caller, () => {
+      // Several clients may share a store, and each has its own host.
+      withStoreCaller({ host: { ...host }, random: { integer: () => 0 }, warn: undefined }, () => {
         done = busy.once(entry('first'), nothing)
       })
       await done
