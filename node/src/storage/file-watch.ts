@@ -3,14 +3,7 @@
 // next start, when the data is gone. The WAL and the hard state are restored from their open
 // descriptors, and the manifest from memory. Anything else is reported as a fault until it ends.
 // The free-space monitor starts a check once a second, and a clean stop runs a last one.
-import {
-  type Disk,
-  DiskError,
-  type DiskFile,
-  type Done,
-  type FileGuard,
-  type FolderWatch,
-} from './disk/disk.ts'
+import type { Disk, DiskError, DiskFile, Done, FileGuard } from './disk/disk.ts'
 import { identityPaths } from './folder/identity.ts'
 import { shardsFolder } from './folder/layout.ts'
 import { manifestPaths } from './folder/manifest.ts'
@@ -38,7 +31,7 @@ export interface FileWatchOptions {
 type Found = (fault: FolderFault | undefined) => void
 type Step = (found: Found) => void
 
-export class FileWatch implements FolderWatch {
+export class FileWatch {
   /** The result of the last check. */
   fault: FolderFault | undefined
   readonly #options: FileWatchOptions
@@ -48,29 +41,12 @@ export class FileWatch implements FolderWatch {
   #checking = false
   #writingManifest = false
   #afterCheck: (() => void) | undefined
-  #isStopping = false
 
   constructor(guard: FileGuard, options: FileWatchOptions) {
-    const { disk, folder } = options
+    const { folder } = options
     this.#guard = guard
     this.#options = options
-    this.#folders = [folder, shardsFolder(folder)].map((path) => disk.openSync(path, 'read'))
-  }
-
-  get folderLoss(): DiskError | undefined {
-    const { fault } = this
-    if (fault?.kind !== 'lost' || !this.#folders.some(({ path }) => path === fault.file))
-      return undefined
-    return new DiskError('ENOENT', fault.file, 'the directory was deleted, moved or replaced')
-  }
-
-  awaitsRepair(error: DiskError): boolean {
-    return isGone(error) && !this.#isStopping
-  }
-
-  /** Lets the writes that wait for a directory fail, so that they cannot keep the node from stopping. */
-  stopWaiting(): void {
-    this.#isStopping = true
+    this.#folders = [folder, shardsFolder(folder)].map((path) => guard.pinFolder(path))
   }
 
   /** Starts a check, unless one is in progress. */

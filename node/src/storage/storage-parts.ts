@@ -68,6 +68,8 @@ export interface PartsOwner {
   readonly diskFull: (part: string, full: boolean) => void
   /** Reports a permanent error in a write or fsync of the WAL, the hard state or the manifest. The node must exit. */
   readonly failed: (error: DiskError) => void
+  /** Returns true once storage has been told to close. */
+  readonly isStopping: () => boolean
   /** Reports that background work has failed and will be retried. */
   readonly workFailed: (work: WorkName, error: unknown) => void
   /** Reports that a damaged segment has been rewritten. */
@@ -97,27 +99,20 @@ export function startParts(
   owner: PartsOwner,
 ): StorageParts {
   const { identity } = opened.store
-  const { failed } = owner
+  const { failed, isStopping } = owner
   const workFailed = (error: unknown) => owner.workFailed('segments', error)
   const gate = new IoGate(settings.backgroundIoMax)
   const openFiles = new OpenFiles(disk, settings.openFilesMax)
   const pending = new Pending()
   const remover = new Remover(disk, openFiles, pending)
-  const watch: FileWatch | undefined =
-    disk.guard &&
-    new FileWatch(disk.guard, {
-      disk,
-      folder,
-      files: () => [...hardStateActor.files, ...walActor.files.listed.map(({ file }) => file)],
-      writeManifest: (done) => manifest.reply({ type: 'change', change: (same) => same, done }),
-      event: owner.event,
-    })
-  const shared = { disk, folder, identity, settings, remover, openFiles, pending, watch }
+  const shared = { disk, folder, identity, settings, remover, openFiles, pending }
   const hardStateActor = createHardState(disk, settings, opened, owner)
   const hardState = spawner.spawn('hard-state', () => hardStateActor, spawnOptions)
   const manifestActor = new ManifestActor(opened.manifest, {
-    ...shared,
+    disk,
+    folder,
     failed,
+    isStopping,
     workFailed,
     retryMs: settings.diskRetryMs,
     diskFull: (full) => owner.diskFull('manifest', full),
@@ -127,6 +122,7 @@ export function startParts(
     ...shared,
     manifest,
     failed,
+    isStopping,
     workFailed,
     fileFilled: () => segments.reply({ type: 'work' }),
     diskFull: (full) => owner.diskFull('wal', full),
@@ -147,9 +143,18 @@ export function startParts(
   })
   const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
   const reader = new LogReader(gate, openFiles, pending)
-  const monitors = startMonitors({ ...shared, gate, walActor }, spawner, owner)
+  const watch =
+    disk.guard &&
+    new FileWatch(disk.guard, {
+      disk,
+      folder,
+      files: () => [...hardStateActor.files, ...walActor.files.listed.map(({ file }) => file)],
+      writeManifest: (done) => manifest.reply({ type: 'change', change: (same) => same, done }),
+      event: owner.event,
+    })
+  const monitors = startMonitors({ ...shared, gate, walActor, watch }, spawner, owner)
   const refs = { hardState, manifest, wal, segments }
-  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader }
+  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader, watch }
 }
 
 type Shared = Pick<StorageParts, 'disk' | 'folder' | 'identity' | 'settings' | 'openFiles'>

@@ -197,6 +197,7 @@ export class Storage {
   readonly #full = new Set<string>()
   readonly #damage: DamageBook
   #failure: QuorateError | undefined
+  #isStopping = false
 
   constructor(
     disk: Disk,
@@ -217,6 +218,7 @@ export class Storage {
       copyForward: (log, from, to) => copyForward(this.#parts, log, from, to),
       diskFull: (part, full) => this.#diskFull(part, full),
       failed: (error) => this.#fail(error),
+      isStopping: () => this.#isStopping,
       workFailed: (work, error) => handlers.workFailed?.(work, error),
       rewritten: (path) => this.#damage.rewritten(path),
       scrubFound: (finding) => this.#damageFound(finding),
@@ -464,7 +466,7 @@ export class Storage {
       this.#later(() => done(this.#failure))
       return
     }
-    this.#parts.watch?.stopWaiting()
+    this.#isStopping = true
     this.#lifecycle.whenIdle(() => {
       let open = this.#replicas.size
       if (open === 0) closeParts(this.#parts, done)

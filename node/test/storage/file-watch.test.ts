@@ -34,12 +34,14 @@ async function start(data: string, checkEveryMs = 5, disk: Disk = createNodeDisk
   const events: StorageEvent[] = []
   const options = { ...smallOptions, random, diskRetryMs: checkEveryMs, diskReserveBytes: 0 }
   const opened = openStorage(disk, data, options)
+  const retried: unknown[] = []
   const failures: Error[] = []
   onTestFinished(() => expect(failures).toEqual([]))
   const nextWalFile = () => readManifestSync(disk, data)!.manifest.nextWalFile
   const spare = nextWalFile()
   const storage = opened.start(new ActorSystem({ name: 'n1', host, random }), {
     failed: (error) => failures.push(error),
+    workFailed: (_work, error) => retried.push(error),
     event: (event) => events.push(event),
   })
   const { log } = storage.shards.get(metadata)!
@@ -58,7 +60,7 @@ async function start(data: string, checkEveryMs = 5, disk: Disk = createNodeDisk
   await append()
   const names = () => events.map(({ event }) => event)
   const close = () => new Promise((done) => storage.close(done))
-  return { storage, log, append, names, close, failures }
+  return { storage, log, append, names, close, failures, retried }
 }
 
 function walFiles(data: string): string[] {
@@ -135,12 +137,11 @@ async function outgrowWithoutFolder(data: string) {
   return { ...node, written }
 }
 
-/** Puts another directory in place of the moved one for three checks, and then moves the node's own back. */
-async function expectReplacementUntouched(data: string): Promise<void> {
+/** Puts another directory in place of the moved one for three retries, and then moves the node's own back. */
+async function expectReplacementUntouched(data: string, retried: unknown[]): Promise<void> {
   fs.mkdirSync(`${data}/wal`, { recursive: true })
-  const checks = vi.spyOn(createNodeDisk().guard!, 'checkPlace')
-  await until(() => expect(checks.mock.calls.length).toBeGreaterThan(2))
-  checks.mockRestore()
+  const before = retried.length
+  await until(() => expect(retried.length).toBeGreaterThan(before + 2))
   expect(fs.readdirSync(data, { recursive: true })).toEqual(['wal'])
   fs.renameSync(data, `${data}.other`)
   fs.renameSync(`${data}.moved`, data)
@@ -150,7 +151,7 @@ test('a node that needs a new WAL file waits for its directory, and writes nothi
   const data = formatted()
   const node = await outgrowWithoutFolder(data)
   expect(node.failures).toEqual([])
-  await expectReplacementUntouched(data)
+  await expectReplacementUntouched(data, node.retried)
   await node.written
   await node.close()
   await expectWhole(data, node.log.lastIndex)
@@ -172,15 +173,59 @@ test('a manifest is written only after the directory is back', async () => {
   const bytes = smallOptions.walFileBytes! / 16
   const written = Promise.all(Array.from({ length: 48 }, () => node.append(bytes)))
   await until(() => expect(node.storage.fault).toMatchObject({ kind: 'lost' }))
-  await expectReplacementUntouched(data)
+  await expectReplacementUntouched(data, node.retried)
   await written
   await node.close()
   await expectWhole(data, node.log.lastIndex)
 })
 
+test('a node stops cleanly right after its directory has returned', async () => {
+  const data = formatted()
+  const node = await outgrowWithoutFolder(data)
+  // A retry has just ended, so none is in progress.
+  const before = node.retried.length
+  await until(() => expect(node.retried.length).toBeGreaterThan(before))
+  fs.renameSync(`${data}.moved`, data)
+  await node.close()
+  await expectWhole(data, node.log.lastIndex)
+})
+
+test.each(['', '/groups'])('no entry moves into a copy that has replaced data%s', async (part) => {
+  const data = formatted()
+  const disk = createNodeDisk()
+  const node = await start(data, 5, disk)
+  const opens = vi.spyOn(disk, 'open')
+  const moves = () => opens.mock.calls.filter(([opened]) => opened.includes('/seg-')).length
+  const path = data + part
+  const listed = () => fs.readdirSync(path, { recursive: true })
+  fs.renameSync(path, `${path}.moved`)
+  fs.cpSync(`${path}.moved`, path, { recursive: true })
+  const copied = listed()
+  // These entries fill the current WAL file, and fit in its spare.
+  for (let count = 0; count < 6; count += 1) await node.append(smallOptions.walFileBytes! / 16)
+  node.log.commit(node.log.lastIndex)
+  await until(() => expect(moves()).toBeGreaterThan(1))
+  expect(listed()).toEqual(copied)
+  fs.renameSync(path, `${path}.other`)
+  fs.renameSync(`${path}.moved`, path)
+  await until(() => expect(listed()).toContainEqual(expect.stringContaining('seg-')))
+  await node.close()
+  await expectWhole(data, node.log.lastIndex)
+})
+
+test('the WAL goes on if only the directory of the segments is deleted', async () => {
+  const data = formatted()
+  const node = await start(data)
+  fs.rmSync(`${data}/groups`, { recursive: true })
+  for (let count = 0; count < 48; count += 1) await node.append(smallOptions.walFileBytes! / 16)
+  expect(node.storage.metrics().walFiles).toBeGreaterThan(2)
+  expect(await node.close()).toBeUndefined()
+})
+
 test('a node that is told to stop does not wait for its directory, and reports the failure', async () => {
   const node = await outgrowWithoutFolder(formatted())
   expect(node.failures).toEqual([])
+  // As after any failure of storage, the node ends through the handler `failed`.
   void node.close()
   await until(() => expect(node.failures).not.toEqual([]))
   expect(node.failures.splice(0)[0]).toMatchObject({ code: 'QUORATE_STORAGE_FAILED' })

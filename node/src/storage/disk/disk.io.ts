@@ -48,15 +48,19 @@ export function createNodeDisk(options: { readonly synchronousWrites?: boolean }
   return new NodeDisk(options.synchronousWrites ?? process.platform === 'linux')
 }
 
-const guard: FileGuard = {
-  checkAccess: (path, done) =>
-    fs.access(path, fs.constants.R_OK | fs.constants.W_OK, settle(path, done)),
-  checkPlace: (file, done) => (file as NodeFile).checkPlace(done),
-  restore: (file, done) => (file as NodeFile).restore(done),
-}
-
 class NodeDisk implements Disk {
-  readonly guard = guard
+  readonly guard: FileGuard = {
+    checkAccess: (path, done) =>
+      fs.access(path, fs.constants.R_OK | fs.constants.W_OK, settle(path, done)),
+    checkPlace: (file, done) => (file as NodeFile).checkPlace(done),
+    pinFolder: (path) => {
+      const folder = this.openSync(path, 'read') as NodeFile
+      this.#pinned = [...this.#pinned.filter(({ isClosed }) => !isClosed), folder]
+      return folder
+    },
+    restore: (file, done) => (file as NodeFile).restore(done),
+  }
+  #pinned: readonly NodeFile[] = []
   readonly #synchronousWrites: boolean
 
   constructor(synchronousWrites: boolean) {
@@ -72,10 +76,14 @@ class NodeDisk implements Disk {
     mode: OpenMode,
     done: (error: DiskError | undefined, file: DiskFile) => void,
   ): void {
-    fs.open(path, openFlags[mode], fileMode, (error, descriptor) => {
-      if (error !== null) done(wrap(path, error), undefined as never)
-      else done(undefined, this.#wrap(path, descriptor))
-    })
+    const failed: Done = (error) => done(error, undefined as never)
+    const open = (): void =>
+      fs.open(path, openFlags[mode], fileMode, (error, descriptor) => {
+        if (error !== null) failed(wrap(path, error))
+        else done(undefined, this.#wrap(path, descriptor))
+      })
+    if (mode === 'read') open()
+    else this.#ifInPlace(path, failed, open)
   }
 
   listSync(folder: string): string[] {
@@ -104,7 +112,7 @@ class NodeDisk implements Disk {
   }
 
   makeFolder(path: string, done: Done): void {
-    fs.mkdir(path, { mode: folderMode }, settle(path, done))
+    this.#ifInPlace(path, done, () => fs.mkdir(path, { mode: folderMode }, settle(path, done)))
   }
 
   renameSync(from: string, to: string): void {
@@ -112,7 +120,7 @@ class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string, done: Done): void {
-    fs.rename(from, to, settle(from, done))
+    this.#ifInPlace(from, done, () => fs.rename(from, to, settle(from, done)))
   }
 
   removeSync(path: string): void {
@@ -123,10 +131,12 @@ class NodeDisk implements Disk {
   }
 
   remove(path: string, done: Done): void {
-    fs.lstat(path, (error, found) => {
-      if (error !== null) done(wrap(path, error))
-      else if (found.isDirectory()) fs.rmdir(path, settle(path, done))
-      else fs.unlink(path, settle(path, done))
+    this.#ifInPlace(path, done, () => {
+      fs.lstat(path, (error, found) => {
+        if (error !== null) done(wrap(path, error))
+        else if (found.isDirectory()) fs.rmdir(path, settle(path, done))
+        else fs.unlink(path, settle(path, done))
+      })
     })
   }
 
@@ -142,13 +152,15 @@ class NodeDisk implements Disk {
   }
 
   syncFolder(folder: string, done: Done): void {
-    fs.open(folder, fs.constants.O_RDONLY, (openError, descriptor) => {
-      if (openError !== null) {
-        done(wrap(folder, openError))
-        return
-      }
-      fs.fsync(descriptor, (error) => {
-        fs.close(descriptor, () => done(error === null ? undefined : wrap(folder, error)))
+    this.#ifInPlace(folder, done, () => {
+      fs.open(folder, fs.constants.O_RDONLY, (openError, descriptor) => {
+        if (openError !== null) {
+          done(wrap(folder, openError))
+          return
+        }
+        fs.fsync(descriptor, (error) => {
+          fs.close(descriptor, () => done(error === null ? undefined : wrap(folder, error)))
+        })
       })
     })
   }
@@ -159,6 +171,15 @@ class NodeDisk implements Disk {
       // `bavail` counts units of `frsize`. `bsize` may differ, and is used only as a fallback.
       else done(undefined, found.bavail * (found.frsize || found.bsize))
     })
+  }
+
+  /** Starts an operation on `path`, unless the innermost pinned directory that contains it is gone or replaced. */
+  #ifInPlace(path: string, failed: Done, start: () => void): void {
+    const folder = this.#pinned.findLast(
+      (each) => !each.isClosed && `${path}/`.startsWith(`${each.path}/`),
+    )
+    if (folder === undefined) start()
+    else folder.checkPlace((error) => (error?.code === 'ENOENT' ? failed(error) : start()))
   }
 
   #wrap(path: string, descriptor: number): DiskFile {
@@ -186,6 +207,10 @@ class NodeFile implements DiskFile {
     this.path = path
     this.#descriptor = descriptor
     this.#synchronousWrites = synchronousWrites
+  }
+
+  get isClosed(): boolean {
+    return this.#closed
   }
 
   readSync(into: Uint8Array, position: number): number {

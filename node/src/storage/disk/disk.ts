@@ -30,6 +30,14 @@ export function mayPass({ code }: DiskError): boolean {
   return code === 'ENOSPC' || code === 'EMFILE'
 }
 
+/**
+ * Returns true if the creation of a WAL file or manifest should be retried after this error. A running node also waits
+ * for a directory that is gone, because its open files may be the only copies of the newest records.
+ */
+export function mayRetryCreation(error: DiskError, isStopping: boolean): boolean {
+  return mayPass(error) || (error.code === 'ENOENT' && !isStopping)
+}
+
 export type Done = (error: DiskError | undefined) => void
 
 export interface DiskFile {
@@ -94,24 +102,16 @@ export interface FileGuard {
   /** Fails with ENOENT if the path of an open file or directory no longer leads to it. */
   checkPlace(file: DiskFile, done: Done): void
   /**
+   * Opens a directory and protects any other that takes its path. Until the result is closed, each asynchronous operation
+   * that would change something below the path fails with ENOENT while the path does not lead to this directory.
+   * A directory must be pinned before the directories in it.
+   */
+  pinFolder(path: string): DiskFile
+  /**
    * Copies an open file durably back to its path, and continues with the copy. Reads and writes wait
    * meanwhile. If the file is closed before the copy is complete, its path is left alone.
    */
   restore(file: DiskFile, done: Done): void
-}
-
-/** Tells the writers of new WAL files and manifests whether the data directory is in place. */
-export interface FolderWatch {
-  /**
-   * The error for a write by path while a watched directory is gone. No such write may be tried then, because
-   * another node's directory may have taken the path.
-   */
-  readonly folderLoss: DiskError | undefined
-  /**
-   * Returns true if a write that failed with this error should be retried until its directory is back. The node must not
-   * exit for that reason, because its open files may be the only copies of the newest records.
-   */
-  awaitsRepair(error: DiskError): boolean
 }
 
 export function folderOf(path: string): string {

@@ -3,7 +3,7 @@
 // The write is retried if the disk is full, no file descriptor is free, or the data directory is
 // gone. Any other error stops the node's storage.
 import type { Actor, ActorContext } from '@quorate/actors'
-import { type Disk, type DiskError, type Done, type FolderWatch, mayPass } from '../disk/disk.ts'
+import { type Disk, type DiskError, mayRetryCreation } from '../disk/disk.ts'
 import { replaceFile } from '../disk/replace-file.ts'
 import { encodeManifest, type Manifest, manifestPaths } from './manifest.ts'
 
@@ -28,8 +28,8 @@ export type ManifestMessage =
 export interface ManifestOptions {
   readonly disk: Disk
   readonly folder: string
-  readonly watch: FolderWatch | undefined
   readonly retryMs: number
+  readonly isStopping: () => boolean
   readonly failed: (error: DiskError) => void
   /** Reports a transient error other than a full disk. The write is retried. */
   readonly workFailed: (error: DiskError) => void
@@ -120,16 +120,15 @@ export class ManifestActor implements Actor<ManifestMessage> {
   }
 
   #write(copy: 0 | 1): void {
-    const { disk, watch } = this.#options
+    const { disk } = this.#options
     const { self } = this.#context
-    const written: Done = (error) => self.reply({ type: 'written', copy, error })
-    const loss = watch?.folderLoss
-    if (loss === undefined) replaceFile(disk, this.#paths[copy], this.#bytes, written)
-    else written(loss)
+    replaceFile(disk, this.#paths[copy], this.#bytes, (error) => {
+      self.reply({ type: 'written', copy, error })
+    })
   }
 
   #written(copy: 0 | 1, error: DiskError | undefined): void {
-    if (error !== undefined && !mayPass(error) && !this.#options.watch?.awaitsRepair(error)) {
+    if (error !== undefined && !mayRetryCreation(error, this.#options.isStopping())) {
       this.#dead = true
       this.#options.failed(error)
       return

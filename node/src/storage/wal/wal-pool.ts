@@ -5,13 +5,7 @@
 // needing its file once it is in a segment that both manifests name, or was truncated, dropped or
 // copied forward. At start-up, recovery/open.ts prepares the first file to write to.
 import type { ActorRef } from '@quorate/actors'
-import {
-  type Disk,
-  type DiskError,
-  type DiskFile,
-  type FolderWatch,
-  mayPass,
-} from '../disk/disk.ts'
+import { type Disk, type DiskError, type DiskFile, mayRetryCreation } from '../disk/disk.ts'
 import type { Remover } from '../disk/remover.ts'
 import { create } from '../disk/replace-file.ts'
 import type { ManifestMessage } from '../folder/manifest-store.ts'
@@ -32,7 +26,6 @@ export interface WalPoolOptions {
   readonly settings: StorageSettings
   readonly manifest: ActorRef<ManifestMessage>
   readonly remover: Remover
-  readonly watch: FolderWatch | undefined
   /** Schedules a function to run asynchronously inside the WAL actor. */
   readonly continueWith: (run: () => void) => void
   readonly retryLater: (delayMs: number) => void
@@ -44,6 +37,7 @@ export interface WalPoolOptions {
    * then leaves the free space to them, unless a write is waiting for a spare.
    */
   readonly movesNeedSpace: () => boolean
+  readonly isStopping: () => boolean
   readonly failed: (error: DiskError) => void
   /** Reports a transient error, other than a full disk, while preparing a spare. It is retried. */
   readonly workFailed: (error: DiskError) => void
@@ -127,13 +121,7 @@ export class WalPool {
   /** Prepares a spare, unless one is ready or already being prepared. */
   prepare(): void {
     if (this.#preparing || this.#spare !== undefined) return
-    const { watch, movesNeedSpace } = this.#options
-    const loss = watch?.folderLoss
-    if (loss !== undefined && !watch?.awaitsRepair(loss)) {
-      this.#options.failed(loss)
-      return
-    }
-    if (loss !== undefined || (!this.#isAwaited && movesNeedSpace())) {
+    if (!this.#isAwaited && this.#options.movesNeedSpace()) {
       this.#options.retryLater(this.#options.settings.diskRetryMs)
       return
     }
@@ -302,7 +290,7 @@ export class WalPool {
    */
   #preparationFailed(error: DiskError, path: string, file?: DiskFile): void {
     file?.close()
-    if (!mayPass(error) && !this.#options.watch?.awaitsRepair(error)) {
+    if (!mayRetryCreation(error, this.#options.isStopping())) {
       this.#options.failed(error)
       return
     }
