@@ -39,7 +39,9 @@ async function start(data: string, checkEveryMs = 5, disk: Disk = createNodeDisk
   onTestFinished(() => expect(failures).toEqual([]))
   const nextWalFile = () => readManifestSync(disk, data)!.manifest.nextWalFile
   const spare = nextWalFile()
-  const storage = opened.start(new ActorSystem({ name: 'n1', host, random }), {
+  const system = new ActorSystem({ name: 'n1', host, random })
+  onTestFinished(() => system.stop())
+  const storage = opened.start(system, {
     failed: (error) => failures.push(error),
     workFailed: (_work, error) => retried.push(error),
     event: (event) => events.push(event),
