@@ -145,6 +145,14 @@ describe('a vote request', () => {
     expect(solo.raft.term).toBe(1)
   })
 
+  test('is repeated only for a candidate whose log is still up to date', () => {
+    const solo = new Solo({ log: [1, 1], term: 1, votedFor: 2 })
+    const ask = (index: number, term: number) =>
+      sent(solo.receive(2, voteRequest(1, { index, term })), 'vote-reply')
+    expect(ask(0, 0)).toMatchObject([[2, { granted: false }]])
+    expect(ask(2, 1)).toMatchObject([[2, { granted: true }]])
+  })
+
   test('of the term of a known leader is refused', () => {
     const solo = new Solo({ term: 1 })
     solo.receive(2, heartbeat(1))
