@@ -50,6 +50,8 @@ export class NodeAge implements FolderAges {
   readonly #parts: AgeParts
   #own: FolderAge
   readonly #seen: Map<string, FolderAge>
+  /** The peers to which this process has announced its age. */
+  readonly #told = new Set<string>()
   #objections: readonly Objection[]
   /** True once this process has saved its age. Until then, only one copy of the file may have it. */
   #mayAnnounce = false
@@ -120,9 +122,14 @@ export class NodeAge implements FolderAges {
     else this.tick()
   }
 
-  /** Makes this process's first announcement, which may have waited for the feature level or for the disk. */
+  /**
+   * Makes this process's first announcement to each peer. It may have waited for the feature level or for the disk, or
+   * it may have failed when the peer connected.
+   */
   tick(): void {
-    if (!this.#mayAnnounce && !this.#saving && this.#listeners().length > 0) this.#write('announce')
+    const untold = this.#listeners().filter((node) => !this.#told.has(node))
+    if (this.#mayAnnounce) for (const node of untold) this.peerUp(node)
+    else if (!this.#saving && untold.length > 0) this.#write('announce')
   }
 
   /** Below feature level 2, peers may not know `ageMethod`, so the age is neither incremented nor announced. */
@@ -166,6 +173,7 @@ export class NodeAge implements FolderAges {
     const body = { ages: [this.#own, ...seen], isDoubted: this.#objections.length > 0 }
     // The reply is for older versions. A peer that has seen a higher age also says so in its own announcements.
     this.#parts.open.context().peers.call(node, ageMethod, body, () => {})
+    this.#told.add(node)
   }
 
   told({ ages, isDoubted = false }: Announcement): number {

@@ -6,6 +6,7 @@ import { needsAttention, statusLines } from '../../../src/cli/cluster/cluster.ts
 import { recordsOn } from '../../../src/laboratory/checkers/surviving-copies.ts'
 import { askBeforeFormat, type FormatAnswer } from '../../../src/mesh/format-question.ts'
 import { restoreSnapshot, snapshotOf } from '../../../src/simulation/disk-snapshot.ts'
+import { readAgesSync } from '../../../src/storage/folder/age-file.ts'
 import { type ClusterPlan, membersOfPlan } from '../../../src/storage/folder/plan.ts'
 import { TestCluster, type TestClusterOptions } from '../../node/cluster.ts'
 
@@ -126,6 +127,16 @@ describe('two nodes that are formatted again', () => {
     expect(ready()).toEqual([])
     expect(linesAt('n2')).toContain('n1 has the current data')
   })
+})
+
+test('a node announces its age within seconds, even if that has failed when a peer connected', () => {
+  const probe = { reached: () => {}, provoke: (site: string) => site === 'background.gossip' }
+  cluster = new TestCluster('failed-announcement', 3, { probe: () => probe })
+  start('n1', 'n2')
+  cluster.pass(3000)
+  start('n3')
+  cluster.pass(3000)
+  expect(readAgesSync(cluster.node('n3').disk.process(), '/data').peers).toHaveLength(2)
 })
 
 test('an old copy and a node that was down cannot overwrite the node that has the data', () => {
