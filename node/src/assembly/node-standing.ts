@@ -16,6 +16,7 @@ import { isFounder } from '../storage/folder/identity.ts'
 import {
   keepOwnAdvice,
   outOfDateText,
+  overtakenText,
   replacedText,
   twoHistoriesText,
 } from '../text/out-of-date.ts'
@@ -92,14 +93,18 @@ export class NodeStanding implements FolderHistories {
     return { own: age.folder, seen, ...(registered !== undefined && { registered }) }
   }
 
-  heard(claim: HistoryClaim): string | undefined {
+  heard(claim: HistoryClaim, bootId: number): string | undefined {
     const ofSelf = this.#judgeSelf(claim)
     if (ofSelf !== undefined) return ofSelf
     const { nodeId: self, age } = this.#parts
     const { own: peer } = claim
     const seen = age.seen(peer)
-    if (seen !== undefined && isOutOfDate(peer, seen))
-      return outOfDateText(peer.nodeId, self, isForked(peer, seen))
+    if (seen !== undefined && isOutOfDate(peer, seen)) {
+      const hasForked = isForked(peer, seen)
+      // If the same process has announced the higher age, that announcement has overtaken this handshake on another link.
+      const isOvertaken = !hasForked && seen.runs?.at(-1)?.[1] === bootId
+      return isOvertaken ? overtakenText(peer.nodeId) : outOfDateText(peer.nodeId, self, hasForked)
+    }
     // The peer's own directory is intact, but the peer may have followed a leader whose directory was not. The two nodes
     // have then seen different versions of a third node. They must not connect, or Raft would overwrite one of their logs.
     const forked = claim.seen.find((each) => {

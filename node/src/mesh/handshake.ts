@@ -81,8 +81,11 @@ export interface MeshSelf {
 
 export interface FolderHistories {
   claimFor(nodeId: string): HistoryClaim
-  /** Receives each claim that a peer has proven. Returns the reason why there must be no link, if there is one. */
-  heard(claim: HistoryClaim): string | undefined
+  /**
+   * Receives each claim that a peer has proven, with the peer's boot id. Returns the reason why there must be no link, if
+   * there is one.
+   */
+  heard(claim: HistoryClaim, bootId: number): string | undefined
 }
 
 /**
@@ -298,7 +301,7 @@ function historyProblem({ histories }: MeshSelf, peer: MeshAnswer): QuorateError
   if (claim === undefined) return undefined
   const reason = claim.isQuestion
     ? `${peer.nodeId} is being formatted, and has only asked whether it has run before`
-    : histories?.heard(claim)
+    : histories?.heard(claim, peer.session)
   return reason === undefined ? undefined : new QuorateError('QUORATE_WRONG_NODE', reason)
 }
 

@@ -15,6 +15,11 @@ export function outOfDateText(node: string, witness: string, hasRun = false): st
   return `${findings[hasRun ? 'forked' : 'lost']([node], [witness])}; ${keepAdvice}`
 }
 
+/** It repeats only if a machine was restored together with its memory, so that the old process goes on with old data. */
+export function overtakenText(node: string): string {
+  return `a newer message from ${node} has overtaken its handshake. This is harmless, and the nodes connect again. If it keeps happening, ${outOfDateRunbook}`
+}
+
 export function replacedText(node: string, witness: string): string {
   return `${findings.replaced([node], [witness])}; ${keepAdvice}`
 }

@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest'
+import { NodeStanding } from '../../src/assembly/node-standing.ts'
+import { grownBy } from '../../src/mesh/folder-history.ts'
+import { isOutOfDateText } from '../../src/text/out-of-date.ts'
+
+test('a handshake that an announcement has overtaken is refused without blaming the data directory', () => {
+  const [earlierBoot, boot, laterBoot] = [7, 8, 9]
+  const own = grownBy({ nodeId: 'n2', incarnation: '0123456789abcdef', age: 0 }, earlierBoot)
+  const standing = new NodeStanding({
+    nodeId: 'n1',
+    opened: { identity: { nodeId: 'n1', plan: { nodes: [] } } },
+    members: new Map(),
+    age: { seen: () => grownBy(own, boot) },
+  } as never)
+  const overtaken = standing.heard({ own, seen: [] }, boot)
+  expect(overtaken).toContain('has overtaken its handshake')
+  expect(isOutOfDateText(overtaken!)).toBe(false)
+  expect(standing.heard({ own, seen: [] }, laterBoot)).toContain('restored from an older copy')
+})
