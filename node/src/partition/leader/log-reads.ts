@@ -15,6 +15,7 @@ import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
 import { firstThat } from '../tables/first-that.ts'
 import { boundedRecord } from './batch-decoder.ts'
 import { type IdentifiedBatch, identifiedBatchesOf } from './identities.ts'
@@ -144,9 +145,9 @@ export function findPosition(
 export function readFailure(error: Error, host: Pick<RaftHost, 'log'>): ErrorCode {
   const code = error instanceof QuorateError ? error.code : 'QUORATE_INTERNAL'
   // A retry can succeed, because peers will repair the damaged part of the log or one of them will become
-  // leader.
-  const isMended = code === 'QUORATE_STORAGE_DAMAGED' && host.log.holes().length > 0
-  return isMended ? 'QUORATE_NOT_LEADER' : code
+  // leader. The repair may also have ended during the read, so that the log no longer has the hole.
+  const hasHoles = code === 'QUORATE_STORAGE_DAMAGED' && host.log.holes().length > 0
+  return hasHoles || error instanceof RepairableDamage ? 'QUORATE_NOT_LEADER' : code
 }
 
 const keptMax = 32

@@ -24,6 +24,7 @@ import {
   mayBeDamage,
   notInside,
   type ReadDamage,
+  RepairableDamage,
 } from './read-damage.ts'
 import type { ShardLogState } from './shard-log.ts'
 import type { TailRecord } from './tail.ts'
@@ -246,7 +247,9 @@ export class LogReader {
   #scan(log: ShardLogState, segment: Segment, scan: Scan, done: ReadDone): void {
     const damagedAt = (damage: ReadDamage): void => {
       foundInSegment(log, segment, damage)
-      done(damage.error, scan.previous, [])
+      // A repair may have replaced the segment while it was being read.
+      const isReplaced = !log.segmentList.includes(segment)
+      done(isReplaced ? new RepairableDamage(damage.error.detail) : damage.error, scan.previous, [])
     }
     this.#files.acquire(scan.path, (error, file, release) => {
       if (error !== undefined) {

@@ -48,9 +48,16 @@ function isNext(before: LogPoint, entry: LogEntry): boolean {
   return sameChain(nextChain(before.chain, fields), entry.chain)
 }
 
+/** The error for damage that a later read may not meet, because it is being repaired or has just been. */
+export class RepairableDamage extends QuorateError {
+  constructor(detail: string | undefined) {
+    super('QUORATE_STORAGE_DAMAGED', detail)
+  }
+}
+
 export function holeError({ file, from, to, firstIndex, lastIndex }: LogHole): QuorateError {
   const detail = `${file}: bytes ${from}..${to}: entries ${firstIndex}..${lastIndex} are unreadable`
-  return new QuorateError('QUORATE_STORAGE_DAMAGED', detail)
+  return new RepairableDamage(detail)
 }
 
 /** Returns true for errors that suggest lost data, as opposed to errors such as running out of file descriptors. */
