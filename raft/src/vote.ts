@@ -82,10 +82,10 @@ function vote<Entry extends RaftEntry>(
   request: VoteRequest,
 ): boolean {
   if (!raft.recovery.tailKnown) return false
-  // A candidate that has lost its data may ask again in the same term, so a repeated vote compares the logs too.
-  if (raft.votedFor === from) return raft.log.isUpToDate(request.lastIndex, request.lastTerm)
-  if (raft.votedFor !== 0 || raft.leader !== 0) return false
   if (!raft.log.isUpToDate(request.lastIndex, request.lastTerm)) return false
+  // The logs are compared first, because a candidate that has lost its data may ask again in the same term.
+  if (raft.votedFor === from) return true
+  if (raft.votedFor !== 0 || raft.leader !== 0) return false
   raft.votedFor = from
   raft.recovery.round = undefined
   persistHardState(raft)

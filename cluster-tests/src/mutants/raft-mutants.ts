@@ -127,8 +127,8 @@ export const raftMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'raft/src/vote.ts',
-        find: '  if (!raft.log.isUpToDate(request.lastIndex, request.lastTerm)) return false\n  raft.votedFor = from\n',
-        replace: '  raft.votedFor = from\n',
+        find: '  if (!raft.log.isUpToDate(request.lastIndex, request.lastTerm)) return false\n',
+        replace: '',
       },
       {
         file: 'raft/src/vote.ts',

@@ -1,14 +1,8 @@
-import { chunksOf, encodeBatch } from '@quorate/protocol'
+import { chunksOf, encodeBatch, WalkedBatch } from '@quorate/protocol'
 import { noProducer } from '@quorate/protocol/private'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { TimeShares } from '../../src/access/time-shares.ts'
-import { BatchDecoder } from '../../src/partition/leader/batch-decoder.ts'
-import { inflater } from '../../src/partition/leader/inflater.io.ts'
 import { recordTest } from '../../src/partition/leases/header-filter.ts'
-
-const host = { monotonicMs: () => 0, nextTurn: setImmediate }
-const decoder = new BatchDecoder(new TimeShares(host), inflater)
 
 // The alphabet is small, so that patterns often match and cover each other.
 const text = fc.string({ unit: fc.constantFrom('a', 'b', 'é', '*'), maxLength: 3 })
@@ -30,8 +24,7 @@ test('a record passes a filter if it has each of its headers with a value that a
         timestampMs: 0,
         headers: headers.map(([key, value]) => ({ key, value: Buffer.from(value) })),
       }))
-      const batch = decoder.atOnce(chunksOf(encodeBatch(inputs, noProducer)))
-      if (typeof batch !== 'object') throw new Error('the batch was not decoded')
+      const batch = new WalkedBatch(chunksOf(encodeBatch(inputs, noProducer)))
       const wanted = Object.entries(filter)
       const expected = all.map((headers) =>
         wanted.every(([wantedName, patterns]) =>

@@ -20,6 +20,8 @@ const host = {
   clearTimer: (handle: unknown) => clearTimeout(handle as NodeJS.Timeout),
   nextTurn: (run: () => void) => void setImmediate(run),
 }
+/** The size of an entry that is large enough for a few of them to fill a WAL file. */
+const largeBytes = smallOptions.walFileBytes! / 16
 const until = (check: () => void) => vi.waitFor(check, { interval: 2, timeout: 5000 })
 
 function formatted(): string {
@@ -130,8 +132,7 @@ test('a node refuses records while its directory is gone, and leaves a replaceme
 async function outgrowWithoutFolder(data: string) {
   const node = await start(data, 100)
   fs.renameSync(data, `${data}.moved`)
-  const bytes = smallOptions.walFileBytes! / 16
-  const written = Promise.all(Array.from({ length: 48 }, () => node.append(bytes)))
+  const written = Promise.all(Array.from({ length: 48 }, () => node.append(largeBytes)))
   await until(() => {
     expect(node.storage.fault).toMatchObject({ kind: 'lost' })
     expect(node.storage.metrics().walFiles).toBe(2)
@@ -172,8 +173,7 @@ test('a manifest is written only after the directory is back', async () => {
     }
     open(path, mode, done)
   })
-  const bytes = smallOptions.walFileBytes! / 16
-  const written = Promise.all(Array.from({ length: 48 }, () => node.append(bytes)))
+  const written = Promise.all(Array.from({ length: 48 }, () => node.append(largeBytes)))
   await until(() => expect(node.storage.fault).toMatchObject({ kind: 'lost' }))
   await expectReplacementUntouched(data, node.retried)
   await written
@@ -204,7 +204,7 @@ test.each(['', '/groups'])('no entry moves into a copy that has replaced data%s'
   fs.cpSync(`${path}.moved`, path, { recursive: true })
   const copied = listed()
   // These entries fill the current WAL file, and fit in its spare.
-  for (let count = 0; count < 6; count += 1) await node.append(smallOptions.walFileBytes! / 16)
+  for (let count = 0; count < 6; count += 1) await node.append(largeBytes)
   node.log.commit(node.log.lastIndex)
   await until(() => expect(moves()).toBeGreaterThan(1))
   expect(listed()).toEqual(copied)
@@ -219,7 +219,7 @@ test('the WAL goes on if only the directory of the segments is deleted', async (
   const data = formatted()
   const node = await start(data)
   fs.rmSync(`${data}/groups`, { recursive: true })
-  for (let count = 0; count < 48; count += 1) await node.append(smallOptions.walFileBytes! / 16)
+  for (let count = 0; count < 48; count += 1) await node.append(largeBytes)
   expect(node.storage.metrics().walFiles).toBeGreaterThan(2)
   expect(await node.close()).toBeUndefined()
 })

@@ -99,7 +99,7 @@ export const mutants: readonly Mutant[] = [
     file: 'vote.ts',
     patches: [
       ['  if (!raft.recovery.tailKnown) return false\n  if (isInContact', '  if (isInContact'],
-      ['  if (!raft.recovery.tailKnown) return false\n  // A candidate', '  // A candidate'],
+      ['  if (!raft.recovery.tailKnown) return false\n  if (!raft.log', '  if (!raft.log'],
     ],
     by: 'three',
   },
