@@ -1,6 +1,6 @@
-// Validates the decompressed records of a batch, and notes each one's position, key hash and expiry without creating an object
-// for it. It validates as strictly as `readRecord` in record-codec.ts, so members can decode every accepted record.
-// It works in steps, so that a node can let its event loop run while it indexes a large batch.
+// Validates the decompressed records of a batch, and notes each one's position, key hash and expiry without creating
+// an object for it. It validates as strictly as `readRecord` in record-codec.ts, so members can decode every accepted
+// record. It works in steps, so that a node can let its event loop run while it indexes a large batch.
 import { QuorateError } from './error.ts'
 import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
 import { murmur2Between } from './partitioner.ts'

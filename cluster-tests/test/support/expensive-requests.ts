@@ -185,7 +185,7 @@ const filterNames = times(450, (at) => (at + 36).toString(36))
 const manyNames = Object.fromEntries(filterNames.map((name) => [name, '']))
 const manyValues = { h: times(800, (at) => at.toString(36)) }
 
-/** Registers a new group, stores a batch of `count` copies of a record, and asks `route` of the group about them. */
+/** Registers a new group, stores a batch of `count` copies of a record, and posts `body` to the group's HTTP `route`. */
 function examined(
   count: number,
   settings: object,

@@ -50,8 +50,8 @@ export class NodeAge implements FolderAges {
   readonly #parts: AgeParts
   #own: FolderAge
   readonly #seen: Map<string, FolderAge>
-  /** The peers to which this process has announced its age. */
-  readonly #told = new Set<string>()
+  /** The peers to which this process has announced the age of its data directory. */
+  readonly #announcedTo = new Set<string>()
   #objections: readonly Objection[]
   /** True once this process has saved its age. Until then, only one copy of the file may have it. */
   #mayAnnounce = false
@@ -127,7 +127,7 @@ export class NodeAge implements FolderAges {
    * it may have failed when the peer connected.
    */
   tick(): void {
-    const untold = this.#listeners().filter((node) => !this.#told.has(node))
+    const untold = this.#listeners().filter((node) => !this.#announcedTo.has(node))
     if (this.#mayAnnounce) for (const node of untold) this.peerUp(node)
     else if (!this.#saving && untold.length > 0) this.#write('announce')
   }
@@ -173,7 +173,7 @@ export class NodeAge implements FolderAges {
     const body = { ages: [this.#own, ...seen], isDoubted: this.#objections.length > 0 }
     // The reply is for older versions. A peer that has seen a higher age also says so in its own announcements.
     this.#parts.open.context().peers.call(node, ageMethod, body, () => {})
-    this.#told.add(node)
+    this.#announcedTo.add(node)
   }
 
   told({ ages, isDoubted = false }: Announcement): number {

@@ -15,7 +15,10 @@ export function outOfDateText(node: string, witness: string, hasRun = false): st
   return `${findings[hasRun ? 'forked' : 'lost']([node], [witness])}; ${keepAdvice}`
 }
 
-/** It repeats only if a machine was restored together with its memory, so that the old process goes on with old data. */
+/**
+ * Describes a handshake that arrived after a newer message from the same process. The next handshake normally succeeds.
+ * It keeps failing only if the peer runs in a virtual machine that was restored from a snapshot with its memory.
+ */
 export function overtakenText(node: string): string {
   return `a newer message from ${node} has overtaken its handshake. This is harmless, and the nodes connect again. If it keeps happening, ${outOfDateRunbook}`
 }

@@ -140,7 +140,10 @@ async function outgrowWithoutFolder(data: string) {
   return { ...node, written }
 }
 
-/** Puts another directory in place of the moved one for three retries, and then moves the node's own back. */
+/**
+ * Creates another directory at the path of the moved data directory, and checks that three retries write nothing into it.
+ * Then it moves the data directory back.
+ */
 async function expectReplacementUntouched(data: string, retried: unknown[]): Promise<void> {
   fs.mkdirSync(`${data}/wal`, { recursive: true })
   const before = retried.length
@@ -184,7 +187,7 @@ test('a manifest is written only after the directory is back', async () => {
 test('a node stops cleanly right after its directory has returned', async () => {
   const data = formatted()
   const node = await outgrowWithoutFolder(data)
-  // A retry has just ended, so none is in progress.
+  // Wait until a retry has just failed, so that none is in progress when the directory returns.
   const before = node.retried.length
   await until(() => expect(node.retried.length).toBeGreaterThan(before))
   fs.renameSync(`${data}.moved`, data)

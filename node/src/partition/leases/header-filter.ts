@@ -11,7 +11,7 @@ import { groupBy } from '@quorate/protocol/private'
 
 export type RecordTest = (batch: WalkedBatch, offset: number) => boolean
 
-/** Matches the bytes `start`. If `hasRest` is true, it also matches all that begin with them. */
+/** A header name or value of a filter. It matches the bytes `start` exactly, or as a prefix if `hasRest` is true. */
 interface Pattern {
   readonly start: Uint8Array
   readonly hasRest: boolean
@@ -19,7 +19,7 @@ interface Pattern {
 
 interface WantedHeader extends Pattern {
   readonly values: readonly Pattern[]
-  /** The number of the last test in which the record had this header with one of the values. */
+  /** The sequence number of the last tested record that had this header with a matching value. */
   foundIn: number
 }
 
@@ -68,7 +68,10 @@ function valuePattern(text: string): Pattern {
   return { start: encoder.encode(hasRest ? text.slice(0, -1) : text), hasRest }
 }
 
-/** Sorts the patterns and drops those that another one covers, so that at most one of them matches any bytes. */
+/**
+ * Prepares patterns for binary search. It sorts them and removes the redundant ones, such as `eu-west` beside `eu-*`, so
+ * that no two of them match the same bytes.
+ */
 function searchable<Each extends Pattern>(patterns: readonly Each[]): Each[] {
   const sorted = patterns.toSorted(
     (one, other) =>
@@ -83,7 +86,10 @@ function searchable<Each extends Pattern>(patterns: readonly Each[]): Each[] {
   return kept
 }
 
-/** Returns the pattern that matches the bytes between `from` and `to`. `patterns` must come from `searchable`. */
+/**
+ * Returns the pattern that matches the bytes between `from` and `to`. `patterns` must come from `searchable`. It does not
+ * use `firstThat`, which would need a new closure for each header of each record.
+ */
 function search<Each extends Pattern>(
   patterns: readonly Each[],
   bytes: Uint8Array,

@@ -48,7 +48,7 @@ function isNext(before: LogPoint, entry: LogEntry): boolean {
   return sameChain(nextChain(before.chain, fields), entry.chain)
 }
 
-/** The error for damage that a later read may not meet, because it is being repaired or has just been. */
+/** The error of a read that may succeed if it is retried, because the damage is being repaired or is already gone. */
 export class RepairableDamage extends QuorateError {
   constructor(detail: string | undefined) {
     super('QUORATE_STORAGE_DAMAGED', detail)
