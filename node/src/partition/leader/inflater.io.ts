@@ -5,8 +5,11 @@ import { maxDecompressedBytes } from '@quorate/protocol'
 import type { Inflater } from './batch-decoder.ts'
 
 const smallBytesMax = 2 * 1024 * 1024
-/** The event loop handles each piece of a large result, so larger pieces cost it less. */
-const pieceBytes = 1024 * 1024
+/**
+ * A large result is written into one buffer that is larger than any result. zlib would otherwise join its pieces on the
+ * event loop, which takes up to 200 ms. The operating system provides memory only for the part that is written.
+ */
+const bufferBytes = maxDecompressedBytes + 1
 
 export const inflater: Inflater = {
   small(bytes, compression) {
@@ -18,7 +21,7 @@ export const inflater: Inflater = {
     }
   },
   large(bytes, compression, done) {
-    const options = { maxOutputLength: maxDecompressedBytes, chunkSize: pieceBytes }
+    const options = { maxOutputLength: maxDecompressedBytes, chunkSize: bufferBytes }
     const inflated = (error: Error | null, plain: Buffer): void =>
       done(error === null ? viewOf(plain) : undefined)
     if (compression === 'gzip') zlib.gunzip(bytes, options, inflated)
