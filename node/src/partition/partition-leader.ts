@@ -169,6 +169,10 @@ export class PartitionLeader implements Leadership {
     this.#dependencies.proposeSoon()
   }
 
+  runPaced(step: () => void): void {
+    this.#dependencies.shared.pacer.run(step, this.runLater)
+  }
+
   /** Collects the pending log entries of all services, and proposes them together. */
   propose(): void {
     this.#proposeAsked = false

@@ -17,9 +17,11 @@ import { Traffic } from './inspection/traffic.ts'
 import { Degrading } from './intake/degrading.ts'
 import { FullDisks } from './intake/full-disks.ts'
 import type { BatchDecoder } from './leader/batch-decoder.ts'
+import { Pacer } from './leader/pacer.ts'
 
 export interface SharedServices {
   readonly decoder: BatchDecoder
+  readonly pacer: Pacer
   readonly groups: NodeGroups
   readonly held: NodeHolds
   readonly checks: NodeChecks
@@ -57,6 +59,7 @@ export function createSharedServices(
   })
   return {
     decoder: dependencies.decoder,
+    pacer: new Pacer(host),
     groups,
     held,
     checks: new NodeChecks({ host, event, topicOf: (id) => metadata().topicById(id)?.name }),

@@ -71,6 +71,11 @@ export interface Leadership {
    * immediately, so that no caller hangs.
    */
   runLater(run: () => void): void
+  /**
+   * Runs one step of a long task, such as a scan. If such steps have used up their time in this turn of the event loop,
+   * the step runs in a later turn, inside the partition actor.
+   */
+  runPaced(step: () => void): void
 }
 
 /** Returns the state at the end of the log. The caller must ensure that the leader has begun to serve. */

@@ -45,13 +45,18 @@ export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undef
     : { from, to, bytes, records, identityAt }
 }
 
-/** Decodes a batch. `done` is called at once, or later inside the partition actor if the batch is large. */
+/** Decodes a batch, and calls `done` as a paced step: either at once, or later inside the partition actor. */
 export function walkBatch(
-  { decoder, runLater }: Leadership,
+  leadership: Leadership,
   stored: IdentifiedBatch,
   done: (batch: ReadyBatch) => void,
 ): void {
-  decoder.decode(stored.payload, runLater, (records) => done(readyBatch(stored, records)))
+  const later = (run: () => void): void => leadership.runLater(() => leadership.runPaced(run))
+  leadership.runPaced(() =>
+    leadership.decoder.decode(stored.payload, later, (records) =>
+      done(readyBatch(stored, records)),
+    ),
+  )
 }
 
 function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableBatch | undefined {
@@ -167,11 +172,11 @@ export class BatchReader {
     this.#leadership = leadership
   }
 
-  /** Reads the batch with this offset. Calls `done` synchronously if the batch is cached. */
+  /** Reads the batch with this offset. If the batch is cached, `done` may be called synchronously. */
   at(offset: number, done: (error?: QuorateError, batch?: ReadyBatch) => void): void {
     const kept = this.#keptAt(offset)
     if (kept !== undefined) {
-      done(undefined, kept)
+      this.#leadership.runPaced(() => done(undefined, kept))
       return
     }
     readEntries(this.#leadership, offset, 1, (error, [entry]) => {
@@ -213,12 +218,11 @@ export class BatchReader {
   }
 }
 
-const scanBytes = 512 * 1024
 /**
- * The maximum number of bytes to decompress per read. Decompression blocks the event loop, and each record
- * keeps its batch in memory.
+ * The number of bytes that one `read` loads from the log, and after which the task must call it again. Decompressing
+ * and examining records blocks the event loop, and each record keeps its batch in memory.
  */
-const walkedBytesMax = 4 * 1024 * 1024
+const scanBytes = 512 * 1024
 
 /** Reads forwards for one task, many batches at a time, and decompresses each on demand. */
 export class LogScanner {
@@ -240,11 +244,11 @@ export class LogScanner {
     if (last !== undefined && offset >= last.from && offset < last.to)
       return this.#isTooFar(last, offset) ? undefined : last
     const stored = batchWith(this.#batches, offset)
-    if (stored === undefined || this.#walkedBytes >= walkedBytesMax) return undefined
+    if (stored === undefined || this.#walkedBytes >= scanBytes) return undefined
     const records = this.#leadership.decoder.atOnce(stored.payload)
     if (records === 'large') return undefined
     this.#last = readyBatch(stored, records)
-    this.#walkedBytes += this.#last.records?.bytes.byteLength ?? walkedBytesMax
+    this.#walkedBytes += this.#last.records?.bytes.byteLength ?? scanBytes
     return this.#last
   }
 
@@ -252,14 +256,15 @@ export class LogScanner {
   #isTooFar({ from, records }: ReadyBatch, offset: number): boolean {
     if (records === undefined || offset <= this.#readOffset) return false
     const first = Math.max(from, this.#readOffset)
-    return records.positionOf(offset) - records.positionOf(first) > walkedBytesMax
+    return records.positionOf(offset) - records.positionOf(first) > scanBytes
   }
 
   /**
    * Loads the batch with this offset, so that `at` can return it. `done` is called later, inside the
-   * partition actor.
+   * partition actor, as a paced step.
    */
   read(offset: number, done: (error?: QuorateError) => void): void {
+    const leadership = this.#leadership
     this.#walkedBytes = 0
     this.#readOffset = offset
     const decode = (): void => {
@@ -267,19 +272,19 @@ export class LogScanner {
       if (stored === undefined) done(outOfRange(offset))
       else if (this.at(offset) !== undefined) done()
       else
-        walkBatch(this.#leadership, stored, (batch) => {
+        walkBatch(leadership, stored, (batch) => {
           this.#last = batch
-          this.#walkedBytes = walkedBytesMax
+          this.#walkedBytes = scanBytes
           done()
         })
     }
     if (batchWith(this.#batches, offset) !== undefined) {
-      this.#leadership.runLater(decode)
+      leadership.runLater(() => leadership.runPaced(decode))
       return
     }
-    readEntries(this.#leadership, offset, scanBytes, (error, entries) => {
+    readEntries(leadership, offset, scanBytes, (error, entries) => {
       this.#batches = entries.flatMap(batchesOf)
-      if (error === undefined) decode()
+      if (error === undefined) leadership.runPaced(decode)
       else done(error)
     })
   }
