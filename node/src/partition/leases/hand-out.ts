@@ -19,9 +19,13 @@ import { endUnwanted, isExpired, type Refusal, Sieve } from './unwanted-records.
 import { none, unordered, Window } from './window.ts'
 import { type WindowBounds, WindowFiller } from './window-filler.ts'
 
-/** One call of `fill` stops after this many steps or decoded bytes, so that it does not block the event loop. */
+/**
+ * One call of `fill` stops after this many steps, decoded bytes or milliseconds, so that it does not block the event loop.
+ * The time limit is for filters, whose cost depends on the number of headers and not on the size of a record.
+ */
 const stepsPerTurn = 128
 const walkedBytesPerTurn = 8 * 1024 * 1024
+const turnMs = 10
 const tinyBounds: WindowBounds = { windowRecordsMax: 12, keyRecordsMax: 2 }
 
 export class HandOut {
@@ -36,9 +40,11 @@ export class HandOut {
   readonly #fields: { -readonly [Name in keyof DeliveryFields]: DeliveryFields[Name] }
   #rate: RateGate | undefined
   #walkedBytesMax = 0
+  #turnEndMs = 0
+  #isLate = false
   /**
    * Whether retries and the hot key are served before the other keys. The order alternates, because whichever
-   * comes first could use up all of the members' credit.
+   * comes first could use up all of the members' credit, or all of the turn's time.
    */
   #urgentFirst = true
   #wantsMore = false
@@ -73,6 +79,19 @@ export class HandOut {
     return this.#wantsMore && this.window.isFull
   }
 
+  /** True if `checkTime` has found that this turn's time is used up. No record is handed out then. */
+  get isLate(): boolean {
+    return this.#isLate
+  }
+
+  /** Ends the turn if its time is used up. Call it only after progress, so that every turn makes some. */
+  checkTime(): void {
+    const { clock, probe } = this.#context
+    if (clock.monotonicMs() < this.#turnEndMs && !probe.provoke('delivery.turn-short')) return
+    this.#isLate = true
+    this.#context.wake()
+  }
+
   /** Hands out as many records as the members can take now. Returns true if more records may be waiting. */
   fill(takers: Takers, rate: RateGate | undefined): boolean {
     const { free } = this.leases
@@ -86,6 +105,7 @@ export class HandOut {
     this.#rate = rate
     this.#wantsMore = false
     free.endPauses(takers.nowMs)
+    this.#beginTurn()
     const hasUnchecked = !this.#fronts.checkPaused()
     this.#hot.allow(group.orderBy === 'key' && isUnbounded && takers.handlers > partitions)
     if (group.orderBy === 'key') this.#lookAhead()
@@ -97,7 +117,7 @@ export class HandOut {
     // its key.
     const hasUrgent =
       !this.#giveFree(free.urgent, takers) || hasUnchecked || this.#fronts.ended > ended
-    if (counts.delivered > before) this.#urgentFirst = !this.#urgentFirst
+    if (counts.delivered > before || this.#isLate) this.#urgentFirst = !this.#urgentFirst
     return hasMore || hasUrgent || this.leases.extendable.size > 0 || free.isolated.first !== none
   }
 
@@ -115,6 +135,7 @@ export class HandOut {
       const walk = this.filler.step()
       this.#wantsMore = walk === 'later'
       if (walk !== 'walked') return this.#wantsMore
+      this.checkTime()
     }
     this.#context.wake()
     return true
@@ -129,15 +150,18 @@ export class HandOut {
     if (this.#hot.runsShort) this.filler.step()
     for (let step = 0; step < stepsPerTurn && this.window.isFlooded; step += 1) {
       if (this.#isTurnOver() || this.filler.step() !== 'walked') return
+      this.checkTime()
     }
   }
 
   #beginTurn(): void {
     this.#walkedBytesMax = this.#context.batches.walkedBytes + walkedBytesPerTurn
+    this.#turnEndMs = this.#context.clock.monotonicMs() + turnMs
+    this.#isLate = false
   }
 
   #isTurnOver(): boolean {
-    if (this.#context.batches.walkedBytes < this.#walkedBytesMax) return false
+    if (!this.#isLate && this.#context.batches.walkedBytes < this.#walkedBytesMax) return false
     this.#context.wake()
     return true
   }
@@ -315,9 +339,11 @@ class Fronts {
       if (this.endIfUnwanted(unchecked)) continue
       const offset = window.offsetAt(window.firstOf(key))
       const { batches, writer, group } = this.#context
-      if (writer.isFull(group.id) || batches.at(offset, this.#context) === undefined) return false
+      if (writer.isFull(group.id) || this.#open.isLate) return false
+      if (batches.at(offset, this.#context) === undefined) return false
       unchecked.shift()
       leases.free.add(key, offset, false, true)
+      this.#open.checkTime()
     }
     return true
   }
@@ -334,13 +360,16 @@ class Fronts {
 
   /**
    * Returns why a changed filter refuses the record at this index of the window. Returns undefined if the
-   * record passes, or if its batch is still being read, in which case it cannot be handed out anyway.
+   * record passes. It also does so if the batch is still being read or the turn is late, in which case the record cannot
+   * be handed out anyway.
    */
   refusalAt(place: number): Refusal | undefined {
-    if (!this.#hasFilterChanged) return undefined
+    if (!this.#hasFilterChanged || this.#open.isLate) return undefined
     const offset = this.#open.window.offsetAt(place)
     const records = this.#context.batches.at(offset, this.#context)?.records
-    return records && this.#sieve.refusalOf(records, offset)
+    const refusal = records && this.#sieve.refusalOf(records, offset)
+    if (refusal !== undefined) this.#open.checkTime()
+    return refusal
   }
 
   /** Settles the first record of the queue's first key if it is filtered or expired, and returns whether it did. */

@@ -26,7 +26,7 @@ type Walk = 'walked' | 'later' | 'at-end'
 
 const stepRecords = 256
 /** A step also ends after this many bytes, because a filter reads every header, and a compressed batch has millions. */
-const stepBytes = 2 * 1024 * 1024
+const stepBytes = 512 * 1024
 /** The key hash that all records share with `orderBy: 'partition'`. */
 const wholePartition = 1
 const undecodable = errorText('undecodable: no record of the batch that begins here can be read')
@@ -37,6 +37,16 @@ export function isCursorFull({ passed, failures }: Cursor): boolean {
   return (
     passed.pages >= limits.partlySettledPagesMax || failures.all.length >= limits.failingRecordsMax
   )
+}
+
+/** Returns where a step through a batch ends. The step includes at least the record at `from`. */
+function stepEnd({ to, records }: ReadyBatch, from: number): number {
+  const limit = Math.min(to, from + stepRecords)
+  if (records === undefined || records.bytes.byteLength <= stepBytes) return limit
+  const endPosition = records.positionOf(from) + stepBytes
+  let end = from + 1
+  while (end < limit && records.positionOf(end) < endPosition) end += 1
+  return end
 }
 
 export class WindowFiller {
@@ -131,7 +141,7 @@ export class WindowFiller {
     const from = this.#notMissed.floor
     const batch = this.#context.batches.at(from, this.#reader)
     if (batch === undefined) return 'later'
-    const end = this.#stepEnd(batch, from)
+    const end = stepEnd(batch, from)
     let offset = from
     for (; offset < end && !this.#window.isFull; offset += 1) {
       if (!this.#notMissed.has(offset)) this.#meet(batch, offset)
@@ -149,7 +159,7 @@ export class WindowFiller {
     const limit = isCursorFull(cursor) ? known : endOffset
     const batch = this.#position < limit ? batches.at(this.#position, this.#reader) : undefined
     if (batch === undefined) return 'later'
-    const end = Math.min(limit, this.#stepEnd(batch, this.#position))
+    const end = Math.min(limit, stepEnd(batch, this.#position))
     while (this.#position < end && !this.#window.isFull) {
       this.#meet(batch, this.#position)
       this.#position += 1
@@ -157,18 +167,6 @@ export class WindowFiller {
       if (this.#position < known) this.#position = passed.nextMissing(this.#position)
     }
     return 'walked'
-  }
-
-  /** Returns where a step through a batch ends. A step through a large batch counts towards the work of this turn. */
-  #stepEnd({ to, records }: ReadyBatch, from: number): number {
-    const limit = Math.min(to, from + stepRecords)
-    if (records === undefined || records.bytes.byteLength <= stepBytes) return limit
-    const bytesUpTo = (offset: number): number =>
-      records.positionOf(offset) - records.positionOf(from)
-    let end = from + 1
-    while (end < limit && bytesUpTo(end) < stepBytes) end += 1
-    this.#context.batches.walkedBytes += bytesUpTo(end)
-    return end
   }
 
   #meet({ from, records }: ReadyBatch, offset: number): void {
@@ -282,7 +280,7 @@ export class WindowFiller {
     const from = wanting.walked
     const batch = this.#context.batches.at(from, this.#reader)
     if (batch === undefined) return 'later'
-    const end = Math.min(batch.to, from + stepRecords)
+    const end = stepEnd(batch, from)
     for (const cut of [wanting, ...this.#cuts.all()]) {
       if (cut.walked < batch.from || cut.walked >= end || !this.#mayFetch(cut)) continue
       this.#fetchOf(cut, batch.records, Math.min(end, cut.to))

@@ -84,7 +84,7 @@ const deadLetters = scene(
 
 const cutKeys: Scene = (plan) => ({
   ...scene({ ...failing, backoffMs: 200 }, at(4_000, 'transfer-storm', 1_500))(plan),
-  provoke: ['delivery.window-tiny'],
+  provoke: ['delivery.window-tiny', 'delivery.turn-short'],
 })
 
 /** Returns a scenario in which retention reaches failed records, and records that a paused group has not received. */
