@@ -55,6 +55,8 @@ const names = ['id', 'group-id', 'home', 'resets', 'cause', 'attempts', 'timesta
 )
 /** The header's value is the message id, a space and the identity. The id shows that no sender has copied the header. */
 const identityHeader = 'q-dead-identity'
+/** The largest number of headers that a dead letter has after those of the original record. */
+export const addedHeadersMax: number = names.length + 1
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 

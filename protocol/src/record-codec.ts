@@ -10,6 +10,7 @@ import { allocate } from './bytes.ts'
 import { type Chunks, joinChunks } from './chunks.ts'
 import { type Compression, compress, compressionNumber, decompress } from './compression.ts'
 import { QuorateError } from './error.ts'
+import { HeaderRun, headerCount } from './header-run.ts'
 import { maxBatchRecords, maxDecompressedBytes } from './limits.ts'
 import {
   batchBytesMax,
@@ -18,6 +19,7 @@ import {
   validateBatch,
   writeBatchHeader,
 } from './record-batch.ts'
+import { skipField } from './record-index.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
 import {
   VarintReader,
@@ -164,8 +166,14 @@ function bodyByteLength(record: RecordInput, offsetDelta: number, timestampDelta
 function contentByteLength(record: RecordInput): number {
   const headers = record.headers ?? noHeaders
   let byteLength =
-    fieldByteLength(record.key) + fieldByteLength(record.value) + varintByteLength(headers.length)
+    fieldByteLength(record.key) +
+    fieldByteLength(record.value) +
+    varintByteLength(headerCount(headers))
   for (const header of headers) {
+    if (header instanceof HeaderRun) {
+      byteLength += header.value.byteLength
+      continue
+    }
     const nameBytes = utf8ByteLength(header.key)
     byteLength += varintByteLength(nameBytes) + nameBytes + fieldByteLength(header.value)
   }
@@ -189,8 +197,13 @@ function writeBody(
   position = writeField(bytes, position, record.key)
   position = writeField(bytes, position, record.value)
   const headers = record.headers ?? noHeaders
-  position = writeVarint(bytes, position, headers.length)
+  position = writeVarint(bytes, position, headerCount(headers))
   for (const header of headers) {
+    if (header instanceof HeaderRun) {
+      bytes.set(header.value, position)
+      position += header.value.byteLength
+      continue
+    }
     position = writeVarint(bytes, position, utf8ByteLength(header.key))
     position = writeUtf8(bytes, position, header.key)
     position = writeField(bytes, position, header.value)
@@ -254,7 +267,7 @@ export function readRecord(
   const timestampMs = baseTimestampMs + reader.varlong()
   const index = reader.varint()
   if (!Number.isSafeInteger(timestampMs)) throw corrupt(`record ${index} has no valid timestamp`)
-  const key = copied(readField(reader))
+  const key = copyField(reader)
   const value = readField(reader)
   const headers = readHeaders(reader, headersMax)
   if (headers.length === headersMax) reader.position = end
@@ -268,9 +281,18 @@ function readField(reader: VarintReader): Uint8Array | null {
   return length === -1 ? null : reader.take(length)
 }
 
-/** Copies a field. `slice` would not do, because on a Buffer it returns a view. */
-function copied(field: Uint8Array | null): Uint8Array | null {
-  return field === null ? null : new Uint8Array(field)
+/** Up to this length, copying in a loop is faster than creating a view to copy from. */
+const loopCopyBytesMax = 32
+
+/** Reads a field into memory of its own. `slice` would not do, because on a Buffer it returns a view. */
+function copyField(reader: VarintReader): Uint8Array | null {
+  const from = skipField(reader)
+  if (from < 0) return null
+  const { bytes, position } = reader
+  if (position - from > loopCopyBytesMax) return new Uint8Array(bytes.subarray(from, position))
+  const copy = new Uint8Array(position - from)
+  for (let at = 0; at < copy.length; at += 1) copy[at] = bytes[from + at]!
+  return copy
 }
 
 function readHeaders(reader: VarintReader, headersMax: number): readonly RecordHeader[] {
@@ -278,12 +300,15 @@ function readHeaders(reader: VarintReader, headersMax: number): readonly RecordH
   if (count === 0) return noHeaders
   if (count < 0) throw corrupt(`${count} headers`)
   const headers: RecordHeader[] = []
-  for (let index = 0; index < count; index++) {
-    const name = readField(reader)
-    if (name === null) throw corrupt('header without a name')
-    headers.push({ key: readUtf8(name, 0, name.byteLength), value: copied(readField(reader)) })
-  }
+  for (let index = 0; index < count; index++) headers.push(readHeader(reader))
   return headers
+}
+
+export function readHeader(reader: VarintReader): RecordHeader {
+  const nameFrom = skipField(reader)
+  if (nameFrom < 0) throw corrupt('header without a name')
+  const key = readUtf8(reader.bytes, nameFrom, reader.position)
+  return { key, value: copyField(reader) }
 }
 
 function corrupt(detail: string): QuorateError {

@@ -77,6 +77,17 @@ export class RecordIndex {
   }
 }
 
+/** Moves the reader from the start of a valid record to its first header, and returns the number of headers. */
+export function skipToHeaders(reader: VarintReader): number {
+  reader.varint()
+  reader.byte()
+  reader.varlong()
+  reader.varint()
+  skipField(reader)
+  skipField(reader)
+  return reader.varint()
+}
+
 /** Skips a field and returns the position of its bytes, or -1 if it is null. */
 export function skipField(reader: VarintReader): number {
   const length = reader.varint()

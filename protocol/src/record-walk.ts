@@ -5,7 +5,7 @@ import { decompress } from './compression.ts'
 import { neverMs } from './expiry.ts'
 import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
-import { RecordIndex, skipField } from './record-index.ts'
+import { RecordIndex, skipField, skipToHeaders } from './record-index.ts'
 import { VarintReader } from './varint.ts'
 
 /** Tests one header, given the positions of its name and value in `bytes`. */
@@ -88,13 +88,7 @@ export class WalkedBatch {
   hasHeader(offset: number, test: HeaderTest): boolean {
     const reader = this.#reader
     reader.position = this.positionOf(offset)
-    reader.varint()
-    reader.byte()
-    reader.varlong()
-    reader.varint()
-    skipField(reader)
-    skipField(reader)
-    for (let left = reader.varint(); left > 0; left -= 1) {
+    for (let left = skipToHeaders(reader); left > 0; left -= 1) {
       const nameFrom = skipField(reader)
       const nameTo = reader.position
       const valueFrom = skipField(reader)

@@ -234,6 +234,13 @@ describe('a plain NATS consumer', () => {
     expect(next(client).text).toBe('behind it')
   })
 
+  test('is told the number of omitted headers if a record has more than a node decodes', () => {
+    const client = start(1)
+    write(client, bytes('key'), Array(40_000).fill({ key: 'h', value: null }))
+    const { headers } = next(client)
+    expect(Object.keys(headers).length - 7 + Number(headers['q-omitted'])).toBe(40_001)
+  })
+
   const large = 'x'.repeat(100_000)
   test.each([
     ['empty', '', [['a', '']]],

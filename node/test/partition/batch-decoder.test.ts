@@ -1,7 +1,7 @@
 // Decodes batches with the inflater of a real node.
 import { chunksOf, decodeBatch, encodeBatch, type WalkedBatch } from '@quorate/protocol'
-import { noProducer } from '@quorate/protocol/private'
-import { expect, test } from 'vitest'
+import { headerCount, noProducer } from '@quorate/protocol/private'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import {
   BatchDecoder,
@@ -35,12 +35,24 @@ test.each(['gzip', 'zstd'] as const)(
   },
 )
 
+test.each(['gzip', 'zstd'] as const)(
+  'the event loop does not copy a large %s batch',
+  async (compression) => {
+    const records = Array(10).fill({ ...empty, value: new Uint8Array(500_000) })
+    const batch = encodeBatch(records, { ...noProducer, compression })
+    const concat = vi.spyOn(Buffer, 'concat')
+    onTestFinished(() => concat.mockRestore())
+    expect((await decoded(batch))?.bytes.byteLength).toBeGreaterThan(5_000_000)
+    expect(concat.mock.results.filter(({ value }) => value.byteLength > 5_000_000)).toHaveLength(0)
+  },
+)
+
 test('headers are left out only of a record that is too large to be delivered', async () => {
   const records = [40_000, 1_000_000, 1].map((count) => ({
     ...empty,
     headers: Array(count).fill({ key: 'h', value: null }),
   }))
   const walked = await decoded(encodeBatch(records, { ...noProducer, compression: 'zstd' }))
-  const counts = [0, 1, 2].map((offset) => boundedRecord(walked!, offset).headers.length)
+  const counts = [0, 1, 2].map((offset) => headerCount(boundedRecord(walked!, offset).headers))
   expect(counts).toEqual([40_000, shownHeadersMax + 1, 1])
 })

@@ -18,6 +18,8 @@ import {
   type RecordHeader,
 } from '@quorate/protocol'
 import {
+  HeaderRun,
+  headerCount,
   type NextRequest,
   type PlainAck,
   type PlainAckReply,
@@ -88,7 +90,7 @@ function replyOf(message: PlainMessage, base64Names?: RegExp): WireReply {
     [nextHeaders.ack, ackSubject(message.lease.node, message.lease.id)],
   ]
   let roomBytes: number = limits.plainHeaderBytesMax
-  let omitted = message.headers.length + (message.key === null ? 0 : 1)
+  let omitted = headerCount(message.headers) + (message.key === null ? 0 : 1)
   for (const header of headersOf(message, base64Names)) {
     if (roomBytes < lineBytes) break
     const byteLength = lineBytes + header[0].length + Buffer.byteLength(header[1])
@@ -150,6 +152,7 @@ function* headersOf({ key, headers }: PlainMessage, base64Names?: RegExp): Gener
   const seen = new Set<string>()
   for (const [at, header] of headers.entries()) {
     if (header === undefined) continue
+    if (header instanceof HeaderRun) return
     const { key: name, value } = header
     const text = value === null ? '' : plainText(value)
     const isPlain = plainName.test(name) && !reservedName.test(name) && !seen.has(name)

@@ -22,6 +22,7 @@ import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import type { FailedRecord, LedGroup } from '../../partition/delivery/local-groups.ts'
+import { boundedRecord, shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
 import { BatchReader } from '../../partition/leader/log-reads.ts'
 import { deadLettersOf, type IndexedDeadLetter } from '../../partition/parts/dead-letter-rows.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -182,7 +183,8 @@ function listed(read: ReadLetter): ListedDeadLetter {
   const { offset, timestampMs } = record
   const origin = { id: messageIdOf(read), group, topic, partition, offset, timestampMs }
   const letter = { ...origin, failedTimestampMs, attempts, error }
-  if (sizeBytes(record) <= recordBytesMax) return { ...letter, ...deadLetterContent(record) }
+  const isSmall = record.headers.length <= shownHeadersMax && sizeBytes(record) <= recordBytesMax
+  if (isSmall) return { ...letter, ...deadLetterContent(record) }
   return {
     ...letter,
     headers: {},
@@ -263,7 +265,7 @@ function pilesOfIndex(index: DeadLetterIndex, group: string, test: OriginTest): 
     rank: [letter.failedMs, letter.groupId, letter.originPartition, letter.originOffset],
     read: (done) =>
       reader.at(letter.offset, (error, batch) => {
-        const copy = batch && decodeLetterCopy(batch.records!.recordAt(letter.offset))
+        const copy = batch && decodeLetterCopy(boundedRecord(batch.records!, letter.offset))
         const value = letter.isDecodable ? (copy?.record.value ?? null) : null
         const copyOffset = letter.offset
         done(error, copy && { ...copy, group, record: { ...copy.record, value }, copyOffset })

@@ -6,6 +6,7 @@
 // replay it twice.
 
 import { type DeadLettersTaken, decodeLetterCopy, QuorateError } from '@quorate/protocol'
+import { compactRecord } from '@quorate/protocol/private'
 import { z } from 'zod'
 import type { PeerMethod, Shape } from '../../api/peers.ts'
 import type { ApiRequest, Outcome, Respond } from '../../api/request.ts'
@@ -139,7 +140,7 @@ function byContent(
   const chosen: IndexedDeadLetter[] = []
   let read = 0
   const judge = (letter: IndexedDeadLetter, { records }: ReadyBatch): boolean => {
-    if (test(decodeLetterCopy(records!.recordAt(letter.offset)))) chosen.push(letter)
+    if (test(decodeLetterCopy(compactRecord(records!, letter.offset)))) chosen.push(letter)
     read += 1
     return context.host.monotonicMs() < untilMs
   }

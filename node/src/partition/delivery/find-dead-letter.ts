@@ -1,6 +1,8 @@
 // Finds the copy of a record in `$dlq.<group>` for a trace, at that topic's leader. The dead-letter index
 // knows the origin of each dead letter, but replayed records have to be read from the log.
+
 import { decodeLetterCopy, type RecordState } from '@quorate/protocol'
+import { compactRecord } from '@quorate/protocol/private'
 import { endingAt, noEndings } from '../cursors/endings.ts'
 import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.ts'
 import type { RecordOfGroup } from '../inspection/attempt-log.ts'
@@ -95,7 +97,7 @@ function findReplayed(
       left -= 1
       if (left < 0) return {}
       if (records === undefined) return offset
-      const { partition, record } = decodeLetterCopy(records.recordAt(offset))
+      const { partition, record } = decodeLetterCopy(compactRecord(records, offset))
       if (partition === wanted.partition && record.offset === wanted.offset)
         return { ...replays.inspect().stateOf(offset, records), copyOffset: offset }
     }

@@ -1,6 +1,7 @@
 // Delivery to clients without the quorate library. Each `next` or `receive` request joins the group's roster as a
 // member until it has its records. A plain client has no session, so each record has its own lease, which ends after a
 // timeout. That counts as a failed attempt, just as the end of a session does.
+
 import {
   type DeliveryFields,
   type GroupMember,
@@ -13,6 +14,7 @@ import type { Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { required } from '../../observe/invariants.ts'
+import { boundedRecord } from '../leader/batch-decoder.ts'
 import type { Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
@@ -273,7 +275,7 @@ class PlainRequest implements Recipient {
     const lease = [this.member.groupId, partition, term, token, offset].join('-')
     taken(
       { run, of: { member, partition, term, token, offset }, attempt, endMs: 0 },
-      { lease, partition, attempt, isIsolated, record: records.recordAt(offset) },
+      { lease, partition, attempt, isIsolated, record: boundedRecord(records, offset) },
     )
   }
 

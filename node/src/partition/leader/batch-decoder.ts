@@ -13,7 +13,7 @@ import {
   sliceChunks,
   WalkedBatch,
 } from '@quorate/protocol'
-import { RecordIndex } from '@quorate/protocol/private'
+import { compactRecord, RecordIndex } from '@quorate/protocol/private'
 import type { Payer, TimeShares } from '../../access/time-shares.ts'
 import type { Steps } from '../../text/steps.ts'
 
@@ -104,7 +104,11 @@ export function recordToShow(records: WalkedBatch, offset: number): DecodedRecor
   return records.recordAt(offset, shownHeadersMax + 1)
 }
 
-/** Returns a whole record, unless it is too large to be delivered or copied. In that case headers may be missing. */
+/**
+ * Returns a record that can be shown, copied or read as a dead letter. Headers beyond those that a node shows may stay
+ * encoded in a `HeaderRun`. If the record is too large to be delivered or copied, they are left out.
+ */
 export function boundedRecord(records: WalkedBatch, offset: number): DecodedRecord {
-  return records.isTooLarge(offset) ? recordToShow(records, offset) : records.recordAt(offset)
+  if (records.isTooLarge(offset)) return recordToShow(records, offset)
+  return compactRecord(records, offset, shownHeadersMax + 1)
 }

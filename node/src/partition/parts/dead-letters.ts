@@ -11,7 +11,7 @@ import {
   type UnhandledReason,
   WalkedBatch,
 } from '@quorate/protocol'
-import { groupBy } from '@quorate/protocol/private'
+import { compactRecord, groupBy } from '@quorate/protocol/private'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { noEndings, reopenedAt, withMark } from '../cursors/endings.ts'
 import { offsetsOf, rangesOf } from '../cursors/offset-set.ts'
@@ -129,7 +129,7 @@ export class DeadLetters implements Part<void> {
   #add({ bytes, count }: ChangeBatch, from: number, arrives: boolean): void {
     const records = new WalkedBatch(bytes)
     const added = Array.from({ length: count }, (_none, at): IndexedDeadLetter => {
-      const copy = decodeLetterCopy(records.recordAt(records.baseOffset + at))
+      const copy = decodeLetterCopy(compactRecord(records, records.baseOffset + at))
       const tally = this.tallyOf(copy.groupId, copy.partition)
       const arrived = tally.arrived + (arrives ? 1 : 0)
       // A reset may have redelivered a record whose earlier dead letter was dropped.

@@ -3,6 +3,7 @@
 // and its dead-letter queue. restore-entries.ts corrects both. Memory depends only on the size of the states.
 
 import { decodeLetterCopy, holdsLetters, readBatchHeader, WalkedBatch } from '@quorate/protocol'
+import { compactRecord } from '@quorate/protocol/private'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { EntryType, type LogEntry, type ShardId } from '../../storage/log/log-entry.ts'
@@ -154,6 +155,6 @@ function followMove(moves: Map<string, Move>, change: HeldChange): void {
   const { bytes, count } = change.batch
   if (!holdsLetters(readBatchHeader(bytes))) return
   const records = new WalkedBatch(bytes)
-  const { groupId, partition } = decodeLetterCopy(records.recordAt(records.baseOffset))
+  const { groupId, partition } = decodeLetterCopy(compactRecord(records, records.baseOffset))
   moves.set(change.id, { groupId, partition, count })
 }

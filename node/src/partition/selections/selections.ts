@@ -13,6 +13,7 @@ import {
   type SelectionReply,
 } from '@quorate/protocol'
 import type { Outcome, Respond } from '../../api/request.ts'
+import { shownHeadersMax } from '../leader/batch-decoder.ts'
 import type { LedPartition } from '../leases/group-context.ts'
 import { findChoice } from './choice.ts'
 import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'
@@ -159,7 +160,8 @@ export class Selections {
     const { offset, timestampMs } = record
     const id = messageIdOf({ topic, partition, record })
     const place = { id, group: group.name, topic, partition, offset, timestampMs }
-    const isLarge = recordByteLength(record) > listedBytesMax
+    const isLarge =
+      record.headers.length > shownHeadersMax || recordByteLength(record) > listedBytesMax
     return { ...place, ...(isLarge ? { headers: {}, large: true } : deadLetterContent(record)) }
   }
 

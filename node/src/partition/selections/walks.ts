@@ -8,6 +8,7 @@ import {
   neverMs,
   type WalkedBatch,
 } from '@quorate/protocol'
+import { compactRecord, hasHeaderNamed } from '@quorate/protocol/private'
 import {
   type Cursor,
   type Cut,
@@ -17,6 +18,7 @@ import {
   type Removal,
 } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
+import { boundedRecord } from '../leader/batch-decoder.ts'
 import type { LogScanner } from '../leader/log-reads.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import { endKindOf, Sieve } from '../leases/unwanted-records.ts'
@@ -198,8 +200,10 @@ export class OpenWalk implements Walk {
    * header is removed.
    */
   #recordAt(records: WalkedBatch, offset: number): DecodedRecord {
+    const compact = compactRecord(records, offset)
+    const expires = this.#sieve.expiryOf(records, offset) !== neverMs
+    if (expires || !hasHeaderNamed(compact.headers, expiryHeader)) return compact
     const record = records.recordAt(offset)
-    if (this.#sieve.expiryOf(records, offset) !== neverMs) return record
     if (expiryOf(record.headers) === neverMs) return record
     return { ...record, headers: record.headers.filter(({ key }) => key !== expiryHeader) }
   }
@@ -253,7 +257,7 @@ export class ParkedWalk implements Walk {
       offsets.push(offset)
       if (room.bytes === undefined || batch?.records === undefined) continue
       bytes += batch.records.byteLengthOf(offset)
-      records.push(batch.records.recordAt(offset))
+      records.push(boundedRecord(batch.records, offset))
     }
     return { offsets, records, unwanted: [], beside: { uncut: [], cuts: [] } }
   }

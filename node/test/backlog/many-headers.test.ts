@@ -1,0 +1,41 @@
+// Records with so many headers that a node leaves most of them encoded, in a simulated cluster.
+import { topic, topics } from '@quorate/client'
+import { expect, test } from 'vitest'
+import { type Job, jobs, range, sceneOf } from '../consuming/support/scene.ts'
+import { recordsOf } from './support/backlog.ts'
+
+const job = { key: 'k', number: 0 }
+const headers = Object.fromEntries(range(34_000).map((at) => [`h${at}`, `${at}`]))
+/** Comparing the text is much faster than comparing thousands of properties. */
+const hasAll = (given: object, more: object = {}): boolean =>
+  JSON.stringify(given) === JSON.stringify({ ...headers, ...more })
+
+test('a forwarded copy has all headers, and keeps its first origin', async () => {
+  const scene = await sceneOf()
+  const { admin } = scene.client
+  const [second, third] = [topic<Job>('a.second'), topic<Job>('a.third')]
+  for (const each of [second, third]) await admin.createTopic(each, { partitions: 1 })
+  await (await scene.member('a')).close()
+  await (await scene.client.consume(topics('a.*'), { group: 'h' }, () => {})).close()
+  await scene.client.producer().send(jobs, job, { headers })
+  expect(await admin.forwardGroup('g', { to: second })).toEqual({ count: 1 })
+  expect(await admin.forwardGroup('h', { to: third })).toEqual({ count: 1 })
+  const [copy] = await recordsOf(scene.client, third)
+  expect(hasAll(copy!.headers, { 'q-origin': 'jobs/0/0' })).toBe(true)
+})
+
+test('a dead letter has all headers when it is replayed, also after a second failure', async () => {
+  const scene = await sceneOf()
+  const { admin } = scene.client
+  const seen: boolean[] = []
+  await scene.member('a', { retry: { attempts: 1 } }, (message) => {
+    if (seen.push(hasAll(message.headers)) < 3) throw new Error('not yet')
+  })
+  await scene.client.producer().send(jobs, job, { headers })
+  for (const _failure of range(2)) {
+    await scene.cluster.advance('2s')
+    expect(await admin.replayDeadLetters('g', { error: 'not yet' })).toMatchObject({ count: 1 })
+  }
+  await scene.handled(1)
+  expect(seen).toEqual([true, true, true])
+})
