@@ -146,11 +146,18 @@ const manyHeaders = (count: number): RecordInput => ({
   headers: Array(count).fill({ key: 'h', value: null }),
 })
 
-async function newestOffset({ http, token }: Doors): Promise<number | undefined> {
-  const url = `http://${http}/api/v1/topics/heavy/records?order=newest&limit=1&maxValueBytes=0`
-  const response = await fetch(url, { headers: { authorization: `Bearer ${token}` } })
-  const { records } = (await response.json()) as { records: { offset: number }[] }
-  return records[0]?.offset
+/** Returns the reply to a GET, or to a POST if there is a body. */
+async function replyTo<Reply>({ http, token }: Doors, path: string, body?: object): Promise<Reply> {
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  const posted = body && { method: 'POST', body: JSON.stringify(body) }
+  const response = await fetch(`http://${http}/api/v1/${path}`, { headers, ...posted })
+  if (!response.ok) throw new Error(`${path}: ${await response.text()}`)
+  return (await response.json()) as Reply
+}
+
+async function newestOffset(doors: Doors): Promise<number | undefined> {
+  const path = 'topics/heavy/records?order=newest&limit=1&maxValueBytes=0'
+  return (await replyTo<{ records: { offset: number }[] }>(doors, path)).records[0]?.offset
 }
 
 /** Writes a batch, and then makes the leader decode the latest records for several requests at once. */
@@ -208,6 +215,32 @@ function examined(
     let answer = '504'
     while (answer === '504') answer = await ask(`POST ${group}/${route}`, asked)
     return [...answers, answer]
+  }
+}
+
+/** Turns `count` records with many headers into dead letters, and then lists and searches those. */
+function deadLetters(count: number): Round {
+  const records = (): RecordInput[] => Array(count).fill(emptyHeaders(320_000))
+  const store = overNats(1, 1, (doors) => write(doors, 1, compressed(records())))
+  return async (doors) => {
+    const group = `groups/heavy-${randomBytes(16).toString('hex')}`
+    const ask = (line: string, fields: object): Promise<string> =>
+      askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
+    const settings = { from: 'latest', orderBy: 'none' }
+    const answers = [await ask(`PUT ${group}/topics/heavy`, settings), ...(await store(doors))]
+    const receive = (): Promise<{ messages: { lease: string }[] }> =>
+      replyTo(doors, `${group}/topics/heavy/receive`, { waitMs: 1000 })
+    for (let left = count; left > 0; ) {
+      const { messages } = await receive()
+      for (const { lease } of messages)
+        answers.push(await ask(`POST leases/${lease}/fail`, { terminal: true }))
+      left -= messages.length
+    }
+    // The search is refused or times out until all dead letters have moved to their queue, and must be repeated.
+    let answer = '503'
+    while (answer === '503' || answer === '504')
+      answer = await ask(`POST ${group}/dead-letters/drop`, { key: 'absent' })
+    return [...answers, answer, await askHttp(doors.http, doors.token, `GET ${group}/dead-letters`)]
   }
 }
 
@@ -358,7 +391,7 @@ export const expensiveRequests: Readonly<
     'ok',
   ],
   'headers that a filter with many names examines': [
-    examined(8, { filter: manyNames }, 'receive', { waitMs: 1500 }, () =>
+    examined(32, { filter: manyNames }, 'receive', { waitMs: 1500 }, () =>
       emptyHeaders(320_000, filterNames.slice(0, -1)),
     ),
     '200',
@@ -372,7 +405,7 @@ export const expensiveRequests: Readonly<
     'ok',
   ],
   'headers that a selection with many values examines': [
-    examined(8, {}, 'partitions/0/park', { headers: manyValues }, () => emptyHeaders(320_000)),
+    examined(32, {}, 'partitions/0/park', { headers: manyValues }, () => emptyHeaders(320_000)),
     '200',
     'ok',
   ],
@@ -382,10 +415,11 @@ export const expensiveRequests: Readonly<
     'ok',
   ],
   'headers that are forwarded': [
-    examined(4, {}, 'partitions/0/forward', { to: 'heavy-copy' }),
+    examined(4, {}, 'partitions/0/forward', { to: 'heavy-copy' }, () => emptyHeaders(320_000)),
     '200',
     'ok',
   ],
+  'headers of dead letters': [deadLetters(8), '200', 'ok'],
   'headers of a delayed record': [delayedListings(), '200', 'ok'],
   'fabric, nested JSON': [
     overNats(1, 8, () => publish('$Q.1.list', `{"a":${nested(mebibyte - 100)}}`), 'fabric'),

@@ -36,9 +36,8 @@ async function addUser(name: string, grants: string): Promise<string> {
 const logged = (event: string) =>
   cluster.nodes.flatMap((node) => node.events()).filter((each) => each.event === event)
 
-/** Counts the changes of leader. A new dead-letter queue elects its first leader in term 1. */
-const elections = (): number =>
-  logged('raft.leader-elected').filter(({ term }) => term !== 1).length
+/** Returns the log lines of all changes of leader. A new dead-letter queue elects its first leader in term 1. */
+const elections = () => logged('raft.leader-elected').filter(({ term }) => term !== 1)
 
 async function startCluster(): Promise<void> {
   servers = await startNats({ servers: 1 })
@@ -131,7 +130,7 @@ describe(
         // A node may shed a part of the load, but it must do some of the expensive work.
         answers.delete('QUORATE_OVERLOADED')
         expect([...answers].sort()).toEqual(expected)
-        expect(elections()).toBe(before)
+        expect(elections(), JSON.stringify(logged('mesh.peer-silent'))).toEqual(before)
         expect(slowestMs).toBeLessThan(sendMsMax)
       },
     )
