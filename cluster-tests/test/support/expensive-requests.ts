@@ -34,6 +34,7 @@ export type Round = (doors: Doors) => Promise<string[]>
 const mebibyte = 1024 * 1024
 const times = <Item>(count: number, make: (at: number) => Item): Item[] =>
   Array.from({ length: count }, (_unused, at) => make(at))
+const randomName = (): string => randomBytes(16).toString('hex')
 const nested = (bytes: number): string => '['.repeat(bytes / 2) + ']'.repeat(bytes / 2)
 const wide = (count: number): string => `{${times(count, (at) => `"k${at.toString(36)}":""`)}}`
 const shapes = (count: number): string => `[${times(count, (at) => `{"k${at.toString(36)}":0}`)}]`
@@ -192,29 +193,35 @@ const filterNames = times(450, (at) => (at + 36).toString(36))
 const manyNames = Object.fromEntries(filterNames.map((name) => [name, '']))
 const manyValues = { h: times(800, (at) => at.toString(36)) }
 
-/** Registers a new group, stores a batch of `count` copies of a record, and posts `body` to the group's HTTP `route`. */
+/**
+ * Registers a new group, stores a batch of `count` copies of a record, and posts `body` to the group's HTTP `route`,
+ * `calls` times at once.
+ */
 function examined(
   count: number,
   settings: object,
   route: string,
   body: object,
   record = (): RecordInput => manyHeaders(320_000),
+  calls = 1,
 ): Round {
   const store = overNats(1, 1, (doors) => write(doors, 1, compressed(Array(count).fill(record()))))
   return async (doors) => {
-    const call = randomBytes(16).toString('hex')
-    const group = `groups/heavy-${call}/topics/heavy`
+    const group = `groups/heavy-${randomName()}/topics/heavy`
     const ask = (line: string, fields: object): Promise<string> =>
       askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
     const answers = [
       await ask(`PUT ${group}`, { from: 'latest', ...settings }),
       ...(await store(doors)),
     ]
-    const asked = route === 'receive' ? body : { call, ...body }
-    // The first forward to a topic times out while the cluster records the destination, and must be repeated.
-    let answer = '504'
-    while (answer === '504') answer = await ask(`POST ${group}/${route}`, asked)
-    return [...answers, answer]
+    const post = async (): Promise<string> => {
+      const asked = route === 'receive' ? body : { call: randomName(), ...body }
+      // The first forward to a topic times out while the cluster records the destination, and must be repeated.
+      let answer = '504'
+      while (answer === '504') answer = await ask(`POST ${group}/${route}`, asked)
+      return answer
+    }
+    return [...answers, ...(await Promise.all(times(calls, post)))]
   }
 }
 
@@ -223,7 +230,7 @@ function deadLetters(count: number): Round {
   const records = (): RecordInput[] => Array(count).fill(emptyHeaders(320_000))
   const store = overNats(1, 1, (doors) => write(doors, 1, compressed(records())))
   return async (doors) => {
-    const group = `groups/heavy-${randomBytes(16).toString('hex')}`
+    const group = `groups/heavy-${randomName()}`
     const ask = (line: string, fields: object): Promise<string> =>
       askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
     const settings = { from: 'latest', orderBy: 'none' }
@@ -404,8 +411,15 @@ export const expensiveRequests: Readonly<
     '200',
     'ok',
   ],
-  'headers that a selection with many values examines': [
-    examined(32, {}, 'partitions/0/park', { headers: manyValues }, () => emptyHeaders(320_000)),
+  'headers that many selections with many values examine': [
+    examined(
+      2,
+      {},
+      'partitions/0/park',
+      { headers: manyValues, dryRun: true },
+      () => emptyHeaders(320_000),
+      16,
+    ),
     '200',
     'ok',
   ],

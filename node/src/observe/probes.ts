@@ -61,6 +61,7 @@ export const nodeProbes = {
     'partition.fetch-short': 'a fetch is answered with one batch',
     'partition.fetch-ends-early': 'a fetch without new records is answered after 1 ms',
     'delivery.move-late': 'dead letters stay in their partition until retention has run',
+    'delivery.step-later': 'a step of a scan or of a move of dead letters waits for a later turn',
     'delivery.turn-short': 'delivery to a group runs out of time, and continues in the next turn',
     'delivery.window-tiny': 'a window holds a dozen records, and two of a key',
     'metadata.plan-later': 'the metadata leader postpones its next steps to a later tick',

@@ -170,7 +170,8 @@ export class PartitionLeader implements Leadership {
   }
 
   runPaced(step: () => void): void {
-    this.#dependencies.shared.pacer.run(step, this.runLater)
+    if (this.probe.provoke('delivery.step-later')) this.runLater(() => this.runPaced(step))
+    else this.#dependencies.shared.pacer.run(step, this.runLater)
   }
 
   /** Collects the pending log entries of all services, and proposes them together. */

@@ -92,7 +92,11 @@ function retiring(unsettled: NonNullable<Plan['unsettled']>): Scene {
   return (plan) => ({
     ...scene({ terminalPerMille: 50 }, at(2_500, 'pause-group', 4_000))(plan),
     unsettled,
-    provoke: [...(Array.isArray(plan.provoke) ? plan.provoke : []), 'delivery.move-late'],
+    provoke: [
+      ...(Array.isArray(plan.provoke) ? plan.provoke : []),
+      'delivery.move-late',
+      'delivery.step-later',
+    ],
     settings: { ...plan.settings, segmentMs: 500, retentionMs: 1_000 },
   })
 }
