@@ -1,26 +1,39 @@
-// Runs long tasks on an event loop that the test turns. Time passes only while a step runs.
+// Runs long tasks in actors, on an event loop that the test turns. Time passes only while a step runs.
 import { expect, test } from 'vitest'
 import { Pacer } from '../../src/partition/leader/pacer.ts'
 
-test('tasks take turns, and a turn of the event loop ends after the step that uses up its time', () => {
+/** Runs tasks of three steps, given by name in the mailbox of each actor. Returns the steps of each turn. */
+function turnsOf(actors: readonly string[], stepMs: number): string[] {
   let nowMs = 0
-  const turns: (() => void)[] = []
-  const mailbox: (() => void)[] = []
-  const pacer = new Pacer({ monotonicMs: () => nowMs, nextTurn: (run) => turns.push(run) })
-  const later = (run: () => void): void => void mailbox.push(run)
-  const steps: string[][] = [[]]
-  const task = (name: string, left: number): void =>
-    pacer.run(() => {
-      nowMs += 6
-      steps.at(-1)!.push(name)
-      if (left > 1) later(() => task(name, left - 1))
-    }, later)
-  for (const name of ['a', 'b', 'c']) later(() => task(name, 2))
-  for (;;) {
-    while (mailbox.length > 0) mailbox.shift()!()
-    if (turns.length === 0) break
-    steps.push([])
-    for (const run of turns.splice(0)) run()
-  }
-  expect(steps.map((each) => each.join('')).filter(Boolean)).toEqual(['ab', 'ca', 'bc'])
+  const due: (() => void)[] = []
+  const pacer = new Pacer({ monotonicMs: () => nowMs, nextTurn: (run) => due.push(run) })
+  let steps = ''
+  const mailboxes = actors.map((names) => {
+    const mailbox: (() => void)[] = []
+    const later = (run: () => void): void => void mailbox.push(run)
+    const task = (name: string, left: number): void =>
+      pacer.run(() => {
+        nowMs += stepMs
+        steps += name
+        if (left > 1) later(() => task(name, left - 1))
+      }, later)
+    for (const name of names) later(() => task(name, 3))
+    return mailbox
+  })
+  const turns: string[] = []
+  do {
+    for (const run of due.splice(0)) run()
+    for (const mailbox of mailboxes) while (mailbox.length > 0) mailbox.shift()!()
+    if (steps !== '') turns.push(steps)
+    steps = ''
+  } while (due.length > 0)
+  return turns
+}
+
+test('quick steps run in one turn of the event loop', () => {
+  expect(turnsOf(['ab', 'c'], 1)).toEqual(['abababccc'])
+})
+
+test('slow steps get a turn each, and the tasks of one actor do not starve those of another', () => {
+  expect(turnsOf(['ab', 'c'], 20)).toEqual([...'abacbacbc'])
 })
