@@ -38,11 +38,11 @@ test.each(['gzip', 'zstd'] as const)(
 test.each(['gzip', 'zstd'] as const)(
   'the event loop does not copy a large %s batch',
   async (compression) => {
-    const records = Array(10).fill({ ...empty, value: new Uint8Array(500_000) })
+    const records = Array(20).fill({ ...empty, value: new Uint8Array(500_000) })
     const batch = encodeBatch(records, { ...noProducer, compression })
     const concat = vi.spyOn(Buffer, 'concat')
     onTestFinished(() => concat.mockRestore())
-    expect((await decoded(batch))?.bytes.byteLength).toBeGreaterThan(5_000_000)
+    expect((await decoded(batch))?.bytes.byteLength).toBeGreaterThan(10_000_000)
     expect(concat.mock.results.filter(({ value }) => value.byteLength > 5_000_000)).toHaveLength(0)
   },
 )

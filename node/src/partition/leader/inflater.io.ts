@@ -1,15 +1,12 @@
 // The inflater of a real node, which batch-decoder.ts uses. It inflates large batches in the thread pool.
 
 import zlib from 'node:zlib'
-import { maxDecompressedBytes } from '@quorate/protocol'
+import { type Compression, maxDecompressedBytes } from '@quorate/protocol'
 import type { Inflater } from './batch-decoder.ts'
 
 const smallBytesMax = 2 * 1024 * 1024
-/**
- * A large result is written into one buffer that is larger than any result. zlib would otherwise join its pieces on the
- * event loop, which takes up to 200 ms. The operating system provides memory only for the part that is written.
- */
-const bufferBytes = maxDecompressedBytes + 1
+/** Most large batches fit into this size, so it is tried first. The garbage collector counts a buffer in full. */
+const usualBytesMax = 8 * 1024 * 1024
 
 export const inflater: Inflater = {
   small(bytes, compression) {
@@ -21,12 +18,28 @@ export const inflater: Inflater = {
     }
   },
   large(bytes, compression, done) {
-    const options = { maxOutputLength: maxDecompressedBytes, chunkSize: bufferBytes }
-    const inflated = (error: Error | null, plain: Buffer): void =>
-      done(error === null ? viewOf(plain) : undefined)
-    if (compression === 'gzip') zlib.gunzip(bytes, options, inflated)
-    else zlib.zstdDecompress(bytes, options, inflated)
+    inflateInPool(bytes, compression, usualBytesMax, (plain) => {
+      if (plain === undefined) inflateInPool(bytes, compression, maxDecompressedBytes, done)
+      else done(plain)
+    })
   },
+}
+
+/**
+ * Inflates into one buffer that is larger than the largest result. zlib would otherwise join its pieces on the event
+ * loop, which takes up to 200 ms. The operating system provides memory only for the part that is written.
+ */
+function inflateInPool(
+  bytes: Uint8Array,
+  compression: Compression,
+  bytesMax: number,
+  done: (plain?: Uint8Array) => void,
+): void {
+  const options = { maxOutputLength: bytesMax, chunkSize: bytesMax + 1 }
+  const inflated = (error: Error | null, plain: Buffer): void =>
+    done(error === null ? viewOf(plain) : undefined)
+  if (compression === 'gzip') zlib.gunzip(bytes, options, inflated)
+  else zlib.zstdDecompress(bytes, options, inflated)
 }
 
 /** Converts a Buffer to a plain Uint8Array, because a Buffer slices and compares differently. */
