@@ -32,3 +32,16 @@ test.each(['key', 'partition', 'none'] as const)(
     expect(rig.cluster.defects).toEqual([])
   },
 )
+
+test.each([
+  ['one small batch', 1, 10],
+  ['64 KiB of one batch', 4, 40_000],
+] as const)('a turn whose time is up has handed out at most %s', (_what, count, valueBytes) => {
+  const rig = new GroupRig({ orderBy: 'none' }, { probe })
+  const keys = Array(count).fill(null)
+  for (let batch = 0; batch < 3; batch += 1) rig.send(keys, { value: new Uint8Array(valueBytes) })
+  const member = rig.member()
+  const first = member.take()
+  expect(first).toHaveLength(Math.min(count, 2))
+  expect(first.length + member.drain().length).toBe(3 * count)
+})

@@ -20,12 +20,14 @@ import { none, unordered, Window } from './window.ts'
 import { type WindowBounds, WindowFiller } from './window-filler.ts'
 
 /**
- * One call of `fill` stops after this many steps, decoded bytes or milliseconds, so that it does not block the event loop.
- * The time limit is for filters, whose cost depends on the number of headers and not on the size of a record.
+ * Each phase of `fill` is a turn that ends after this many steps, decoded bytes or milliseconds, so that it does not
+ * block the event loop. Time is limited too, because tiny headers cost far more to filter or decode than their size shows.
  */
 const stepsPerTurn = 128
 const walkedBytesPerTurn = 8 * 1024 * 1024
 const turnMs = 10
+/** The time is checked whenever records of this total size have been handed out. */
+const givenBytesPerCheck = 64 * 1024
 const tinyBounds: WindowBounds = { windowRecordsMax: 12, keyRecordsMax: 2 }
 
 export class HandOut {
@@ -42,6 +44,8 @@ export class HandOut {
   #walkedBytesMax = 0
   #turnEndMs = 0
   #isLate = false
+  /** The size of the records that were handed out since that last caused a check of the time. */
+  #givenBytes = 0
   /**
    * Whether retries and the hot key are served before the other keys. The order alternates, because whichever
    * comes first could use up all of the members' credit, or all of the turn's time.
@@ -84,7 +88,7 @@ export class HandOut {
     return this.#isLate
   }
 
-  /** Ends the turn if its time is used up. Call it only after progress, so that every turn makes some. */
+  /** Ends the turn if its time is used up. Call it after a piece of work and not before, so that every turn does some. */
   checkTime(): void {
     const { clock, probe } = this.#context
     if (clock.monotonicMs() < this.#turnEndMs && !probe.provoke('delivery.turn-short')) return
@@ -300,6 +304,10 @@ export class HandOut {
     this.leases.lease(run)
     fields.dedicated = run.member.isDedicated
     run.member.recipient.deliver(run, fields, records, offset)
+    this.#givenBytes += records.byteLengthOf(offset)
+    if (this.#givenBytes < givenBytesPerCheck) return
+    this.#givenBytes = 0
+    this.checkTime()
   }
 }
 
