@@ -4,15 +4,15 @@
 import { HeaderRun } from './header-run.ts'
 import { addedHeadersMax } from './letter-copy.ts'
 import { type DecodedRecord, readHeader } from './record-codec.ts'
-import { skipField, skipToHeaders } from './record-index.ts'
+import { skipToHeaders } from './record-index.ts'
 import type { WalkedBatch } from './record-walk.ts'
-import { VarintReader } from './varint.ts'
+import { skipField, VarintReader } from './varint.ts'
 
-/** Fewer headers than this are decoded, because a run would save little. */
+/** The minimum number of headers in a run. A shorter run would save little. */
 const runCountMin = 64
 
 /**
- * Returns a record that encodes to the same bytes as the stored one. Its first `leadingCount` headers are always
+ * Returns a record that `encodeBatch` can copy with all its headers. The first `leadingCount` headers are always
  * decoded, and so are the last ones, which describe a dead letter.
  */
 export function compactRecord(batch: WalkedBatch, offset: number, leadingCount = 0): DecodedRecord {

@@ -2,6 +2,7 @@
 // decimal milliseconds since 1970. If the header is repeated, the last one counts. An invalid value
 // means that the record never expires. Producers write it, and leaders (record-walk.ts) and streams
 // read it.
+import { separateHeaders } from './header-run.ts'
 import type { RecordHeader, RecordInput } from './record-codec.ts'
 
 export const expiryHeader = 'q-expires-at'
@@ -16,7 +17,7 @@ const encoder = new TextEncoder()
 export function withExpiry(record: RecordInput, expiryMs: number): Required<RecordInput> {
   const { key, value, timestampMs } = record
   const digits = String(Math.min(Math.ceil(expiryMs), Number.MAX_SAFE_INTEGER))
-  const headers = (record.headers ?? []).filter((header) => header.key !== expiryHeader)
+  const headers = separateHeaders(record.headers ?? [], expiryHeader).others
   headers.push({ key: expiryHeader, value: encoder.encode(digits) })
   return { key, value, timestampMs, headers }
 }

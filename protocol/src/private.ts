@@ -232,6 +232,6 @@ export type SecretLogin = (
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
 export { compactRecord } from './compact-record.ts'
 export { withExpiry } from './expiry.ts'
-export { HeaderRun, hasHeaderNamed, headerCount } from './header-run.ts'
+export { HeaderRun, headerCount, separateHeaders } from './header-run.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

@@ -19,9 +19,9 @@ import {
   validateBatch,
   writeBatchHeader,
 } from './record-batch.ts'
-import { skipField } from './record-index.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
 import {
+  skipField,
   VarintReader,
   varintByteLength,
   varlongByteLength,

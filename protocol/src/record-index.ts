@@ -5,7 +5,7 @@ import { QuorateError } from './error.ts'
 import { expiryBetween, namesExpiry, neverMs } from './expiry.ts'
 import { murmur2Between } from './partitioner.ts'
 import type { BatchHeader } from './record-batch.ts'
-import { VarintReader } from './varint.ts'
+import { skipField, VarintReader } from './varint.ts'
 
 /** The number of bytes that one step covers. That takes at most a few milliseconds. */
 const stepBytes = 128 * 1024
@@ -86,15 +86,6 @@ export function skipToHeaders(reader: VarintReader): number {
   skipField(reader)
   skipField(reader)
   return reader.varint()
-}
-
-/** Skips a field and returns the position of its bytes, or -1 if it is null. */
-export function skipField(reader: VarintReader): number {
-  const length = reader.varint()
-  if (length === -1) return -1
-  if (length < 0 || length > reader.remaining) throw corrupt(`field of ${length} bytes`)
-  reader.position += length
-  return reader.position - length
 }
 
 function corrupt(detail: string): QuorateError {

@@ -5,8 +5,8 @@ import { decompress } from './compression.ts'
 import { neverMs } from './expiry.ts'
 import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
-import { RecordIndex, skipField, skipToHeaders } from './record-index.ts'
-import { VarintReader } from './varint.ts'
+import { RecordIndex, skipToHeaders } from './record-index.ts'
+import { skipField, VarintReader } from './varint.ts'
 
 /** Tests one header, given the positions of its name and value in `bytes`. */
 export type HeaderTest = (

@@ -107,6 +107,15 @@ export class VarintReader {
   }
 }
 
+/** Skips a field, which is a length followed by that many bytes, and returns the position of its bytes, or -1 if it is null. */
+export function skipField(reader: VarintReader): number {
+  const length = reader.varint()
+  if (length === -1) return -1
+  if (length < 0 || length > reader.remaining) throw corrupt(`field of ${length} bytes`)
+  reader.position += length
+  return reader.position - length
+}
+
 function corrupt(detail: string): QuorateError {
   return new QuorateError('QUORATE_CORRUPT_BATCH', detail)
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { chunksOf, encodeBatch, recordByteLength, WalkedBatch } from '../src/index.ts'
-import { compactRecord, hasHeaderNamed, headerCount, noProducer } from '../src/private.ts'
+import { compactRecord, headerCount, noProducer, separateHeaders } from '../src/private.ts'
 import { bytes, record } from './arbitraries.ts'
 
 const header = fc.record({
@@ -26,10 +26,14 @@ test('a compact record encodes like the whole one, and has its first and last he
       expect(headerCount(compact.headers)).toBe(whole.headers.length)
       expect(compact.headers.slice(0, leading)).toEqual(whole.headers.slice(0, leading))
       expect(compact.headers.slice(-9)).toEqual(whole.headers.slice(-9))
-      for (const name of ['mark', 'dark'])
-        expect(hasHeaderNamed(compact.headers, name)).toBe(
-          whole.headers.some(({ key }) => key === name),
+      for (const name of ['mark', '']) {
+        const { named, others } = separateHeaders(compact.headers, name)
+        const rest = whole.headers.filter(({ key }) => key !== name)
+        expect(named).toEqual(whole.headers.filter(({ key }) => key === name))
+        expect(encodeBatch([{ ...bare, headers: others }], noProducer)).toEqual(
+          encodeBatch([{ ...bare, headers: rest }], noProducer),
         )
+      }
     }),
   )
   expect(compacted).toBeGreaterThan(10)

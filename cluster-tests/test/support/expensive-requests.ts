@@ -234,7 +234,10 @@ function deadLetters(count: number): Round {
     const ask = (line: string, fields: object): Promise<string> =>
       askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
     const settings = { from: 'latest', orderBy: 'none' }
-    const answers = [await ask(`PUT ${group}/topics/heavy`, settings), ...(await store(doors))]
+    const answers = [await ask(`PUT ${group}/topics/heavy`, settings)]
+    const before = await newestOffset(doors)
+    answers.push(...(await store(doors)))
+    if ((await newestOffset(doors)) === before) return [...answers, 'not stored']
     const receive = (): Promise<{ messages: { lease: string }[] }> =>
       replyTo(doors, `${group}/topics/heavy/receive`, { waitMs: 1000 })
     for (let left = count; left > 0; ) {

@@ -39,3 +39,17 @@ test('a dead letter has all headers when it is replayed, also after a second fai
   await scene.handled(1)
   expect(seen).toEqual([true, true, true])
 })
+
+test('a tick that expires has all headers of its schedule', async () => {
+  const scene = await sceneOf()
+  const seen: boolean[] = []
+  await scene.member('a', {}, (message) => {
+    const expiryMs = message.timestamp.getTime() + 3_600_000
+    seen.push(hasAll(message.headers, { 'q-expires-at': `${expiryMs}` }))
+  })
+  await scene.client
+    .producer()
+    .schedule(jobs, job, { timer: 'tick', every: '1m', ttl: '1h', headers })
+  await scene.handled(1, 70_000)
+  expect(seen).toEqual([true])
+})

@@ -113,17 +113,22 @@ export function decodeMessage({ headers, payload: value }: WireReply): PlainMess
   const given = Object.entries(headers)
   const plain = given.filter(([name]) => !reservedName.test(name))
   const encoded = given.filter(([name]) => name.startsWith(nextHeaders.header))
-  const count = plain.length + encoded.length + Number(headers[nextHeaders.omitted] ?? 0)
+  let left = plain.length + encoded.length
+  const decoded = new Array<RecordHeader | undefined>(
+    left + Number(headers[nextHeaders.omitted] ?? 0),
+  )
   // Restore the order of the record's headers. A base64-encoded header has its position in its name, and the
   // plain-text headers fill the remaining positions in order.
-  const decoded = Array.from({ length: count }, (_, at): RecordHeader | undefined => {
+  for (let at = 0; left > 0 && at < decoded.length; at += 1) {
     const parts = headers[`${nextHeaders.header}${at}`]
       ?.match(/^(.*):(.*)$/)
       ?.slice(1)
       .map((part) => Buffer.from(part, 'base64'))
     const [name, text] = parts ?? plain.shift() ?? []
-    return name === undefined ? undefined : { key: name.toString(), value: Buffer.from(text!) }
-  })
+    if (name === undefined) continue
+    decoded[at] = { key: name.toString(), value: Buffer.from(text!) }
+    left -= 1
+  }
   const message: PlainMessage = {
     topic: headers[nextHeaders.topic]!,
     partition: Number(headers[nextHeaders.partition]),

@@ -23,6 +23,7 @@ import {
   type TransactResult,
   transactionId,
 } from '@quorate/protocol'
+import { compactRecord } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import { type ClusterLevel, heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -35,7 +36,6 @@ import type { Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
-import { boundedRecord } from '../leader/batch-decoder.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type Leadership } from '../leader/leader-service.ts'
 import { BatchReader, type ReadyBatch } from '../leader/log-reads.ts'
@@ -229,7 +229,7 @@ function copyOf(source: Source, way: Way, failure: Failure, batch: ReadyBatch): 
   const original = originalOf(
     way.topic,
     source.partition,
-    records ? boundedRecord(records, offset) : bare,
+    records && !records.isTooLarge(offset) ? compactRecord(records, offset) : bare,
   )
   // A replayed record that becomes a dead letter again keeps its `resets` and `identity`, which `original` supplies.
   const ofMark = { resets: resetsAt(source.cursor, offset), identity: batch.identityAt?.(offset) }

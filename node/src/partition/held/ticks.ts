@@ -13,7 +13,7 @@ import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import type { BatchPlace, Schedule } from '../parts/held-change.ts'
 import { schedules } from '../parts/schedules.ts'
-import { templateOf, tickBatch } from '../schedules/template.ts'
+import { acceptedTemplateOf, tickBatch } from '../schedules/template.ts'
 import { type DueTicks, dueTicks, type Searches } from '../schedules/tick-times.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { readHeld } from './copy-queue.ts'
@@ -183,7 +183,7 @@ export class Ticks {
   }
 
   #beginTurn({ number, recurrence }: Schedule, batch: Chunks, draft: CompoundDraft): Turn {
-    const template = required(templateOf(batch, recurrence), 'admission has checked the template')
+    const template = acceptedTemplateOf(batch)
     const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
     // If the clock has gone back since the schedule was added, no tick is due.
     const nowMs = this.#leadership.earliestTimeMs()

@@ -9,8 +9,10 @@ import {
   QuorateError,
   type RecordInput,
   readBatchHeader,
+  WalkedBatch,
 } from '@quorate/protocol'
 import {
+  compactRecord,
   noProducer,
   type Recurrence,
   sizeOf,
@@ -32,6 +34,12 @@ export function templateOf(batch: Chunks, recurrence: Recurrence): RecordInput |
     if (error instanceof QuorateError) return undefined
     throw error
   }
+}
+
+/** Decodes a template that `templateOf` has accepted, for its ticks. Its headers may stay encoded. */
+export function acceptedTemplateOf(batch: Chunks): RecordInput {
+  const records = new WalkedBatch(batch)
+  return compactRecord(records, records.baseOffset)
 }
 
 /**

@@ -20,7 +20,7 @@ import {
   type TransactResult,
   transactionId,
 } from '@quorate/protocol'
-import { groupBy, hasHeaderNamed } from '@quorate/protocol/private'
+import { groupBy, separateHeaders } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { Leadership } from '../leader/leader-service.ts'
@@ -123,7 +123,7 @@ function sharesOf(
 /** Copies a record and adds an origin header, unless it has one or would then no longer fit into a batch. */
 function copyOf({ key, value, headers, timestampMs }: DecodedRecord, id: string): RecordInput {
   const same = { key, value, headers, timestampMs: Math.max(0, timestampMs) }
-  if (hasHeaderNamed(headers, originHeader)) return same
+  if (separateHeaders(headers, originHeader).named.length > 0) return same
   const copy = { ...same, headers: [...headers, { key: originHeader, value: encoder.encode(id) }] }
   return batchHeaderBytes + recordByteLength(copy) <= maxBatchBytes ? copy : same
 }

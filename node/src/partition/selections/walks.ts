@@ -8,7 +8,7 @@ import {
   neverMs,
   type WalkedBatch,
 } from '@quorate/protocol'
-import { compactRecord, hasHeaderNamed } from '@quorate/protocol/private'
+import { compactRecord, separateHeaders } from '@quorate/protocol/private'
 import {
   type Cursor,
   type Cut,
@@ -200,12 +200,10 @@ export class OpenWalk implements Walk {
    * header is removed.
    */
   #recordAt(records: WalkedBatch, offset: number): DecodedRecord {
-    const compact = compactRecord(records, offset)
-    const expires = this.#sieve.expiryOf(records, offset) !== neverMs
-    if (expires || !hasHeaderNamed(compact.headers, expiryHeader)) return compact
-    const record = records.recordAt(offset)
-    if (expiryOf(record.headers) === neverMs) return record
-    return { ...record, headers: record.headers.filter(({ key }) => key !== expiryHeader) }
+    const record = compactRecord(records, offset)
+    if (this.#sieve.expiryOf(records, offset) !== neverMs) return record
+    const { named, others } = separateHeaders(record.headers, expiryHeader)
+    return expiryOf(named) === neverMs ? record : { ...record, headers: others }
   }
 
   #leave(step: Step, offset: number, cut: Cut): void {
