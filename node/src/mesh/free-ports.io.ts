@@ -9,10 +9,11 @@ import dgram from 'node:dgram'
 import net from 'node:net'
 
 /**
- * The range from which ports are chosen. It ends below the ephemeral ports, which start at 32,768
- * on Linux and at 49,152 on macOS and Windows.
+ * The range from which ports are chosen. It starts above 10080, the highest of the ports that browsers and `fetch`
+ * refuse to connect to. It ends below the ephemeral ports, which start at 32,768 on Linux and at 49,152 on macOS and
+ * Windows.
  */
-const firstPort = 10_000
+const firstPort = 10_081
 const endPort = 32_768
 const attemptsMax = 1_000
 const reservationsMax = 512

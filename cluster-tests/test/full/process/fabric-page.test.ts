@@ -1,6 +1,6 @@
 // Runs the commands, programs and NATS settings of docs/operating/fabric.md against a real NATS server. Its URL, the
 // ports and the paths are replaced, and the NATS users log in with NKeys.
-import { existsSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { connect as connectNats, nkeyAuthenticator, nkeys } from '@nats-io/transport-node'
 import { connect, topic } from '@quorate/client'
@@ -182,9 +182,9 @@ describe('the page on the fabric', needs('nats-server', 'openssl'), () => {
       nodes.push(reader.start(id, `${start} --http ${http} --fabric-user shop`, http))
     }
     for (const each of nodes) {
-      await waitUntil(`${each.id} is ready`, () => each.ready().catch(() => false), {
+      await waitUntil(`${each.id} is ready`, () => each.ready(), {
         timeoutMs: startMs,
-        explain: () => each.lastWords(),
+        explain: () => readFileSync(each.logFile, 'utf8'),
       })
     }
     expect(await reader.paste(page(pasted.users))).not.toContain('warning')
