@@ -47,6 +47,16 @@ test.each(['gzip', 'zstd'] as const)(
   },
 )
 
+test('tasks that wait for the same large batch share one decoding', async () => {
+  const batchOf = (key: number): Uint8Array => {
+    const record = { ...empty, key: Uint8Array.of(key), value: new Uint8Array(3_000_000) }
+    return encodeBatch([record], { ...noProducer, compression: 'zstd' })
+  }
+  const [first, other, again] = await Promise.all([1, 2, 1].map((key) => decoded(batchOf(key))))
+  expect(again === first).toBe(true)
+  expect([first, other].map((each) => each?.recordAt(0).key?.[0])).toEqual([1, 2])
+})
+
 test('headers are left out only of a record that is too large to be delivered', async () => {
   const records = [40_000, 1_000_000, 1].map((count) => ({
     ...empty,

@@ -6,6 +6,7 @@ import {
   batchHeaderBytes,
   type Chunks,
   type Compression,
+  chunksOf,
   type DecodedRecord,
   joinChunks,
   QuorateError,
@@ -39,7 +40,10 @@ export class BatchDecoder {
    * The large batches, oldest first. Each task waits for one batch at a time, which bounds their number.
    * Invariant: the first one is being decoded.
    */
-  readonly #large: { readonly batch: Chunks; readonly done: (records: Decoded) => void }[] = []
+  readonly #large: {
+    readonly batch: Uint8Array
+    readonly waiting: ((records: Decoded) => void)[]
+  }[] = []
 
   /** Without an inflater, every batch is decoded at once, which suits a simulation. */
   constructor(shares?: TimeShares, inflater?: Inflater) {
@@ -59,9 +63,15 @@ export class BatchDecoder {
     }
   }
 
-  /** Decodes a batch for which `atOnce` has returned `large`. `done` is called later, and must not throw. */
-  inTurn(batch: Chunks, done: (records: Decoded) => void): void {
-    if (this.#large.push({ batch, done }) === 1) this.#decodeFirst()
+  /**
+   * Decodes a batch for which `atOnce` has returned `large`. `done` is called later, and must not throw. Tasks that wait
+   * for the same batch share the result, because decoding it for each could outlast their deadlines.
+   */
+  inTurn(chunks: Chunks, done: (records: Decoded) => void): void {
+    const batch = joinChunks(chunks)
+    const same = this.#large.find((each) => Buffer.compare(each.batch, batch) === 0)
+    if (same !== undefined) same.waiting.push(done)
+    else if (this.#large.push({ batch, waiting: [done] }) === 1) this.#decodeFirst()
   }
 
   /** Decodes any batch. `done` is called at once, or else through `later`. */
@@ -75,20 +85,21 @@ export class BatchDecoder {
     const [first] = this.#large
     if (first === undefined || this.#paced === undefined) return
     const { shares, inflater } = this.#paced
-    const header = readBatchHeader(first.batch)
+    const batch = chunksOf(first.batch)
+    const header = readBatchHeader(batch)
     const end = (records: Decoded): void => {
       // If `done` throws, the failure of the steps calls this again, and must not remove the next batch.
       if (this.#large[0] !== first) return
       this.#large.shift()
       this.#decodeFirst()
-      first.done(records)
+      for (const done of first.waiting) shares.run(largeBatches, () => done(records))
     }
     function* index(plain: Uint8Array): Steps {
       const records = new RecordIndex(header, plain)
       while (!records.step()) yield
-      end(new WalkedBatch(first!.batch, records))
+      end(new WalkedBatch(batch, records))
     }
-    inflater.large(recordBytesOf(first.batch), header.compression, (plain) => {
+    inflater.large(recordBytesOf(batch), header.compression, (plain) => {
       if (plain === undefined) end(undefined)
       else shares.begin(largeBatches, index(plain), () => end(undefined))
     })
