@@ -2,7 +2,7 @@
 // decimal milliseconds since 1970. If the header is repeated, the last one counts. An invalid value
 // means that the record never expires. Producers write it, and leaders (record-walk.ts) and streams
 // read it.
-import { separateHeaders } from './header-run.ts'
+import { separateHeaders } from './encoded-headers.ts'
 import type { RecordHeader, RecordInput } from './record-codec.ts'
 
 export const expiryHeader = 'q-expires-at'

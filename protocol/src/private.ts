@@ -231,7 +231,7 @@ export type SecretLogin = (
 /** The label and length with which both ends of a TLS session compute its exporter value (RFC 9266). */
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
 export { compactRecord } from './compact-record.ts'
+export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
 export { withExpiry } from './expiry.ts'
-export { HeaderRun, headerCount, separateHeaders } from './header-run.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

@@ -9,8 +9,8 @@
 import { allocate } from './bytes.ts'
 import { type Chunks, joinChunks } from './chunks.ts'
 import { type Compression, compress, compressionNumber, decompress } from './compression.ts'
+import { EncodedHeaders, headerCount } from './encoded-headers.ts'
 import { QuorateError } from './error.ts'
-import { HeaderRun, headerCount } from './header-run.ts'
 import { maxBatchRecords, maxDecompressedBytes } from './limits.ts'
 import {
   batchBytesMax,
@@ -170,7 +170,7 @@ function contentByteLength(record: RecordInput): number {
     fieldByteLength(record.value) +
     varintByteLength(headerCount(headers))
   for (const header of headers) {
-    if (header instanceof HeaderRun) {
+    if (header instanceof EncodedHeaders) {
       byteLength += header.value.byteLength
       continue
     }
@@ -199,7 +199,7 @@ function writeBody(
   const headers = record.headers ?? noHeaders
   position = writeVarint(bytes, position, headerCount(headers))
   for (const header of headers) {
-    if (header instanceof HeaderRun) {
+    if (header instanceof EncodedHeaders) {
       bytes.set(header.value, position)
       position += header.value.byteLength
       continue

@@ -107,7 +107,10 @@ export class VarintReader {
   }
 }
 
-/** Skips a field, which is a length followed by that many bytes, and returns the position of its bytes, or -1 if it is null. */
+/**
+ * Skips a length-prefixed field, such as a record's key. Returns the position at which its content starts, or -1 if the
+ * field is null.
+ */
 export function skipField(reader: VarintReader): number {
   const length = reader.varint()
   if (length === -1) return -1

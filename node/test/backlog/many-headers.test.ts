@@ -1,4 +1,5 @@
-// Records with so many headers that a node leaves most of them encoded, in a simulated cluster.
+// A node does not decode all headers of a record that has tens of thousands. These tests check, in a simulated cluster,
+// that copies of such a record still have every header.
 import { topic, topics } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { type Job, jobs, range, sceneOf } from '../consuming/support/scene.ts'

@@ -2,7 +2,10 @@
 import { expect, test } from 'vitest'
 import { Pacer } from '../../src/partition/leader/pacer.ts'
 
-/** Runs tasks of three steps, given by name in the mailbox of each actor. Returns the steps of each turn. */
+/**
+ * Runs tasks that take three steps each. Each string in `actors` is one actor, and each of its letters is a task. Returns
+ * one string for each turn of the event loop, with the letter of every step that ran in it.
+ */
 function turnsOf(actors: readonly string[], stepMs: number): string[] {
   let nowMs = 0
   const due: (() => void)[] = []

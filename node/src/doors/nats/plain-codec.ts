@@ -18,7 +18,7 @@ import {
   type RecordHeader,
 } from '@quorate/protocol'
 import {
-  HeaderRun,
+  EncodedHeaders,
   headerCount,
   type NextRequest,
   type PlainAck,
@@ -157,7 +157,7 @@ function* headersOf({ key, headers }: PlainMessage, base64Names?: RegExp): Gener
   const seen = new Set<string>()
   for (const [at, header] of headers.entries()) {
     if (header === undefined) continue
-    if (header instanceof HeaderRun) return
+    if (header instanceof EncodedHeaders) return
     const { key: name, value } = header
     const text = value === null ? '' : plainText(value)
     const isPlain = plainName.test(name) && !reservedName.test(name) && !seen.has(name)

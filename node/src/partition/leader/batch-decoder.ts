@@ -116,8 +116,8 @@ export function recordToShow(records: WalkedBatch, offset: number): DecodedRecor
 }
 
 /**
- * Returns a record that can be shown, copied or read as a dead letter. Headers beyond those that a node shows may stay
- * encoded in a `HeaderRun`. If the record is too large to be delivered or copied, they are left out.
+ * Returns a record that can be shown, copied or read as a dead letter. The headers after the first `shownHeadersMax`
+ * may be `EncodedHeaders`. If the record is too large to be delivered or copied, those headers are left out.
  */
 export function boundedRecord(records: WalkedBatch, offset: number): DecodedRecord {
   if (records.isTooLarge(offset)) return recordToShow(records, offset)

@@ -45,7 +45,10 @@ export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undef
     : { from, to, bytes, records, identityAt }
 }
 
-/** Decodes a batch, and calls `done` as a paced step: either at once, or later inside the partition actor. */
+/**
+ * Decodes a batch and passes it to `done`. If the batch is large, or `Leadership.runPaced` has no time left in this turn
+ * of the event loop, `done` is called later, inside the partition actor.
+ */
 export function walkBatch(
   leadership: Leadership,
   stored: IdentifiedBatch,
@@ -261,7 +264,7 @@ export class LogScanner {
 
   /**
    * Loads the batch with this offset, so that `at` can return it. `done` is called later, inside the
-   * partition actor, as a paced step.
+   * partition actor, through `Leadership.runPaced`.
    */
   read(offset: number, done: (error?: QuorateError) => void): void {
     const leadership = this.#leadership

@@ -30,7 +30,10 @@ export class Pacer {
       this.#host.nextTurn(() => this.#releaseFirst())
   }
 
-  /** Does not wait for the step to run, because an actor that stops drops its messages. */
+  /**
+   * Sends the oldest waiting step to its actor. The next step is released in the next turn even if this one has not run,
+   * because an actor that stops would never run it.
+   */
   #releaseFirst(): void {
     const first = this.#waiting.shift()
     if (this.#waiting.length > 0) this.#host.nextTurn(() => this.#releaseFirst())

@@ -44,7 +44,7 @@ export class HandOut {
   #walkedBytesMax = 0
   #turnEndMs = 0
   #isLate = false
-  /** The size of the records that were handed out since that last caused a check of the time. */
+  /** Counts the bytes that are handed out. At `givenBytesPerCheck`, the clock is read and the count starts again. */
   #givenBytes = 0
   /**
    * Whether retries and the hot key are served before the other keys. The order alternates, because whichever
@@ -88,7 +88,7 @@ export class HandOut {
     return this.#isLate
   }
 
-  /** Ends the turn if its time is used up. Call it after a piece of work and not before, so that every turn does some. */
+  /** Ends the turn if its time is used up. Call it only after processing a record, so that every turn makes progress. */
   checkTime(): void {
     const { clock, probe } = this.#context
     if (clock.monotonicMs() < this.#turnEndMs && !probe.provoke('delivery.turn-short')) return

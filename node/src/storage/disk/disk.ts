@@ -102,9 +102,9 @@ export interface FileGuard {
   /** Fails with ENOENT if the path of an open file or directory no longer leads to it. */
   checkPlace(file: DiskFile, done: Done): void
   /**
-   * Opens a directory, and prevents writes to any other directory that later appears at its path.
-   * Until the result is closed, each asynchronous operation
-   * that would change something below the path fails with ENOENT while the path does not lead to this directory.
+   * Opens a directory, and prevents writes to any other directory that later appears at its path. Until the result is
+   * closed, each asynchronous operation that would change something below the path fails with ENOENT while the path
+   * does not lead to this directory.
    * A directory must be pinned before the directories in it.
    */
   pinFolder(path: string): DiskFile

@@ -1,13 +1,13 @@
-// A sequence of record headers that stays encoded. A record can have 300,000 headers, and creating an object for each
-// would block a node's event loop for longer than its peers wait for a heartbeat. compact-record.ts creates runs, and
-// record-codec.ts encodes them. Only nodes use them, so a client never sees one.
+// Lets a node keep many of a record's headers as bytes, without decoding them. A record can have 300,000 headers, and
+// creating an object for each would block the event loop for longer than the node's peers wait for a heartbeat.
+// compact-record.ts creates `EncodedHeaders`, and record-codec.ts copies them into a batch. A client never sees them.
 
 import type { RecordHeader } from './record-codec.ts'
 import { readUtf8 } from './utf8.ts'
 import { skipField, VarintReader } from './varint.ts'
 
-/** Takes the place of one header in a record's list of headers, and stands for `count` of them. */
-export class HeaderRun implements RecordHeader {
+/** Holds `count` consecutive headers as undecoded bytes. It is a single element of a record's `headers` array. */
+export class EncodedHeaders implements RecordHeader {
   readonly key: string = ''
   /** The headers in the format of a batch. */
   readonly value: Uint8Array
@@ -19,10 +19,10 @@ export class HeaderRun implements RecordHeader {
   }
 }
 
-/** Returns the number of headers, including those in runs. */
+/** Returns the number of headers, including those inside `EncodedHeaders`. */
 export function headerCount(headers: readonly unknown[]): number {
   let count = 0
-  for (const header of headers) count += header instanceof HeaderRun ? header.count : 1
+  for (const header of headers) count += header instanceof EncodedHeaders ? header.count : 1
   return count
 }
 
@@ -31,24 +31,27 @@ export interface SeparatedHeaders {
   readonly others: RecordHeader[]
 }
 
-/** Separates the headers with a name, which must be ASCII, from the others. It also takes them out of runs. */
+/**
+ * Splits a record's headers into those that are called `name` and all others. It also looks inside `EncodedHeaders`.
+ * `name` must be ASCII.
+ */
 export function separateHeaders(headers: readonly RecordHeader[], name: string): SeparatedHeaders {
   const named: RecordHeader[] = []
   const others: RecordHeader[] = []
   for (const header of headers) {
-    if (header instanceof HeaderRun) others.push(takeNamed(header, name, named))
+    if (header instanceof EncodedHeaders) others.push(takeNamed(header, name, named))
     else if (header.key === name) named.push(header)
     else others.push(header)
   }
   return { named, others }
 }
 
-/** Adds the run's headers with this name to `named`, and returns a run of the others. */
+/** Decodes the headers that are called `name` and adds them to `named`. Returns the other headers, still encoded. */
 function takeNamed(
-  { value: bytes, count }: HeaderRun,
+  { value: bytes, count }: EncodedHeaders,
   name: string,
   named: RecordHeader[],
-): HeaderRun {
+): EncodedHeaders {
   const reader = new VarintReader(bytes)
   const rest = new Uint8Array(bytes)
   const namedBefore = named.length
@@ -72,5 +75,5 @@ function takeNamed(
     keptFrom = reader.position
   }
   keepUpTo(bytes.length)
-  return new HeaderRun(rest.subarray(0, restBytes), count - (named.length - namedBefore))
+  return new EncodedHeaders(rest.subarray(0, restBytes), count - (named.length - namedBefore))
 }
