@@ -147,7 +147,12 @@ const manyHeaders = (count: number): RecordInput => ({
   headers: Array(count).fill({ key: 'h', value: null }),
 })
 
-/** Returns the reply to a GET, or to a POST if there is a body. */
+/** Returns a function that sends an HTTP request to the leader as the user with rights, and resolves with its status. */
+function askerAt({ http, token }: Doors): (line: string, body?: object) => Promise<string> {
+  return (line, body) => askHttp(http, token, line, body && Buffer.from(JSON.stringify(body)))
+}
+
+/** Sends a GET request, or a POST request if `body` is given, and returns the JSON of the response. */
 async function replyTo<Reply>({ http, token }: Doors, path: string, body?: object): Promise<Reply> {
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
   const posted = body && { method: 'POST', body: JSON.stringify(body) }
@@ -169,14 +174,13 @@ function decoded(batch: () => Uint8Array): Round {
   return async (doors) => {
     groups += 1
     const joined = `groups/heavy-${group}-${groups}/topics/heavy`
-    const ask = (line: string, body?: string): Promise<string> =>
-      askHttp(doors.http, doors.token, line, body === undefined ? undefined : Buffer.from(body))
+    const ask = askerAt(doors)
     const before = await newestOffset(doors)
-    const answers = [await ask(`PUT ${joined}`, '{"from":"latest"}'), ...(await store(doors))]
+    const answers = [await ask(`PUT ${joined}`, { from: 'latest' }), ...(await store(doors))]
     if ((await newestOffset(doors)) === before) answers.push('not stored')
     const asked = [
       ...times(4, () => ask('GET topics/heavy/records?order=newest&limit=1')),
-      ask(`POST ${joined}/receive`, '{"waitMs":1000}'),
+      ask(`POST ${joined}/receive`, { waitMs: 1000 }),
     ]
     return [...answers, ...(await Promise.all(asked))]
   }
@@ -208,8 +212,7 @@ function examined(
   const store = overNats(1, 1, (doors) => write(doors, 1, compressed(Array(count).fill(record()))))
   return async (doors) => {
     const group = `groups/heavy-${randomName()}/topics/heavy`
-    const ask = (line: string, fields: object): Promise<string> =>
-      askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
+    const ask = askerAt(doors)
     const answers = [
       await ask(`PUT ${group}`, { from: 'latest', ...settings }),
       ...(await store(doors)),
@@ -231,8 +234,7 @@ function deadLetters(count: number): Round {
   const store = overNats(1, 1, (doors) => write(doors, 1, compressed(records())))
   return async (doors) => {
     const group = `groups/heavy-${randomName()}`
-    const ask = (line: string, fields: object): Promise<string> =>
-      askHttp(doors.http, doors.token, line, Buffer.from(JSON.stringify(fields)))
+    const ask = askerAt(doors)
     const settings = { from: 'latest', orderBy: 'none' }
     const answers = [await ask(`PUT ${group}/topics/heavy`, settings)]
     const before = await newestOffset(doors)
@@ -250,7 +252,7 @@ function deadLetters(count: number): Round {
     let answer = '503'
     while (answer === '503' || answer === '504')
       answer = await ask(`POST ${group}/dead-letters/drop`, { key: 'absent' })
-    return [...answers, answer, await askHttp(doors.http, doors.token, `GET ${group}/dead-letters`)]
+    return [...answers, answer, await ask(`GET ${group}/dead-letters`)]
   }
 }
 
