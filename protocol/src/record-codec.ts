@@ -276,9 +276,8 @@ export function readRecord(
 }
 
 function readField(reader: VarintReader): Uint8Array | null {
-  const length = reader.varint()
-  if (length < -1) throw corrupt(`field of ${length} bytes`)
-  return length === -1 ? null : reader.take(length)
+  const from = skipField(reader)
+  return from < 0 ? null : reader.bytes.subarray(from, reader.position)
 }
 
 /** Up to this length, copying in a loop is faster than creating a view to copy from. */
