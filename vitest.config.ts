@@ -4,7 +4,7 @@
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
-import { simulatorFlags } from './node/src/laboratory/runs/simulator-flags.ts'
+import { simulatorFlags } from './laboratory/src/self-test/runs/simulator-flags.ts'
 import { SkipReporter } from './scripts/testing/skip-reporter.ts'
 import { SlowFirst } from './scripts/testing/slow-first.ts'
 
@@ -27,7 +27,7 @@ const loadedByNode: ProjectOptions = {
   server: {
     deps: {
       external: [
-        /\/(?:protocol|raft|actors|client|node|cluster-tests|bench)\/(?:src\/|test\/(?!.*\.(?:test\.ts|json)$))/,
+        /\/(?:protocol|raft|actors|client|node|backup|laboratory|cli|quorate|cluster-tests|bench)\/(?:src\/|test\/(?!.*\.(?:test\.ts|json)$))/,
       ],
     },
   },
@@ -83,7 +83,7 @@ export default defineConfig({
     // Tests start hundreds of processes from the same sources.
     env: { NODE_COMPILE_CACHE: resolve(import.meta.dirname, 'node_modules/.cache/compile') },
     coverage: {
-      include: ['{protocol,raft,actors,client,node}/src/**/*.ts'],
+      include: ['{protocol,raft,actors,client,node,backup,laboratory,cli}/src/**/*.ts'],
       reporter: ['text-summary', 'html', 'lcovonly'],
     },
     projects: [

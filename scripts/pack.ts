@@ -15,8 +15,8 @@ const tarballs = join(target, 'tarballs')
 rmSync(target, { recursive: true, force: true })
 mkdirSync(tarballs, { recursive: true })
 for (const folder of ['protocol', 'raft', 'actors']) stageAlone(folder, join(target, folder))
-for (const folder of ['client', 'node']) stageComplete(root, folder, join(target, folder))
-for (const folder of ['protocol', 'raft', 'actors', 'client', 'node']) {
+for (const folder of ['client', 'quorate']) stageComplete(root, folder, join(target, folder))
+for (const folder of ['protocol', 'raft', 'actors', 'client', 'quorate']) {
   execFileSync('npm', ['pack', '--silent', '--pack-destination', tarballs], {
     cwd: join(target, folder),
     stdio: ['ignore', 'inherit', 'inherit'],

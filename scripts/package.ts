@@ -4,4 +4,4 @@ import { resolve } from 'node:path'
 import { stageComplete } from './pack/complete.ts'
 
 const root = resolve(import.meta.dirname, '..')
-stageComplete(root, 'node', resolve(root, 'package'))
+stageComplete(root, 'quorate', resolve(root, 'package'))

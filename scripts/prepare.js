@@ -22,17 +22,17 @@ if (isPacking || existsSync('node_modules/vite')) {
 }
 
 if (isPacking) {
-  execFileSync('tsc', ['-b', 'node'], { stdio: 'inherit' })
+  execFileSync('tsc', ['-b', 'quorate'], { stdio: 'inherit' })
   execFileSync('node', ['scripts/package.ts'], { stdio: 'inherit' })
 } else {
   const root = manifestOf('package.json')
-  const sources = manifestOf('node/package.json')
+  const sources = manifestOf('quorate/package.json')
   for (const [name, built] of Object.entries(root.exports)) {
     if (typeof built === 'string') continue
     const up = '../'.repeat(built.default.split('/').length - 2)
-    const text = `export * from '${up}node/${sources.exports[name].slice(2)}'\n`
+    const text = `export * from '${up}quorate/${sources.exports[name].slice(2)}'\n`
     for (const file of [built.default, built.types]) write(file, text)
   }
-  const command = `#!/usr/bin/env node\nimport '../../node/${sources.bin.quorate}'\n`
+  const command = `#!/usr/bin/env node\nimport '../../quorate/${sources.bin.quorate}'\n`
   write(root.bin.quorate, command)
 }

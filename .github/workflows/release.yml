@@ -51,7 +51,7 @@ jobs:
       # Trusted publishing requires each manifest to name the repository that it is built from.
       - run: >-
           npm pkg set "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          -w protocol -w raft -w actors -w client -w node
+          -w protocol -w raft -w actors -w client -w quorate
       - run: npm run pack
       - name: Publish the packages through trusted publishing
         run: |

@@ -36,7 +36,7 @@ const good: Files = {
     dependencies: { '@quorate/protocol': '0', '@quorate/client': '0' },
   }),
   'node/src/index.ts': `${header}export { used } from '@quorate/protocol'\n`,
-  'node/src/testing/index.ts': `${header}export { used } from '@quorate/client'\n`,
+  'node/src/testing/index.ts': `${header}export { used } from '@quorate/protocol'\n`,
   'docs/reference/errors.md': '# Errors\n\n`QUORATE_KNOWN`, see `QUORATE_SERVER`.\n',
   'docs/reference/config.md': '# Configuration\n\n`QUORATE_SERVER`\n',
 }
@@ -67,7 +67,7 @@ const longFunction = (name: string, length: number) =>
   `${header}function ${name}() {\n${lines(length - 2, '  // x')}}\n`
 const addToNode = (path: string, text: string): Files => ({
   [`node/src/${path}`]: `${header}${text}\n`,
-  'node/src/index.ts': `${header}import './${path}'\n`,
+  'node/src/main.ts': `${header}import './${path}'\n`,
 })
 /** Split, so that this file does not hold what the rules look for. */
 const joined = (...parts: string[]) => parts.join('')
@@ -117,6 +117,14 @@ describe('rules', () => {
       'a file directly in node/src that imports from a layer',
       { ...addToNode('loose.ts', "import './mesh/mesh.ts'"), 'node/src/mesh/mesh.ts': header },
       'a file directly in node/src must not import from mesh/',
+    ],
+    [
+      "an import of quorate's own tests by the code that users' tests load",
+      {
+        'laboratory/src/testing/main.ts': `${header}import '../self-test/run.ts'\n`,
+        'laboratory/src/self-test/run.ts': header,
+      },
+      'testing/ must not import from self-test/',
     ],
     [
       'a layer that has no place in the order',
@@ -275,18 +283,18 @@ describe('rules', () => {
     },
   )
 
-  test.each(['replication/raft-host.ts', 'laboratory/cluster/simulated-node.ts'])(
-    'the name of %s does not allow it to read the real clock',
-    (path) => {
-      const found = tidy(addToNode(path, 'const now = Date.now()'))
-      expect(found).toContainEqual(expect.stringContaining('no Date here'))
-    },
-  )
+  test.each([
+    'node/src/replication/raft-host.ts',
+    'laboratory/src/simulator/cluster/simulated-node.ts',
+  ])('the name of %s does not allow it to read the real clock', (path) => {
+    const found = tidy({ [path]: `${header}const now = Date.now()\n` })
+    expect(found).toContainEqual(expect.stringContaining('no Date here'))
+  })
 
   test('what is banned for deciding code is free where the real world is', () => {
     const real = 'setImmediate(run)\nconst now = Date.now() + process.pid'
     expect(tidy(addToNode('storage/disk/disk.io.ts', real))).toEqual([])
-    expect(tidy(addToNode('main.ts', real))).toEqual([])
+    expect(tidy({ 'node/src/main.ts': `${header}${real}\n` })).toEqual([])
     expect(tidy(addToNode('partition/raft-hosting.ts', '// Math.random() is not used'))).toEqual([])
     expect(tidy(addToNode('doors/http/x.ts', "const words = line.split(' ')"))).toEqual([])
   })

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Entry of the `quorate` command. Plain JavaScript that parses on old Node versions, so that
-// a wrong runtime gets a sentence instead of a syntax error.
+// Launches the `quorate` command, whose code is in the workspace `cli`. Users' scripts name this path, so it must not
+// move. It is plain JavaScript that old versions of Node can parse, so that they print advice and no syntax error.
 import { existsSync } from 'node:fs'
 import module from 'node:module'
 import { fileURLToPath } from 'node:url'
@@ -16,10 +16,10 @@ if (Number(process.versions.node.split('.')[0]) < 24) {
 }
 module.enableCompileCache?.()
 // A clone runs unbuilt, also when a project links to it; a package brings only what was built.
-const source = new URL('../src/cli/main.ts', import.meta.url)
+const source = new URL('../../cli/src/main.ts', import.meta.url)
 const isClone = existsSync(source)
 if (isClone) await import('../../scripts/resolve-sources.ts')
-const { main } = await import(isClone ? source.href : '../dist/cli/main.js').catch((error) => {
+const { main } = await import(isClone ? source.href : '../../cli/dist/main.js').catch((error) => {
   if (!isClone || !/^Cannot find package/.test(error.message)) throw error
   const clone = fileURLToPath(new URL('../..', import.meta.url))
   console.error(`the libraries of quorate are not installed in ${clone}\nnext: run npm ci there`)

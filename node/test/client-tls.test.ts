@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext, TLSSocket } from 'node:tls'
 import { inspect } from 'node:util'
+import { newAuthority, newNodeCertificate } from '@quorate/cli/common/authority'
 import { type ConnectOptions, connect } from '@quorate/client'
 import { pemText } from '@quorate/protocol/private'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { isNkeySignature } from '../src/access/verifiers.ts'
-import { newAuthority, newNodeCertificate } from '../src/cli/common/authority.ts'
 import { rsaChain } from './certificate-chain.ts'
 
 const longAgoMs = Date.now() - 1_000 * 86_400_000

@@ -3,6 +3,7 @@
 
 export interface SourceManifest {
   readonly private?: boolean
+  readonly bin?: Readonly<Record<string, string>>
   readonly scripts?: unknown
   readonly devDependencies?: unknown
   readonly dependencies?: Readonly<Record<string, string>>
@@ -17,14 +18,19 @@ export interface StagedManifest {
   readonly [field: string]: unknown
 }
 
-/** The subpath of an entry that only this repository may import. No package publishes it. */
-const internalEntry = './internal'
+/** Returns the file that a subpath such as `./testing` names. An unpublished workspace exports all its files as `./*`. */
+export function exportedFile(
+  exports: SourceManifest['exports'],
+  subpath: string,
+): string | undefined {
+  return exports[subpath] ?? exports['./*']?.replace('*', subpath.slice('./'.length))
+}
 
 export function stagedManifest(manifest: SourceManifest): StagedManifest {
   const { private: _private, scripts: _scripts, devDependencies: _tools, ...published } = manifest
   const exports: Record<string, StagedExport> = {}
   for (const [subpath, file] of Object.entries(manifest.exports)) {
-    if (subpath !== internalEntry) exports[subpath] = stagedExport(file)
+    exports[subpath] = stagedExport(file)
   }
   return { ...published, ...legacyEntries(exports), exports }
 }
@@ -41,12 +47,6 @@ export function legacyEntries(exports: StagedManifest['exports']): Record<string
   return Object.keys(subpaths).length === 0
     ? fields
     : { ...fields, typesVersions: { '*': subpaths } }
-}
-
-/** Returns the compiled files of the internal entry, relative to the package, if it has one. */
-export function internalFiles(manifest: SourceManifest): string[] {
-  const source = manifest.exports[internalEntry]
-  return source === undefined ? [] : Object.values(stagedExport(source))
 }
 
 function stagedExport(file: string): StagedExport {

@@ -11,14 +11,14 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/group-model.test.ts',
   'cluster-tests/test/held-model.test.ts',
 
-  'node/test/full/install.test.ts',
+  'quorate/test/full/install.test.ts',
   'cluster-tests/test/full/mutants.test.ts',
   'cluster-tests/test/full/determinism-processes.test.ts',
   'cluster-tests/test/full/regressions.test.ts',
   'raft/test/full/explore.test.ts',
   'raft/test/full/mutants.test.ts',
-  'node/test/full/example.test.ts',
-  'node/test/full/lost-acks.test.ts',
+  'quorate/test/full/example.test.ts',
+  'laboratory/test/full/lost-acks.test.ts',
   'cluster-tests/test/full/limits.test.ts',
 
   // This file must start before the tests with real processes, because it runs beside them.

@@ -13,13 +13,13 @@ interface Ban {
   readonly use: string
 }
 
-const product = /^(?:protocol|raft|actors|client|node)\/src\//
+const product = /^(?:protocol|raft|actors|client|node|backup|laboratory|cli|quorate)\/src\//
 const sansIo =
-  /^(?:(?:protocol|raft|actors)\/src|node\/src\/(?:partition|metadata|replication|handlers|access|core-messaging|mesh|storage|simulation|laboratory\/(?:plan|cluster|checkers|history)))\//
+  /^(?:(?:protocol|raft|actors)\/src|node\/src\/(?:partition|metadata|replication|handlers|access|core-messaging|mesh|storage)|laboratory\/src\/(?:simulator(?!\/report)|self-test(?!\/(?:processes|runs|trace))))\//
 /** Matches the files that may use real IO and clocks: the entry point `main.ts`, and those that end in `.io.ts`. */
 const realWorld = /(?:\/main|\.io)\.ts$/
 const cliOrRealWorld = new RegExp(
-  `^node/src/cli/|^node/src/laboratory/(?:processes|runs)/|${realWorld.source}`,
+  `^cli/src/|^laboratory/src/self-test/(?:processes|runs)/|${realWorld.source}`,
 )
 
 /** Code that must be deterministic: `sansIo` and the core of the client. */
@@ -37,7 +37,7 @@ export const bans: readonly Ban[] = [
     pattern: /\bglobalThis\b/g,
     files: /\/src\//,
     // These files replace the real clocks and timers.
-    except: /^(?:cluster-tests\/src\/entropy\/|node\/src\/testing\/real-entropy\.io\.ts$)/,
+    except: /^(?:cluster-tests\/src\/entropy\/|laboratory\/src\/testing\/real-entropy\.io\.ts$)/,
     use: 'the interface that was passed in',
   },
   {
@@ -114,15 +114,15 @@ export const bans: readonly Ban[] = [
     name: 'Buffer.concat',
     pattern: /\bBuffer\.concat\b/g,
     files: product,
-    except: /^node\/src\/cli\//,
+    except: /^cli\/src\//,
     use: 'Chunks: joining record bytes costs a fifth of the throughput',
   },
   {
     name: 'export star',
     pattern: /\bexport \*/g,
     files: /\/src\//,
-    // It offers the client's explicit list under another name.
-    except: /^node\/src\/index\.ts$/,
+    // These entries offer the explicit list of another workspace under a published name.
+    except: /^quorate\/src\/(?:index|testing)\.ts$/,
     use: 'an explicit list of names',
   },
 ]

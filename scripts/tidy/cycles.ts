@@ -1,11 +1,11 @@
-// Finds folders of node/src that import each other, directly or through a longer cycle. The check
+// Finds source folders that import each other, directly or through a longer cycle. The check
 // compares the subfolders of each folder, at every depth. The files that lie directly in the folder
 // count as one more subfolder, so they must be either above or below each real one. Type imports count.
 import { type Finding, finding } from './finding.ts'
 import { importsOf, targetOf } from './imports.ts'
 import { codeFiles, type Repository } from './repository.ts'
 
-const root = 'node/src/'
+const checked = /^(?:node|backup|laboratory|cli)\/src\//
 /** One import that leads from a folder to its sibling. */
 interface Arrow {
   readonly path: string
@@ -38,10 +38,10 @@ function graphOf(repository: Repository): Graph {
   const graph: Graph = new Map()
   for (const file of codeFiles(repository)) {
     const { path } = file
-    if (!path.startsWith(root)) continue
+    if (!checked.test(path)) continue
     for (const { specifier, line } of importsOf(file)) {
       const target = targetOf(repository, path, specifier)
-      if (target === undefined || !target.startsWith(root)) continue
+      if (target === undefined || !checked.test(target)) continue
       const [from, to] = [siblingOf(path, target), siblingOf(target, path)]
       if (from === to) continue
       const arrows = graph.get(from) ?? new Map<string, Arrow>()

@@ -5,51 +5,55 @@ import { type Finding, finding } from './finding.ts'
 import { type Import, importsOf, targetOf } from './imports.ts'
 import { codeFiles, type Manifest, type Repository, type SourceFile } from './repository.ts'
 
-const everything = [
-  '@quorate/protocol',
-  '@quorate/raft',
-  '@quorate/actors',
-  '@quorate/client',
-  'quorate',
-]
+const ours = (...folders: string[]): string[] => folders.map((folder) => `@quorate/${folder}`)
+const libraries = ours('protocol', 'raft', 'actors', 'client')
+const everything = [...libraries, ...ours('node', 'backup', 'laboratory', 'cli'), 'quorate']
+
+/** The tests of the programs. They may use every workspace, and each other's helper files. */
+const programTests = /^(?:node|backup|laboratory|cli|quorate)\/test\//
 
 /** The first rule whose pattern fits a file says which of our packages it may import. */
 const mayImport: readonly { readonly files: RegExp; readonly packages: readonly string[] }[] = [
-  { files: /^raft\/examples\//, packages: ['@quorate/raft'] },
+  { files: /^raft\/examples\//, packages: ours('raft') },
   { files: /^(?:protocol|raft|actors)\//, packages: [] },
-  { files: /^client\//, packages: ['@quorate/protocol', '@quorate/actors'] },
-  {
-    files: /^node\/(?:src\/cli\/|src\/testing\/|src\/laboratory\/|src\/index\.ts|test\/)/,
-    packages: everything,
-  },
-  { files: /^console\//, packages: ['@quorate/protocol'] },
-  {
-    files: /^node\/src\/fabric\/[\w-]+\.io\.ts$/,
-    packages: ['@quorate/protocol', '@quorate/client/private'],
-  },
-  { files: /^node\//, packages: ['@quorate/protocol', '@quorate/raft', '@quorate/actors'] },
-  { files: /^cluster-tests\//, packages: everything },
-  { files: /^bench\//, packages: [...everything, '@quorate/cluster-tests'] },
-  { files: /^examples\//, packages: ['@quorate/client', 'quorate/testing'] },
+  { files: /^client\//, packages: ours('protocol', 'actors') },
+  { files: /^console\//, packages: ours('protocol') },
+  { files: programTests, packages: everything },
+  { files: /^node\/src\/fabric\/[\w-]+\.io\.ts$/, packages: ours('protocol', 'client/private') },
+  { files: /^node\//, packages: ours('protocol', 'raft', 'actors') },
+  { files: /^backup\//, packages: ours('protocol', 'raft', 'actors', 'node') },
+  { files: /^laboratory\//, packages: [...libraries, ...ours('node', 'backup')] },
+  { files: /^cli\//, packages: [...libraries, ...ours('node', 'backup', 'laboratory')] },
+  { files: /^(?:quorate|cluster-tests)\//, packages: everything },
+  { files: /^bench\//, packages: [...everything, ...ours('cluster-tests')] },
+  { files: /^examples\//, packages: [...ours('client'), 'quorate/testing'] },
 ]
 /**
- * The layers of the broker, from the top down. A file may import from its own layer and from those
- * below it. Files directly in node/src form the lowest layer, apart from the two that are listed.
+ * The layers of a workspace's sources, from the top down. A file may import from its own layer and from those below
+ * it. The empty name stands for the files directly in `src` that are not listed.
  */
-const layers = [
-  ...['index.ts', 'cli', 'testing', 'laboratory', 'simulation', 'backup', 'main.ts'],
-  ...['assembly', 'handlers', 'fabric', 'doors', 'partition', 'metadata', 'replication'],
-  ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
-]
-/**
- * These files may import broker internals. The benchmark's would be permanent API if exported, and the configuration of
- * the tests needs one constant without loading the whole laboratory.
- */
-const looksInside = /^(?:bench\/src\/large-state\/|vitest\.config\.ts$)/
-const product = /^(?:protocol|raft|actors|client|node)\/src\//
-const testing = /^(?:[\w-]+\/src\/testing|node\/src\/(?:simulation|laboratory))\//
+const layersOf: Readonly<Record<string, readonly string[]>> = {
+  node: [
+    ...[
+      'main.ts',
+      'assembly',
+      'handlers',
+      'fabric',
+      'doors',
+      'partition',
+      'metadata',
+      'replication',
+    ],
+    ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
+  ],
+  laboratory: ['self-test', 'testing', 'simulator'],
+}
+/** These files run before packages can be resolved, so they name a file of another workspace by its path. */
+const importsByPath = /^(?:[\w-]+\/bin\/|vitest\.config\.ts$)/
+const product = /^(?:protocol|raft|actors|client|node|backup|cli)\/src\/|^quorate\/src\/index\.ts$/
+const testing = /^(?:[\w-]+\/src\/testing|laboratory\/src)\//
 /** Simulated parts themselves, the commands that run them, and the demo load, which uses the history checker. */
-const mayTest = new RegExp(`${testing.source}|^node/src/cli/(?:chaos|dev/demo)/`)
+const mayTest = new RegExp(`${testing.source}|^cli/src/(?:chaos|dev/demo)/`)
 
 export function checkDirection(repository: Repository): Finding[] {
   return codeFiles(repository).flatMap((file) =>
@@ -70,7 +74,8 @@ function relativeProblem(
   const target = targetOf(repository, path, specifier)
   if (target === undefined) return undefined
   if (!repository.files.has(target)) return `'${specifier}' is no file`
-  if (looksInside.test(path) && target.startsWith('node/src/')) return undefined
+  if (importsByPath.test(path)) return undefined
+  if (programTests.test(path) && programTests.test(target)) return undefined
   if (isIn(path, 'examples') && isIn(target, 'examples')) return undefined
   if (workspaceOf(path) !== workspaceOf(target) && !target.startsWith('scripts/')) {
     return `'${specifier}' leaves the package; import it by its name`
@@ -79,7 +84,9 @@ function relativeProblem(
 }
 
 function layerProblem(path: string, target: string): string | undefined {
-  const [from, to] = [layerOf(path), layerOf(target)]
+  const layers = layersOf[workspaceOf(path)]
+  if (layers === undefined) return undefined
+  const [from, to] = [layerOf(path, layers), layerOf(target, layers)]
   if (from === undefined || to === undefined) return undefined
   const unplaced = [from, to].find((layer) => !layers.includes(layer))
   if (unplaced !== undefined) return `${unplaced}/ has no place in the order of layers yet`
@@ -92,10 +99,10 @@ function nameOf(layer: string): string {
   return layer === '' ? 'a file directly in node/src' : `${layer}/`
 }
 
-/** Returns undefined for a file outside the broker, and '' for an unlisted file in node/src. */
-function layerOf(path: string): string | undefined {
-  if (!path.startsWith('node/src/')) return undefined
-  const [, , first = '', ...below] = path.split('/')
+/** Returns undefined for a file outside `src`, and '' for an unlisted file directly in it. */
+function layerOf(path: string, layers: readonly string[]): string | undefined {
+  const [, sources, first = '', ...below] = path.split('/')
+  if (sources !== 'src') return undefined
   return below.length > 0 || layers.includes(first) ? first : ''
 }
 
@@ -117,7 +124,8 @@ function packageProblem(
     return `'${specifier}' is not allowed here; this folder may import ${allowed}`
   }
   const target = targetOf(repository, path, specifier)
-  if (target === undefined) return `'${specifier}' is not exported by ${owner}`
+  if (target === undefined || !repository.files.has(target))
+    return `'${specifier}' is not exported by ${owner}`
   return testingProblem(path, target) ?? dependencyProblem(repository, path, owner)
 }
 

@@ -1,5 +1,6 @@
 // Which file refers to which: import specifiers, and relative file names in strings, by which
 // workers and child processes are started. Shared by the rules on direction and on dead files.
+import { exportedFile } from '../pack/manifest.ts'
 import { lineOf } from './mask.ts'
 import { type Repository, resolveRelative, type SourceFile } from './repository.ts'
 
@@ -52,8 +53,9 @@ export function targetOf(
 ): string | undefined {
   if (specifier.startsWith('.')) return resolveRelative(from, specifier)
   for (const { name, exports } of repository.manifests) {
-    if (specifier === name) return exports.get('.')
-    if (specifier.startsWith(`${name}/`)) return exports.get(`.${specifier.slice(name.length)}`)
+    if (specifier === name) return exports['.']
+    if (specifier.startsWith(`${name}/`))
+      return exportedFile(exports, `.${specifier.slice(name.length)}`)
   }
   return undefined
 }

@@ -21,7 +21,7 @@ export interface Manifest {
   readonly folder: string
   readonly name: string
   /** Subpath (`.`, `./testing`) to file, relative to the root. */
-  readonly exports: ReadonlyMap<string, string>
+  readonly exports: Readonly<Record<string, string>>
   /** Files that a command, a script or the package itself starts. */
   readonly entries: readonly string[]
   readonly dependencies: ReadonlySet<string>
@@ -99,13 +99,13 @@ interface ManifestText {
 
 function manifestOf(folder: string, text: ManifestText): Manifest {
   const inside = (path: string) => posix.normalize(posix.join(folder, path))
-  const exports = new Map<string, string>()
+  const exports: Record<string, string> = {}
   for (const [subpath, file] of Object.entries(text.exports ?? {})) {
-    if (typeof file === 'string') exports.set(subpath, inside(file))
+    if (typeof file === 'string') exports[subpath] = inside(file)
   }
   const scripts = Object.values(text.scripts ?? {}).join(' ')
   const entries = [
-    ...[...exports.values()].filter((file) => file.endsWith('.ts')),
+    ...Object.values(exports).filter((file) => file.endsWith('.ts')),
     ...Object.values(text.bin ?? {}).map(inside),
     ...[...scripts.matchAll(/[\w./-]+\.(?:ts|js)\b/g)].map(([file]) => inside(file)),
   ]

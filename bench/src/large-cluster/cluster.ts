@@ -1,7 +1,7 @@
 // A simulated cluster of any size, with default timing, and the steps that it goes through: topics are created,
 // records are sent, and a node dies and returns. Real nodes run on simulated disks and a simulated
 // network, so the counts of events, frames and bytes are exact and the same in every run.
-import { SimulatedClient } from 'quorate/internal'
+import { SimulatedClient } from '@quorate/laboratory/self-test/clients/simulated-client'
 import { groupKey, metadataGroup, SimulatedCluster, type SimulatedNode } from 'quorate/laboratory'
 import { steadyPlan } from '../simulation.ts'
 

@@ -51,7 +51,7 @@ export const leaks: readonly Leak[] = [
   },
   {
     name: 'process.hrtime',
-    file: 'node/src/simulation/simulated-disk.ts',
+    file: 'laboratory/src/simulator/devices/simulated-disk.ts',
     find: 'export class SimulatedDisk {\n',
     replace: 'export class SimulatedDisk {\n  readonly leaking = process.hrtime()\n',
   },

@@ -2,11 +2,12 @@
 import { inFile, type Mutant } from './mutant.ts'
 
 const inSource = (name: string) => inFile(`node/src/${name}.ts`)
+const inBackup = (name: string) => inFile(`backup/src/${name}.ts`)
 const inCut = inSource('handlers/backup/cut')
 const inPause = inSource('partition/cut/node-pause')
-const inWriter = inSource('backup/files/writer')
+const inWriter = inBackup('files/writer')
 const inEntries = inSource('partition/restore/restore-entries')
-const inMetadata = inSource('backup/restore/restored-metadata')
+const inMetadata = inBackup('restore/restored-metadata')
 
 const noInstant = /shows no instant/
 
@@ -58,7 +59,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'files-reused-unchecked',
     harm: 'a backup reuses stored entries that the cluster has overwritten',
-    patches: [inSource('backup/online/log-copy')('sameChain(point.chain, mark.chain)', 'true')],
+    patches: [inBackup('online/log-copy')('sameChain(point.chain, mark.chain)', 'true')],
     says: /was never committed|healed cluster cannot be backed up/,
   },
   {
@@ -80,14 +81,14 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'salvage-drops-tail',
     harm: 'a recovery drops the entries that it does not know to be committed',
-    patches: [inSource('backup/salvage/survivor')('walEntries.map(({ entry }) => entry)', '[]')],
+    patches: [inBackup('salvage/survivor')('walEntries.map(({ entry }) => entry)', '[]')],
     says: /the recovery loses the committed entry/,
   },
   {
     name: 'torn-transaction-unreported',
     harm: 'the report of a recovery leaves out torn transactions',
     patches: [
-      inSource('backup/replay/build-report')('transactions: listed.map(', 'transactions: [].map('),
+      inBackup('replay/build-report')('transactions: listed.map(', 'transactions: [].map('),
     ],
     says: /the torn transaction \S+ is not reported/,
   },
@@ -101,7 +102,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'cluster-id-kept',
     harm: 'a restored cluster has the id of the old one',
     patches: [
-      inSource('backup/restore/restore-plan')(
+      inBackup('restore/restore-plan')(
         '  const old = replayMetadata(backup)\n',
         '  const old = replayMetadata(backup)\n  plan = { ...plan, clusterId: old.clusterId }\n',
       ),

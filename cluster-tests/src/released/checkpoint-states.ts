@@ -1,7 +1,8 @@
 // Checks that this checkout loses nothing when it loads the partition checkpoints of a release. Some state
 // has no effect that a client can provoke at will, such as the sequence numbers of producers. Writing a
 // loaded state again at the release's feature level shows that this state was kept too.
-import { encodeMachine, MachineDecoder, partKinds } from 'quorate/internal'
+import { encodeMachine, MachineDecoder } from '@quorate/node/partition/machine/machine-codec'
+import { partKinds } from '@quorate/node/partition/parts/part-kinds'
 import { createNodeDisk, dumpStorage, groupKey, metadataGroup } from 'quorate/laboratory'
 
 /** Returns the state in the newest checkpoint of each partition that has one. The node must be stopped. */

@@ -4,20 +4,21 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { workspaces } from './released-program.ts'
+import { workspacesIn } from './released-program.ts'
 
 const load = createRequire(import.meta.url)
+const published = /^(?:quorate|@quorate\/(?:protocol|raft|actors|client))$/
 
 interface Manifest {
-  readonly name: string
   readonly exports: Readonly<Record<string, string>>
 }
 
 /** Returns the source file of each published entry by its specifier, such as `quorate/testing`. */
 export function entriesOf(folder: string): ReadonlyMap<string, string> {
   const entries = new Map<string, string>()
-  for (const workspace of workspaces) {
-    const { name, exports } = load(join(folder, workspace, 'package.json')) as Manifest
+  for (const [name, workspace] of workspacesIn(folder)) {
+    if (!published.test(name)) continue
+    const { exports } = load(join(folder, workspace, 'package.json')) as Manifest
     for (const [path, target] of Object.entries(exports)) {
       if (path === './internal' || path === './private') continue
       const file = join(folder, workspace, target)

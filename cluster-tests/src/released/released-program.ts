@@ -4,6 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import {
   existsSync,
+  globSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -11,11 +12,20 @@ import {
   rmSync,
   symlinkSync,
 } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { type Release, releases } from './releases.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
-export const workspaces: readonly string[] = ['protocol', 'raft', 'actors', 'client', 'node']
+
+/** Returns the folder of each package that the sources in `root` contain, by the package's name. */
+export function workspacesIn(root: string): ReadonlyMap<string, string> {
+  return new Map(
+    globSync('*/package.json', { cwd: root }).map((path) => [
+      JSON.parse(readFileSync(join(root, path), 'utf8')).name,
+      dirname(path),
+    ]),
+  )
+}
 
 /** Returns the folder with the release's sources. Throws if they or its libraries are unavailable. */
 export function releasedProgram({ commit }: Release): string {
@@ -88,8 +98,7 @@ function linkPackages(folder: string): void {
   for (const name of readdirSync(installed)) {
     if (name !== '@quorate' && name !== 'quorate') link(join(installed, name), name)
   }
-  for (const name of workspaces) {
-    if (name === 'node') link(join('..', name), 'quorate')
-    else link(join('../..', name), `@quorate/${name}`)
+  for (const [name, workspace] of workspacesIn(folder)) {
+    link(relative(dirname(join(packages, name)), join(folder, workspace)), name)
   }
 }

@@ -1,7 +1,10 @@
 // Locates the stock NATS server that `.ci/install nats` builds, and starts it for tests and benchmarks.
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { NatsCluster, type NatsClusterOptions } from 'quorate/internal'
+import {
+  NatsCluster,
+  type NatsClusterOptions,
+} from '@quorate/laboratory/self-test/processes/nats-cluster'
 
 export const natsServerCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats-server')
 

@@ -58,7 +58,7 @@ test('a process that ends instead of answering is a violation of its seed, and o
   timeout: timeoutMs,
 }, async () => {
   const bug = broken({
-    file: 'node/src/laboratory/plan/draw/plan-of-seed.ts',
+    file: 'laboratory/src/self-test/draw/plan-of-seed.ts',
     find: '  const drawn = draw(',
     replace: '  if (seed === 1 && process.send) process.exit(7)\n  const drawn = draw(',
   })

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { simulatorFlags } from 'quorate/internal'
+import { simulatorFlags } from '@quorate/laboratory/self-test/runs/simulator-flags'
 import { type PlanKind, planKinds } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import type { DeterminismAnswer } from '../../src/determinism/determinism-main.ts'

@@ -2,7 +2,7 @@
 // runs a plan of every kind under that guard.
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { simulatorFlags } from 'quorate/internal'
+import { simulatorFlags } from '@quorate/laboratory/self-test/runs/simulator-flags'
 import { describe, expect, test } from 'vitest'
 import type { EntropyAnswer } from '../../src/entropy/entropy-main.ts'
 import { leaks } from '../../src/entropy/leaks.ts'

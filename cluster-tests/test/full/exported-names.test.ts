@@ -57,6 +57,6 @@ describe('exported names', needs('git-history'), () => {
       releases.flatMap((release) => namesListedIn(entriesOf(releasedProgram(release)).get(entry)!)),
     )
     const added = namesListedIn(current.get(entry)!).filter((name) => !released.has(name))
-    expect(added, 'export new names from node/src/laboratory/internal.ts').toEqual([])
+    expect(added, 'import new names from their own files instead').toEqual([])
   })
 })

@@ -1,4 +1,9 @@
-import { tameFabric, tameFeatures, tameMembers, tameVersion } from 'quorate/internal'
+import { tameFabric } from '@quorate/laboratory/simulator/plan/plan-fabric'
+import {
+  tameFeatures,
+  tameMembers,
+  tameVersion,
+} from '@quorate/laboratory/simulator/plan/plan-features'
 import {
   faultTable,
   type Plan,

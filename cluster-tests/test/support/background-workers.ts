@@ -3,7 +3,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { availableParallelism, setPriority } from 'node:os'
-import { simulatorFlags, WorkerProcess } from 'quorate/internal'
+import { simulatorFlags } from '@quorate/laboratory/self-test/runs/simulator-flags'
+import { WorkerProcess } from '@quorate/laboratory/self-test/runs/worker-process'
 
 /** Linux gives such a process a tenth of a normal share, so it still advances on a busy machine. */
 const niceValue = 10

@@ -2,7 +2,8 @@
 // command that runs it again.
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { runSeedsOn, type WorkerProcess } from 'quorate/internal'
+import { runSeedsOn } from '@quorate/laboratory/self-test/runs/run-seeds'
+import type { WorkerProcess } from '@quorate/laboratory/self-test/runs/worker-process'
 import {
   type PlanKind,
   planOfSeed,

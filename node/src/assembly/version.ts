@@ -1,8 +1,8 @@
-// The version of this package. It is read from package.json, so that it is defined in one place only.
+// The version of quorate. It is read from the package.json at the root of the repository or of the installed package.
 import { readFileSync } from 'node:fs'
 
 const manifest = JSON.parse(
-  readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'),
 ) as {
   version: string
 }

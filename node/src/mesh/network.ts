@@ -1,5 +1,5 @@
 // The interface for byte streams between processes. It is implemented over TCP (network.io.ts)
-// and by the simulation (simulation/simulated-network.ts), which can cut links, delay bytes and
+// and by the simulation (simulated-network.ts), which can cut links, delay bytes and
 // send only part of a write. Callbacks are always called asynchronously.
 
 import { type Chunks, QuorateError } from '@quorate/protocol'

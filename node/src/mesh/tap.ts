@@ -1,5 +1,5 @@
 // A hook with which a simulation intercepts incoming items before inbox.ts delivers them. A real
-// node has none. The only implementation is in simulation/message-faults.ts.
+// node has none. The only implementation is in simulator/devices/message-faults.ts.
 import type { MeshItem } from './frame-codec.ts'
 
 export interface MeshTap {

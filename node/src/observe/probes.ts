@@ -1,6 +1,6 @@
 // The probes of a node, including those of the Raft core and the actor runtime. A probe is a hook for simulations:
 // `reached` counts how many times a rare branch is taken, and `provoke` lets a simulation force an unusual but legal
-// choice. laboratory/plan/probe-table.ts decides which choices a fault plan enables.
+// choice. simulator/plan/probe-table.ts decides which choices a fault plan enables.
 import { actorProbes, type ProbeOf, type ProbeTable } from '@quorate/actors'
 import { raftProbes } from '@quorate/raft'
 

@@ -1,5 +1,5 @@
 // Formats sizes, durations and counts for people, in the output of commands such as `quorate doctor`.
-// cli/common/arguments.ts parses the same units.
+// cli/src/common/arguments.ts parses the same units.
 import { type TopicOption, unlimited } from '@quorate/protocol/private'
 
 export type Units = readonly (readonly [name: string, size: number])[]

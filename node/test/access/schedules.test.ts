@@ -1,10 +1,11 @@
 // Checks that a schedule can be traced to its user, at the partition's leader and through another node.
+
+import { remainingText } from '@quorate/cli/access/remaining-schedules'
+import type { ClientOptions } from '@quorate/cli/common/connection'
+import type { ListedSchedule } from '@quorate/cli/common/schedules'
 import { chunksOf, encodeBundle, encodeWriteRequest } from '@quorate/protocol'
 import { noProducer } from '@quorate/protocol/private'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { remainingText } from '../../src/cli/access/remaining-schedules.ts'
-import type { ClientOptions } from '../../src/cli/common/connection.ts'
-import type { ListedSchedule } from '../../src/cli/common/schedules.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { PartitionMachine } from '../../src/partition/machine/machine.ts'

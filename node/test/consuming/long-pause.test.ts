@@ -1,7 +1,8 @@
 // Pauses and other durations that are far longer than the program meant.
+
+import { inFlightRow } from '@quorate/cli/group/describe'
 import { RetryAfterError } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { inFlightRow } from '../../src/cli/group/describe.ts'
 import { jobs, processWarnings, sceneOf } from './support/scene.ts'
 import { TappedClient, Wire } from './support/wire.ts'
 

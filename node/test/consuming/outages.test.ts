@@ -1,7 +1,8 @@
 // Consumers while nodes and connections fail. "case N" is a scenario from a public bug report about another
 // broker. An unhandled rejection fails the run.
+
+import { runChaos } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'
-import { runChaos } from '../../src/testing/index.ts'
 import { jobs, printed, range, type Scene, sceneOf } from './support/scene.ts'
 
 async function allNodes({ cluster }: Scene, verb: 'crash' | 'restart'): Promise<void> {

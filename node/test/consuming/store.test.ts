@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
+import { describeFailure } from '@quorate/cli/failure'
+import { inFlagWords } from '@quorate/cli/flag-wording'
 import { type ConsumeOptions, type Message, type Store, sqliteStore, topic } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { describeFailure } from '../../src/cli/failure.ts'
-import { inFlagWords } from '../../src/cli/flag-wording.ts'
 import { type Job, jobs, never, range, sceneOf } from './support/scene.ts'
 
 const results = topic<number>('results')

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { Duplex } from 'node:stream'
 import { createSecureContext, TLSSocket } from 'node:tls'
 import type { NatsConnection } from '@nats-io/transport-node'
+import { newAuthority, newNodeCertificate } from '@quorate/cli/common/authority'
 import { connect, type FabricConnection, topic } from '@quorate/client'
 import { FabricNetwork, NatsBus } from '@quorate/client/private'
 import {
@@ -16,7 +17,6 @@ import {
   type WhoAnswer,
 } from '@quorate/protocol/private'
 import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest'
-import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FakeConnection, FakeNats } from './fake-nats.ts'
 
 const authority = await newAuthority('c1')

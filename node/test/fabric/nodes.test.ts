@@ -1,12 +1,13 @@
 // Whole nodes on the simulated NATS. Unless a test says otherwise, they have no port of their own.
+
+import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
+import { damageableFiles } from '@quorate/laboratory/simulator/devices/damageable-files'
+import type { NodeFabricSettings } from '@quorate/laboratory/simulator/devices/simulated-fabric'
+import { simulatedCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { decodeWho, type WhoAnswer } from '@quorate/protocol/private'
 import { afterEach, describe, expect, test } from 'vitest'
 import { ownerLogin } from '../../src/access/owner.ts'
-import { dataFolder } from '../../src/laboratory/cluster/simulated-node.ts'
-import { damageableFiles } from '../../src/simulation/damageable-files.ts'
-import type { NodeFabricSettings } from '../../src/simulation/simulated-fabric.ts'
-import { simulatedCertificate } from '../../src/simulation/simulated-tls.ts'
 import { newPlan } from '../../src/storage/folder/plan.ts'
 import type { Pending, TestClient } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'

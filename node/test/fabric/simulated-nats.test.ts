@@ -1,5 +1,13 @@
 // Tests the simulated NATS itself, because every simulated test of the fabric relies on its faults being real.
 import { Simulation } from '@quorate/actors/testing'
+import { SimulatedStreamLink } from '@quorate/laboratory/simulator/devices/simulated-fabric'
+import {
+  SimulatedNats,
+  type SimulatedNatsOptions,
+} from '@quorate/laboratory/simulator/devices/simulated-nats'
+import type { SimulatedBusOptions } from '@quorate/laboratory/simulator/devices/simulated-nats-bus'
+import { SimulatedNetwork } from '@quorate/laboratory/simulator/devices/simulated-network'
+import { simulatedCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import {
   FabricAcceptor,
   FabricEndpoint,
@@ -7,11 +15,6 @@ import {
   fabricLimits,
 } from '@quorate/protocol/private'
 import { describe, expect, test } from 'vitest'
-import { SimulatedStreamLink } from '../../src/simulation/simulated-fabric.ts'
-import { SimulatedNats, type SimulatedNatsOptions } from '../../src/simulation/simulated-nats.ts'
-import type { SimulatedBusOptions } from '../../src/simulation/simulated-nats-bus.ts'
-import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
-import { simulatedCertificate } from '../../src/simulation/simulated-tls.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()

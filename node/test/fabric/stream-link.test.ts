@@ -1,8 +1,8 @@
 // Links over streams, with and without real TLS inside. Both ends share a bus in memory.
 import tls from 'node:tls'
+import { newAuthority, newNodeCertificate } from '@quorate/cli/common/authority'
 import { type Bus, type BusMessage, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { FabricLinks } from '../../src/fabric/fabric-links.ts'
 import { linkOfStream } from '../../src/fabric/stream-link.io.ts'
 import type { ByteLink, Certificate, LinkHandlers, TlsSession } from '../../src/mesh/network.ts'

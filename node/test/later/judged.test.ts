@@ -1,8 +1,8 @@
 // What a test cluster makes of delays, keys and expiry when they go wrong.
 import { Producer, RecordStream } from '@quorate/client'
+import { SimulatedCluster } from '@quorate/laboratory/simulator/cluster/cluster'
+import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
 import { afterEach, expect, test, vi } from 'vitest'
-import { SimulatedCluster } from '../../src/laboratory/cluster/cluster.ts'
-import { dataFolder } from '../../src/laboratory/cluster/simulated-node.ts'
 import { notes, sceneOf } from './support/scene.ts'
 
 afterEach(() => {

@@ -2,6 +2,7 @@
 // network. The door speaks the server side of NATS as far as a mesh link needs it.
 import { ActorSystem, noProbe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
+import { SimulatedNetwork } from '@quorate/laboratory/simulator/devices/simulated-network'
 import { type Chunks, NatsParser, natsWriter, type QuorateError } from '@quorate/protocol'
 import type { CoreRouter } from '../../src/core-messaging/router.ts'
 import type { MeshEvents, MeshLogRecord, PeerRequest } from '../../src/mesh/events.ts'
@@ -10,7 +11,6 @@ import type { AcceptedPeer } from '../../src/mesh/inbox.ts'
 import type { MeshLimits } from '../../src/mesh/limits.ts'
 import { Mesh } from '../../src/mesh/mesh.ts'
 import type { ByteLink, Certificate, LinkHandlers, Network } from '../../src/mesh/network.ts'
-import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
 import { joined, type Message, secretsOf } from './entries.ts'
 import { releasedNetwork } from './released-network.ts'
 

@@ -1,11 +1,12 @@
 // TLS between nodes and the renewal of links, over the simulated network.
+
+import { simulatedCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import { chunksOf, joinChunks } from '@quorate/protocol'
 import { accessLevel } from '@quorate/protocol/private'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { MeshSelf } from '../../src/mesh/handshake.ts'
 import type { ByteLink } from '../../src/mesh/network.ts'
-import { simulatedCertificate } from '../../src/simulation/simulated-tls.ts'
 import { secretsOf } from './entries.ts'
 import { MeshWorld, TestNode } from './mesh-harness.ts'
 

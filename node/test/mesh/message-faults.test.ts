@@ -1,7 +1,10 @@
+import type {
+  MessageFault,
+  MessageKind,
+} from '@quorate/laboratory/simulator/devices/message-faults'
+import { episode } from '@quorate/laboratory/simulator/devices/network-faults'
 import { chunksOf, emptyChunks } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import type { MessageFault, MessageKind } from '../../src/simulation/message-faults.ts'
-import { episode } from '../../src/simulation/network-faults.ts'
 import type { ShardId } from '../../src/storage/log/log-entry.ts'
 import { heartbeat, type Message } from './entries.ts'
 import { type MeshWorld, pair, TestNode } from './mesh-harness.ts'

@@ -3,8 +3,8 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import tls from 'node:tls'
+import { newAuthority, newNodeCertificate } from '@quorate/cli/common/authority'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { newAuthority, newNodeCertificate } from '../../src/cli/common/authority.ts'
 import { IsolatableNetwork } from '../../src/mesh/isolation.io.ts'
 import { networkOfNode } from '../../src/mesh/network.io.ts'
 import type {

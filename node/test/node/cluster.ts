@@ -4,26 +4,32 @@
 
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
-import { FabricEndpoint, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
-import type { NodeOptions } from '../../src/assembly/node-environment.ts'
-import { withMembers } from '../../src/cli/common/plan-file.ts'
+import { withMembers } from '@quorate/cli/common/plan-file'
 import {
   dataFolder,
   type NodeDependencies,
   SimulatedNode,
-} from '../../src/laboratory/cluster/simulated-node.ts'
-import { latestLevel } from '../../src/limits/level.ts'
-import type { Certificate, Network } from '../../src/mesh/network.ts'
-import type { LogRecord } from '../../src/observe/log.ts'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
+} from '@quorate/laboratory/simulator/cluster/simulated-node'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import {
   type NodeFabricSettings,
   SimulatedStreamLink,
   simulatedFabric,
-} from '../../src/simulation/simulated-fabric.ts'
-import { SimulatedNats, type SimulatedNatsOptions } from '../../src/simulation/simulated-nats.ts'
-import type { SimulatedBus, SimulatedBusOptions } from '../../src/simulation/simulated-nats-bus.ts'
-import { SimulatedNetwork } from '../../src/simulation/simulated-network.ts'
+} from '@quorate/laboratory/simulator/devices/simulated-fabric'
+import {
+  SimulatedNats,
+  type SimulatedNatsOptions,
+} from '@quorate/laboratory/simulator/devices/simulated-nats'
+import type {
+  SimulatedBus,
+  SimulatedBusOptions,
+} from '@quorate/laboratory/simulator/devices/simulated-nats-bus'
+import { SimulatedNetwork } from '@quorate/laboratory/simulator/devices/simulated-network'
+import { FabricEndpoint, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
+import type { NodeOptions } from '../../src/assembly/node-environment.ts'
+import { latestLevel } from '../../src/limits/level.ts'
+import type { Certificate, Network } from '../../src/mesh/network.ts'
+import type { LogRecord } from '../../src/observe/log.ts'
 import { type ClusterPlan, newPlan, planNode } from '../../src/storage/folder/plan.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'
 import { TestClient, type TestLogin } from './client.ts'

@@ -1,7 +1,8 @@
 // A machine that is given the data folder of its neighbour, as when a disk is cloned, runs as a second
 // process of that node.
+
+import { restoreSnapshot, snapshotOf } from '@quorate/laboratory/simulator/devices/disk-snapshot'
 import { expect, test } from 'vitest'
-import { restoreSnapshot, snapshotOf } from '../../src/simulation/disk-snapshot.ts'
 import { TestCluster } from './cluster.ts'
 
 test('an older copy of a node that runs is refused, and the others serve', () => {

@@ -2,8 +2,8 @@
 import { noProbe } from '@quorate/actors'
 import { FieldReader, FieldWriter } from '@quorate/protocol'
 import { OffsetGaps } from '@quorate/protocol/private'
+import { planOfSeed, runPlan } from 'quorate/laboratory'
 import { describe, expect, test, vi } from 'vitest'
-import { planOfSeed, runPlan } from '../../src/laboratory/index.ts'
 import { InvariantChecker } from '../../src/observe/invariants.ts'
 import {
   type Cursor,

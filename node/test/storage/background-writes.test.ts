@@ -1,6 +1,7 @@
 // Background writes must not delay the WAL: they reach the disk in small steps, and pause while few records arrive.
+
+import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { SimulatedContent } from '../../src/simulation/simulated-content.ts'
 import { ManifestActor } from '../../src/storage/folder/manifest-store.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'

@@ -1,9 +1,10 @@
 // A model of what storage promises across crashes, and an interpreter that plays drawn operations
 // on a node and the model alike. Every operation is total: one that makes no sense now does nothing,
 // so any subset of a failing run is a run too.
+
+import { type CrashPoint, DiskCrash } from '@quorate/laboratory/simulator/devices/crash-points'
 import { QuorateError } from '@quorate/protocol'
 import { expect } from 'vitest'
-import { type CrashPoint, DiskCrash } from '../../src/simulation/crash-points.ts'
 import { readFileSync, replaceFileSync } from '../../src/storage/folder/checked-text.ts'
 import { manifestPaths } from '../../src/storage/folder/manifest.ts'
 import { type ShardKey, shardKey } from '../../src/storage/log/log-entry.ts'

@@ -1,6 +1,6 @@
 // What the models of this folder know of one replica, and the operations that are drawn for them.
 
-import type { CrashPoint } from '../../src/simulation/crash-points.ts'
+import type { CrashPoint } from '@quorate/laboratory/simulator/devices/crash-points'
 import { chainText } from '../../src/storage/log/chain.ts'
 import type { LogEntry, ShardKey } from '../../src/storage/log/log-entry.ts'
 

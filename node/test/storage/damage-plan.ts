@@ -3,10 +3,13 @@
 // directory of the last WAL batch stays: without it that batch cannot be told from one that was
 // never begun, which no single node can notice.
 
-import { type DamageableKind, damageableFiles } from '../../src/simulation/damageable-files.ts'
-import { SimulatedContent } from '../../src/simulation/simulated-content.ts'
-import type { DiskDamage } from '../../src/simulation/simulated-damage.ts'
-import type { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
+import {
+  type DamageableKind,
+  damageableFiles,
+} from '@quorate/laboratory/simulator/devices/damageable-files'
+import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
+import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated-damage'
+import type { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { slotBytes, slotPosition } from '../../src/storage/hard-state/hard-state-format.ts'
 import {
   announcedBlocks,

@@ -1,7 +1,8 @@
 // Cases that the damage property has found, each as small as it gets.
+
+import { pickFile } from '@quorate/laboratory/simulator/devices/damageable-files'
 import { chunksOf } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { pickFile } from '../../src/simulation/damageable-files.ts'
 import { folder, metadata, TestNode } from './harness.ts'
 
 function walPath(node: TestNode, number: number): string {

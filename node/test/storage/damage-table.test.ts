@@ -1,8 +1,9 @@
 // Files beside the WAL: what becomes of a replica when one of them is damaged, at the start that
 // finds it and at every later one. The WAL has its own table: ../full/storage/recovery-table.test.ts.
+
+import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated-damage'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import type { DiskDamage } from '../../src/simulation/simulated-damage.ts'
 import { checkpointPath, segmentPath } from '../../src/storage/folder/layout.ts'
 import { slotPosition } from '../../src/storage/hard-state/hard-state-format.ts'
 import { logBeginMark } from '../../src/storage/log/log-view.ts'

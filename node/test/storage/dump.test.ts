@@ -1,5 +1,5 @@
+import { SyncedEntries } from '@quorate/laboratory/simulator/devices/synced-entries'
 import { describe, expect, test } from 'vitest'
-import { SyncedEntries } from '../../src/simulation/synced-entries.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import { type LogEntry, metadataShard, shardKey } from '../../src/storage/log/log-entry.ts'
 import { dumpStorage } from '../../src/storage/offline/dump.ts'

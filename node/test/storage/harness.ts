@@ -3,9 +3,9 @@
 
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import { readThrough } from '../../src/storage/checkpoints/checkpoint-file.ts'
 import { type ClusterPlan, newPlan } from '../../src/storage/folder/plan.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'

@@ -1,9 +1,9 @@
 import { keyedRandom } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { latestLevel } from '../../src/limits/level.ts'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import {
   encodeCheckedText,
   readFileSync,

@@ -1,6 +1,6 @@
 import { Simulation } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import type { Disk } from '../../src/storage/disk/disk.ts'
 import { readMembersSync, saveMembers } from '../../src/storage/folder/members-file.ts'
 

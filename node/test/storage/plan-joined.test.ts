@@ -1,8 +1,8 @@
 import { keyedRandom } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { describe, expect, test } from 'vitest'
 import { initialMetadata } from '../../src/metadata/initial.ts'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import {
   type ClusterPlan,
   isMember,

@@ -3,9 +3,9 @@
 // synced, cut off; a lost checkpoint is installed again. Afterwards the log is whole and equals the
 // model's. Without damage nothing that was promised may be missing.
 
+import { syncedImage } from '@quorate/laboratory/simulator/devices/intact-copies'
 import { chunksOf } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
-import { syncedImage } from '../../src/simulation/intact-copies.ts'
 import { checkpointPath } from '../../src/storage/folder/layout.ts'
 import { sameChain } from '../../src/storage/log/chain.ts'
 import { takesPart } from '../../src/storage/log/damage.ts'

@@ -1,6 +1,6 @@
+import { pickFile } from '@quorate/laboratory/simulator/devices/damageable-files'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { pickFile } from '../../src/simulation/damageable-files.ts'
 import type { StorageEvent } from '../../src/storage/storage.ts'
 import { folder, makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 

@@ -1,6 +1,6 @@
 import { Simulation } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { describe, expect, test } from 'vitest'
-import { SimulatedDisk } from '../../src/simulation/simulated-disk.ts'
 import type { Disk, DiskError } from '../../src/storage/disk/disk.ts'
 
 function made(seed: string): { simulation: Simulation; disk: SimulatedDisk; process: Disk } {

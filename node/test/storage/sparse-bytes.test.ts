@@ -1,6 +1,6 @@
+import { SparseBytes } from '@quorate/laboratory/simulator/devices/sparse-bytes'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { SparseBytes } from '../../src/simulation/sparse-bytes.ts'
 
 const lengthMax = 24
 const positionMax = 60

@@ -1,7 +1,7 @@
+import { damageableFiles, pickFile } from '@quorate/laboratory/simulator/devices/damageable-files'
+import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated-damage'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { damageableFiles, pickFile } from '../../src/simulation/damageable-files.ts'
-import type { DiskDamage } from '../../src/simulation/simulated-damage.ts'
 import { type VerifiedRange, verifyStorage } from '../../src/storage/offline/verify.ts'
 import { folder, metadata, TestNode } from './harness.ts'
 

@@ -1,8 +1,8 @@
 // What handlers, batches and loops send together with their acks. "once case N" is a scenario from a public
 // bug report about another broker.
 import { type Message, topic } from '@quorate/client'
+import { runChaos } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'
-import { runChaos } from '../../src/testing/index.ts'
 import {
   type Job,
   jobs,

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import type { EventEmitter } from 'node:events'
 import { type LocalNode, waitUntil } from '@quorate/cluster-tests'
-import { freePorts } from 'quorate/internal'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
 import { killServers, newServer, startServer } from '../processes.ts'

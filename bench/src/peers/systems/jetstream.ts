@@ -10,7 +10,7 @@ import {
   natsServerCommand,
   waitUntil,
 } from '@quorate/cluster-tests'
-import { freePorts } from 'quorate/internal'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
 import { killServers, newServer, startServer } from '../processes.ts'

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type LocalNode, waitUntil } from '@quorate/cluster-tests'
-import { freePorts } from 'quorate/internal'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { pidsOf } from '../../process-usage.ts'
 import {
   checkInstalled,

@@ -1,7 +1,7 @@
 // Two real clusters that use the same subjects of one NATS server, and even the same name for their node.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from 'quorate/internal'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { LocalNode, quorate, quorateScript, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { startNats } from '../../../src/stock-clients/nats-server.ts'

@@ -2,7 +2,7 @@
 // name the option that then makes the same command work.
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from 'quorate/internal'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { LocalNode, quorate, quorateScript, waitUntil } from 'quorate/laboratory'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { startNats } from '../../../src/stock-clients/nats-server.ts'

@@ -41,7 +41,7 @@ async function shell(where: string, script: string): Promise<string> {
 
 beforeAll(async () => {
   chmodSync(folder, 0o755)
-  await shell(repository, `npx tsc -b node && npx node scripts/pack.ts '${folder}/pack'`)
+  await shell(repository, `npx tsc -b quorate && npx node scripts/pack.ts '${folder}/pack'`)
 }, 170_000)
 
 // Deleting several node_modules folders can take over a minute on a busy disk.

@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { NatsServer } from 'quorate/internal'
+import { NatsServer } from '@quorate/laboratory/self-test/processes/nats-server'
 import {
   checkHistory,
   type HistoryEvent,

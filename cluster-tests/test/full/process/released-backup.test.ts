@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import * as library from '@quorate/client'
-import { latestLevel } from 'quorate/internal'
+import { latestLevel } from '@quorate/node/limits/level'
 import { quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'

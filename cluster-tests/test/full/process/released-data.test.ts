@@ -7,7 +7,7 @@
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import * as library from '@quorate/client'
-import { latestLevel } from 'quorate/internal'
+import { latestLevel } from '@quorate/node/limits/level'
 import {
   differences,
   filesOfKind,

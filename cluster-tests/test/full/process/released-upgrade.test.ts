@@ -1,7 +1,7 @@
 // Rolling upgrades from each release to this checkout, while clients of both versions keep working.
 
 import { type Client, topic } from '@quorate/client'
-import { latestLevel } from 'quorate/internal'
+import { latestLevel } from '@quorate/node/limits/level'
 import {
   PlannedCluster,
   type PlannedOptions,

@@ -17,7 +17,7 @@ const monitoring = (words: string): string => block('docs/operating/monitoring.m
 const installing = (words: string): string => block('docs/start/installing.md', words)
 
 const linesOf = (page: string, pattern: RegExp): string[] => blocks(page).join('').match(pattern)!
-// These are the lines that node/test/docs/page-commands.ts assigns to this file.
+// These are the lines that quorate/test/docs/page-commands.ts assigns to this file.
 const examples = linesOf(
   'docs/reference/cli.md',
   /(?<=^Example:\n +)quorate (?:user|acl|cert trust|cluster (?:lock|unlock|rotate-secret))\b.*/gm,

@@ -2,7 +2,7 @@
 // and the clients of JavaScript, Go and Python do the same with both, and see the same.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { NatsCluster } from 'quorate/internal'
+import type { NatsCluster } from '@quorate/laboratory/self-test/processes/nats-cluster'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { exchange } from '../../../src/stock-clients/exchange.ts'

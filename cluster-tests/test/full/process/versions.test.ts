@@ -2,7 +2,7 @@
 
 import { connect as connectNats, headers } from '@nats-io/transport-node'
 import { connect, topic } from '@quorate/client'
-import { latestLevel } from 'quorate/internal'
+import { latestLevel } from '@quorate/node/limits/level'
 import { PlannedCluster, quorate, quorateScript } from 'quorate/laboratory'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'

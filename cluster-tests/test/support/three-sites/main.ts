@@ -2,7 +2,7 @@
 // JSON, together with the sockets that each node had just before the first fault. It must run in a private network.
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { ChaosRun } from 'quorate/internal'
+import { ChaosRun } from '@quorate/laboratory/self-test/processes/chaos-run'
 import { parsePlan, waitUntil } from 'quorate/laboratory'
 import { enter, namespaces, startSites } from './sites.ts'
 

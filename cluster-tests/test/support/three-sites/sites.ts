@@ -4,7 +4,9 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { ChaosFabric, freePorts, NatsServer, type Uplink } from 'quorate/internal'
+import { ChaosFabric, type Uplink } from '@quorate/laboratory/self-test/processes/chaos-fabric'
+import { NatsServer } from '@quorate/laboratory/self-test/processes/nats-server'
+import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { TcpProxy } from 'quorate/laboratory'
 import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 

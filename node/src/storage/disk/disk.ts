@@ -1,5 +1,5 @@
 // The file system interface of storage. It is implemented by disk.io.ts and by
-// simulation/simulated-disk.ts, which models the page cache and can lose, tear or delay unsynced
+// simulator/devices/simulated-disk.ts, which models the page cache and can lose, tear or delay unsynced
 // writes. The blocking `…Sync` methods are meant for start-up and formatting, and a running node
 // uses the ones with callbacks. A callback is always called asynchronously.
 import { type ErrorCode, QuorateError } from '@quorate/protocol'

@@ -1,7 +1,7 @@
 // Verifies the files of a stopped node from end to end: each copy of the identity, manifest and
 // hard state, and the WAL, segments and checkpoints. It reports the state of each byte range, and
 // the state in which start-up would find each replica. It changes nothing, and the caller must hold
-// the data lock. cli/server/storage.ts prints the result.
+// the data lock. cli/src/server/storage.ts prints the result.
 
 import { QuorateError } from '@quorate/protocol'
 import { accessLevel } from '../../limits/level.ts'

@@ -6,8 +6,8 @@ import {
   type Message,
   topic,
 } from '@quorate/client'
+import { type TestCluster, testCluster } from '@quorate/laboratory/testing/index'
 import { onTestFinished, vi } from 'vitest'
-import { type TestCluster, testCluster } from '../../../src/testing/index.ts'
 
 export interface Job {
   readonly key: string

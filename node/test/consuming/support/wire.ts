@@ -13,6 +13,7 @@ import {
   type Verdict,
   type Work,
 } from '@quorate/client/testing'
+import { World } from '@quorate/laboratory/testing/world'
 import {
   apiSubject,
   chunksOf,
@@ -21,7 +22,6 @@ import {
   type QuorateError,
   SettleRequestReader,
 } from '@quorate/protocol'
-import { World } from '../../../src/testing/world.ts'
 
 export interface Request {
   readonly verb: string

@@ -1,7 +1,7 @@
 // Runs the client library against a locked cluster, as users with no more grants than the manual asks for.
 import { topic, topics } from '@quorate/client'
+import { testCluster } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'
-import { testCluster } from '../../../src/testing/index.ts'
 
 const [orders, invoices, secrets] = [
   topic<number>('shop.orders'),

@@ -1,8 +1,9 @@
 // Causes that look alike to `doctor`, in a simulated cluster: a bad record and an outage, a bad record and a bad
 // member, a slow broker and slow handlers. Advice to park is checked in every diagnosis on the way.
+
+import { trendText } from '@quorate/cli/group/doctor'
 import type { Diagnosis } from '@quorate/client'
 import { expect, onTestFinished, test } from 'vitest'
-import { trendText } from '../../../src/cli/group/doctor.ts'
 import { thresholds } from '../../../src/handlers/doctor/thresholds.ts'
 import { backlogOf, sendWith } from '../../backlog/support/backlog.ts'
 import { Clinic, clinicOf, watch } from '../../backlog/support/clinic.ts'

@@ -1,6 +1,7 @@
 // What searches and `doctor` do in a simulated cluster that has no quorum.
+
+import { searchSettings } from '@quorate/cli/common/connection'
 import { expect, test } from 'vitest'
-import { searchSettings } from '../../../src/cli/common/connection.ts'
 import { backlogOf } from '../../backlog/support/backlog.ts'
 import { jobs } from '../../consuming/support/scene.ts'
 

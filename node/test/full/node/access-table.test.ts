@@ -1,8 +1,9 @@
 // How nodes confirm, store and pass on the users and the lock. Random fault plans add crashes to this.
 // Guarantee 63.
+
+import { tryToken } from '@quorate/laboratory/self-test/clients/token-login'
 import { afterEach, describe, expect, test } from 'vitest'
 import { tokenVerifier } from '../../../src/access/verifiers.ts'
-import { tryToken } from '../../../src/laboratory/cluster/token-login.ts'
 import { backlogLevel } from '../../../src/limits/level.ts'
 import { limits } from '../../../src/limits/limits.ts'
 import { readAccessSync } from '../../../src/storage/folder/access-file.ts'

@@ -1,9 +1,9 @@
-import { afterEach, describe, expect, test } from 'vitest'
 import {
   type FolderSnapshot,
   restoreSnapshot,
   snapshotOf,
-} from '../../../src/simulation/disk-snapshot.ts'
+} from '@quorate/laboratory/simulator/devices/disk-snapshot'
+import { afterEach, describe, expect, test } from 'vitest'
 import { readAgesSync } from '../../../src/storage/folder/age-file.ts'
 import type { TestClient } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'

@@ -1,6 +1,7 @@
 // What the status and the metrics say about a wrong clock, from a cold start until the clock is corrected.
+
+import { needsAttention, statusLines } from '@quorate/cli/cluster/cluster'
 import { expect, test } from 'vitest'
-import { needsAttention, statusLines } from '../../../src/cli/cluster/cluster.ts'
 import { TestCluster } from '../../node/cluster.ts'
 
 const skewMs = 2 * 3_600_000

@@ -1,6 +1,7 @@
 // What `cluster status --check` and `can-stop` answer in the moments in which a leader hands over.
+
+import { needsAttention, statusLines } from '@quorate/cli/cluster/cluster'
 import { afterEach, expect, test } from 'vitest'
-import { needsAttention, statusLines } from '../../../src/cli/cluster/cluster.ts'
 import type { Pending } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'
 

@@ -1,11 +1,12 @@
 // Nodes whose data directories were formatted again from the old cluster plan, or restored from copies. The plans of
 // the kind `sim-mistakes` combine these cases at random. Guarantee 80.
+
+import { needsAttention, statusLines } from '@quorate/cli/cluster/cluster'
+import { recordsOn } from '@quorate/laboratory/self-test/checkers/surviving-copies'
+import { restoreSnapshot, snapshotOf } from '@quorate/laboratory/simulator/devices/disk-snapshot'
 import type { ClusterStatus } from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
-import { needsAttention, statusLines } from '../../../src/cli/cluster/cluster.ts'
-import { recordsOn } from '../../../src/laboratory/checkers/surviving-copies.ts'
 import { askBeforeFormat, type FormatAnswer } from '../../../src/mesh/format-question.ts'
-import { restoreSnapshot, snapshotOf } from '../../../src/simulation/disk-snapshot.ts'
 import { readAgesSync } from '../../../src/storage/folder/age-file.ts'
 import { type ClusterPlan, membersOfPlan } from '../../../src/storage/folder/plan.ts'
 import { TestCluster, type TestClusterOptions } from '../../node/cluster.ts'

@@ -1,10 +1,10 @@
 // Damaged files of one node are filled from the others while they serve, whoever leads.
 
+import { damageableFiles } from '@quorate/laboratory/simulator/devices/damageable-files'
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
 import { topicIndexOf } from '../../../src/handlers/common/topic-ids.ts'
 import { limits } from '../../../src/limits/limits.ts'
-import { damageableFiles } from '../../../src/simulation/damageable-files.ts'
 import { verifyStorage } from '../../../src/storage/offline/verify.ts'
 import type { TestClient } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'

@@ -1,8 +1,9 @@
 // The rotation of the cluster secret in simulated clusters, whose addresses are all beyond loopback.
+
+import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
+import { simulatedCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import { afterEach, describe, expect, test } from 'vitest'
 import { ownerLogin } from '../../../src/access/owner.ts'
-import { dataFolder } from '../../../src/laboratory/cluster/simulated-node.ts'
-import { simulatedCertificate } from '../../../src/simulation/simulated-tls.ts'
 import { acceptedSecretsSync } from '../../../src/storage/folder/secret.ts'
 import type { Pending, TestClient } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'

@@ -1,8 +1,9 @@
 // Whole simulated nodes with zones: how a zone reaches the metadata, and what operators are told.
+
+import { needsAttention, nodeRows, statusLines } from '@quorate/cli/cluster/cluster'
+import { stopText } from '@quorate/cli/cluster/moves'
+import { zoneLines } from '@quorate/cli/common/zone-lines'
 import { afterEach, expect, test } from 'vitest'
-import { needsAttention, nodeRows, statusLines } from '../../../src/cli/cluster/cluster.ts'
-import { stopText } from '../../../src/cli/cluster/moves.ts'
-import { zoneLines } from '../../../src/cli/common/zone-lines.ts'
 import { TestCluster } from '../../node/cluster.ts'
 
 let cluster: TestCluster

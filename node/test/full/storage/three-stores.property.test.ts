@@ -1,9 +1,10 @@
 // Three stores of one shard that hold the same log, and damage on one of them, or on two in ranges
 // that do not overlap: every hole is filled from whichever other store can read its range, and in
 // the end all three hold what the model does.
+
+import { damageableFiles } from '@quorate/laboratory/simulator/devices/damageable-files'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { damageableFiles } from '../../../src/simulation/damageable-files.ts'
 import type { LogEntry } from '../../../src/storage/log/log-entry.ts'
 import type { LogHole } from '../../../src/storage/storage.ts'
 import { text } from '../../storage/crash-replica.ts'

@@ -7,8 +7,8 @@ import {
   topic,
 } from '@quorate/client'
 import { durationMs } from '@quorate/client/testing'
+import { testCluster } from '@quorate/laboratory/testing/index'
 import { onTestFinished } from 'vitest'
-import { testCluster } from '../../../src/testing/index.ts'
 
 export { range } from '../../consuming/support/scene.ts'
 

@@ -1,0 +1,57 @@
+// The catalog marks a directory as the backup directory of one cluster, and lists the backups that it must contain.
+// Without that list, the loss of the newest manifest would go unnoticed, and a restore would silently use an older
+// backup. A manifest is added to the catalog after it is written, and removed from the catalog before it is deleted.
+import { encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
+import {
+  type BackupFolder,
+  backupFormatVersion,
+  catalogPath,
+  DamagedFileError,
+  isBackupId,
+  reading,
+} from './layout.ts'
+import { checkedBackupFields, isClusterId } from './manifest.ts'
+
+export interface Catalog {
+  readonly clusterId: string
+  readonly backups: readonly string[]
+}
+
+const magic = 'quorate-backup-catalog'
+
+export function encodeCatalog({ clusterId, backups }: Catalog): Uint8Array {
+  return encodeCheckedText({ magic, formatVersion: backupFormatVersion, clusterId, backups })
+}
+
+/** Returns the catalog, or the error if it is missing or damaged. Throws QUORATE_FORMAT_VERSION if it is too new. */
+export function readCatalog(from: BackupFolder): Catalog | DamagedFileError {
+  const path = catalogPath(from)
+  return orDamage(() => {
+    const { clusterId, backups } = checkedBackupFields(readWhole(from, path), path, magic)
+    if (isClusterId(clusterId) && Array.isArray(backups) && backups.every(isBackupId))
+      return { clusterId, backups }
+    throw new DamagedFileError(path, 'is not a valid catalog')
+  })
+}
+
+/** Returns the result of `read`, or its error if a file is damaged. All other errors are thrown. */
+export function orDamage<Result>(read: () => Result): Result | DamagedFileError {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof DamagedFileError) return error
+    throw error
+  }
+}
+
+export function readWhole({ disk }: BackupFolder, path: string): Uint8Array {
+  return reading(path, () => {
+    const file = disk.openSync(path, 'read')
+    try {
+      const bytes = new Uint8Array(file.sizeSync())
+      return bytes.subarray(0, file.readSync(bytes, 0))
+    } finally {
+      file.close()
+    }
+  })
+}

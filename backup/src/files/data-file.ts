@@ -1,0 +1,103 @@
+// Reads the data files of a backup in blocks, and checks their sizes, hashes and chains. Every error names the file.
+// A file's SHA-256 is known only after its last block, so a caller must not trust what it has read until the
+// generator has ended.
+import { createHash } from 'node:crypto'
+import type { DiskFile } from '@quorate/node/storage/disk/disk'
+import { entryOf, verifyEntry } from '@quorate/node/storage/log/entry-format'
+import { EntryScanner } from '@quorate/node/storage/log/entry-scanner'
+import type { LogEntry } from '@quorate/node/storage/log/log-entry'
+import type { LogMark } from '@quorate/node/storage/log/log-view'
+import { type BackupFolder, DamagedFileError, dataPath, reading } from './layout.ts'
+import { type BackupShard, type DataFile, type EntryFile, isSameMark } from './manifest.ts'
+import { trailerBytes } from './trailer.ts'
+
+const blockBytes = 1024 * 1024
+
+/** Yields the state at the shard's log start in pieces. It yields nothing if the log starts at index 0. */
+export function* readState(from: BackupFolder, { state }: BackupShard): Generator<Uint8Array> {
+  if (state !== undefined) yield* readBlocks(from, state)
+}
+
+/** Yields all entries of a shard in order. Their payloads stay valid, because no buffer is reused. */
+export function* readEntries(from: BackupFolder, shard: BackupShard): Generator<LogEntry> {
+  let before = shard.start
+  for (const file of shard.files) {
+    yield* readEntryFile(from, before, file)
+    before = file.last
+  }
+}
+
+/** Yields the entries of one file, which must continue the log at `before`. */
+export function* readEntryFile(
+  from: BackupFolder,
+  before: LogMark,
+  file: EntryFile,
+): Generator<LogEntry> {
+  const path = dataPath(from, file.sha256)
+  const scanner = new EntryScanner(0)
+  let last = before
+  for (const block of readBlocks(from, file)) {
+    scanner.feed(block)
+    for (let found = scanner.next(); found !== undefined; found = scanner.next()) {
+      if (found === 'damaged')
+        throw new DamagedFileError(path, `has a damaged entry at byte ${scanner.position}`)
+      const entry = entryOf(found.header, found.payload)
+      const fault = verifyEntry(last, entry)
+      if (fault !== undefined)
+        throw new DamagedFileError(path, `has a damaged entry at byte ${found.position} (${fault})`)
+      last = markAfter(last, entry)
+      yield entry
+    }
+  }
+  if (scanner.position !== file.sizeBytes - trailerBytes || !isSameMark(last, file.last))
+    throw new DamagedFileError(path, `does not end with entry ${file.last.index} of its manifest`)
+}
+
+/** Yields the content of a data file without its trailer, and then checks the file's SHA-256. */
+export function* readBlocks(from: BackupFolder, expected: DataFile): Generator<Uint8Array> {
+  const path = dataPath(from, expected.sha256)
+  const file = reading(path, () => from.disk.openSync(path, 'read'))
+  try {
+    checkSize(file, expected)
+    const hash = createHash('sha256')
+    const contentBytes = expected.sizeBytes - trailerBytes
+    for (let position = 0; position < expected.sizeBytes; position += blockBytes) {
+      const block = new Uint8Array(Math.min(blockBytes, expected.sizeBytes - position))
+      reading(path, () => file.readSync(block, position))
+      hash.update(block)
+      // The hash is checked before the last block is yielded, so that no part of a small damaged file is ever decoded.
+      const isLast = position + blockBytes >= expected.sizeBytes
+      if (isLast && hash.digest('hex') !== expected.sha256)
+        throw new DamagedFileError(path, 'does not match its SHA-256')
+      if (position < contentBytes) yield block.subarray(0, contentBytes - position)
+    }
+  } finally {
+    file.close()
+  }
+}
+
+/** Throws QUORATE_BACKUP_DAMAGED unless the file exists and has the right size. It does not read the file. */
+export function checkPresent(from: BackupFolder, expected: DataFile): void {
+  const path = dataPath(from, expected.sha256)
+  const file = reading(path, () => from.disk.openSync(path, 'read'))
+  try {
+    checkSize(file, expected)
+  } finally {
+    file.close()
+  }
+}
+
+function checkSize(file: DiskFile, { sizeBytes }: DataFile): void {
+  const { path } = file
+  const foundBytes = reading(path, () => file.sizeSync())
+  if (foundBytes === sizeBytes && sizeBytes >= trailerBytes) return
+  const problem = foundBytes < sizeBytes ? 'is truncated' : 'has the wrong size'
+  throw new DamagedFileError(path, `${problem}: it has ${foundBytes} of ${sizeBytes} bytes`)
+}
+
+/** Returns the position of `entry`, which follows `before`. */
+export function markAfter(before: LogMark, entry: LogEntry): LogMark {
+  const { index, term, chain, nextOffset, appendTimeMs } = entry
+  const endOffset = nextOffset < 0 ? before.endOffset : nextOffset
+  return { index, term, chain, endOffset, appendTimeMs }
+}

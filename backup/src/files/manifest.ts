@@ -1,0 +1,218 @@
+// The manifest of a backup, which lists everything that a restore needs. A backup exists from the moment at which its
+// manifest does. The manifest holds only the public part of the cluster plan, so it contains no secret and no key.
+import { latestLevel, levelIn } from '@quorate/node/limits/level'
+import { decodeCheckedText, encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
+import { type PublicPlan, parsePlanNodes, publicPlanOf } from '@quorate/node/storage/folder/plan'
+import { chainText, parseChainText, sameChain } from '@quorate/node/storage/log/chain'
+import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
+import type { LogMark } from '@quorate/node/storage/log/log-view'
+import { isJsonObject } from '@quorate/node/text/shown-json'
+import {
+  backupFormatVersion,
+  DamagedFileError,
+  isBackupId,
+  isSha256,
+  newerFormat,
+} from './layout.ts'
+
+export interface DataFile {
+  /** The SHA-256 of the whole file, which is also its name. */
+  readonly sha256: string
+  readonly sizeBytes: number
+}
+
+export interface EntryFile extends DataFile {
+  /** The position of the file's last entry. */
+  readonly last: LogMark
+}
+
+/** One log in a backup: the state at its start, and the entries that follow. */
+export interface BackupShard {
+  readonly shard: ShardId
+  /** The name of the topic, for messages. The metadata has none. */
+  readonly topic?: string
+  /** The position just before the first entry. */
+  readonly start: LogMark
+  /** The state of the shard's machine at `start`. Invariant: it is absent exactly if `start.index` is 0. */
+  readonly state?: DataFile
+  /** The entries after `start`, in order and without gaps. */
+  readonly files: readonly EntryFile[]
+  /** The position of the last entry, or `start` if there is none. */
+  readonly end: LogMark
+}
+
+export interface BackupContents {
+  /** The feature level that is needed to read the logs. */
+  readonly level: number
+  /** The time of the cut, in milliseconds since 1970. */
+  readonly timeMs: number
+  /** A consistent backup shows the cluster at one instant. The logs of a salvaged one may end at different times. */
+  readonly kind: 'consistent' | 'salvaged'
+  /** The cluster plan from which the metadata state at index 0 follows. */
+  readonly plan: PublicPlan
+  /** The metadata, and every partition that exists at the end of the metadata log. */
+  readonly shards: readonly BackupShard[]
+  /** The report of a salvaged backup, as JSON. */
+  readonly report?: unknown
+}
+
+export interface BackupManifest extends BackupContents {
+  readonly id: string
+  readonly clusterId: string
+}
+
+const magic = 'quorate-backup'
+
+export function shardName({ shard, topic }: Pick<BackupShard, 'shard' | 'topic'>): string {
+  if (shardKey(shard) === metadataKey) return 'the metadata'
+  return `partition ${shard.partition} of ${topic ?? `topic ${shard.topicId}`}`
+}
+
+export function filesOf({ state, files }: BackupShard): readonly DataFile[] {
+  return state === undefined ? files : [state, ...files]
+}
+
+/** Returns the total size of the shards' data files. */
+export function sizeOf(shards: readonly BackupShard[]): number {
+  return shards.flatMap(filesOf).reduce((sum, file) => sum + file.sizeBytes, 0)
+}
+
+/** Returns true if both marks end the same log. The chain hash covers every entry up to the index. */
+export function isSameMark(one: LogMark, other: LogMark): boolean {
+  return one.index === other.index && sameChain(one.chain, other.chain)
+}
+
+type LogEnd = Pick<LogMark, 'index' | 'term'>
+
+/** Returns true if the log that ends at `one` is more up to date than the other, as Raft's election compares them. */
+export function isAhead(one: LogEnd, other: LogEnd): boolean {
+  return one.term === other.term ? one.index > other.index : one.term > other.term
+}
+
+export function encodeManifest(manifest: BackupManifest): Uint8Array {
+  const { id, clusterId, level, timeMs, kind, plan, report, shards } = manifest
+  return encodeCheckedText({
+    magic,
+    formatVersion: backupFormatVersion,
+    id,
+    clusterId,
+    level,
+    timeMs,
+    kind,
+    plan: publicPlanOf(plan),
+    report,
+    shards: shards.map(({ shard, topic, start, state, files, end }) => ({
+      topicId: shard.topicId,
+      partition: shard.partition,
+      topic,
+      start: markRow(start),
+      state: state && [state.sha256, state.sizeBytes],
+      files: files.map(({ sha256, sizeBytes, last }) => [sha256, sizeBytes, ...markRow(last)]),
+      end: markRow(end),
+    })),
+  })
+}
+
+/**
+ * Returns the fields of a manifest or a catalog. Throws QUORATE_BACKUP_DAMAGED if its checksum or its `magic` is wrong,
+ * and QUORATE_FORMAT_VERSION if a newer version wrote it.
+ */
+export function checkedBackupFields(
+  bytes: Uint8Array,
+  path: string,
+  expectedMagic: string,
+): Readonly<Record<string, unknown>> {
+  const fields = decodeCheckedText(bytes)
+  if (!isJsonObject(fields)) throw new DamagedFileError(path, 'does not match its checksum')
+  const { magic: found, formatVersion } = fields
+  if (found !== expectedMagic || !isCount(formatVersion))
+    throw new DamagedFileError(path, 'is another kind of file')
+  if (formatVersion > backupFormatVersion)
+    throw newerFormat(path, `backup format ${formatVersion}`, backupFormatVersion)
+  return fields
+}
+
+/** Decodes a manifest. Throws QUORATE_BACKUP_DAMAGED or QUORATE_FORMAT_VERSION, and names `path` in both. */
+export function decodeManifest(bytes: Uint8Array, path: string): BackupManifest {
+  const fields = checkedBackupFields(bytes, path, magic)
+  const level = levelIn(fields['level'])
+  if (level !== undefined && level > latestLevel)
+    throw newerFormat(path, `feature level ${level}`, latestLevel)
+  try {
+    const { id, clusterId, timeMs, kind, plan, report } = fields
+    expect(level !== undefined, 'level')
+    expect(isBackupId(id), 'id')
+    expect(isClusterId(clusterId), 'cluster id')
+    expect(isCount(timeMs), 'time')
+    expect(kind === 'consistent' || kind === 'salvaged', 'kind')
+    expect(isJsonObject(plan) && plan['clusterId'] === clusterId, 'cluster plan')
+    parsePlanNodes(plan['nodes'])
+    const shards = listOf(fields['shards']).map(shardOf)
+    const keys = new Set(shards.map(({ shard }) => shardKey(shard)))
+    expect(keys.size === shards.length && keys.has(metadataKey), 'list of shards')
+    const known = { id, clusterId, level, timeMs, kind, shards } as const
+    return {
+      ...known,
+      plan: plan as unknown as PublicPlan,
+      ...(report !== undefined && { report }),
+    }
+  } catch (cause) {
+    throw new DamagedFileError(path, `is not a valid manifest: ${(cause as Error).message}`)
+  }
+}
+
+export function isClusterId(value: unknown): value is string {
+  return typeof value === 'string' && /^[0-9a-f]{16}$/.test(value)
+}
+
+function shardOf(found: unknown): BackupShard {
+  expect(isJsonObject(found), 'shard')
+  const { topicId, partition, topic, state } = found
+  expect(isCount(topicId) && isCount(partition), 'shard id')
+  expect(topic === undefined || typeof topic === 'string', 'topic name')
+  const [start, end] = [markOf(found['start']), markOf(found['end'])]
+  const files = listOf(found['files']).map((row) => {
+    return { ...fileOf(row), last: markOf(listOf(row).slice(2)) }
+  })
+  expect((state === undefined) === (start.index === 0), 'state at a log start')
+  expect(isSameMark(files.at(-1)?.last ?? start, end), 'end of a log')
+  return {
+    shard: { topicId, partition },
+    ...(topic !== undefined && { topic }),
+    start,
+    ...(state !== undefined && { state: fileOf(state) }),
+    files,
+    end,
+  }
+}
+
+function fileOf(row: unknown): DataFile {
+  const [sha256, sizeBytes] = listOf(row)
+  expect(isSha256(sha256) && isCount(sizeBytes), 'data file')
+  return { sha256, sizeBytes }
+}
+
+function markRow({ index, term, chain, endOffset, appendTimeMs }: LogMark): unknown[] {
+  return [index, term, chainText(chain), endOffset, appendTimeMs]
+}
+
+function markOf(row: unknown): LogMark {
+  const [index, term, text, endOffset, appendTimeMs] = listOf(row)
+  const chain = typeof text === 'string' ? parseChainText(text) : undefined
+  expect(chain !== undefined && isCount(index) && isCount(term), 'log position')
+  expect(isCount(endOffset) && isCount(appendTimeMs), 'log position')
+  return { index, term, chain, endOffset, appendTimeMs }
+}
+
+function listOf(found: unknown): readonly unknown[] {
+  expect(Array.isArray(found), 'list')
+  return found
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function expect(isValid: boolean, what: string): asserts isValid {
+  if (!isValid) throw new Error(`it has an invalid ${what}`)
+}

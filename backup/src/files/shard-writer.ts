@@ -1,0 +1,230 @@
+// Collects one log for a backup: the state at its start, the stored files that can be reused, and new entries. It
+// checks that everything forms one hash chain. Whether that chain is the cluster's log is for the caller to check.
+
+import {
+  encodeEntryHeader,
+  verifyChain,
+  verifyPayload,
+} from '@quorate/node/storage/log/entry-format'
+import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
+import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
+import { QuorateError } from '@quorate/protocol'
+import { checkPresent, markAfter, readEntryFile } from './data-file.ts'
+import type { BackupFolder } from './layout.ts'
+import { type BackupShard, type DataFile, type EntryFile, filesOf, shardName } from './manifest.ts'
+import type { NewFile } from './new-file.ts'
+import type { StoredFiles } from './stored-files.ts'
+import type { Trailer } from './trailer.ts'
+
+/** What a shard needs from the writer of its directory. */
+export interface ShardTarget extends BackupFolder {
+  /** An entry file ends with the entry that brings it to this size. */
+  readonly fileBytesMax: number
+  /** Runs a change of the directory. After one has failed, all later ones fail. */
+  change<Result>(run: () => Result): Result
+  /** Creates a file. If too many are open, `flush` is called later to close this one. */
+  create(flush: () => void): NewFile
+  seal(file: NewFile, trailer: Omit<Trailer, 'clusterId'>): DataFile
+  discard(file: NewFile): void
+}
+
+export class ShardWriter {
+  readonly #shard: ShardId
+  readonly #target: ShardTarget
+  readonly #stored: StoredFiles
+  #start: LogMark = logBeginMark
+  #state: DataFile | undefined
+  #files: EntryFile[] = []
+  #last: LogMark = logBeginMark
+  /** The unfinished file. It holds the state until `endState` is called, and otherwise the entries after `#files`. */
+  #open: NewFile | undefined
+
+  constructor(shard: ShardId, target: ShardTarget, stored: StoredFiles) {
+    this.#shard = shard
+    this.#target = target
+    this.#stored = stored
+  }
+
+  /** The position just before the first entry. */
+  get start(): LogMark {
+    return this.#start
+  }
+
+  /** The position of the last entry, which the next appended entry must follow. */
+  get last(): LogMark {
+    return this.#last
+  }
+
+  /** Returns the log starts whose state is stored, highest first. */
+  storedStarts(): LogMark[] {
+    return this.#stored.starts()
+  }
+
+  /**
+   * Starts the log at `start`, or starts it again. Files that were written before stay reusable. Returns false if the
+   * caller must now supply the state at `start`, with `writeState` and `endState`.
+   */
+  begin(start: LogMark): boolean {
+    this.#closeFile()
+    this.#start = start
+    this.#last = start
+    this.#files = []
+    this.#state = this.#stored.stateAt(start)
+    return !this.#needsState
+  }
+
+  /** Adds the next piece of the state. */
+  writeState(bytes: Uint8Array): void {
+    this.#expectState(true)
+    this.#target.change(() => this.#openFile().write([bytes]))
+  }
+
+  endState(): void {
+    this.#expectState(true)
+    this.#target.change(() => {
+      const { sha256, sizeBytes } = this.#seal(this.#openFile())
+      this.#state = { sha256, sizeBytes }
+    })
+  }
+
+  /** Returns the positions after `last` that stored files reach without a gap, highest first. */
+  storedMarks(): LogMark[] {
+    return this.#stored.marksAfter(this.#last)
+  }
+
+  /** Reuses the stored files up to `mark`, which must be `last` or one of `storedMarks`. */
+  skipTo(mark: LogMark): void {
+    this.#expectState(false)
+    const path = this.#stored.path(this.#last, mark)
+    if (path === undefined) throw new Error(`no stored files lead to index ${mark.index}`)
+    if (path.length === 0) return
+    this.#flush()
+    this.#files = this.#files.concat(path)
+    this.#last = this.#sealedThrough
+  }
+
+  /** Returns true if the entry continues the log at `last`. */
+  follows(entry: LogEntry): boolean {
+    return verifyChain(this.#last, entry) === undefined
+  }
+
+  /**
+   * Appends entries. A file ends at each index in `segmentEnds`, because the log may later start there. If an entry is
+   * damaged or breaks the chain, it throws QUORATE_STORAGE_DAMAGED and appends nothing.
+   */
+  append(entries: readonly LogEntry[], segmentEnds: Iterable<number> = []): void {
+    this.#expectState(false)
+    this.#verify(entries)
+    const ends = new Set(segmentEnds)
+    this.#target.change(() => this.#write(entries, ends))
+  }
+
+  /** Removes the entries after `index`, which must lie between `start` and `last`. */
+  endAt(index: number): void {
+    if (index < this.#start.index || index > this.#last.index)
+      throw new Error(`index ${index} is outside ${this.#start.index}..${this.#last.index}`)
+    if (index === this.#last.index) return
+    this.#flush()
+    const [divided] = this.#files.splice(this.#files.findIndex(({ last }) => last.index > index))
+    this.#last = this.#sealedThrough
+    if (divided === undefined || this.#last.index === index) return
+    // Files are immutable, so the entries that remain of this one are copied into a new file.
+    const kept: LogEntry[] = []
+    for (const entry of readEntryFile(this.#target, this.#last, divided)) {
+      if (entry.index <= index) kept.push(entry)
+    }
+    this.#target.change(() => this.#write(kept, new Set()))
+  }
+
+  /** Replaces the log with that of an earlier backup. Throws QUORATE_BACKUP_DAMAGED if one of its files is gone. */
+  adopt(earlier: BackupShard): void {
+    for (const file of filesOf(earlier)) checkPresent(this.#target, file)
+    this.#closeFile()
+    this.#start = earlier.start
+    this.#state = earlier.state
+    this.#files = [...earlier.files]
+    this.#last = earlier.end
+  }
+
+  /** Completes the open file, and returns the log as it is now. More entries may be appended afterwards. */
+  finish(topic?: string): BackupShard {
+    this.#expectState(false)
+    this.#flush()
+    return {
+      shard: this.#shard,
+      ...(topic !== undefined && { topic }),
+      start: this.#start,
+      ...(this.#state !== undefined && { state: this.#state }),
+      files: [...this.#files],
+      end: this.#last,
+    }
+  }
+
+  get #needsState(): boolean {
+    return this.#start.index > 0 && this.#state === undefined
+  }
+
+  get #sealedThrough(): LogMark {
+    return this.#files.at(-1)?.last ?? this.#start
+  }
+
+  #expectState(isNeeded: boolean): void {
+    if (this.#needsState === isNeeded) return
+    throw new Error(`the state at the log start is ${isNeeded ? 'not needed' : 'still missing'}`)
+  }
+
+  #verify(entries: readonly LogEntry[]): void {
+    for (const [position, entry] of entries.entries()) {
+      const fault = verifyChain(entries[position - 1] ?? this.#last, entry) ?? verifyPayload(entry)
+      if (fault === undefined) continue
+      const name = shardName({ shard: this.#shard })
+      throw new QuorateError('QUORATE_STORAGE_DAMAGED', `${name} has an invalid entry (${fault})`)
+    }
+  }
+
+  #write(entries: readonly LogEntry[], segmentEnds: ReadonlySet<number>): void {
+    let pieces: Uint8Array[] = []
+    let fileBytes = this.#open?.sizeBytes ?? 0
+    for (const entry of entries) {
+      pieces.push(encodeEntryHeader(entry))
+      for (const piece of entry.payload.pieces) pieces.push(piece)
+      fileBytes += entry.sizeBytes
+      this.#last = markAfter(this.#last, entry)
+      // Ending where an earlier file ended recreates that file if it was lost, which repairs the backups that list it.
+      const isEnd = segmentEnds.has(entry.index) || this.#stored.endsAt(this.#last)
+      if (!isEnd && fileBytes < this.#target.fileBytesMax) continue
+      this.#openFile().write(pieces)
+      this.#flush()
+      pieces = []
+      fileBytes = 0
+    }
+    if (pieces.length > 0) this.#openFile().write(pieces)
+  }
+
+  #openFile(): NewFile {
+    this.#open ??= this.#target.create(() => this.#flush())
+    return this.#open
+  }
+
+  /** Completes the open file of entries, if there is one. */
+  #flush(): void {
+    const open = this.#open
+    if (open === undefined || this.#needsState) return
+    this.#target.change(() => this.#files.push(this.#seal(open)))
+  }
+
+  /** Like `#flush`, but also discards an unfinished state. */
+  #closeFile(): void {
+    this.#flush()
+    if (this.#open !== undefined) this.#target.discard(this.#open)
+    this.#open = undefined
+  }
+
+  #seal(open: NewFile): EntryFile {
+    const [before, last] = [this.#sealedThrough, this.#last]
+    const file = { ...this.#target.seal(open, { shard: this.#shard, before, last }), last }
+    this.#open = undefined
+    this.#stored.add(before, file)
+    return file
+  }
+}

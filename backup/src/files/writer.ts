@@ -1,0 +1,243 @@
+// Writes backups to a directory. A run only adds files until it publishes its manifest, which it does after all data
+// is synced. A crash or a full disk at any moment therefore leaves the earlier backups as they were.
+
+import { folderOf } from '@quorate/node/storage/disk/disk'
+import { replaceFileSync, writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
+import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { QuorateError } from '@quorate/protocol'
+import { encodeCatalog, orDamage } from './catalog.ts'
+import { checkPresent } from './data-file.ts'
+import { takeInventory } from './inventory.ts'
+import {
+  type BackupFolder,
+  backupId,
+  catalogPath,
+  dataName,
+  manifestPath,
+  manifestsName,
+  sequenceOf,
+  temporaryName,
+  writing,
+} from './layout.ts'
+import {
+  type BackupContents,
+  type DataFile,
+  decodeManifest,
+  encodeManifest,
+  filesOf,
+} from './manifest.ts'
+import { NewFile } from './new-file.ts'
+import { type Pruned, prune } from './prune.ts'
+import { type Backup, backupIds, namesIn, presentIds, readBackup } from './reader.ts'
+import { type ShardTarget, ShardWriter } from './shard-writer.ts'
+import { StoredFiles } from './stored-files.ts'
+
+export interface BackupWriterOptions extends BackupFolder {
+  readonly clusterId: string
+  /** The lock on the directory, which the caller must hold until it has closed the writer. See lock.io.ts. */
+  readonly lock: {
+    isHeld(): boolean
+    /** A name that no other run has. It keeps the temporary files of two runs apart if one takes the lock over. */
+    readonly name?: string
+  }
+  /** The size at which an entry file ends. An interrupted run loses at most this much of each log. */
+  readonly fileBytesMax?: number
+}
+
+const defaultFileBytesMax = 32 * 1024 * 1024
+/** The number of unfinished files above which the oldest is completed, to bound the use of file descriptors. */
+const openFilesMax = 64
+const gatheredBytes = 256 * 1024
+
+export class BackupWriter implements BackupFolder {
+  readonly disk: BackupFolder['disk']
+  readonly folder: string
+  readonly #options: BackupWriterOptions
+  readonly #target: ShardTarget
+  readonly #shards = new Map<ShardKey, ShardWriter>()
+  readonly #stored = new Map<ShardKey, StoredFiles>()
+  /** Says for each stored file that has been checked whether it exists and has the right size. */
+  readonly #usable = new Map<string, boolean>()
+  /** The unfinished files, oldest first, each with the function that completes it. */
+  readonly #open = new Map<NewFile, () => void>()
+  readonly #gathered = new Uint8Array(gatheredBytes)
+  #createdFiles = 0
+  #sealedBytes = 0
+  /** The error of the first change that failed. The open files may be incomplete after it. */
+  #failure: unknown
+
+  /**
+   * Opens the directory, and creates it if needed. Throws QUORATE_BACKUP_FOREIGN if it belongs to another cluster, or
+   * if it is neither empty nor a backup directory.
+   */
+  constructor(options: BackupWriterOptions) {
+    const { disk, folder, clusterId, fileBytesMax = defaultFileBytesMax } = options
+    this.disk = disk
+    this.folder = folder
+    this.#options = options
+    this.#target = {
+      disk,
+      folder,
+      fileBytesMax,
+      change: (run) => this.#change(run),
+      create: (flush) => this.#create(flush),
+      seal: (file, trailer) => {
+        const sealed = file.seal({ ...trailer, clusterId })
+        this.#open.delete(file)
+        this.#usable.set(sealed.sha256, true)
+        this.#sealedBytes += sealed.sizeBytes
+        return sealed
+      },
+      discard: (file) => {
+        this.#open.delete(file)
+        file.discard()
+      },
+    }
+    const hasCatalog = takeInventory(this, clusterId, (shard, before, file) => {
+      this.#storedOf(shard).add(before, file)
+    })
+    this.#change(() => this.#prepare(hasCatalog))
+  }
+
+  /** The number of bytes that this run has written to data files. */
+  get writtenBytes(): number {
+    return [...this.#open.keys()].reduce((sum, file) => sum + file.sizeBytes, this.#sealedBytes)
+  }
+
+  /** Returns the writer of one log. It is the same object for every call with this shard. */
+  shard({ topicId, partition }: ShardId): ShardWriter {
+    const shard = { topicId, partition }
+    const key = shardKey(shard)
+    const writer =
+      this.#shards.get(key) ?? new ShardWriter(shard, this.#target, this.#storedOf(shard))
+    this.#shards.set(key, writer)
+    return writer
+  }
+
+  /** Writes the manifest, which completes the backup. Its shards must come from `ShardWriter.finish`. */
+  publish(contents: BackupContents): Backup {
+    return this.#change(() => {
+      const { disk, folder } = this
+      const id = backupId(sequenceOf(backupIds(this).at(-1) ?? '0') + 1, contents.timeMs)
+      const path = manifestPath(this, id)
+      const bytes = encodeManifest({ ...contents, id, clusterId: this.#options.clusterId })
+      // Never publish a manifest that cannot be read back, or one whose files were removed during the run.
+      const { shards } = decodeManifest(bytes, path)
+      for (const file of shards.flatMap(filesOf)) checkPresent(this, file)
+      disk.syncFolderSync(`${folder}/${dataName}`)
+      const temporary = this.#temporaryPath()
+      writeNewFileSync(disk, temporary, bytes)
+      this.#checkLock()
+      disk.renameSync(temporary, path)
+      disk.syncFolderSync(`${folder}/${manifestsName}`)
+      this.#writeCatalog(presentIds(this))
+      return readBackup(this, id)
+    })
+  }
+
+  /** Removes all but the newest `keep` backups, and then the files that no backup lists. Call it after `publish`. */
+  prune(keep: number): Pruned {
+    if (!Number.isSafeInteger(keep) || keep < 1) throw new Error(`cannot keep ${keep} backups`)
+    const { disk, folder } = this
+    const checkLock = (): void => this.#checkLock()
+    const writeCatalog = (backups: readonly string[]): void => this.#writeCatalog(backups)
+    this.#usable.clear()
+    return this.#change(() => prune({ disk, folder, checkLock, writeCatalog }, keep))
+  }
+
+  /**
+   * Completes the open files, so that the next run can reuse them, and deletes those that cannot be completed. It
+   * throws nothing, because no backup needs these files, and the caller may be handling a more important error.
+   */
+  close(): void {
+    for (const [file, flush] of this.#open) {
+      try {
+        if (this.#failure === undefined) flush()
+      } catch {
+        // The file is still open, and is deleted below.
+      }
+      try {
+        if (this.#open.has(file)) this.#target.discard(file)
+      } catch {
+        // The next run deletes the file.
+      }
+    }
+    this.#failure ??= new Error('the backup writer is closed')
+  }
+
+  #prepare(hasCatalog: boolean): void {
+    const { disk, folder } = this
+    if (!disk.existsSync(folder)) disk.makeFolderSync(folder)
+    // Free the space of unfinished files first, because the disk may be full.
+    const temporary = `${folder}/${temporaryName}`
+    for (const name of namesIn(this, temporary)) disk.removeSync(`${temporary}/${name}`)
+    // The catalog must be durable before anything else, because it marks the directory as a backup directory.
+    if (hasCatalog) disk.syncFolderSync(folder)
+    else {
+      disk.syncFolderSync(folderOf(folder) || '.')
+      const ids = presentIds(this)
+      if (ids.length > 0) disk.syncFolderSync(`${folder}/${manifestsName}`)
+      this.#writeCatalog(ids)
+    }
+    for (const name of [dataName, manifestsName, temporaryName]) {
+      if (!disk.existsSync(`${folder}/${name}`)) disk.makeFolderSync(`${folder}/${name}`)
+    }
+    disk.syncFolderSync(folder)
+  }
+
+  #change<Result>(run: () => Result): Result {
+    if (this.#failure !== undefined) throw this.#failure
+    try {
+      return writing(run)
+    } catch (error) {
+      // A run that takes the lock over deletes this run's unfinished files, which is then the real cause.
+      this.#failure = this.#options.lock.isHeld() ? error : this.#lostLock()
+      throw this.#failure
+    }
+  }
+
+  #create(flush: () => void): NewFile {
+    for (const flushOlder of this.#open.values()) {
+      if (this.#open.size < openFilesMax) break
+      flushOlder()
+    }
+    this.#checkLock()
+    const file = new NewFile(this, this.#temporaryPath(), this.#gathered)
+    this.#open.set(file, flush)
+    return file
+  }
+
+  #temporaryPath(): string {
+    this.#createdFiles += 1
+    const run = this.#options.lock.name ?? 'run'
+    return `${this.folder}/${temporaryName}/${run}-${this.#createdFiles}`
+  }
+
+  #storedOf(shard: ShardId): StoredFiles {
+    const key = shardKey(shard)
+    const stored = this.#stored.get(key) ?? new StoredFiles((file) => this.#isUsable(file))
+    this.#stored.set(key, stored)
+    return stored
+  }
+
+  #isUsable(file: DataFile): boolean {
+    const isUsable =
+      this.#usable.get(file.sha256) ?? orDamage(() => checkPresent(this, file)) === undefined
+    this.#usable.set(file.sha256, isUsable)
+    return isUsable
+  }
+
+  #writeCatalog(backups: readonly string[]): void {
+    this.#checkLock()
+    const { clusterId } = this.#options
+    replaceFileSync(this.disk, catalogPath(this), encodeCatalog({ clusterId, backups }))
+  }
+
+  #checkLock(): void {
+    if (!this.#options.lock.isHeld()) throw this.#lostLock()
+  }
+
+  #lostLock(): QuorateError {
+    return new QuorateError('QUORATE_BACKUP_IN_USE', `it has taken over the lock of ${this.folder}`)
+  }
+}

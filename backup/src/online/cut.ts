@@ -1,0 +1,84 @@
+// Asks the cluster for a cut until it gets a valid one. handlers/backup/cut.ts takes the cut and decides whether it is
+// valid.
+
+import type { PublicPlan } from '@quorate/node/storage/folder/plan'
+import type { ShardId } from '@quorate/node/storage/log/log-entry'
+import { QuorateError } from '@quorate/protocol'
+import type { BackupCutReply } from '@quorate/protocol/private'
+import { obstacleOf, type Run, retryMs } from './run.ts'
+
+export interface CutLog {
+  readonly shard: ShardId
+  /** The applied index at the cut. */
+  readonly index: number
+  /** The index of the log start that was in force at `index`. The backup must not start later. */
+  readonly logStartIndex: number
+}
+
+export interface Cut {
+  readonly timeMs: number
+  readonly level: number
+  readonly plan: PublicPlan
+  /** The metadata log, and every partition that had a leader. */
+  readonly logs: readonly CutLog[]
+  /** The partitions that had no leader. There are none unless a partial backup was allowed. */
+  readonly leaderless: readonly ShardId[]
+}
+
+/** How long a partition must have had no leader before a partial backup gives up on it. An election is much shorter. */
+const electionMs = 5000
+/** Attempts are this many pauses apart, so that a run which keeps failing leaves the cluster most of its time. */
+const retryPauses = 10
+
+export interface CutOptions {
+  /** If true, a partition that has no leader or cannot be read is no error, and makes the backup a salvaged one. */
+  readonly partial?: boolean | undefined
+  /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. */
+  readonly pauseMs?: number | undefined
+  /** Called each time that a step has failed and will be retried. */
+  waiting?(obstacle: string): void
+}
+
+export function takeCut(
+  run: Run,
+  { partial, pauseMs, waiting }: CutOptions,
+  done: (cut: Cut) => void,
+): void {
+  run.retry<BackupCutReply>(
+    'no cut was possible',
+    (waitedMs, answered) => {
+      const body = {
+        ...(partial && waitedMs >= electionMs && { partial }),
+        ...(pauseMs !== undefined && { pauseMs }),
+      }
+      run.call({ address: undefined, verb: 'backup-cut', body }, (outcome) => {
+        if ('error' in outcome) {
+          // Older versions refuse the field.
+          if (pauseMs !== undefined && outcome.error.code === 'QUORATE_INVALID_REQUEST') {
+            const detail = '--max-pause needs a newer version of quorate on every node'
+            throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+          }
+          waiting?.(obstacleOf(outcome.error))
+        }
+        answered(outcome)
+      })
+    },
+    (reply) => done(cutOf(reply)),
+    pauseMs === undefined ? retryMs : pauseMs * retryPauses,
+  )
+}
+
+function cutOf({ timeMs, level, plan, topics }: BackupCutReply): Cut {
+  const logs: CutLog[] = []
+  const leaderless: ShardId[] = []
+  for (const [topicId, ...numbers] of topics) {
+    for (let partition = 0; 2 * partition < numbers.length; partition += 1) {
+      const shard = { topicId: topicId!, partition }
+      const [index, logStartIndex] = [numbers[2 * partition]!, numbers[2 * partition + 1]!]
+      if (index < 0) leaderless.push(shard)
+      else logs.push({ shard, index, logStartIndex })
+    }
+  }
+  // The writer validates the plan before it publishes the manifest.
+  return { timeMs, level, plan: JSON.parse(plan), logs, leaderless }
+}

@@ -1,0 +1,105 @@
+// Asks every node which logs it stores. The backup learns from this where each log can be read, without the rights to
+// describe topics, and also while replicas are moving.
+
+import { together } from '@quorate/node/api/peers'
+import type { Outcome, Respond } from '@quorate/node/api/request'
+import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import type { QuorateError } from '@quorate/protocol'
+import type { BackupLogsReply } from '@quorate/protocol/private'
+import type { Run } from './run.ts'
+
+export interface ListedReplica {
+  readonly node: string
+  readonly address: string
+  readonly isLeader: boolean
+  readonly commitIndex: number
+  readonly sizeBytes: number
+}
+
+export interface ListedLog {
+  readonly shard: ShardId
+  /** Invariant: the list is not empty. */
+  readonly replicas: ListedReplica[]
+}
+
+export interface Listing {
+  readonly clusterId: string
+  /** The names of all topics, by id. A topic that was known before the listing began and is missing has been deleted. */
+  readonly topics: ReadonlyMap<number, string>
+  /** The logs that at least one reachable node stores. */
+  readonly logs: ReadonlyMap<ShardKey, ListedLog>
+  /** The errors of the nodes that are up, but could not be asked. */
+  readonly failures: readonly QuorateError[]
+}
+
+/** Lists the logs of all nodes that can be reached. It fails only if the first node that it asks does. */
+export function listLogs(run: Run, done: Respond<Listing>): void {
+  run.call({ address: undefined, verb: 'backup-logs', body: {} }, (first) => {
+    if ('error' in first) {
+      done(first)
+      return
+    }
+    const nodes = first.value.nodes.filter(({ up }) => up)
+    together<(typeof nodes)[number], Outcome<BackupLogsReply[]>>(
+      nodes,
+      ({ id, address }, listed) =>
+        listNode(run, address, id === first.value.node ? [first.value] : [], listed),
+      (outcomes) => {
+        const pages = outcomes.flatMap((outcome) => ('value' in outcome ? outcome.value : []))
+        const failures = outcomes.flatMap((outcome) => ('error' in outcome ? outcome.error : []))
+        if (pages.length === 0) done({ error: failures[0]! })
+        else done({ value: { ...merged(pages), clusterId: first.value.clusterId, failures } })
+      },
+    )
+  })
+}
+
+/** Requests the pages that follow `pages` from one node. */
+function listNode(
+  run: Run,
+  address: string,
+  pages: BackupLogsReply[],
+  done: Respond<BackupLogsReply[]>,
+): void {
+  const after = pages.at(-1)?.next
+  if (pages.length > 0 && after === undefined) {
+    done({ value: pages })
+    return
+  }
+  run.call({ address, verb: 'backup-logs', body: { after } }, (outcome) => {
+    if ('error' in outcome) done(outcome)
+    else listNode(run, address, [...pages, outcome.value], done)
+  })
+}
+
+function merged(pages: readonly BackupLogsReply[]): Pick<Listing, 'topics' | 'logs'> {
+  const topics = new Map<number, string>()
+  const logs = new Map<ShardKey, ListedLog>()
+  for (const { node, nodes, topics: ofPage } of pages) {
+    const address = nodes.find(({ id }) => id === node)?.address ?? ''
+    for (const { topicId, name, logs: ofTopic } of ofPage) {
+      topics.set(topicId, name)
+      for (const { partition, ...replica } of ofTopic) {
+        const shard = { topicId, partition }
+        const log = logs.get(shardKey(shard)) ?? { shard, replicas: [] }
+        log.replicas.push({ node, address, ...replica })
+        logs.set(shardKey(shard), log)
+      }
+    }
+  }
+  return { topics, logs }
+}
+
+/** Returns the highest index that some replica knew to be committed. */
+export function committedIn({ replicas }: ListedLog): number {
+  return Math.max(...replicas.map(({ commitIndex }) => commitIndex))
+}
+
+/** Returns the size of all logs, counting the largest replica of each. */
+export function listedBytes({ logs }: Listing): number {
+  let bytes = 0
+  for (const { replicas } of logs.values()) {
+    bytes += Math.max(...replicas.map(({ sizeBytes }) => sizeBytes))
+  }
+  return bytes
+}

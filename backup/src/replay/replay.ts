@@ -1,0 +1,155 @@
+// Replays the logs of a backup through the state machines that nodes use. A log that replays here can be restored.
+// Entries are read in blocks and not kept, so a replay needs only the memory of one machine.
+
+import { initialMetadata } from '@quorate/node/metadata/initial'
+import { MetadataMachine, type MetadataResult, type Topic } from '@quorate/node/metadata/machine'
+import { type ApplyResult, PartitionMachine } from '@quorate/node/partition/machine/machine'
+import { delays } from '@quorate/node/partition/parts/delays'
+import { holds } from '@quorate/node/partition/parts/holds'
+import { MachineDisagreement } from '@quorate/node/replication/disagreement'
+import type { StateReader } from '@quorate/node/replication/state-intake'
+import { sameChain } from '@quorate/node/storage/log/chain'
+import { type LogEntry, metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
+import type { LogPoint } from '@quorate/raft'
+import { readEntryFile, readState } from '../files/data-file.ts'
+import { type BackupFolder, DamagedFileError, dataPath } from '../files/layout.ts'
+import { type BackupManifest, type BackupShard, shardName } from '../files/manifest.ts'
+
+/** A backup, or the logs of one that is not published yet. */
+export interface ReplaySource extends BackupFolder {
+  readonly manifest: Pick<BackupManifest, 'plan' | 'shards'>
+}
+
+/** Observes a replay. What it has seen is known to be intact only when the replay returns. */
+export interface ReplayVisitor<Machine, Result> {
+  /** Receives each piece of the state at the log start. A log that starts at index 0 has none. */
+  state?(bytes: Uint8Array): void
+  /** Receives the machine at the log start, before the first entry. */
+  begun?(machine: Machine): void
+  /** Receives each entry after the machine has applied it. */
+  entry?(entry: LogEntry, result: Result, machine: Machine): void
+}
+
+export interface BackupPartition {
+  readonly topic: Topic
+  readonly shard: BackupShard
+}
+
+interface Replayable<Result> {
+  readonly applied: LogPoint
+  apply(entry: LogEntry): Result
+}
+
+/** Replays the metadata log, and returns the machine at its end. Throws QUORATE_BACKUP_DAMAGED. */
+export function replayMetadata(
+  source: ReplaySource,
+  visitor: ReplayVisitor<MetadataMachine, MetadataResult> = {},
+): MetadataMachine {
+  const { plan, shards } = source.manifest
+  const shard = shards.find((each) => shardKey(each.shard) === metadataKey)
+  if (shard === undefined) throw lacks(source, 'the metadata')
+  const pieces: Uint8Array[] = []
+  const reader: StateReader<MetadataMachine> = {
+    read: (bytes) => void pieces.push(bytes),
+    finish: () => MetadataMachine.restore(joinChunks(chunksOf(...pieces))),
+  }
+  const machine = loadState(source, shard, reader, visitor) ?? initialMetadata(plan)
+  return applyEntries(source, shard, machine, visitor)
+}
+
+/** Returns the log of every partition that the metadata lists. Throws QUORATE_BACKUP_DAMAGED if one is absent. */
+export function partitionsOf(source: ReplaySource, metadata: MetadataMachine): BackupPartition[] {
+  const shards = new Map(source.manifest.shards.map((each) => [shardKey(each.shard), each]))
+  return metadata.topics().flatMap((topic) =>
+    topic.partitions.map(({ partition }) => {
+      const id = { topicId: topic.id, partition }
+      const shard = shards.get(shardKey(id))
+      if (shard === undefined) throw lacks(source, shardName({ shard: id, topic: topic.name }))
+      return { topic, shard }
+    }),
+  )
+}
+
+/** Replays the log of one partition, and returns the machine at its end. Throws QUORATE_BACKUP_DAMAGED. */
+export function replayPartition(
+  source: BackupFolder,
+  { topic, shard }: BackupPartition,
+  visitor: ReplayVisitor<PartitionMachine, ApplyResult> = {},
+): PartitionMachine {
+  const rule = topic.altered?.firstConfig ?? topic.config
+  const loaded = loadState(source, shard, PartitionMachine.reader(rule), visitor)
+  return applyEntries(source, shard, loaded ?? new PartitionMachine(rule), visitor)
+}
+
+/**
+ * Returns true if the log refers to held records that it does not contain, so that it cannot be restored. Before
+ * retention deletes a segment, the leader copies its held records to the end of the log. A log that is cut short can
+ * lack both the segment and the copies.
+ */
+export function lacksHeldRecords(source: BackupFolder, partition: BackupPartition): boolean {
+  const machine = replayPartition(source, partition)
+  const parts = [machine.part(holds), machine.part(delays)]
+  return parts.some((part) => part.heldThrough(partition.shard.start.index).length > 0)
+}
+
+function loadState<Machine extends Replayable<Result>, Result>(
+  source: BackupFolder,
+  shard: BackupShard,
+  reader: StateReader<Machine>,
+  visitor: ReplayVisitor<Machine, Result>,
+): Machine | undefined {
+  if (shard.state === undefined) return undefined
+  const path = dataPath(source, shard.state.sha256)
+  // A decoder can fail in any way on damaged bytes. Its error is kept until the whole file has been hashed, so that
+  // damage is reported as such, and never as a newer format.
+  let failure: unknown
+  const decode = <Value>(step: () => Value): Value | undefined => {
+    try {
+      return failure === undefined ? step() : undefined
+    } catch (error) {
+      failure = error
+      return undefined
+    }
+  }
+  for (const bytes of readState(source, shard)) {
+    decode(() => reader.read(bytes))
+    visitor.state?.(bytes)
+  }
+  const machine = decode(() => reader.finish())
+  if (failure instanceof QuorateError && failure.code === 'QUORATE_FORMAT_VERSION')
+    throw new QuorateError(failure.code, `${path}: ${failure.detail}`)
+  const { index, chain } = shard.start
+  if (machine?.applied.index === index && sameChain(machine.applied.chain, chain)) return machine
+  const problem = `is not the state of ${shardName(shard)} at index ${index}`
+  throw new DamagedFileError(path, problem, failure)
+}
+
+function applyEntries<Machine extends Replayable<Result>, Result>(
+  source: BackupFolder,
+  shard: BackupShard,
+  machine: Machine,
+  visitor: ReplayVisitor<Machine, Result>,
+): Machine {
+  visitor.begun?.(machine)
+  let before = shard.start
+  for (const file of shard.files) {
+    for (const entry of readEntryFile(source, before, file)) {
+      let result: Result
+      try {
+        result = machine.apply(entry)
+      } catch (cause) {
+        if (!(cause instanceof MachineDisagreement)) throw cause
+        const problem = `has an entry that ${shardName(shard)} cannot apply: ${cause.message}`
+        throw new DamagedFileError(dataPath(source, file.sha256), problem)
+      }
+      visitor.entry?.(entry, result, machine)
+    }
+    before = file.last
+  }
+  return machine
+}
+
+function lacks({ folder }: BackupFolder, name: string): QuorateError {
+  return new QuorateError('QUORATE_BACKUP_DAMAGED', `the manifest in ${folder} lacks ${name}`)
+}

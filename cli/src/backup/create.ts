@@ -1,0 +1,267 @@
+// `quorate backup create` adds a backup to a directory. This file reads the flags, holds the directory's lock and prints
+// the result. backup/online copies a running cluster and salvage.ts a stopped node. Each is loaded only when it is used.
+
+import type { BackupLock } from '@quorate/backup/files/lock.io'
+import { type BackupManifest, shardName } from '@quorate/backup/files/manifest'
+import type { Pruned } from '@quorate/backup/files/prune'
+import type { BackupResult, OnlineBackupOptions } from '@quorate/backup/online/online-backup'
+import { reportIn } from '@quorate/backup/replay/report'
+import { limits } from '@quorate/node/limits/limits'
+import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
+import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
+import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
+import { durationMs, optionalWholeNumber } from '../common/arguments.ts'
+import type { CliCommand } from '../common/command.ts'
+import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { InterruptedError, UsageError } from '../common/errors.ts'
+import { printResult, rowFormat } from '../common/output.ts'
+import { printable } from '../common/text.ts'
+import { targetFolderOf } from './folder.ts'
+import { type BackupSummary, summaryOf } from './list.ts'
+import { type ProgressBar, progressBar } from './progress.ts'
+import { bytesPerSecondOf } from './rate.ts'
+import { historyLines, reportLines } from './report-text.ts'
+
+interface CreateOptions extends ClientOptions {
+  readonly keep?: string
+  readonly rate: string
+  readonly maxPause: string
+  readonly partial?: true
+}
+
+type Settings = Pick<
+  OnlineBackupOptions,
+  'folder' | 'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs'
+>
+
+/** A wait shorter than this is usually an election, and is not mentioned. */
+const quietMs = 3000
+const salvageFlags = ['data', 'keep', 'partial', 'output']
+
+export function defineCreate(backup: CliCommand): void {
+  backup
+    .command('create <dir>')
+    .description('add a consistent, incremental backup of a running cluster to a directory')
+    .option(
+      '--keep <count>',
+      'number of backups to keep; older ones are removed after a successful run',
+    )
+    .option(
+      '--rate <size>',
+      'maximum bytes per second to read from each node, or unlimited',
+      '32MiB',
+    )
+    .option(
+      '--max-pause <duration>',
+      `longest delay of acknowledgements while the backup takes its cut, up to ${durationText(limits.backupPauseMsMax)}; raise it for a busy or distant cluster`,
+      durationText(limits.backupPauseMs),
+    )
+    .option(
+      '--partial',
+      'keep what can be read of a partition that has no leader, is damaged or is not on the node, and label the backup salvaged',
+    )
+    .clientOptions()
+    .dataOption(
+      'after a majority of the disks is lost: read this stopped node instead of a cluster, and label the backup salvaged',
+    )
+    .example('quorate backup create /backups/prod --keep 48')
+    .action(runCreate)
+}
+
+async function runCreate(
+  folder: string,
+  options: CreateOptions,
+  command: CliCommand,
+): Promise<void> {
+  if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
+  const format = rowFormat(options)
+  const settings = {
+    folder: targetFolderOf(folder),
+    keep: optionalWholeNumber('--keep', options.keep, 1),
+    bytesPerSecond: bytesPerSecondOf(options.rate),
+    pauseMs: pauseMsOf(options.maxPause),
+    partial: options.partial,
+  }
+  const signal = interruption()
+  const result = await backUpOnline(settings, options, signal).catch((error: unknown) => {
+    if (!signal.aborted) throw error
+    throw new InterruptedError('no backup was added, and the next run reuses what was copied')
+  })
+  const { backup, readBytes, reusedBytes, shortLogs, pruned } = result
+  const summary = summaryOf(backup.manifest)
+  const report = reportIn(backup.manifest)
+  const incomplete = shortLogs.map(({ shard: { shard, topic, end }, reason }) => ({
+    topic,
+    partition: shard.partition,
+    endOffset: end.endOffset,
+    reason,
+  }))
+  const lines = [
+    createdLine(summary),
+    `read ${roughSizeText(readBytes)} from the cluster, and reused ${roughSizeText(reusedBytes)}`,
+    ...shortLogs.map(
+      ({ shard, reason }) =>
+        `${shardName(shard)} may lack records from offset ${shard.end.endOffset} on: ${reason}`,
+    ),
+    ...prunedLines(pruned),
+    ...(report === undefined ? [] : ['', ...reportLines(report)]),
+  ]
+  const removed = pruned?.removedBackups ?? []
+  const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
+  printResult(format, json, lines.map(printable).join('\n'))
+  failIfNotPruned(pruned)
+}
+
+/** Returns undefined for the default, which older nodes accept only if the request leaves it out. */
+function pauseMsOf(text: string): number | undefined {
+  const pauseMs = durationMs('--max-pause', text)
+  if (pauseMs < limits.backupPauseMs || pauseMs > limits.backupPauseMsMax) {
+    const range = `${durationText(limits.backupPauseMs)} to ${durationText(limits.backupPauseMsMax)}`
+    throw new UsageError(`--max-pause must be ${range}, not ${text}`)
+  }
+  return pauseMs === limits.backupPauseMs ? undefined : pauseMs
+}
+
+async function runSalvage(
+  folder: string,
+  data: string,
+  options: CreateOptions,
+  command: CliCommand,
+): Promise<void> {
+  const format = rowFormat(options)
+  const ofCluster = command.options.find(
+    (option) =>
+      !salvageFlags.includes(option.name()) &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
+  )
+  if (ofCluster !== undefined) {
+    throw new UsageError(
+      `--data reads a stopped node, and ${ofCluster.long} is for a running cluster; give only one`,
+    )
+  }
+  const keep = optionalWholeNumber('--keep', options.keep, 1)
+  const settings = { folder: targetFolderOf(folder), keep, partial: options.partial }
+  const { backUpStoppedNode } = await import('./salvage.ts')
+  const { backup, report, pruned } = await backUpStoppedNode(data, settings)
+  const summary = summaryOf(backup.manifest)
+  const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
+  const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
+  printResult(format, json, lines.map(printable).join('\n'))
+  if (format !== 'table') for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
+  failIfNotPruned(pruned)
+}
+
+function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string {
+  return `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`
+}
+
+function backUpOnline(
+  settings: Settings,
+  options: ClientOptions,
+  signal: AbortSignal,
+): Promise<BackupResult> {
+  // Connect first, so that a wrong address or login leaves no empty directory behind.
+  return withClient(
+    options,
+    async ({ admin }) => {
+      const { lockBackupFolder } = await import('@quorate/backup/files/lock.io')
+      const lock = await lockBackupFolder(settings.folder)
+      try {
+        const result = await copyCluster(settings, admin, lock, signal)
+        await reportDone(admin, result.backup.manifest, signal)
+        return result
+      } finally {
+        lock.release()
+      }
+    },
+    signal,
+  )
+}
+
+/** Tells the cluster about a complete backup, for its metric. The backup exists already, so a failure is only a warning. */
+async function reportDone(
+  admin: object,
+  { kind, level, timeMs }: BackupManifest,
+  signal: AbortSignal,
+): Promise<void> {
+  if (kind !== 'consistent' || level < backupTimeLevel) return
+  await callOperation(admin, { verb: 'backup-done', body: { timeMs } }, { signal }).catch(
+    ({ message }: Error) =>
+      process.stderr.write(
+        `the backup was added, but the metric quorate_last_backup_seconds may not show it: ${printable(message)}\n`,
+      ),
+  )
+}
+
+async function copyCluster(
+  settings: Settings,
+  admin: object,
+  lock: BackupLock,
+  signal: AbortSignal,
+): Promise<BackupResult> {
+  const { backUpCluster } = await import('@quorate/backup/online/online-backup')
+  signal.throwIfAborted()
+  const bar = progressBar()
+  const notes = waitingNotes(bar)
+  const options: OnlineBackupOptions = {
+    ...settings,
+    disk: createNodeDisk(),
+    lock,
+    host: {
+      monotonicMs: () => performance.now(),
+      setTimer: (fire, delayMs) => setTimeout(fire, delayMs),
+      clearTimer: (timer) => clearTimeout(timer as NodeJS.Timeout),
+    },
+    request: requesterOf(admin),
+    progress: (doneBytes, totalBytes) => {
+      notes.progressed()
+      bar.show('copying', doneBytes, totalBytes)
+    },
+    waiting: notes.waiting,
+  }
+  return new Promise<BackupResult>((resolve, reject) => {
+    const stop = backUpCluster(options, (outcome) => {
+      if ('value' in outcome) resolve(outcome.value)
+      else reject(outcome.error)
+    })
+    signal.addEventListener('abort', () => {
+      stop()
+      reject(signal.reason)
+    })
+  }).finally(() => bar.clear())
+}
+
+/** Prints what the backup is waiting for, once for each obstacle, and only if the wait lasts. */
+function waitingNotes(bar: ProgressBar): { waiting(obstacle: string): void; progressed(): void } {
+  const told = new Set<string>()
+  let sinceMs: number | undefined
+  return {
+    waiting(obstacle) {
+      sinceMs ??= performance.now()
+      if (performance.now() - sinceMs < quietMs || told.has(obstacle)) return
+      told.add(obstacle)
+      bar.clear()
+      process.stderr.write(`waiting: ${printable(obstacle)}\n`)
+    },
+    progressed() {
+      sinceMs = undefined
+    },
+  }
+}
+
+function prunedLines(pruned: Pruned | undefined): string[] {
+  if (pruned === undefined || pruned.removedBackups.length === 0) return []
+  const backups = counted(pruned.removedBackups.length, 'older backup')
+  return [`removed ${backups}, which freed ${roughSizeText(pruned.removedBytes)}`]
+}
+
+/** Fails the command if a damaged manifest has blocked `--keep`, so that a scheduled job alerts before the disk is full. */
+function failIfNotPruned(pruned: Pruned | undefined): void {
+  for (const { message } of pruned?.blockedBy ?? []) {
+    process.exitCode = 1
+    process.stderr.write(
+      `the backup was added, but --keep removed nothing, because ${printable(message)}\n` +
+        'next: copy that file back from another copy of the directory, or delete it to give up that backup\n',
+    )
+  }
+}

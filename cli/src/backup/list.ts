@@ -1,0 +1,88 @@
+// `quorate backup ls` lists the backups in a directory. It reads only their manifests, and needs no cluster.
+
+import { type BackupManifest, sizeOf } from '@quorate/backup/files/manifest'
+import {
+  type BackupFolder,
+  backupIds,
+  chooseBackup,
+  readBackup,
+} from '@quorate/backup/files/reader'
+import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
+import { roughSizeText } from '@quorate/node/text/units'
+import { QuorateError } from '@quorate/protocol'
+import type { CliCommand } from '../common/command.ts'
+import { printList, rowFormat } from '../common/output.ts'
+import { printable } from '../common/text.ts'
+import { backupFolderOf } from './folder.ts'
+
+/** A backup as the commands print it. */
+export interface BackupSummary {
+  readonly id: string
+  readonly kind: BackupManifest['kind']
+  /** The time of the cut, in UTC. */
+  readonly time: string
+  readonly clusterId: string
+  readonly level: number
+  readonly topics: number
+  readonly partitions: number
+  /** The size of all files that the backup needs. Backups share most of their files. */
+  readonly sizeBytes: number
+}
+
+interface Unreadable {
+  readonly id: string
+  readonly kind: 'unreadable'
+  readonly error: { readonly code: string; readonly message: string }
+}
+
+export function defineList(backup: CliCommand): void {
+  backup
+    .command('ls <dir>')
+    .description('list the backups in a directory, oldest first; exits with 1 if one is unreadable')
+    .outputOption()
+    .example('quorate backup ls /backups/prod')
+    .action((folder: string, options: { readonly output: string }) => {
+      const format = rowFormat(options)
+      const from = { disk: createNodeDisk(), folder: backupFolderOf(folder) }
+      // This fails if there is no backup, so that a mistyped path does not look like an empty list.
+      chooseBackup(from)
+      const backups = backupIds(from).map((id) => describe(from, id))
+      printList(format, backups, (each) => {
+        const known = each.kind === 'unreadable' ? undefined : each
+        const { time, topics, partitions } = known ?? {}
+        const size = known && roughSizeText(known.sizeBytes)
+        return { id: each.id, time, kind: each.kind, topics, partitions, size }
+      })
+      for (const each of backups) {
+        if (each.kind !== 'unreadable') continue
+        process.stderr.write(`${each.error.code}: ${printable(each.error.message)}\n`)
+        process.exitCode = 1
+      }
+    })
+}
+
+export function summaryOf(manifest: BackupManifest): BackupSummary {
+  const { id, kind, timeMs, clusterId, level, shards } = manifest
+  return {
+    id,
+    kind,
+    time: new Date(timeMs).toISOString(),
+    clusterId,
+    level,
+    // One of the shards is the metadata.
+    topics: new Set(shards.map(({ shard }) => shard.topicId)).size - 1,
+    partitions: shards.length - 1,
+    sizeBytes: sizeOf(shards),
+  }
+}
+
+function describe(from: BackupFolder, id: string): BackupSummary | Unreadable {
+  try {
+    return summaryOf(readBackup(from, id).manifest)
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    const { code, message } = error
+    if (code !== 'QUORATE_BACKUP_DAMAGED' && code !== 'QUORATE_FORMAT_VERSION') throw error
+    return { id, kind: 'unreadable', error: { code, message } }
+  }
+}

@@ -1,0 +1,410 @@
+// `quorate consume` prints the records that a topic holds when the command starts, and with
+// `--follow` also later ones. With `--group` it reads as a member of that group. `-o raw` prints
+// the stored bytes and a newline, and `-o jsonl` one object per record.
+import type {
+  Client,
+  GroupDescription,
+  GroupStreamOptions,
+  Message,
+  MessageStream,
+  RecordHeader,
+  StreamOptions,
+  StreamRecord,
+  Topic,
+} from '@quorate/client'
+import { printableJson } from '@quorate/node/observe/printable'
+import { utf8Text } from '@quorate/node/text/encoding'
+import { counted } from '@quorate/node/text/units'
+import { QuorateError, subjectMatches } from '@quorate/protocol'
+import { hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
+import {
+  checkGroup,
+  checkText,
+  optionalWholeNumber,
+  timeOf,
+  wholeNumber,
+} from '../common/arguments.ts'
+import type { CliCommand } from '../common/command.ts'
+import { confirmByName } from '../common/confirm.ts'
+import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { UsageError } from '../common/errors.ts'
+import { Output, outputFormat, whenReaderGoes } from '../common/output.ts'
+import { onReaderGone } from './reader-watch.ts'
+import { separatorBytes } from './record-line.ts'
+
+interface ConsumeOptions extends ClientOptions, PositionOptions {
+  readonly group?: string
+  readonly yes?: boolean
+  readonly max?: string
+  readonly keySeparator?: string
+}
+
+export function define(consume: CliCommand): void {
+  consume
+    .clientOptions(['raw', 'jsonl'])
+    .option(
+      '--from <position>',
+      'where to start: earliest, latest, an age such as -1h, a time such as 2026-12-18T09:00:00Z, -10 for the last ten records of each partition, or an offset with --partition',
+      'earliest',
+    )
+    .option('--partition <number>', 'read only this partition')
+    .option('-k, --key <key>', 'print only the records with this key')
+    .option(
+      '--group <group>',
+      'consume as a member of this group, and acknowledge each record that is printed',
+    )
+    .option('--yes', 'do not ask for confirmation before taking records from an existing group')
+    .option('--max <count>', 'stop after this many records')
+    .option(
+      '--follow',
+      'keep printing new records until Ctrl-C, instead of stopping at the current end',
+    )
+    .option('-K, --key-separator <text>', 'print the key and this text before each value')
+    .example('quorate consume orders --max 10 -o jsonl')
+    .action(runConsume)
+}
+
+async function runConsume(name: string, options: ConsumeOptions): Promise<void> {
+  const format = outputFormat(options.output, ['raw', 'jsonl'])
+  const max = optionalWholeNumber('--max', options.max, 1) ?? Number.MAX_SAFE_INTEGER
+  const print = printer(format, options.keySeparator)
+  const { topic, topics } = await import('@quorate/client')
+  const source = hasWildcard(name)
+    ? topics(name, { codec: 'bytes' })
+    : topic(name, { codec: 'bytes' })
+  const { group } = options
+  if (group !== undefined) return consumeInGroup(source, { ...options, group }, { max, print })
+  const position = streamOptions(options)
+  const signal = interruption()
+  const output = new Output()
+  const unwatch = onReaderGone(() => process.exit(0))
+  try {
+    await withClient(
+      options,
+      async (client) => {
+        let count = 0
+        const start = await withLastRecords(client, name, options.from, position)
+        for await (const record of client.stream(source, { ...start, signal })) {
+          await output.add(print(record))
+          count += 1
+          if (count >= max) break
+        }
+        if (count === 0) process.stderr.write(`found no records in ${name}\n`)
+      },
+      signal,
+    )
+  } catch (error) {
+    if (!signal.aborted) throw error
+    // Ctrl-C is the normal way to end `--follow`. Without that flag, the output is incomplete.
+    if (options.follow !== true) process.exitCode = 1
+  } finally {
+    unwatch()
+    await output.flush()
+  }
+}
+
+type BytesRecord = StreamRecord<Uint8Array | null> & { readonly topic: string }
+
+function printer(
+  format: 'raw' | 'jsonl',
+  keySeparator: string | undefined,
+): (record: BytesRecord) => Uint8Array {
+  if (keySeparator === undefined) {
+    return format === 'raw' ? rawLine : (record) => jsonLine(record.topic, record)
+  }
+  if (format !== 'raw')
+    throw new UsageError('-o jsonl already includes the key; leave out --key-separator')
+  const separator = separatorBytes(keySeparator)
+  return (record) => keyedLine(record, separator)
+}
+
+const newline = Uint8Array.of(10)
+const nothing = new Uint8Array()
+
+export function rawLine({ value }: Pick<BytesRecord, 'value'>): Uint8Array {
+  return Buffer.concat([value ?? nothing, newline])
+}
+
+/** Formats a record as its key, the separator, its value and a newline. A missing key is printed as empty. */
+export function keyedLine(
+  { keyBytes, value }: Pick<BytesRecord, 'keyBytes' | 'value'>,
+  separator: Uint8Array,
+): Uint8Array {
+  return Buffer.concat([keyBytes ?? nothing, separator, value ?? nothing, newline])
+}
+
+/**
+ * Formats a record as one line of JSON. Bytes that are not UTF-8 become base64, in a field whose name ends in
+ * `Base64`.
+ */
+export function jsonLine(
+  name: string,
+  record: Omit<BytesRecord, 'topic' | 'rawHeaders'> & Partial<Pick<BytesRecord, 'rawHeaders'>>,
+): Uint8Array {
+  const { partition, offset, timestamp, keyBytes, headers, rawHeaders = [], value } = record
+  const coded = rawHeaders.filter((header) => header.value !== null && !isText(header.value))
+  const body = {
+    topic: name,
+    partition,
+    offset,
+    // A producer can set a timestamp that is outside the range of Date.
+    timestamp: Number.isNaN(timestamp.getTime()) ? null : timestamp.toISOString(),
+    ...textOrBase64('key', keyBytes),
+    headers,
+    ...(coded.length === 0 ? {} : { headersBase64: codedHeaders(coded) }),
+    ...textOrBase64('value', value),
+  }
+  return Buffer.from(`${printableJson(JSON.stringify(body))}\n`)
+}
+
+function codedHeaders(headers: readonly RecordHeader[]): Record<string, string> {
+  return Object.fromEntries(headers.map(({ key, value }) => [key, base64(value ?? nothing)]))
+}
+
+function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('base64')
+}
+
+function isText(bytes: Uint8Array): boolean {
+  return utf8Text(bytes) !== undefined
+}
+
+function textOrBase64(name: string, bytes: Uint8Array | null): Record<string, string | null> {
+  if (bytes === null) return { [name]: null }
+  const text = utf8Text(bytes)
+  return text === undefined ? { [`${name}Base64`]: base64(bytes) } : { [name]: text }
+}
+
+interface PositionOptions {
+  readonly from: string
+  readonly partition?: string
+  readonly key?: string
+  readonly follow?: boolean
+}
+
+/** Matches `--from -10`, which means the last ten records of each partition. */
+const lastRecords = /^-(\d+)$/
+export function streamOptions(options: PositionOptions, nowMs: number = Date.now()): StreamOptions {
+  const { key } = options
+  checkText('--key', key)
+  return { ...rangeOf(options, nowMs), ...(key === undefined ? {} : { key }) }
+}
+
+/** Turns the options into a range to read. A stream without `until` never ends. */
+function rangeOf(options: PositionOptions, nowMs: number): StreamOptions {
+  const { from, follow } = options
+  const partition = optionalWholeNumber('--partition', options.partition, 0, 1023)
+  const until = follow === true ? {} : { until: 'end' as const }
+  const partitions = partition === undefined ? {} : { partitions: [partition] }
+  if (/^-0+$/.test(from)) throw new UsageError(`--from ${from} selects no records`)
+  if (from === 'earliest' || lastRecords.test(from)) {
+    return { from: 'earliest', ...until, ...partitions }
+  }
+  if (from === 'latest') {
+    if (follow !== true) throw new UsageError('--from latest finds nothing without --follow')
+    return { from, ...partitions }
+  }
+  const time = timeOf('--from', from, nowMs)
+  if (time !== undefined) return { from: { time }, ...until, ...partitions }
+  if (!/^\d+$/.test(from)) {
+    throw new UsageError(
+      `--from must be earliest, latest, an offset, an age such as -1h, a time such as 2026-12-18T09:00:00Z, or -10 for the last ten of each partition, not ${from}`,
+    )
+  }
+  const offset = wholeNumber('--from', from, 0)
+  if (partition === undefined) {
+    throw new UsageError(
+      `an offset in --from needs --partition; for the last ${from} of each partition: --from -${from}`,
+    )
+  }
+  return { from: { partition, offset }, ...until }
+}
+
+/** Resolves `--from -10` to the offsets at which the stream starts. */
+async function withLastRecords(
+  client: Pick<Client, 'admin'>,
+  topic: string,
+  from: string,
+  options: StreamOptions,
+): Promise<StreamOptions> {
+  const count = lastRecords.exec(from)?.[1]
+  if (count === undefined) return options
+  if (hasWildcard(topic) || options.key !== undefined) {
+    throw new UsageError(
+      `--from ${from} cannot be combined with a pattern or --key; give an age instead, such as --from -1h`,
+    )
+  }
+  const last = wholeNumber('--from -', count, 1)
+  const { partitions } = options
+  const of = partitions === undefined ? {} : { partitions }
+  const [earliest, latest] = await Promise.all([
+    client.admin.offsets(topic, { at: 'earliest', ...of }),
+    client.admin.offsets(topic, { at: 'latest', ...of }),
+  ])
+  const offsets = new Map(
+    latest.map(({ partition, offset, gaps }, index) => [
+      partition,
+      Math.max(earliest[index]!.offset, new OffsetGaps(gaps).back(offset, last)),
+    ]),
+  )
+  return { ...options, from: { offsets } }
+}
+
+interface MemberOptions extends ClientOptions, PositionOptions {
+  readonly group: string
+  readonly yes?: boolean
+}
+
+interface Printing {
+  readonly max: number
+  print(record: Message<Uint8Array>): Uint8Array
+}
+
+type Settings = Pick<GroupStreamOptions, 'orderBy' | 'retry' | 'rate' | 'filter'>
+
+const unsettledMax = 256
+/**
+ * Consumes as a member of a group, and acknowledges each message once it is printed. It joins with the
+ * group's existing settings, so that it does not change them.
+ */
+async function consumeInGroup(
+  source: Topic<never, Uint8Array>,
+  options: MemberOptions,
+  printing: Printing,
+): Promise<void> {
+  const { group, follow } = options
+  const from = startOf(options)
+  if (options.yes !== true) await askIfKnown(source.name, options)
+  const interrupted = interruption()
+  // When the output is closed, leave the group in an orderly way, which returns the prefetched messages. Just
+  // exiting would cost each of them an attempt.
+  const reader = new AbortController()
+  whenReaderGoes(() => reader.abort())
+  const unwatch = onReaderGone(() => reader.abort())
+  const signal = AbortSignal.any([interrupted, reader.signal])
+  const print = (client: Client, known: readonly GroupDescription[]): Promise<number> => {
+    const stream = client.stream(source, {
+      ...{ group, from, signal, ...sharedSettings(known), [keepSettings]: true },
+      concurrency: Math.min(printing.max, unsettledMax),
+      // Writing may block for any length of time if the output goes to a pager such as `less`.
+      timeout: 'unlimited',
+      ...(follow === true ? {} : { until: 'end' }),
+    })
+    return printAll(stream, printing)
+  }
+  const use = async (client: Client): Promise<void> => {
+    const known = await registered(client, group, source.name, signal)
+    tellOf(known, options)
+    const count = await print(client, known).catch(async (error) => {
+      // If the group is new to this topic, it may have inherited a different `orderBy` from a pattern. The failed
+      // join has registered the group for the topic, so read the group's settings and try again.
+      if (known.length > 0 || error?.code !== 'QUORATE_GROUP_CONFIG_MISMATCH') throw error
+      return print(client, await registered(client, group, source.name, signal))
+    })
+    if (count === 0) process.stderr.write(`no records ready for ${group} in ${source.name}\n`)
+  }
+  try {
+    await withClient(options, use, signal)
+  } catch (error) {
+    if (!signal.aborted) throw error
+    if (interrupted.aborted && follow !== true) process.exitCode = 1
+  } finally {
+    unwatch()
+  }
+}
+
+async function printAll(stream: MessageStream<Uint8Array>, printing: Printing): Promise<number> {
+  const acks = new Set<Promise<unknown>>()
+  let count = 0
+  let lost = 0
+  for await (const message of stream) {
+    count += 1
+    const failure = await new Promise((ended) =>
+      process.stdout.write(printing.print(message), ended),
+    )
+    if (failure) break
+    const ack: Promise<unknown> = message
+      .ack()
+      .catch(() => {
+        lost += 1
+      })
+      .finally(() => acks.delete(ack))
+    acks.add(ack)
+    if (count >= printing.max) break
+  }
+  await Promise.all(acks)
+  if (lost > 0)
+    process.stderr.write(
+      `${counted(lost, 'ack')} failed, so the group may receive those records again\n`,
+    )
+  return count
+}
+
+function startOf(options: MemberOptions): NonNullable<GroupStreamOptions['from']> {
+  const { group, from } = options
+  checkGroup(group)
+  for (const name of ['partition', 'key'] as const) {
+    if (options[name] !== undefined) {
+      throw new UsageError(
+        `--${name} cannot be combined with --group, because a group reads the whole topic`,
+      )
+    }
+  }
+  if (from === 'earliest' || from === 'latest') return from
+  const time = timeOf('--from', from, Date.now())
+  if (time !== undefined) return { time }
+  throw new UsageError(
+    `with --group, --from must be earliest, latest, an age or a time, not ${from}`,
+  )
+}
+
+async function askIfKnown(name: string, options: MemberOptions): Promise<void> {
+  const { group } = options
+  const known = await withClient(options, (client) => registered(client, group, name))
+  if (known.length === 0) return
+  const fact = `group ${group} exists, and its consumers would never receive the records that are printed here`
+  await confirmByName(`${fact}. Continue?`, group, `${fact}; nothing was consumed`)
+}
+
+async function registered(
+  { admin }: Client,
+  group: string,
+  pattern: string,
+  signal?: AbortSignal,
+): Promise<GroupDescription[]> {
+  try {
+    const all = await admin.describeGroup(group, signal === undefined ? {} : { signal })
+    return all.filter(({ topic }) => subjectMatches(pattern, topic))
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === 'QUORATE_UNKNOWN_GROUP') return []
+    // A user who may not describe the group may not join it either, and that refusal names the exact grant.
+    if (error instanceof QuorateError && error.code === 'QUORATE_PERMISSION') return []
+    throw error
+  }
+}
+
+function tellOf([known]: readonly GroupDescription[], { group, from }: MemberOptions): void {
+  if (known?.paused)
+    process.stderr.write(`${group} is paused; to resume it: quorate group resume ${group}\n`)
+  if (known === undefined || from === 'earliest') return
+  const reset = `quorate group reset ${group} ${known.topic} --to '${from}'`
+  process.stderr.write(
+    `--from applies only to a new group, so ${group} continues from its position; to move it: ${reset}\n`,
+  )
+}
+
+function sharedSettings(known: readonly GroupDescription[]): Settings {
+  const all = known.map(
+    ({ orderBy, retry, rate, filter }): Settings => ({
+      orderBy,
+      retry: { attempts: retry.attempts, backoff: retry.backoffMs },
+      ...(rate === undefined ? {} : { rate }),
+      ...(filter === undefined ? {} : { filter }),
+    }),
+  )
+  const other = known[all.findIndex((each) => JSON.stringify(each) !== JSON.stringify(all[0]))]
+  if (other === undefined) return all[0] ?? {}
+  throw new UsageError(
+    `${other.group} has different settings for ${other.topic} and ${known[0]!.topic}; consume one topic at a time`,
+  )
+}

@@ -1,0 +1,132 @@
+// The parts of `quorate server format` that restore a backup: they choose the backup for a new cluster plan, tell the
+// operator what the restore means, and copy a node's replicas. server.ts loads this file only for `--backup`.
+import { resolve } from 'node:path'
+import { openBackup } from '@quorate/backup/files/reader'
+import { reportIn } from '@quorate/backup/replay/report'
+import { restoreNode } from '@quorate/backup/restore/restore-node'
+import { planRestore, type RestoreSummary } from '@quorate/backup/restore/restore-plan'
+import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
+import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
+import { counted } from '@quorate/node/text/units'
+import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { progressBar } from '../backup/progress.ts'
+import { reportLines } from '../backup/report-text.ts'
+import { confirmByName } from '../common/confirm.ts'
+import { GuidedError } from '../common/errors.ts'
+import { printable } from '../common/text.ts'
+
+export interface BackupChoice {
+  readonly backup: string
+  readonly backupId?: string | undefined
+  readonly yes?: boolean | undefined
+}
+
+export interface PlannedRestore {
+  readonly plan: ClusterPlan
+  /** The lines to print once the plan is written. */
+  readonly report: string
+  readonly hasUsers: boolean
+}
+
+/** Makes a new cluster plan restore the chosen backup. For a salvaged one, it shows the report and asks first. */
+export async function withBackup(
+  fresh: ClusterPlan,
+  { backup, backupId, yes = false }: BackupChoice,
+): Promise<PlannedRestore> {
+  const request = {
+    backupFolder: resolve(backup),
+    backupId,
+    nowMs: Date.now(),
+    allowsDisagreement: yes,
+  }
+  const disk = createNodeDisk()
+  const { plan, summary } = planRestore(disk, fresh, request)
+  if (summary.isSalvaged && !yes) {
+    const { manifest } = openBackup({ disk, folder: request.backupFolder }, summary.backupId)
+    const report = reportIn(manifest)
+    if (report !== undefined)
+      process.stderr.write(`${reportLines(report).map(printable).join('\n')}\n\n`)
+    const question = `Backup ${summary.backupId} was salvaged, so ${salvagedMeans}. Restore it?`
+    await confirmByName(
+      question,
+      'restore',
+      `backup ${summary.backupId} is salvaged, and no plan was written`,
+    )
+  }
+  return { plan, report: restoreReport(plan, summary), hasUsers: summary.users.length > 0 }
+}
+
+const salvagedMeans =
+  'it may lack acknowledged records, and transactions may be incomplete or repeated (quorate backup verify lists them)'
+
+/** Only a restore can create a cluster of this size. Unlike a single node, it looks fault-tolerant but is not. */
+const twoNodesWarning =
+  '! a cluster of 2 nodes cannot survive the failure of a node; write a plan with 3 nodes, or add a third later with quorate cluster add-node'
+
+function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
+  const { backupId, oldClusterId, cutTimeMs, topics, users, reduced } = summary
+  const time = new Date(cutTimeMs).toISOString()
+  return [
+    `the plan restores backup ${backupId}: ${counted(topics, 'topic')} of cluster ${oldClusterId}, as of ${time}`,
+    ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
+    ...(summary.disagreement === undefined ? [] : [`! ${printable(summary.disagreement)}`]),
+    ...(plan.nodes.length === 2 ? [twoNodesWarning] : []),
+    ...reduced.map(
+      ({ topic, replicas }) =>
+        `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, run quorate cluster rebalance to get them back`,
+    ),
+    ...(users.length === 0
+      ? []
+      : [
+          `restored users: ${users.map(printable).join(', ')}`,
+          '! users and credentials that were removed after the backup are valid again; remove them again',
+        ]),
+    ...securityNotes(plan, summary),
+    `! disable all nodes of cluster ${oldClusterId} before you start the new ones, because a majority of them could still serve old clients`,
+    '! write a new plan for each restore, because two clusters from one plan would give out the same offsets',
+    '! restart your applications afterwards, because a running client refuses the new cluster',
+  ]
+    .map((line) => `${line}\n`)
+    .join('')
+}
+
+function securityNotes({ authority }: ClusterPlan, { wasLocked }: RestoreSummary): string[] {
+  if (authority === undefined) {
+    const withoutTls =
+      '! the new cluster is locked like the old one, but has no certificates; for TLS, write the plan with --secure, or start the nodes with --tls-cert'
+    return wasLocked ? [withoutTls] : []
+  }
+  return [
+    wasLocked
+      ? '! the new cluster has a new certificate authority, so give clients the new ca.pem'
+      : '! the old cluster was not locked, but the new one is, so clients need a login and the new ca.pem',
+  ]
+}
+
+/** The usual advice for these errors is to choose another backup or directory, but the plan has fixed the backup. */
+const unusableBackup: ReadonlySet<ErrorCode> = new Set([
+  'QUORATE_BACKUP_NOT_FOUND',
+  'QUORATE_BACKUP_DAMAGED',
+  'QUORATE_BACKUP_FOREIGN',
+])
+
+/** Formats a founding node's data directory from the backup that the plan names. */
+export function formatFromBackup(
+  plan: ClusterPlan,
+  node: string,
+  data: string,
+  backup: string,
+): void {
+  const bar = progressBar()
+  const progress = (doneBytes: number, totalBytes: number): void =>
+    bar.show('restoring', doneBytes, totalBytes)
+  try {
+    restoreNode(createNodeDisk(), plan, node, data, { folder: resolve(backup), progress })
+  } catch (error) {
+    if (!(error instanceof QuorateError) || !unusableBackup.has(error.code)) throw error
+    const next = `copy backup ${plan.restore?.backupId} to this machine again; to restore another backup, write a new plan and format every node from it`
+    throw new GuidedError(error, { next })
+  } finally {
+    bar.clear()
+  }
+}

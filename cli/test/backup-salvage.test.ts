@@ -1,0 +1,124 @@
+// `backup create --data` on the real file system: its lock, its flags and what it prints.
+import * as fs from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
+import { readFileSync } from '@quorate/node/storage/folder/checked-text'
+import { lockDataFolder } from '@quorate/node/storage/folder/lock.io'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { filesIn } from '../../backup/test/data-files.ts'
+import { TestCluster } from '../../node/test/node/cluster.ts'
+import { backup } from './backup-command.ts'
+
+const root = fs.mkdtempSync(join(tmpdir(), 'quorate-backup-salvage-'))
+const data = join(root, 'n1')
+afterAll(() => fs.rmSync(root, { recursive: true, force: true }))
+
+// The data directory is that of a simulated node, which has two of the three partitions.
+beforeAll(() => {
+  const cluster = TestCluster.ready('salvage-command', 3)
+  const client = cluster.client('n1')
+  client.create('orders')
+  client.create('spread', { partitions: 3, replicas: 2 })
+  client.produce('orders', 'a')
+  cluster.pass(500)
+  cluster.crash('n1')
+  const disk = cluster.node('n1').disk.process()
+  for (const path of filesIn(disk)) {
+    const copy = join(data, path.slice(dataFolder.length))
+    fs.mkdirSync(join(copy, '..'), { recursive: true })
+    fs.writeFileSync(copy, readFileSync(disk, path)!)
+  }
+})
+
+test('it says how to go on without a partition, and then prints the report, as verify does', async () => {
+  const folder = join(root, 'backup')
+  const refused = await backup('create', folder, '--data', data)
+  expect(refused.exitCode).toBe(1)
+  expect(refused.err).toMatch(/n1 has no replica of 1 partition.*of spread \(on n2, n3\)/)
+  expect(refused.err).toMatch(/next: add --partial .* on each surviving node of n2, n3 /)
+  const { out } = await backup('create', folder, '--data', data, '--partial')
+  const [created, ...report] = out.split('\n')
+  expect(created).toMatch(/^created 000001-\w+: salvaged, 4 partitions, /)
+  expect(out).toMatch(
+    /\nTOPIC +PARTITION +LAST-OFFSET +LAST-TIME +STATE +SOURCE\norders +0 +0 +\d{4}-\S+ +whole +node n1\n/,
+  )
+  expect(out).toMatch(/\n! spread\/\d is missing, and would be restored empty/)
+  expect(out).toContain('No transaction was found to be torn or repeated.')
+  expect((await backup('verify', folder)).out.split('\n').slice(1)).toEqual(report)
+  const json = await backup(
+    'create',
+    folder,
+    '--data',
+    data,
+    '--partial',
+    '--keep',
+    '1',
+    '-o',
+    'json',
+  )
+  expect(JSON.parse(json.out)).toMatchObject({
+    kind: 'salvaged',
+    removed: [expect.stringMatching(/^000001-/)],
+    report: { nodes: ['n1'], partitions: { length: 4 } },
+  })
+})
+
+test('it refuses a node that runs', async () => {
+  const held = await lockDataFolder(data)
+  const { err } = await backup('create', join(root, 'unused'), '--data', data).finally(held.release)
+  expect(err).toMatch(/^QUORATE_DATA_IN_USE.*\nnext: stop and disable the node first/)
+})
+
+test('it reads a directory in which it cannot write its process id', async () => {
+  fs.mkdirSync(join(data, 'pid'))
+  const { exitCode } = await backup('create', join(root, 'read-only'), '--data', data, '--partial')
+  fs.rmdirSync(join(data, 'pid'))
+  expect(exitCode).toBe(0)
+})
+
+test('--keep says how to go on when a damaged manifest keeps it from removing backups', async () => {
+  const folder = join(root, 'blocked')
+  const create = () => backup('create', folder, '--data', data, '--partial', '--keep', '1')
+  await create()
+  await backup('create', folder, '--data', data, '--partial')
+  const manifests = () => fs.readdirSync(join(folder, 'manifests')).sort()
+  const oldest = join(folder, 'manifests', manifests()[0]!)
+  fs.truncateSync(oldest, 10)
+  const blocked = await create()
+  expect(blocked.err).toMatch(/removed nothing.*\nnext: .* or delete it /)
+  expect(blocked.exitCode).toBe(1)
+  expect(manifests()).toHaveLength(3)
+  fs.rmSync(oldest)
+  expect((await create()).err).toBe('')
+  expect(manifests()).toHaveLength(1)
+})
+
+test('the advice for an unusable backup directory is about that directory, and not about a node', async () => {
+  fs.symlinkSync(join(root, 'not-mounted'), join(root, 'dangling'))
+  const { err } = await backup('create', join(root, 'dangling/prod'), '--data', data)
+  expect(err).toMatch(/dangling\/prod.*\nnext: check that path and its disk/s)
+})
+
+test('no backup is written into a data directory, whether it reads a cluster or a stopped node', async () => {
+  fs.symlinkSync(join(data, 'wal'), join(root, 'link'))
+  const before = fs.readdirSync(data, { recursive: true })
+  for (const source of [`--data=${data}`, '--server=127.0.0.1:1']) {
+    for (const folder of [data, join(data, 'backups/prod'), join(root, 'link/prod')]) {
+      const { err, exitCode } = await backup('create', folder, source)
+      expect(err).toContain(`must not be inside the data directory ${fs.realpathSync(data)},`)
+      expect(exitCode).toBe(2)
+    }
+  }
+  expect(fs.readdirSync(data, { recursive: true })).toEqual(before)
+})
+
+test.each([
+  [['unused', '--data', 'n1', '--server', '127.0.0.1:1'], '--server is for a running cluster'],
+  [['unused', '--data', 'n1', '--rate', '1MiB'], '--rate is for a running cluster'],
+  [['unused', '--data', '.'], 'give --data the data directory of a node that has survived'],
+])('it refuses %j, and creates nothing', async ([folder, flag, from, ...more], words) => {
+  const target = from === '.' ? `${root}-unused` : join(root, folder!)
+  expect((await backup('create', target, flag!, join(root, from!), ...more)).err).toContain(words)
+  expect(fs.existsSync(target)).toBe(false)
+})

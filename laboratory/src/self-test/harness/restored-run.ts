@@ -1,0 +1,119 @@
+// Restores a backup onto a new simulated cluster, runs a workload there with one power cut, and checks the result. The
+// cluster has a simulation of its own, which begins at the time of the restore.
+import { simulatedEpochMs } from '@quorate/actors/testing'
+import { restoreNode } from '@quorate/backup/restore/restore-node'
+import { planRestore } from '@quorate/backup/restore/restore-plan'
+import { type Origin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { dataFolder } from '../../simulator/cluster/simulated-node.ts'
+import type { Plan } from '../../simulator/plan/plan.ts'
+import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.ts'
+import { checkRestore, type Restore, unfinishedWork } from '../checkers/restore-rules.ts'
+import { BackupMachine } from '../workloads/backup-machine.ts'
+import { RestoredTraffic } from '../workloads/restored-traffic.ts'
+
+export interface RestoreOrder extends Pick<Restore, 'before' | 'old' | 'siblings' | 'count'> {
+  /** The wall clock at which the new cluster is planned and started. */
+  readonly timeMs: number
+}
+
+/** The time within which the new cluster must finish the restored work. It exceeds every deadline of a transaction. */
+const finishMs = 600_000
+const firstPollMs = 500
+const downMs = 300
+/** Retention needs two passes, 5 s apart, to close and then delete a segment that it takes for expired. */
+const retentionMs = 11_000
+/** A backup that is older than this could expire, so its cluster runs for at least `retentionMs`. */
+const oldMs = 86_400_000
+/** The overdue ticks of a schedule make entries that are larger than the WAL files of most fault plans. */
+const tickWalFileBytes = 2 * 1024 * 1024
+
+/** Returns the new cluster after its run. Its `violations` include those of the restore. */
+export function runRestored(old: SimulatedCluster, order: RestoreOrder): SimulatedCluster {
+  const { before, timeMs, count } = order
+  const plan = restoredPlan(old.plan, order.siblings.length + 1)
+  const trace = (atMs: number, event: string, fields: object) =>
+    old.trace(event, { ...fields, atMs })
+  const cluster = new SimulatedCluster(plan, old.traced ? trace : undefined, originOf(order))
+  const { simulation, alarms } = cluster
+  const startMs = simulation.nowMs
+  if (cluster.clusterId === old.clusterId) alarms.push('it has the id of the old cluster')
+  const machine = new BackupMachine(cluster, () => {})
+  const traffic = new RestoredTraffic(cluster, before)
+  const own = cluster.backups.history
+  const committed: Restore['committed'][number][] = []
+  own.onCommitted = (shard, entry) => {
+    for (const record of recordsIn(entry)) committed.push({ ...record, shard })
+  }
+  cluster.start()
+  machine.client.connect()
+  traffic.start()
+  traffic.send()
+  traffic.awaitSends()
+  traffic.send()
+  const struck = cluster.nodes[simulation.random.integer('restored/power', plan.nodes)]!
+  struck.crash('power')
+  cluster.waitUntil(() => false, downMs)
+  struck.start()
+  traffic.awaitSends()
+  count('dead letters replayed', traffic.replayDeadLetters())
+  if (timeMs - before.backup.manifest.timeMs > oldMs) {
+    simulation.runUntilTrue(() => cluster.violated, startMs + retentionMs)
+    count('restores of old backups')
+  }
+  const finished = finish(cluster, machine, before)
+  if (finished !== undefined) traffic.readBack(finished)
+  const after = cluster.violated ? undefined : imageNow(cluster, machine)
+  if (after === undefined) return cluster
+  const [{ observed }, elapsedMs] = [traffic, simulation.nowMs - startMs]
+  alarms.push(...checkRestore({ ...order, after, own, committed, elapsedMs, observed }))
+  return cluster
+}
+
+/** Returns the fault plan of the new cluster. It keeps the settings of the old one, and has no steps. */
+function restoredPlan(
+  { version, seed, settings, workload, users, timers, backup }: Plan,
+  number: number,
+): Plan {
+  const { calendarSpeed: _, formedAtLevel: __, ...kept } = settings
+  return {
+    // Another seed gives the cluster another id.
+    ...{ version, seed: seed + number * 1_000_000_007, steps: [] },
+    settings: timers ? { ...kept, walFileBytes: tickWalFileBytes } : kept,
+    nodes: backup!.nodes as Plan['nodes'],
+    workload: { ...workload, producers: 1 },
+    ...(users && { users }),
+    backup: backup!,
+  }
+}
+
+function originOf({ before: { backup }, timeMs }: RestoreOrder): Origin {
+  const request = { backupFolder: backup.folder, backupId: backup.manifest.id, nowMs: timeMs }
+  return {
+    startMs: timeMs - simulatedEpochMs,
+    plan: (fresh) => planRestore(backup.disk, fresh, request).plan,
+    format: (disk, plan, node) => restoreNode(disk, plan, node, dataFolder, backup),
+  }
+}
+
+/** Waits until the cluster has finished all restored and new work, and returns a backup that shows this. */
+function finish(
+  cluster: SimulatedCluster,
+  machine: BackupMachine,
+  before: BackupImage,
+): BackupImage | undefined {
+  for (let pollMs = firstPollMs; !cluster.violated; pollMs *= 2) {
+    cluster.waitUntil(() => false, pollMs)
+    const now = imageNow(cluster, machine)
+    const open = now === undefined ? [] : unfinishedWork(before, now)
+    if (open.length === 0) return now
+    if (pollMs > finishMs / 2) cluster.alarms.push(...open)
+  }
+  return undefined
+}
+
+function imageNow(cluster: SimulatedCluster, machine: BackupMachine): BackupImage | undefined {
+  const backup = machine.take()
+  if (backup === undefined && !cluster.violated)
+    cluster.alarms.push(`it cannot be backed up: ${machine.failure}`)
+  return backup && imageOf(backup)
+}

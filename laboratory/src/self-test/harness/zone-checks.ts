@@ -1,0 +1,92 @@
+// The checks of a fault plan with zones. While a zone is lost, every partition must keep taking writes. After the
+// faults, one rebalancing must leave no shard at a risk that the cluster's nodes could avoid.
+import { eventClass } from '@quorate/actors/testing'
+import type { ClusterStatus } from '@quorate/protocol'
+import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { Plan, Step } from '../../simulator/plan/plan.ts'
+import { isChange } from '../faults/membership.ts'
+import type { Workload } from '../workloads/workload.ts'
+
+/** Once a zone's outage is the only fault, the cluster has this long to acknowledge a write in every partition. */
+const failoverMs = 4_000
+/** The writes that prove this are sent this long before the outage ends. */
+const probeMs = 2_000
+const spreadMs = 120_000
+const askAgainMs = 500
+const askOptions = { deadlineMs: 5_000, repeatable: true }
+
+export class ZoneChecks {
+  /** The number of outages in which every partition has acknowledged a write. */
+  survived = 0
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+
+  constructor(cluster: SimulatedCluster, workload: Workload) {
+    this.#cluster = cluster
+    this.#workload = workload
+  }
+
+  /** True once every node is ready, which means that the metadata has its zone. */
+  get isFormed(): boolean {
+    const { nodes } = this.#cluster
+    return nodes.every(({ broker }) => broker?.ready().every(({ ok }) => ok))
+  }
+
+  /** Schedules the writes that test each outage. Call it when the faults are scheduled. */
+  start(): void {
+    const { simulation, plan, alarms } = this.#cluster
+    for (const { atMs, forMs, target } of outagesToSurvive(plan)) {
+      const endMs = simulation.nowMs + atMs + forMs
+      simulation.at(endMs - probeMs, eventClass.fault, () => {
+        const from = this.#workload.sends.length
+        this.#workload.sendLast()
+        const probes = this.#workload.sends.slice(from)
+        simulation.at(endMs - 1, eventClass.fault, () => {
+          const stopped = [...probes.keys()].filter((at) => probes[at]!.outcome !== 'acked')
+          if (stopped.length === 0) this.survived += 1
+          else alarms.push(`no write succeeds while ${target} is lost, in partitions: ${stopped}`)
+        })
+      })
+    }
+  }
+
+  /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
+  spread(): boolean {
+    const { reader } = this.#workload
+    let isSpread = false
+    const check = (): void =>
+      reader.call<ClusterStatus>('status', undefined, undefined, askOptions, (status) => {
+        isSpread = status !== undefined && isSettledAndSpread(status)
+        if (!isSpread) reader.host.setTimer(check, askAgainMs)
+      })
+    const rebalance = (): void =>
+      reader.call('rebalance', undefined, {}, askOptions, (reply) => {
+        reader.host.setTimer(reply === undefined ? rebalance : check, askAgainMs)
+      })
+    rebalance()
+    return this.#cluster.waitUntil(() => isSpread, spreadMs)
+  }
+}
+
+function isSettledAndSpread({ rebalancing, movesCount, zoneRisks }: ClusterStatus): boolean {
+  if (rebalancing || movesCount > 0 || zoneRisks === undefined) return false
+  return zoneRisks.every(({ remedy }) => remedy === 'add-zones' || remedy === 'three-replicas')
+}
+
+/**
+ * Returns the steps that take a zone away, and during which the cluster must keep taking writes. That is certain only
+ * if the topic was placed over three zones and has not moved, and if the other faults end early enough.
+ */
+function outagesToSurvive({ zones, steps, settings, workload }: Plan): Step[] {
+  const isSpread = (zones?.count ?? 0) >= 3 && workload.replicas === 3
+  const isPlacedOnce =
+    settings.formedAtLevel === undefined && !steps.some(({ fault }) => isChange(fault))
+  if (!isSpread || !isPlacedOnce) return []
+  return steps.filter((outage) => {
+    const endMs = outage.atMs + outage.forMs
+    const isOver = (step: Step) =>
+      step === outage || step.atMs >= endMs || step.atMs + step.forMs <= endMs - failoverMs
+    const isLong = outage.forMs >= failoverMs && endMs <= workload.durationMs
+    return outage.target.startsWith('zone:') && isLong && steps.every(isOver)
+  })
+}

@@ -1,0 +1,138 @@
+// Sends the transactions, half messages and delayed records of a fault plan whose `held` field is set. It
+// starts the senders in every client process and, once the faults are over, enforces the time limits of
+// checkers/held-bounds.ts. checkers/held-ledger.ts checks what happens meanwhile.
+import { eventClass } from '@quorate/actors/testing'
+import type { Call } from '../../simulator/checkers/held-account.ts'
+import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { PlanSettings } from '../../simulator/plan/plan.ts'
+import { type Debt, debtsOf } from '../checkers/held-bounds.ts'
+import type { SimulatedClient } from '../clients/simulated-client.ts'
+import {
+  consumeAndSend,
+  DelaySender,
+  HalfSender,
+  SenderProcess,
+  sendTransaction,
+} from './held-senders.ts'
+import { SideTopic } from './side-topic.ts'
+import type { Workload } from './workload.ts'
+
+const tickMs = 100
+/** How long a call may take beyond its own timeout. */
+const callMs = 30_000
+/**
+ * The time limit for all held records to be released or dropped after the faults. It exceeds any delay,
+ * deadline or absence of a producer in a fault plan.
+ */
+const settleMs = 1_800_000
+
+export class HeldTraffic {
+  readonly sideTopic: SideTopic
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+  readonly #database = new Map<string, Call>()
+  readonly #senders: SenderProcess[] = []
+  /**
+   * Maps each piece of work that the cluster still has to do to the time from which its time limit is
+   * counted. The map is undefined until the limits apply.
+   */
+  #debts: ReadonlyMap<string, number> | undefined
+  #isCalm = false
+
+  constructor(cluster: SimulatedCluster, workload: Workload) {
+    this.#cluster = cluster
+    this.#workload = workload
+    this.sideTopic = new SideTopic(workload.reader, cluster.plan.workload.replicas)
+    workload.restartListeners.push((client) => this.#startIn(client))
+  }
+
+  start(): void {
+    for (const client of this.#workload.clients) this.#startIn(client)
+  }
+
+  stop(): void {
+    this.#isCalm = true
+    for (const sender of this.#senders) sender.isCalm = true
+  }
+
+  /** Starts to check periodically that work on held records finishes in time. Further calls do nothing. */
+  beginBounds(): void {
+    if (this.#debts !== undefined) return
+    const { simulation } = this.#cluster
+    const tick = (): void => {
+      this.#tick()
+      simulation.at(simulation.nowMs + tickMs, eventClass.fault, tick)
+    }
+    tick()
+  }
+
+  settleAll(): boolean {
+    this.beginBounds()
+    this.#tick()
+    return this.#cluster.waitUntil(() => this.#debts!.size === 0, settleMs)
+  }
+
+  /** Whether the final read has reached the end of every partition. */
+  isAllRead(): boolean {
+    const { held, topic } = this.#cluster
+    return topic!.members.every((_, partition) => {
+      const { records, readTo = 0 } = held.ledger.logOf({ topicId: topic!.id, partition })
+      return Math.max(readTo, this.#workload.starts.get(partition) ?? 0) === records.length
+    })
+  }
+
+  #startIn(client: SimulatedClient): void {
+    const sender = new SenderProcess(this.#cluster, this.#workload, client, this.#senders.length)
+    const { transactionEveryMs, halfEveryMs, delayEveryMs, keyEveryMs, outputEvery } = sender.plan
+    const sends = new DelaySender(sender)
+    this.#senders.push(sender)
+    sender.isCalm = this.#isCalm
+    sender.every(transactionEveryMs, () => sendTransaction(sender))
+    sender.every(delayEveryMs, () => sends.sendDelayed())
+    sender.every(keyEveryMs, () => sends.sendKeyed())
+    if (outputEvery > 0) consumeAndSend(sender)
+    if (halfEveryMs === 0) return
+    const halves = new HalfSender(sender, this.#database)
+    sender.every(halfEveryMs, () => halves.send())
+  }
+
+  #tick(): void {
+    const { simulation, held, nodes } = this.#cluster
+    // A graceful shutdown may outlast the faults, so restart the time limits for as long as any node is stopping.
+    if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
+    const debts = new Map<string, number>()
+    for (const [text, withinMs] of this.#owed()) {
+      const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs
+      debts.set(text, sinceMs)
+      if (simulation.nowMs - sinceMs >= withinMs)
+        held.ledger.violations.push(`${text} within ${withinMs} ms`)
+    }
+    this.#debts = debts
+  }
+
+  *#owed(): Generator<Debt> {
+    const { held, plan, topic } = this.#cluster
+    const { workMs, timeoutMs, outputEvery } = plan.held!
+    const living = this.#senders.filter(({ host }) => !host.crashed)
+    const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
+    for (const { open } of living)
+      for (const { name } of open) yield [`${name} does not end`, givenMs + callMs]
+    if (!this.sideTopic.idle) yield ['deleting or creating a topic does not finish', 2 * callMs]
+    for (const partition of outputEvery > 0 ? topic!.members.keys() : []) {
+      const { key, consumedFrom } = held.ledger.logOf({ topicId: topic!.id, partition })
+      if (consumedFrom === undefined) yield [`${key} is not consumed`, callMs]
+    }
+    yield* debtsOf(held.ledger.account, {
+      ...{ wallMs: held.wallMs, releaseMs: releaseMsOf(plan.settings), workMs },
+      hasMember: (name) => living.some(({ producerGroup }) => producerGroup === name),
+    })
+  }
+}
+
+/**
+ * Returns the time limit for making a held record readable once it is committed or due. A log that replicates
+ * only one entry per round trip needs longer, because ordinary records have queued up.
+ */
+function releaseMsOf({ inflightMessagesMax, inflightBytesMax }: PlanSettings): number {
+  return inflightMessagesMax === 1 || inflightBytesMax === 1 ? 60_000 : 5_000
+}

@@ -1,0 +1,90 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { repository } from '../../../quorate/test/docs/reference.ts'
+
+/**
+ * Every time of a minute or more in the product, and the clock by which it passes in a soak test (soak-plans.ts),
+ * where the calendar runs 900 times as fast as timers. `calendar`: as it stands. `timers`: together with
+ * all shorter ones, so 900 times as slowly. `option`: by timers too, and cluster.ts sets it to what it
+ * would be by the calendar.
+ */
+const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
+  'actors/src/limits.ts maxHostDelayMs': 'timers',
+  'client/src/core/group/session.ts linkTimeoutMs': 'timers',
+  'client/src/core/group/work-watch.ts longTimeoutMs': 'timers',
+  'client/src/core/producer/lane.ts restMs': 'calendar',
+  'client/src/core/transact/transact-limits.ts callbackMs': 'timers',
+  'client/src/core/transact/transact-limits.ts deadlineAheadMs': 'calendar',
+  'client/src/common/limits.ts loginWarningMs': 'timers',
+  'client/src/common/limits.ts resendMs': 'timers',
+  'client/src/stores/store-limits.ts sweepMs': 'timers',
+  'client/src/stores/table.ts longestKeepMs': 'calendar',
+  'node/src/assembly/node-pressure.ts defaultLagMs': 'timers',
+  'backup/src/online/run.ts giveUpMs': 'timers',
+  'node/src/limits/held-limits.ts checkAbsenceMs': 'timers',
+  'node/src/limits/held-limits.ts checkPauseMs': 'timers',
+  'node/src/doors/http/cookie.ts cookieLifetimeMs': 'calendar',
+  'node/src/doors/http/limits.ts keepAliveMs': 'timers',
+  'node/src/handlers/backup/logs.ts auditIntervalMs': 'timers',
+  'node/src/doors/nats/limits.ts pingIntervalMs': 'timers',
+  'node/src/doors/nats/rationed-log.ts periodMs': 'timers',
+  'node/src/doors/nats/subject-rights.ts replyWindowMs': 'timers',
+  'node/src/fabric/fabric-connections.io.ts repeatLogMs': 'timers',
+  'node/src/access/audit.ts periodMs': 'timers',
+  'node/src/access/throttle.ts quietMs': 'timers',
+  'node/src/limits/group-limits.ts filterProtectionMs': 'calendar',
+  'node/src/limits/group-limits.ts groupIdleMs': 'calendar',
+  'node/src/limits/group-limits.ts groupSeenMs': 'calendar',
+  'node/src/handlers/doctor/thresholds.ts catchUpMs': 'timers',
+  'node/src/handlers/doctor/thresholds.ts longBackoffMs': 'calendar',
+  'node/src/limits/held-limits.ts decisionMemoryMs': 'calendar',
+  'node/src/limits/limits.ts catchUpHoldMs': 'timers',
+  'node/src/limits/limits.ts lockQuietMs': 'timers',
+  'node/src/limits/limits.ts producerExpiryMs': 'calendar',
+  'node/src/limits/limits.ts producerSilenceMs': 'calendar',
+  'node/src/metadata/letter-topics.ts retentionMs': 'calendar',
+  'protocol/src/topic-options.ts defaultIdempotencyWindowMs': 'calendar',
+  'protocol/src/topic-options.ts defaultRetentionMs': 'calendar',
+  'protocol/src/topic-options.ts defaultSegmentMs': 'calendar',
+  'node/src/partition/delivery/delivery-service.ts restMs': 'timers',
+  'node/src/partition/leases/flow.ts usualSpanMs': 'timers',
+  'node/src/storage/folder/options.ts scrubCycleMs': 'option',
+  'node/src/storage/scrubber.ts startPauseMs': 'timers',
+  'protocol/src/certificate-life.ts warnAheadMaxMs': 'calendar',
+  'protocol/src/held-limits.ts timeoutMs': 'calendar',
+}
+
+const minuteMs = 60_000
+
+function periodsOf(text: string): string[] {
+  const value = String.raw`([\d_]+(?:\s*\*\s*[\w.]+)*|[\w.]+Ms)`
+  const named = new RegExp(
+    String.raw`(\w+Ms)\??\s*(?::\s*\w+)?\s*[:=]\s*(?:\{\s*value:\s*)?(?:[\w.]+ \?\? )?${value}`,
+    'g',
+  )
+  return [...text.matchAll(named)].flatMap(([, name, expression]) => {
+    const factors = expression!.split('*').map((factor) => {
+      const word = factor.trim().replaceAll('_', '')
+      return word === 'dayMs' ? 86_400_000 : Number(word)
+    })
+    const ms = factors.reduce((product, factor) => product * factor, 1)
+    return ms >= minuteMs && name !== 'dayMs' && !name!.endsWith('PerMs') ? [name!] : []
+  })
+}
+
+test('every time of a minute or more in the product is known to the soak tests of the laboratory', () => {
+  const folders = ['protocol', 'raft', 'actors', 'client', 'node', 'backup'].map(
+    (each) => `${each}/src`,
+  )
+  const files = folders.flatMap((folder) =>
+    readdirSync(join(repository, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.ts'))
+      .map((name) => `${folder}/${name}`),
+  )
+  const product = files.filter((file) => !file.includes('/testing/'))
+  const found = product.flatMap((file) =>
+    periodsOf(readFileSync(join(repository, file), 'utf8')).map((name) => `${file} ${name}`),
+  )
+  expect([...new Set(found)].toSorted()).toEqual(Object.keys(periods).toSorted())
+})

@@ -1,4 +1,0 @@
-// The package `quorate` offers the client library under its own name, so that one install gives a
-// program both the broker and `import { connect, topic } from 'quorate'`. Nothing in the broker
-// imports this file.
-export * from '@quorate/client'
