@@ -142,8 +142,15 @@ export {
   type TopicUse,
   transactNeeds,
 } from './rights.ts'
-export type { JsonSchema, Schema } from './schema.ts'
-export { matches, ruleOf, validated } from './schema-check.ts'
+export {
+  type AnyFields,
+  type JsonSchema,
+  type Schema,
+  type Shape,
+  s,
+  type ValueOf,
+} from './schema.ts'
+export { Mismatch, matches, readJson, readValue, ruleOf, validated } from './schema-check.ts'
 export {
   type DelayedRecord,
   delayedRecord,

@@ -7,7 +7,7 @@ import type { JsonSchema, Schema } from './schema.ts'
 type JsonObject = Readonly<Record<string, unknown>>
 
 /** Describes the first part of a value that does not match its schema. */
-class Mismatch {
+export class Mismatch {
   /**
    * The keys and indexes that lead from the root to the invalid part. They are added as the recursion unwinds, so
    * validating a correct value builds no path.
@@ -19,6 +19,11 @@ class Mismatch {
   constructor(problem: string) {
     this.problem = problem
   }
+
+  /** Returns a sentence such as "nodes.0.id must be a string". `name` is the subject if the whole value is invalid. */
+  describe(name = 'the value'): string {
+    return `${this.path.join('.') || name} ${this.problem}`
+  }
 }
 
 /** Returns the value without unknown fields. Throws an error that names the first invalid field. */
@@ -27,7 +32,26 @@ export function validated<Value>(schema: Schema<Value>, value: unknown, name: st
   const result = read(schema, value)
   if (!(result instanceof Mismatch)) return result as Value
   const code = result.isArgument ? 'QUORATE_INVALID_ARGUMENT' : 'QUORATE_INVALID_REQUEST'
-  throw new QuorateError(code, `${result.path.join('.') || name} ${result.problem}`)
+  throw new QuorateError(code, result.describe(name))
+}
+
+/**
+ * Returns the value without unknown fields, and with its fields in the order of the schema. For an invalid value, it
+ * returns a `Mismatch`, so that the caller can throw its own error.
+ */
+export function readValue<Value>(schema: Schema<Value>, value: unknown): Value | Mismatch {
+  return read(schema, value) as Value | Mismatch
+}
+
+/** Like `readValue`, but parses the text first. The `Mismatch` of a syntax error does not quote the text. */
+export function readJson<Value>(schema: Schema<Value>, text: string): Value | Mismatch {
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    return new Mismatch('is not valid JSON')
+  }
+  return readValue(schema, value)
 }
 
 export function matches<Value>(schema: Schema<Value>, value: unknown): value is Value {
@@ -35,12 +59,15 @@ export function matches<Value>(schema: Schema<Value>, value: unknown): value is 
 }
 
 function read(schema: JsonSchema, value: unknown): unknown {
-  const result = readShape(schema, value)
+  let result = readShape(schema, value)
+  if (schema.test !== undefined && !(result instanceof Mismatch) && !schema.test(result as never))
+    result = new Mismatch(`must be ${ruleOf(schema)}`)
   if (schema.isArgument && result instanceof Mismatch) result.isArgument = true
   return result
 }
 
 function readShape(schema: JsonSchema, value: unknown): unknown {
+  if (schema.tag !== undefined) return readTagged(schema.tag, schema.anyOf ?? [], value)
   for (const option of schema.anyOf ?? []) {
     const result = read(option, value)
     if (!(result instanceof Mismatch)) return result
@@ -48,8 +75,24 @@ function readShape(schema: JsonSchema, value: unknown): unknown {
   if (schema.anyOf !== undefined || !fits(schema, value)) {
     return new Mismatch(`must be ${ruleOf(schema)}`)
   }
-  if (schema.items !== undefined) return readItems(schema.items, value as unknown[])
+  if (schema.type === 'array') return readItems(schema, value as unknown[])
   return schema.type === 'object' ? readFields(schema, value as JsonObject) : value
+}
+
+function readTagged(tag: string, options: readonly JsonSchema[], value: unknown): unknown {
+  if (!isObject(value)) return new Mismatch(`must be an object with ${tag}`)
+  const tagsOf = (option: JsonSchema) => option.properties?.[tag]?.enum ?? []
+  const option = options.find((each) => tagsOf(each).includes(value[tag] as string))
+  if (option !== undefined) return read(option, value)
+  return below(tag, new Mismatch(`must be ${ruleOf({ enum: options.flatMap(tagsOf) })}`))
+}
+
+/** The compiled patterns by their source. It is bounded, because patterns come only from schemas. */
+const patterns = new Map<string, RegExp>()
+
+function compiled(source: string): RegExp {
+  if (!patterns.has(source)) patterns.set(source, new RegExp(source))
+  return patterns.get(source)!
 }
 
 /** Checks the type and the bounds of the value itself, but not its items or fields. */
@@ -61,7 +104,7 @@ function fits(schema: JsonSchema, value: unknown): boolean {
       return (
         typeof value === 'string' &&
         within(value.length, schema.minLength, schema.maxLength) &&
-        (schema.pattern === undefined || new RegExp(schema.pattern).test(value))
+        (schema.pattern === undefined || compiled(schema.pattern).test(value))
       )
     case 'integer':
       return Number.isSafeInteger(value) && within(value as number, schema.minimum, schema.maximum)
@@ -74,13 +117,14 @@ function fits(schema: JsonSchema, value: unknown): boolean {
     case 'object':
       return isObject(value)
     default:
-      return schema.enum?.includes(value as string) ?? false
+      return schema.enum?.includes(value as string) ?? value !== undefined
   }
 }
 
-function readItems(schema: JsonSchema, items: readonly unknown[]): unknown[] | Mismatch {
+function readItems(list: JsonSchema, items: readonly unknown[]): unknown[] | Mismatch {
   const kept: unknown[] = []
   for (const [index, item] of items.entries()) {
+    const schema = list.prefixItems?.[index] ?? list.items ?? {}
     const result = read(schema, item)
     if (!(result instanceof Mismatch)) kept.push(result)
     else if (!schema.ignoreInvalid) return below(index, result)
@@ -98,16 +142,19 @@ function readFields(schema: JsonSchema, given: JsonObject): JsonObject | Mismatc
     if (result instanceof Mismatch) return below(name.slice(0, 100), result)
     kept.push([name, result])
   }
-  for (const [name, field] of Object.entries(properties)) {
+  // Unlike an assignment, `fromEntries` keeps a header that is named __proto__.
+  const fields = Object.fromEntries(kept)
+  for (const name in properties) {
+    const field = properties[name]!
     const value = given[name]
+    if (field.default !== undefined) fields[name] = field.default
     const isAbsent = value === undefined || (value === null && field.nullable)
     if (isAbsent && !required.includes(name)) continue
     const result = read(field, value)
-    if (!(result instanceof Mismatch)) kept.push([name, result])
+    if (!(result instanceof Mismatch)) fields[name] = result
     else if (!field.ignoreInvalid) return below(name, result)
   }
-  // Unlike an assignment, `fromEntries` keeps a header that is named __proto__.
-  return Object.fromEntries(kept)
+  return fields
 }
 
 function below(step: string | number, mismatch: Mismatch): Mismatch {
@@ -143,12 +190,14 @@ export function ruleOf(schema: JsonSchema): string {
 function optionsOf(schema: JsonSchema): string[] {
   if (schema.enum !== undefined) return schema.enum.map((each) => JSON.stringify(each))
   return (
-    schema.anyOf?.flatMap((each) => (each.type === undefined ? optionsOf(each) : ruleOf(each))) ??
-    []
+    schema.anyOf?.flatMap((each) => (each.type === undefined ? optionsOf(each) : ruleOf(each))) ?? [
+      'present',
+    ]
   )
 }
 
 function sizeRule(min: number | undefined, max: number | undefined, unit: string): string {
+  if (max !== undefined && max === min) return ` of ${max} ${unit}${max === 1 ? '' : 's'}`
   if (max !== undefined) return ` of ${min === undefined ? 'at most' : `${min} to`} ${max} ${unit}s`
   return min === undefined ? '' : ` of at least ${min} ${unit}${min === 1 ? '' : 's'}`
 }

@@ -1,5 +1,5 @@
-// Builds the schemas of JSON requests and replies. A schema is plain JSON Schema data, so this package and
-// the client need no validation library. schema-check.ts validates values with it.
+// Builds the schemas of JSON requests, replies and files. A schema is plain JSON Schema data, so quorate needs
+// no validation library. schema-check.ts validates values with it.
 //
 // A body is defined once, as an object of documented fields. Its interface extends the `Shape` of those
 // fields, and `object<Interface>` makes the schema, so that editors show the interface's name wherever the
@@ -23,12 +23,19 @@ export interface JsonSchema {
   readonly maxLength?: number
   readonly pattern?: string
   readonly items?: JsonSchema
+  readonly prefixItems?: readonly JsonSchema[]
   readonly minItems?: number
   readonly maxItems?: number
   readonly properties?: Readonly<Record<string, JsonSchema>>
   readonly required?: readonly string[]
   /** The schema of the fields that `properties` does not list. `false` refuses such fields. */
   readonly additionalProperties?: JsonSchema | false
+  /** The value of a field that is absent. All results share it. */
+  readonly default?: unknown
+  /** The field whose value selects one option of `anyOf`. */
+  readonly tag?: string
+  /** A further condition, for what JSON Schema cannot express. It gets a value that is otherwise valid. */
+  readonly test?: (value: never) => boolean
   /** If set, `null` is treated as an absent field. */
   readonly nullable?: true
   /**
@@ -63,6 +70,8 @@ export type Fields<Value> = {
     : Schema<Value[Name]>
 }
 
+export type AnyFields = Record<string, JsonSchema | { readonly optional: JsonSchema }>
+
 type OptionalValue<Field> = Field extends { readonly optional: Schema<infer Value> }
   ? Value | (Field extends { readonly orUndefined: true } ? undefined : never)
   : never
@@ -78,12 +87,19 @@ export type Shape<Of> = {
     : never]?: OptionalValue<Of[Name]>
 }
 
+/** Any value that is present. */
+export const anything: Schema<unknown> = {}
 export const text: Schema<string> = { type: 'string' }
 export const flag: Schema<boolean> = { type: 'boolean' }
 export const number: Schema<number> = { type: 'number' }
 export const integer: Schema<number> = { type: 'integer' }
 /** A whole number that is not negative. */
 export const count: Schema<number> = { type: 'integer', minimum: 0 }
+
+/** A whole number within bounds, which are inclusive. */
+export function between(minimum: number, maximum: number): Schema<number> {
+  return { type: 'integer', minimum, maximum }
+}
 
 export function oneOf<const Values extends readonly Literal[]>(
   ...values: Values
@@ -97,8 +113,26 @@ export function anyOf<const Options extends readonly JsonSchema[]>(
   return { anyOf: options }
 }
 
-export function list<Item>(items: Schema<Item>): Schema<readonly Item[]> {
-  return { type: 'array', items }
+/** A union of objects whose field `tag` is a `oneOf`. Unlike `anyOf`, it reports the invalid field of the option. */
+export function tagged<const Options extends readonly JsonSchema[]>(
+  tag: string,
+  options: Options,
+): Schema<ValueOf<Options[number]>> {
+  return { anyOf: options, tag }
+}
+
+export function orNull<Value>(schema: Schema<Value>): Schema<Value | null> {
+  return { anyOf: [schema, oneOf(null)] }
+}
+
+export function tuple<const Items extends readonly JsonSchema[]>(
+  ...items: Items
+): Schema<{ readonly [Index in keyof Items]: ValueOf<Items[Index]> }> {
+  return { type: 'array', prefixItems: items, minItems: items.length, maxItems: items.length }
+}
+
+export function list<Item>(items: Schema<Item>, maxItems?: number): Schema<readonly Item[]> {
+  return { type: 'array', items, ...(maxItems !== undefined && { maxItems }) }
 }
 
 export function dictionary<Value>(values: Schema<Value>): Schema<Readonly<Record<string, Value>>> {
@@ -112,6 +146,19 @@ export function optional<Value>(schema: Schema<Value>): { readonly optional: Sch
 /** Like `optional`, but the type also allows an explicit `undefined`. */
 export function optionalOrUndefined<Value>(schema: Schema<Value>) {
   return { optional: schema, orUndefined: true } as const
+}
+
+export function withDefault<Value>(schema: Schema<Value>, value: NoInfer<Value>): Schema<Value> {
+  return { ...schema, default: value }
+}
+
+/** Adds a condition in code. OpenAPI cannot show it, so avoid it in the bodies of operations. */
+export function satisfying<Value, Narrow extends Value = Value>(
+  schema: Schema<Value>,
+  test: ((value: Value) => value is Narrow) | ((value: Value) => boolean),
+  description: string,
+): Schema<Narrow> {
+  return { ...(schema as JsonSchema), test, description }
 }
 
 /** Adds keywords, such as bounds, that do not change the type. */
@@ -144,19 +191,54 @@ export function object<Value>(fields: NoInfer<Fields<Value>>, title?: string): S
     properties: Object.fromEntries(
       entries.map(([name, field]) => [name, 'optional' in field ? field.optional : field]),
     ),
-    required: entries.flatMap(([name, field]) => ('optional' in field ? [] : [name])),
+    required: entries.flatMap(([name, field]) =>
+      'optional' in field || 'default' in field ? [] : [name],
+    ),
   }
 }
 
 /** Like `object`, but infers an anonymous type. The emitted declarations lose its fields' doc comments. */
-export function inline<Of extends Record<string, JsonSchema | { readonly optional: JsonSchema }>>(
+export function inline<Of extends AnyFields>(
   fields: Of,
   title?: string,
 ): Schema<{ [Name in keyof Shape<Of>]: Shape<Of>[Name] }> {
   return object(fields as never, title)
 }
 
+/** Like `inline`, but refuses unknown fields. */
+export function strict<Of extends AnyFields>(fields: Of) {
+  return closed(inline(fields))
+}
+
 /** Like `object`, but refuses an unknown field whose name resembles a known one. */
 export function request<Value>(fields: NoInfer<Fields<Value>>, title: string): Schema<Value> {
   return { ...object<Value>(fields, title), checkSpelling: true }
+}
+
+/** The builders under one name, for packages in which words such as `text` and `count` are taken: `s.list(s.text)`. */
+export const s = {
+  anyOf,
+  anything,
+  between,
+  closed,
+  count,
+  dictionary,
+  flag,
+  inline,
+  integer,
+  list,
+  matching,
+  number,
+  object,
+  oneOf,
+  optional,
+  optionalOrUndefined,
+  orNull,
+  refined,
+  satisfying,
+  strict,
+  tagged,
+  text,
+  tuple,
+  withDefault,
 }

@@ -2,7 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../src/error.ts'
 import {
   anyOf,
+  anything,
   argument,
+  between,
   closed,
   count,
   dictionary,
@@ -15,11 +17,17 @@ import {
   number,
   oneOf,
   optional,
+  orNull,
   refined,
   request,
+  satisfying,
+  strict,
+  tagged,
   text,
+  tuple,
+  withDefault,
 } from '../src/schema.ts'
-import { matches, validated } from '../src/schema-check.ts'
+import { Mismatch, matches, readJson, validated } from '../src/schema-check.ts'
 
 function read(schema: JsonSchema, value: unknown): unknown {
   return validated<unknown>(schema, value, 'body')
@@ -38,6 +46,12 @@ function refusal(schema: JsonSchema, value: unknown): QuorateError {
 describe('each keyword', () => {
   test.each<[rule: string, schema: JsonSchema, valid: unknown[], invalid: unknown[]]>([
     ['a string', text, ['', 'a'], [1, null, undefined, ['a']]],
+    ['present', anything, [null, 0, { a: [1] }], [undefined]],
+    ['a whole number from 1 to 2', between(1, 2), [1, 2], [0, 1.5, 3]],
+    ['a string or null', orNull(text), ['', null], [undefined, 0]],
+    ['a list of 2 items', tuple(text, count), [['a', 1]], [['a'], ['a', 1, 1], {}]],
+    ['a list of at most 2 items', list(count, 2), [[], [1, 2]], [[1, 2, 3]]],
+    ['trimmed', satisfying(text, (each) => each.trim() === each, 'trimmed'), ['a'], [' a', 1]],
     ['true or false', flag, [true, false], ['true', 0, null]],
     ['a number', number, [-0.5, 2 ** 60], ['1', Number.NaN, Number.POSITIVE_INFINITY]],
     ['a whole number', integer, [-1, 2 ** 53 - 1], [0.5, 2 ** 53, '1']],
@@ -197,4 +211,33 @@ describe('deep and large input', () => {
     expect(refusal(dictionary(text), given).detail).toBe(`${'x'.repeat(100)} must be a string`)
     expect(refusal(closed(inline({})), given).detail).toBe(`body has no field "${'x'.repeat(100)}"`)
   })
+})
+
+test('a tagged union names the invalid field of the option that the tag selects', () => {
+  const step = tagged('kind', [
+    strict({ kind: oneOf('stop', 'start') }),
+    inline({ kind: oneOf('move'), to: tuple(text, count) }),
+  ])
+  expect(read(step, { kind: 'start' })).toEqual({ kind: 'start' })
+  expect(refusal(step, { kind: 'move', to: ['a', 'b'] }).message).toContain('to.1 must be a whole')
+  expect(refusal(step, { kind: 'stop', to: 1 }).message).toContain('body has no field "to"')
+  expect(refusal(step, {}).message).toContain('kind must be "stop", "start" or "move"')
+  expect(refusal(step, null).message).toContain('body must be an object with kind')
+})
+
+test('a default replaces an absent field, and the fields come in the order of the schema', () => {
+  const pair = inline({ a: withDefault(count, 7), b: withDefault(flag, false) })
+  expect(JSON.stringify(read(pair, { b: true }))).toBe('{"a":7,"b":true}')
+  expect(read(pair, { a: 0 })).toEqual({ a: 0, b: false })
+  expect(matches(pair, { a: null })).toBe(false)
+})
+
+test('readJson returns the value or the problem, and does not quote invalid text', () => {
+  const file = inline({ ids: list(text) })
+  expect(readJson(file, '{"ids":["a"],"more":1}')).toEqual({ ids: ['a'] })
+  expect(readJson(file, '{"ids":[1]}')).toMatchObject({
+    path: ['ids', 0],
+    problem: 'must be a string',
+  })
+  expect(readJson(file, 'secret')).toStrictEqual(new Mismatch('is not valid JSON'))
 })
