@@ -14,7 +14,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import { judgeOwner, ownerField } from '@quorate/node/access/owner'
+import { ownerField, verifyOwnerProof } from '@quorate/node/access/owner'
 import { lackText, type Permission } from '@quorate/node/access/rights'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { formatNode } from '@quorate/node/storage/offline/format'
@@ -220,7 +220,7 @@ describe('the target of a command', () => {
     async (secret) => {
       const { fields } = (await ownerOf('--plan @secure'))({ [ownerField]: true, nonce: 'n' }, '')!
       const secrets = { proven: () => secret, accepted: () => [secret] }
-      expect(judgeOwner(secrets, fields[ownerField], 'n', '')).toMatchObject({ secret })
+      expect(verifyOwnerProof(secrets, fields[ownerField], 'n', '')).toMatchObject({ secret })
     },
   )
 

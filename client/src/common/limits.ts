@@ -9,7 +9,7 @@ export interface ClientLimits {
   readonly openTimeoutMs: number
   /** The time that an attempt has for the TLS handshake and the login, once the node has greeted. */
   readonly loginTimeoutMs: number
-  /** How long `connect` keeps trying a node that closes connections without judging their login. */
+  /** How long `connect` keeps trying a node that closes connections without checking their login. */
   readonly firstLoginMs: number
   /** The interval between the warnings of a running client whose login is refused, or whose TLS fails. */
   readonly loginWarningMs: number

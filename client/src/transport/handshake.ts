@@ -29,7 +29,7 @@ export interface CredentialLogin {
   fields(info: Info): Info
 }
 
-/** The node closed a connection without judging its login, so another attempt may succeed. */
+/** The node closed a connection without checking its login, so another attempt may succeed. */
 export class UndecidedLogin extends Error {}
 
 /** The two ends could not agree on TLS, or the node's certificate is not valid. Somebody has to fix the cause. */

@@ -53,13 +53,13 @@ export class Guard {
     return mode !== 'open' && mode !== 'auditing'
   }
 
-  /** True if the caller's rights are checked at all, whether or not a missing right refuses the request. */
-  checks(caller: Subject): boolean {
+  /** True if the caller's rights are checked and a missing one is audited, whether or not it refuses the request. */
+  auditsRights(caller: Subject): boolean {
     return !caller.isTrustedPeer && this.current.mode !== 'open'
   }
 
   /** True if a missing right refuses the caller's requests. */
-  enforces(caller: Subject): boolean {
+  enforcesRights(caller: Subject): boolean {
     return !caller.isTrustedPeer && this.isLocked
   }
 
@@ -78,12 +78,12 @@ export class Guard {
 
   /** True if the caller may use the permission now. Nothing is audited, so lists use this to leave out rows. */
   allows(caller: Subject, permission: Permission): boolean {
-    return !this.enforces(caller) || this.has(caller, permission)
+    return !this.enforcesRights(caller) || this.has(caller, permission)
   }
 
   /** Returns the error with which to refuse the request, or undefined if it may go on. A missing right is audited. */
   check(caller: Subject, verb: string, permission: Permission): QuorateError | undefined {
-    if (!this.checks(caller) || this.has(caller, permission)) return undefined
+    if (!this.auditsRights(caller) || this.has(caller, permission)) return undefined
     return this.refuse(caller, verb, permissionText(permission), lackText(permission))
   }
 
@@ -92,9 +92,9 @@ export class Guard {
     caller: Subject,
     verb: string,
     missing: string,
-    { shown = missing, remedy, isEnforced = this.enforces(caller) }: RefusalOptions = {},
+    { shown = missing, remedy, isEnforced = this.enforcesRights(caller) }: RefusalOptions = {},
   ): QuorateError | undefined {
-    if (this.checks(caller)) this.audit.refused(caller, verb, missing, isEnforced)
+    if (this.auditsRights(caller)) this.audit.refused(caller, verb, missing, isEnforced)
     if (!isEnforced) return undefined
     const who =
       caller.login === undefined ? 'a client without a login' : `user ${caller.login.user}`

@@ -1,4 +1,4 @@
-// Judges logins for all doors of a node, and audits the results. Tokens, NKeys and generated passwords cannot be
+// Authenticates the clients of all doors of a node, and audits the results. Tokens, NKeys and generated passwords cannot be
 // guessed, so they are checked at once, and no flood of wrong passwords delays them. All other passwords go to
 // passwords.ts.
 
@@ -8,7 +8,7 @@ import type { Caller, Login } from '../api/caller.ts'
 import { sourceOf } from './fair-queue.ts'
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
-import { type ClusterSecrets, judgeOwner } from './owner.ts'
+import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
 import { type PasswordDependencies, type PasswordResult, Passwords } from './passwords.ts'
 import { hasRole } from './rights.ts'
 import type { AccessTable, User } from './table.ts'
@@ -16,13 +16,13 @@ import { TimeShares } from './time-shares.ts'
 import { equalSecrets, isNkeySignature, tokenVerifier } from './verifiers.ts'
 
 /** What a client presents in order to log in. The `password` of a user may also be that user's token. */
-export type Claim =
+export type Credentials =
   | { readonly user: string; readonly password: string }
   | { readonly token: string }
   | { readonly nkey: string; readonly signature: string; readonly nonce: string }
 
 /** A successful login. A door keeps it for as long as the connection lasts, and passes it to `isStillValid`. */
-export interface Admission {
+export interface Authentication {
   readonly login: Login
   /** The user as it was when the login was last found valid. */
   user: User
@@ -34,9 +34,9 @@ export interface Admission {
  * Says what a door does with a client.
  * - `anonymous`: serve it without a login, because the cluster is open.
  * - `refused`: tell it that its login is wrong.
- * - `unjudged`: the login was not checked. Close the connection without a refusal, so that the client tries again.
+ * - `unchecked`: the login was not checked. Close the connection without a refusal, so that the client tries again.
  */
-export type Verdict = Admission | 'anonymous' | 'refused' | 'unjudged'
+export type LoginResult = Authentication | 'anonymous' | 'refused' | 'unchecked'
 
 export type Origin = Pick<Caller, 'door' | 'peer'>
 
@@ -71,18 +71,23 @@ export class Logins {
   }
 
   /**
-   * Judges a client that presents `claim`, or nothing. Calls `done` once, and before it returns unless a password must
+   * Authenticates a client that presents `credentials`, or nothing. Calls `done` once, and before it returns unless a password must
    * be hashed. Returns a function that cancels the check, after which `done` is not called.
    */
-  judge(claim: Claim | undefined, origin: Origin, done: (verdict: Verdict) => void): () => void {
+  authenticate(
+    credentials: Credentials | undefined,
+    origin: Origin,
+    done: (result: LoginResult) => void,
+  ): () => void {
     const { mode, table } = this.#guard.current
-    if (table === undefined) done('unjudged')
+    if (table === undefined) done('unchecked')
     else if (mode === 'open') done('anonymous')
-    else if (claim === undefined) done(this.#conclude('wrong', origin))
-    else if (!('user' in claim)) done(this.#conclude(this.#byKey(table, claim), origin))
+    else if (credentials === undefined) done(this.#conclude('wrong', origin))
+    else if (!('user' in credentials)) done(this.#conclude(this.#byKey(table, credentials), origin))
     else {
-      const login = byRandomSecret(table.users.get(claim.user), claim.password)
-      if (login === undefined) return this.#checkPassword(claim.user, claim.password, origin, done)
+      const login = byRandomSecret(table.users.get(credentials.user), credentials.password)
+      if (login === undefined)
+        return this.#checkPassword(credentials.user, credentials.password, origin, done)
       done(this.#conclude(login, origin))
     }
     return () => {}
@@ -93,7 +98,7 @@ export class Logins {
     name: string,
     password: string,
     origin: Origin,
-    done: (verdict: Verdict) => void,
+    done: (result: LoginResult) => void,
   ): () => void {
     let isPending = true
     const cancel = this.#passwords.check(sourceOf(origin.peer), name, password, (result) => {
@@ -108,10 +113,10 @@ export class Logins {
     }
   }
 
-  /** Judges the owner's proof of the cluster secret. It needs no table, and a wrong one is refused in every mode. */
-  judgeOwner(claimed: unknown, nonce: string, exporter: string, origin: Origin): Verdict {
+  /** Verifies the owner's proof of the cluster secret. It needs no table, and a wrong one is refused in every mode. */
+  authenticateOwner(sent: unknown, nonce: string, exporter: string, origin: Origin): LoginResult {
     const { audit, current } = this.#guard
-    const owner = this.#secrets && judgeOwner(this.#secrets, claimed, nonce, exporter)
+    const owner = this.#secrets && verifyOwnerProof(this.#secrets, sent, nonce, exporter)
     const login = { user: ownerName, credential: 0 }
     const user = this.#guard.userOf({ login })
     const isAudited = current.mode !== 'open'
@@ -124,26 +129,26 @@ export class Logins {
   }
 
   /** Returns false if the credential is gone, or if the user has lost a grant or its role since the last call. */
-  isStillValid(admission: Admission): boolean {
-    const { owner, user: before } = admission
+  isStillValid(authentication: Authentication): boolean {
+    const { owner, user: before } = authentication
     if (owner !== undefined) return this.#secrets?.accepted().includes(owner.secret) === true
-    const user = this.#guard.userOf(admission)
+    const user = this.#guard.userOf(authentication)
     if (user === undefined || (user !== before && hasLost(before, user))) return false
-    admission.user = user
+    authentication.user = user
     return true
   }
 
-  #byKey(table: AccessTable, claim: Exclude<Claim, { user: string }>): Login | 'wrong' {
+  #byKey(table: AccessTable, credentials: Exclude<Credentials, { user: string }>): Login | 'wrong' {
     const index = this.#indexes.get(table) ?? indexOf(table)
     this.#indexes.set(table, index)
     // The time of a lookup reveals at most a part of the token's hash, which does not help to find the token.
-    if ('token' in claim) return index.get(tokenVerifier(claim.token).sha256) ?? 'wrong'
-    const isSigned = isNkeySignature(claim.nkey, claim.nonce, claim.signature)
-    return (isSigned ? index.get(claim.nkey) : undefined) ?? 'wrong'
+    if ('token' in credentials) return index.get(tokenVerifier(credentials.token).sha256) ?? 'wrong'
+    const isSigned = isNkeySignature(credentials.nkey, credentials.nonce, credentials.signature)
+    return (isSigned ? index.get(credentials.nkey) : undefined) ?? 'wrong'
   }
 
-  /** Audits the result, and turns it into the verdict for the node's current mode. */
-  #conclude(result: PasswordResult | 'abandoned', origin: Origin, name?: string): Verdict {
+  /** Audits the result, and returns what it means in the node's current mode. */
+  #conclude(result: PasswordResult | 'abandoned', origin: Origin, name?: string): LoginResult {
     const { audit, current } = this.#guard
     const login = typeof result === 'string' ? undefined : result
     const user = this.#guard.userOf({ login })
@@ -153,11 +158,11 @@ export class Logins {
     }
     const isLocked = current.mode === 'locked'
     const known = name !== undefined && current.table?.users.has(name) ? name : undefined
-    const isUnjudged = result === 'throttled' || result === 'busy' || result === 'abandoned'
+    const isUnchecked = result === 'throttled' || result === 'busy' || result === 'abandoned'
     const refusal = isLocked ? 'refused' : 'would-be-refused'
-    audit.loginFailed({ ...origin, login: undefined }, known, isUnjudged ? result : refusal)
+    audit.loginFailed({ ...origin, login: undefined }, known, isUnchecked ? result : refusal)
     if (!isLocked) return 'anonymous'
-    return isUnjudged ? 'unjudged' : 'refused'
+    return isUnchecked ? 'unchecked' : 'refused'
   }
 }
 

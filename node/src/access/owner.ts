@@ -47,13 +47,13 @@ export function ownerLogin(
 }
 
 /** Checks the field that a command sent in CONNECT. Returns the secret that it proved and the node's own proof. */
-export function judgeOwner(
+export function verifyOwnerProof(
   secrets: ClusterSecrets,
-  claimed: unknown,
+  sent: unknown,
   nodeNonce: string,
   exporter: string,
 ): { readonly secret: string; readonly proof: string } | undefined {
-  const { nonce, proofs } = Object(claimed) as Record<string, unknown>
+  const { nonce, proofs } = Object(sent) as Record<string, unknown>
   if (typeof nonce !== 'string' || !Array.isArray(proofs) || proofs.length > 2) return undefined
   const session = [nodeNonce, nonce, exporter]
   // The newest secret comes last, and is preferred because the connection then outlives a rotation.

@@ -121,7 +121,7 @@ export class Passwords {
     })
   }
 
-  /** Judges by the current table, because the user may have changed while the hash was computed. */
+  /** Uses the current table, because the user may have changed while the hash was computed. */
   #resultOf({ name, keyedHash, refund }: Check, salt: string, salted: Uint8Array): PasswordResult {
     if (salt !== this.#saltOf(name)) return 'busy'
     const found = this.#credentialsOf(name).find(

@@ -1,5 +1,5 @@
 // Defines the access table, which holds the users and says whether the cluster is locked. Logins and rights
-// are judged from a node's own copy of it, so they need no quorum.
+// are checked against a node's own copy of it, so they need no quorum.
 
 import type { Grant, Role, Verifier } from '@quorate/protocol/private'
 

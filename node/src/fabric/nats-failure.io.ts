@@ -20,7 +20,7 @@ export async function connectError(
   const { message = '', code = '' } = Object(error) as NodeJS.ErrnoException
   const isLoginError =
     error instanceof nats.AuthorizationError || error instanceof nats.UserAuthenticationExpiredError
-  // A server that has waited too long for the login has not judged the credentials, so another attempt may succeed.
+  // A server that has waited too long for the login has not checked the credentials, so another attempt may succeed.
   if (isLoginError && !/authentication timeout/i.test(message)) {
     const source = target.fabricCreds ?? (login === undefined ? target.fabricCert : 'the URL')
     const detail =

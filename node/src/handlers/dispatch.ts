@@ -72,7 +72,7 @@ export function createPrecheck(context: NodeContext): Precheck {
   return (call) => {
     const { caller, verb } = call
     // A request that is served despite a missing right is audited by the dispatcher, and so is one without a login.
-    if (!context.guard.enforces(caller) || context.guard.userOf(caller) === undefined) return
+    if (!context.guard.enforcesRights(caller) || context.guard.userOf(caller) === undefined) return
     checkNames(call)
     const refusal = refusalOf(context, call, earlyNeeds(verb, call))
     if (refusal !== undefined) throw refusal
@@ -92,8 +92,8 @@ function authorize<Each extends Verb>(
   const { caller, verb } = call
   const row = operationOf(verb)
   const isAlwaysEnforced = row.evenIfOpen === true && !caller.isTrustedPeer
-  if (!isAlwaysEnforced && !guard.checks(caller)) return undefined
-  const isEnforced = isAlwaysEnforced || guard.enforces(caller)
+  if (!isAlwaysEnforced && !guard.auditsRights(caller)) return undefined
+  const isEnforced = isAlwaysEnforced || guard.enforcesRights(caller)
   const needs = row.needs(call)
   const withoutLogin =
     guard.userOf(caller) === undefined && !isAlwaysEnforced
@@ -114,7 +114,7 @@ function authorize<Each extends Verb>(
  */
 function needsLatestTable<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>): boolean {
   // The owner's rights do not depend on the table.
-  if (!guard.checks(call.caller) || call.caller.login?.user === ownerName) return false
+  if (!guard.auditsRights(call.caller) || call.caller.login?.user === ownerName) return false
   const { changes, withoutQuorum } = operationOf(call.verb)
   return withoutQuorum !== true && changes(call) !== undefined
 }
@@ -165,11 +165,11 @@ function audited<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>)
   const { caller, verb } = call
   const resource = caller.isTrustedPeer ? undefined : operationOf(verb).changes(call)
   if (resource === undefined) return call
-  const wasChecked = guard.checks(caller)
+  const wasChecked = guard.auditsRights(caller)
   let isAnswered = false
   const record = (outcome: string): void => {
     // The change may have added the first user or removed the last one. A refusal has its own record.
-    const isAudited = (wasChecked || guard.checks(caller)) && outcome !== 'QUORATE_PERMISSION'
+    const isAudited = (wasChecked || guard.auditsRights(caller)) && outcome !== 'QUORATE_PERMISSION'
     if (isAudited && !isAnswered) guard.audit.change(caller, verb, resource, outcome)
     isAnswered = true
   }

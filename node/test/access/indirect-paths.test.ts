@@ -56,7 +56,7 @@ function fetched(by: Login, topicId: number): string {
 }
 
 describe('a topic id', () => {
-  test('is judged for each batch of a write, and the refusal does not reveal its name', () => {
+  test('is checked for each batch of a write, and the refusal does not reveal its name', () => {
     const [own, secret, readable] = [consumed(), consumed(), consumed()]
     const by = newUser([`produce ${own.topic}`, `consume ${readable.topic}`])
     const results = by.client.write(

@@ -1,5 +1,5 @@
 // Tries the indirect paths that differ when the client's node does not lead the partition. The leader then trusts
-// the request, so the client's node must judge it and must take the hidden names out of the leader's answer.
+// the request, so the client's node must authorize it and must take the hidden names out of the leader's answer.
 import { emptyChunks, leaderEventSubject } from '@quorate/protocol'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type Login, RightsRig, refused } from './rights-rig.ts'

@@ -212,26 +212,26 @@ describe('a locked HTTP door', () => {
 
   test('answers all pipelined requests, but only a few in each turn of the event loop', async () => {
     await open()
-    const judged = vi.spyOn(logins, 'judge')
+    const authenticate = vi.spyOn(logins, 'authenticate')
     const request = 'GET /varz HTTP/1.1\r\nhost: x\r\nauthorization: x\r\n'
     const socket = connect(port(), '127.0.0.1')
     socket.write(`${`${request}\r\n`.repeat(499)}${request}connection: close\r\n\r\n`)
     const answers = text(socket)
-    while (judged.mock.calls.length === 0) await new Promise(setImmediate)
-    expect(judged.mock.calls.length).toBeLessThan(100)
+    while (authenticate.mock.calls.length === 0) await new Promise(setImmediate)
+    expect(authenticate.mock.calls.length).toBeLessThan(100)
     expect((await answers).match(/HTTP\/1.1 401 /g)).toHaveLength(500)
   })
 
   test('stops reading from a connection while its password waits to be checked', async () => {
     await open()
-    const judged = vi.spyOn(logins, 'judge').mockImplementation(() => () => {})
+    const authenticate = vi.spyOn(logins, 'authenticate').mockImplementation(() => () => {})
     dial().write('GET /varz HTTP/1.1\r\nhost: x\r\nauthorization: x\r\n\r\n'.repeat(500))
-    while (judged.mock.calls.length === 0) await new Promise(setImmediate)
+    while (authenticate.mock.calls.length === 0) await new Promise(setImmediate)
     await ask('/livez')
-    const waiting = [...judged.mock.calls]
+    const waiting = [...authenticate.mock.calls]
     expect(waiting.length).toBeLessThan(25)
     for (const [, , done] of waiting) done('refused')
-    await vi.waitUntil(() => judged.mock.calls.length > waiting.length)
+    await vi.waitUntil(() => authenticate.mock.calls.length > waiting.length)
   })
 
   test('refuses to renegotiate TLS, which would escape the limit on handshakes', async () => {

@@ -150,7 +150,7 @@ describe('a locked node', () => {
   test.each([
     [secrets.chosen, 'MSG a 1 2\r\nhi\r\nPONG\r\n'],
     ['wrong', refusal],
-  ])('holds back what follows the password %j until the verdict', (pass, heard) => {
+  ])('holds back what follows the password %j until it is checked', (pass, heard) => {
     const door = new GuardedDoor()
     const { link } = door.greeted()
     link.say(`${connectLine({ user: 'ada', pass })}SUB a 1\r\nPUB a 2\r\nh`)
@@ -162,7 +162,7 @@ describe('a locked node', () => {
     expect([link.heard(), link.paused]).toEqual([heard, false])
   })
 
-  test('closes silent, slow and unjudged connections after 5 s, without an error', () => {
+  test('closes silent, slow and unchecked connections after 5 s, without an error', () => {
     const door = new GuardedDoor()
     door.isStalled = true
     const links = [door.greeted().link, door.greeted().link, door.connect(asAda)]
@@ -245,7 +245,7 @@ describe('passwords', () => {
     expect([door.attempt(asAda), outcomeOf(victim)]).toEqual(['closed', 'admitted'])
   })
 
-  test('are audited once, even if the client hangs up before the verdict', () => {
+  test('are audited once, even if the client hangs up before the result', () => {
     const door = new GuardedDoor()
     door.connect(guess('ada', 0)).hangUp()
     door.memory.pass(hashMs)
@@ -331,7 +331,7 @@ describe('a node that is not locked', () => {
     expect([door.hashed, door.memory.log.records]).toEqual([[], []])
   })
 
-  test('asks for logins once it has users, and serves failed, throttled and unjudged ones as anonymous', () => {
+  test('asks for logins once it has users, and serves failed, throttled and unchecked ones as anonymous', () => {
     const door = new GuardedDoor({ mode: 'open' })
     door.change(everybody, false)
     expect(door.greeted().info).toMatchObject({ auth_required: true })

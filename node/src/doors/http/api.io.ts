@@ -189,18 +189,20 @@ export class HttpApi {
   async #session(exchange: Exchange): Promise<ApiAnswer> {
     const { request, whenClosed } = exchange
     const node = this.#node()
-    const { admission } = await identify(node, request, Date.now(), whenClosed)
-    if (admission !== undefined) exchange.logIn(admission.login)
-    return { status: 200, body: sessionOf(node, admission) }
+    const { authentication } = await identify(node, request, Date.now(), whenClosed)
+    if (authentication !== undefined) exchange.logIn(authentication.login)
+    return { status: 200, body: sessionOf(node, authentication) }
   }
 
   async #logIn(exchange: Exchange): Promise<ApiAnswer> {
     const { request, whenClosed } = exchange
     const node = this.#node()
-    const admission = await logIn(node, await this.#loginBody(exchange), request, whenClosed)
-    exchange.logIn(admission?.login)
-    const headers = { 'set-cookie': setCookie(node, admission?.login, Date.now(), request.isHttps) }
-    return { status: 200, headers, body: sessionOf(node, admission) }
+    const authentication = await logIn(node, await this.#loginBody(exchange), request, whenClosed)
+    exchange.logIn(authentication?.login)
+    const headers = {
+      'set-cookie': setCookie(node, authentication?.login, Date.now(), request.isHttps),
+    }
+    return { status: 200, headers, body: sessionOf(node, authentication) }
   }
 
   async #loginBody(exchange: Exchange): Promise<Fields> {
@@ -223,7 +225,7 @@ export class HttpApi {
     const node = this.#node()
     const identity = await identify(node, request, Date.now(), exchange.whenClosed)
     requireLogin(node, identity, request.peer, endpoint.verb)
-    exchange.logIn(identity.admission?.login)
+    exchange.logIn(identity.authentication?.login)
     const invocation = await this.#invocationOf(endpoint, exchange, url)
     // `receive` waits even if it is not asked to.
     const waits = stream === true || endpoint.verb === 'receive' || waitMsOf(invocation) > 0

@@ -2,11 +2,11 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { HttpSession } from '@quorate/protocol/private'
-import type { Admission, Claim, Verdict } from '../../access/logins.ts'
+import type { Authentication, Credentials, LoginResult } from '../../access/logins.ts'
 import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
 import { type CookieSigner, cookieIn, loginOfCookie } from './cookie.ts'
-import { claimOf, type HttpAccess, type HttpRequest } from './login.ts'
+import { credentialsOf, type HttpAccess, type HttpRequest } from './login.ts'
 import { type Fields, invalid } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 
@@ -23,7 +23,7 @@ export interface ApiNode extends HttpAccess, CookieSigner {
 /** The sender of a request. */
 export interface Identity {
   /** The sender's login, or undefined if it has none that is valid. */
-  readonly admission: Admission | undefined
+  readonly authentication: Authentication | undefined
   /** Says why there is no login. It is the message of the 401 response, if the cluster is locked. */
   readonly problem?: string
   /** The value of the cookie, if the login came from it. */
@@ -46,19 +46,26 @@ export async function identify(
   whenClosed: WhenClosed,
 ): Promise<Identity> {
   const { guard, clusterId } = node
-  if (guard.current.mode === 'unknown') throw unjudged()
+  if (guard.current.mode === 'unknown') throw unchecked()
   if (request.authorization !== undefined) {
-    const admission = await judge(node, claimOf(request.authorization), request, whenClosed)
-    return admission === undefined ? { admission, problem: wrongLogin } : { admission }
+    const authentication = await authenticate(
+      node,
+      credentialsOf(request.authorization),
+      request,
+      whenClosed,
+    )
+    return authentication === undefined
+      ? { authentication, problem: wrongLogin }
+      : { authentication }
   }
   const cookie = cookieIn(request.cookie, clusterId)
-  if (cookie === undefined) return { admission: undefined, problem: howToLogIn }
+  if (cookie === undefined) return { authentication: undefined, problem: howToLogIn }
   checkTransport(node, request)
   const login = loginOfCookie(cookie, node, nowMs)
   const user = guard.userOf({ login })
   if (login === undefined || user === undefined)
-    return { admission: undefined, problem: endedLogin }
-  return { admission: { login, user }, cookie }
+    return { authentication: undefined, problem: endedLogin }
+  return { authentication: { login, user }, cookie }
 }
 
 /** Throws the 401 error, and audits the refusal, if the sender needs a login and has none. */
@@ -68,7 +75,7 @@ export function requireLogin(
   peer: string,
   verb: string,
 ): void {
-  if (identity.admission !== undefined || !guard.isLocked) return
+  if (identity.authentication !== undefined || !guard.isLocked) return
   guard.refuse({ door: 'http', peer, login: undefined, isTrustedPeer: false }, verb, 'a login')
   throw new QuorateError('QUORATE_AUTHENTICATION', identity.problem)
 }
@@ -82,20 +89,20 @@ export function lapseOf(
   identity: Identity,
   nowMs: number,
 ): QuorateError | undefined {
-  const { admission, cookie } = identity
+  const { authentication, cookie } = identity
   if (!node.guard.isLocked) return undefined
   const hasEnded =
-    admission === undefined ||
-    node.guard.userOf(admission) === undefined ||
+    authentication === undefined ||
+    node.guard.userOf(authentication) === undefined ||
     (cookie !== undefined && loginOfCookie(cookie, node, nowMs) === undefined)
   if (hasEnded) {
     return new QuorateError(
       'QUORATE_AUTHENTICATION',
-      admission === undefined ? howToLogIn : endedLogin,
+      authentication === undefined ? howToLogIn : endedLogin,
     )
   }
-  if (node.logins.isStillValid(admission)) return undefined
-  const detail = `user ${admission.login.user} has lost a right while this request was open; send it again`
+  if (node.logins.isStillValid(authentication)) return undefined
+  const detail = `user ${authentication.login.user} has lost a right while this request was open; send it again`
   return new QuorateError('QUORATE_PERMISSION', detail)
 }
 
@@ -105,45 +112,49 @@ export async function logIn(
   { user, password, token, ...others }: Fields,
   request: HttpRequest,
   whenClosed: WhenClosed,
-): Promise<Admission | undefined> {
+): Promise<Authentication | undefined> {
   const isPassword = typeof user === 'string' && typeof password === 'string' && token === undefined
   const isToken = typeof token === 'string' && user === undefined && password === undefined
-  const claim = isPassword ? { user, password } : isToken ? { token } : undefined
-  if (claim === undefined || Object.keys(others).length > 0) {
+  const credentials = isPassword ? { user, password } : isToken ? { token } : undefined
+  if (credentials === undefined || Object.keys(others).length > 0) {
     throw invalid('a login has either the strings user and password, or the string token')
   }
-  const admission = await judge(node, claim, request, whenClosed)
-  if (admission !== undefined || node.guard.current.mode === 'open') return admission
+  const authentication = await authenticate(node, credentials, request, whenClosed)
+  if (authentication !== undefined || node.guard.current.mode === 'open') return authentication
   throw new QuorateError('QUORATE_AUTHENTICATION', wrongLogin)
 }
 
-export function sessionOf(node: ApiNode, admission: Admission | undefined): HttpSession {
+export function sessionOf(node: ApiNode, authentication: Authentication | undefined): HttpSession {
   const locked = node.guard.isLocked
-  const role = admission?.user.role
+  const role = authentication?.user.role
   return {
     locked,
-    ...(admission !== undefined && { user: admission.login.user }),
+    ...(authentication !== undefined && { user: authentication.login.user }),
     ...(role !== undefined && { role }),
-    ...((admission !== undefined || !locked) && { node: node.nodeId, version: node.version }),
+    ...((authentication !== undefined || !locked) && { node: node.nodeId, version: node.version }),
   }
 }
 
-async function judge(
+async function authenticate(
   node: ApiNode,
-  claim: Claim | undefined,
+  credentials: Credentials | undefined,
   request: HttpRequest,
   whenClosed: WhenClosed,
-): Promise<Admission | undefined> {
+): Promise<Authentication | undefined> {
   checkTransport(node, request)
-  const verdict = await new Promise<Verdict>((resolve) => {
-    const cancel = node.logins.judge(claim, { door: 'http', peer: request.peer }, resolve)
+  const result = await new Promise<LoginResult>((resolve) => {
+    const cancel = node.logins.authenticate(
+      credentials,
+      { door: 'http', peer: request.peer },
+      resolve,
+    )
     whenClosed(() => {
       cancel()
-      resolve('unjudged')
+      resolve('unchecked')
     })
   })
-  if (verdict === 'unjudged') throw unjudged()
-  return typeof verdict === 'string' ? undefined : verdict
+  if (result === 'unchecked') throw unchecked()
+  return typeof result === 'string' ? undefined : result
 }
 
 function checkTransport({ guard }: ApiNode, { isProtected }: HttpRequest): void {
@@ -154,7 +165,7 @@ function checkTransport({ guard }: ApiNode, { isProtected }: HttpRequest): void 
   )
 }
 
-function unjudged(): QuorateError {
+function unchecked(): QuorateError {
   const detail = 'the node cannot check this login now; try again in 2 seconds'
   return new HttpError(503, 'QUORATE_OVERLOADED', detail, { 'retry-after': '2' })
 }

@@ -3,7 +3,7 @@
 
 import type { Role } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
-import type { Claim, Logins } from '../../access/logins.ts'
+import type { Credentials, Logins } from '../../access/logins.ts'
 import type { Login } from '../../api/caller.ts'
 import { answerHttp, type HttpAnswer, type HttpSources, textAnswer, type Viewer } from './routes.ts'
 
@@ -48,20 +48,20 @@ export function serveHttp(
       login,
     )
   // Health checks need no login, so a request without credentials is audited only if its page needs a right.
-  if (guard.current.mode === 'unknown') answerAs(undefined, unjudged)
+  if (guard.current.mode === 'unknown') answerAs(undefined, unchecked)
   else if (authorization === undefined) answerAs(undefined, unauthorized(howToLogIn))
   else if (guard.current.isStrict && !isProtected) answerAs(undefined, needsTls)
   else {
-    return logins.judge(claimOf(authorization), { door: 'http', peer }, (verdict) => {
-      if (typeof verdict !== 'string') answerAs(verdict.login, unjudged)
-      else answerAs(undefined, verdict === 'unjudged' ? unjudged : unauthorized(wrongLogin))
+    return logins.authenticate(credentialsOf(authorization), { door: 'http', peer }, (result) => {
+      if (typeof result !== 'string') answerAs(result.login, unchecked)
+      else answerAs(undefined, result === 'unchecked' ? unchecked : unauthorized(wrongLogin))
     })
   }
   return () => {}
 }
 
 /** Parses an `Authorization` header. Returns undefined if it has neither of the two schemes, or is malformed. */
-export function claimOf(authorization: string): Claim | undefined {
+export function credentialsOf(authorization: string): Credentials | undefined {
   const [, scheme = '', value = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
   if (scheme.toLowerCase() === 'bearer') return { token: value }
   if (scheme.toLowerCase() !== 'basic') return undefined
@@ -94,7 +94,7 @@ const needsTls = textAnswer(
   403,
   'this node accepts credentials only over HTTPS, or from a reverse proxy that --http-proxy names\n',
 )
-const unjudged = withHeader(
+const unchecked = withHeader(
   textAnswer(503, 'the node cannot check this login now; try again in 2 seconds\n'),
   'retry-after',
   '2',

@@ -382,13 +382,13 @@ export class ClientConversation {
   }
 
   /**
-   * Judges a subscription again if the access table has changed, and ends it if it is no longer allowed. That happens
+   * Authorizes a subscription again if the access table has changed, and ends it if it is no longer allowed. That happens
    * when the cluster is locked after the client has subscribed without the right.
    */
   #isStillAllowed(subscription: ClientSubscription): boolean {
     const { guard } = this.#context
     const { pattern, queue, allowedIn } = subscription
-    if (!guard.checks(this.#caller) || isReserved(pattern)) return true
+    if (!guard.auditsRights(this.#caller) || isReserved(pattern)) return true
     if (allowedIn !== undefined && allowedIn === guard.current.table) return true
     if (this.#rights.holdsSubscription(pattern)) subscription.allowedIn = guard.current.table
     if (this.#rights.maySubscribe(pattern)) return true

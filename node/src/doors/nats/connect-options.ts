@@ -1,7 +1,7 @@
 // Parses the options of a client's CONNECT in the same way as nats-server. Names are case-insensitive, an omitted
 // option keeps its previous value, and a value of the wrong type is a protocol error.
 
-import type { Claim } from '../../access/logins.ts'
+import type { Credentials } from '../../access/logins.ts'
 
 export interface ConnectOptions {
   /** If true, every successful operation is acknowledged with +OK. */
@@ -76,7 +76,10 @@ export function readConnectOptions(
 }
 
 /** Returns the credentials in a CONNECT, or undefined if it has none. `nonce` is the one that an NKey must sign. */
-export function claimOf(sent: Readonly<Record<string, unknown>>, nonce: string): Claim | undefined {
+export function credentialsOf(
+  sent: Readonly<Record<string, unknown>>,
+  nonce: string,
+): Credentials | undefined {
   const texts = new Map<string, string>()
   for (const [name, value] of Object.entries(sent)) {
     if (typeof value === 'string' && value !== '') texts.set(name.toLowerCase(), value)

@@ -3,7 +3,7 @@
 // peer's frames go to the mesh. The `-ERR` messages for clients follow those of nats-server, because several NATS client
 // libraries never reconnect after an unknown error. An exception while reading closes only that connection.
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
-import type { Admission } from '../../access/logins.ts'
+import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
 import type { ByteLink, LinkHandlers, TlsSession } from '../../mesh/network.ts'
@@ -53,7 +53,7 @@ export class NatsConnection implements LinkHandlers {
   readonly #acceptedMs: number
   #state: State = { kind: 'entering' }
   /** The client's login. It is undefined again once the login has ended. */
-  #admission: Admission | undefined
+  #authentication: Authentication | undefined
   /** The subject of the client's latest publish or request. */
   #lastSubject = ''
   #heardMs: number
@@ -79,7 +79,7 @@ export class NatsConnection implements LinkHandlers {
     this.#heardMs = this.#acceptedMs
     this.#parser = this.#createParser()
     this.#entrance = new Entrance(context, link, this.#parser, nonce, {
-      admit: (admission, sent) => this.#admit(admission, sent),
+      admit: (authentication, sent) => this.#admit(authentication, sent),
       end: (reason, text) => this.end(reason, text),
       drop: (reason) => this.#drop(reason),
       attempt: (run) => this.#attempt(run),
@@ -131,17 +131,17 @@ export class NatsConnection implements LinkHandlers {
 
   #review(): void {
     const { conversation } = this
-    const admission = this.#admission
+    const authentication = this.#authentication
     const close = (): void => this.end('access-changed')
-    if (admission === undefined) {
+    if (authentication === undefined) {
       // A connection that an open node accepted may be in the middle of a message, or may not know that it must log in.
       const isFromOpenNode = !this.mustLogIn && this.#state.kind !== 'peer'
       const lacksLogin = conversation === undefined ? isFromOpenNode : this.isAnonymous
       if (lacksLogin && requiresLogin(this.#context)) close()
-    } else if (conversation !== undefined && !this.#context.logins.isStillValid(admission)) {
-      this.#admission = undefined
+    } else if (conversation !== undefined && !this.#context.logins.isStillValid(authentication)) {
+      this.#authentication = undefined
       this.#parser.close()
-      if (!awaitsLastAnswer(admission.user, conversation, this.#lastSubject)) close()
+      if (!awaitsLastAnswer(authentication.user, conversation, this.#lastSubject)) close()
       else afterLastAnswer(this.#context, conversation, close)
     }
   }
@@ -230,7 +230,7 @@ export class NatsConnection implements LinkHandlers {
 
   #read(chunk: Uint8Array): void {
     // No event announces a change of the cluster secret, so an owner's login is checked before each input.
-    if (this.#admission?.owner !== undefined) this.#review()
+    if (this.#authentication?.owner !== undefined) this.#review()
     if (this.#state.kind === 'entering') this.#entrance.read(chunk)
     else {
       this.#pauseIfSpent()
@@ -325,9 +325,10 @@ export class NatsConnection implements LinkHandlers {
     }
   }
 
-  #admit(admission: Admission | undefined, sent: Sent | undefined): void {
-    if (this.#becomeClient(admission) === undefined) return
-    if (admission?.owner !== undefined) this.#sendInfo({ [ownerField]: admission.owner.proof })
+  #admit(authentication: Authentication | undefined, sent: Sent | undefined): void {
+    if (this.#becomeClient(authentication) === undefined) return
+    if (authentication?.owner !== undefined)
+      this.#sendInfo({ [ownerField]: authentication.owner.proof })
     if (sent !== undefined) this.#connectClient(sent)
   }
 
@@ -348,20 +349,20 @@ export class NatsConnection implements LinkHandlers {
     }
     const close = (): void => this.end('peer-replaced', 'Connection Replaced')
     const { nonce, tls } = this.#entrance
-    const verdict = acceptor.accept(options, nonce, close, tls?.exporter ?? '')
-    if ('refused' in verdict) {
-      const { code, message } = verdict.refused
+    const outcome = acceptor.accept(options, nonce, close, tls?.exporter ?? '')
+    if ('refused' in outcome) {
+      const { code, message } = outcome.refused
       this.#log.warn('door.peer-refused', { from: this.#link.peer, code, reason: message })
-      if (verdict.info !== undefined) this.#sendInfo(verdict.info)
+      if (outcome.info !== undefined) this.#sendInfo(outcome.info)
       this.end('peer-refused', `${code}: ${message}`)
       return
     }
-    log.info('door.peer-accepted', { from: this.#link.peer, peer: verdict.peerLabel })
+    log.info('door.peer-accepted', { from: this.#link.peer, peer: outcome.peerLabel })
     this.#link.overFabric?.proven()
     this.#context.peers += 1
     this.#entrance.release()
-    this.#leave({ kind: 'peer', peer: verdict })
-    this.#sendInfo(verdict.info)
+    this.#leave({ kind: 'peer', peer: outcome })
+    this.#sendInfo(outcome.info)
   }
 
   #publish(message: NatsMessage): void {
@@ -399,7 +400,7 @@ export class NatsConnection implements LinkHandlers {
     return undefined
   }
 
-  #becomeClient(admission: Admission | undefined): ClientConversation | undefined {
+  #becomeClient(authentication: Authentication | undefined): ClientConversation | undefined {
     const context = this.#context
     if (this.#link.overFabric?.isForNodes) {
       const text = 'a client has used a stream that was opened for a node'
@@ -417,8 +418,8 @@ export class NatsConnection implements LinkHandlers {
       tooSlow: () => this.#drop('slow-consumer'),
       tryAgain: () => this.#attempt(() => this.#goOn()),
     })
-    conversation.caller.login = admission?.login
-    this.#admission = admission
+    conversation.caller.login = authentication?.login
+    this.#authentication = authentication
     this.#entrance.release()
     this.#leave({ kind: 'client', conversation })
     return conversation
@@ -433,7 +434,7 @@ export class NatsConnection implements LinkHandlers {
   /** The log for warnings about this connection. On a node with users, those about strangers are rationed. */
   get #log(): DoorContext['strangerLog'] {
     const { guard, log, strangerLog } = this.#context
-    const isKnown = this.#admission !== undefined || this.#state.kind === 'peer'
+    const isKnown = this.#authentication !== undefined || this.#state.kind === 'peer'
     return isKnown || guard.current.mode === 'open' ? log : strangerLog
   }
 

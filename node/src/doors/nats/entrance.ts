@@ -4,10 +4,10 @@
 
 import type { NatsParser } from '@quorate/protocol'
 import { sourceOf } from '../../access/fair-queue.ts'
-import type { Admission, Verdict } from '../../access/logins.ts'
+import type { Authentication, LoginResult } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import { type ByteLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
-import { authorizationViolation, claimOf } from './connect-options.ts'
+import { authorizationViolation, credentialsOf } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 import { handshakeProblem, TlsUpgrade } from './tls-upgrade.ts'
 
@@ -16,18 +16,18 @@ export type Sent = Readonly<Record<string, unknown>>
 
 /**
  * In `waiting`, the other side has not yet shown whether it is a client or a node. In `upgrading`, the TLS handshake is
- * awaited or running, and nothing may be written. In `judging`, the password of the CONNECT in `sent` is being checked.
+ * awaited or running, and nothing may be written. In `authenticating`, the password of the CONNECT in `sent` is being checked.
  */
 type Step =
   | { readonly kind: 'waiting' }
   | { readonly kind: 'upgrading'; readonly upgrade: TlsUpgrade }
-  | { readonly kind: 'judging'; readonly sent: Sent; heldBytes: number; cancel?: () => void }
+  | { readonly kind: 'authenticating'; readonly sent: Sent; heldBytes: number; cancel?: () => void }
   | { readonly kind: 'over' }
 
 /** The callbacks through which an entrance controls its connection. The first three must lead to `finish`. */
 export interface EntranceEvents {
   /** Makes the connection a client. `sent` is undefined if it has sent no CONNECT. */
-  admit(admission: Admission | undefined, sent: Sent | undefined): void
+  admit(authentication: Authentication | undefined, sent: Sent | undefined): void
   end(reason: EndReason, text?: string): void
   drop(reason: EndReason): void
   /** Calls `run`, and closes the connection if it throws. */
@@ -104,28 +104,32 @@ export class Entrance {
     if (step.kind === 'upgrading') step.upgrade.push(chunk)
     else if (this.awaitsLogin) this.#readFirstLine(chunk)
     else this.#parser.push(chunk)
-    if (step.kind !== 'judging') return
+    if (step.kind !== 'authenticating') return
     // A link that keeps reading notices when the client hangs up, so it is paused only if input piles up.
     step.heldBytes += chunk.byteLength
     if (step.heldBytes > this.#context.limits.maxControlLineBytes) this.#link.pause()
   }
 
-  /** Judges the first CONNECT of a client. */
+  /** Authenticates a client by its first CONNECT. */
   logIn(sent: Sent): void {
     if (ownerField in sent) {
       this.#logInOwner(sent)
       return
     }
-    const judging: Step = { kind: 'judging', sent, heldBytes: 0 }
-    this.#step = judging
-    // Most verdicts come at once, while the parser is still running. It is paused only for those that do not.
+    const authenticating: Step = { kind: 'authenticating', sent, heldBytes: 0 }
+    this.#step = authenticating
+    // Most results come at once, while the parser is still running. It is paused only for those that do not.
     let isLater = false
-    const claim = claimOf(sent, this.nonce)
-    judging.cancel = this.#context.logins.judge(claim, this.#origin, (verdict) => {
-      if (isLater) this.#events.attempt(() => this.#judged(sent, verdict))
-      else this.#follow(sent, verdict)
-    })
-    if (this.#step !== judging) return
+    const credentials = credentialsOf(sent, this.nonce)
+    authenticating.cancel = this.#context.logins.authenticate(
+      credentials,
+      this.#origin,
+      (result) => {
+        if (isLater) this.#events.attempt(() => this.#resumeWith(sent, result))
+        else this.#follow(sent, result)
+      },
+    )
+    if (this.#step !== authenticating) return
     isLater = true
     this.#parser.pause()
     this.countAsStranger()
@@ -145,7 +149,7 @@ export class Entrance {
   expire(): void {
     const step = this.#step
     if (this.mustLogIn || step.kind === 'upgrading') this.#events.drop('connect-timeout')
-    else if (step.kind === 'judging') this.#judged(step.sent, 'anonymous')
+    else if (step.kind === 'authenticating') this.#resumeWith(step.sent, 'anonymous')
     else this.#events.admit(undefined, undefined)
   }
 
@@ -195,27 +199,30 @@ export class Entrance {
     }
     const { logins } = this.#context
     const exporter = this.#tls?.exporter ?? ''
-    this.#follow(sent, logins.judgeOwner(sent[ownerField], this.nonce, exporter, this.#origin))
+    this.#follow(
+      sent,
+      logins.authenticateOwner(sent[ownerField], this.nonce, exporter, this.#origin),
+    )
   }
 
-  /** Follows a verdict that the connection has waited for, and goes on with the input that was held back. */
-  #judged(sent: Sent, verdict: Verdict): void {
+  /** Follows a result that the connection has waited for, and goes on with the input that was held back. */
+  #resumeWith(sent: Sent, result: LoginResult): void {
     this.#link.resume()
-    this.#follow(sent, verdict)
+    this.#follow(sent, result)
     this.#parser.resume()
   }
 
-  #follow(sent: Sent, verdict: Verdict): void {
-    if (verdict === 'refused') this.#events.end('login-refused', authorizationViolation)
-    else if (verdict === 'unjudged') this.#events.end('login-unjudged')
-    else this.#events.admit(verdict === 'anonymous' ? undefined : verdict, sent)
+  #follow(sent: Sent, result: LoginResult): void {
+    if (result === 'refused') this.#events.end('login-refused', authorizationViolation)
+    else if (result === 'unchecked') this.#events.end('login-unjudged')
+    else this.#events.admit(result === 'anonymous' ? undefined : result, sent)
   }
 
   #leave(next: Step): void {
     const previous = this.#step
     this.#step = next
     if (previous.kind === 'upgrading') previous.upgrade.cancel()
-    else if (previous.kind === 'judging') previous.cancel?.()
+    else if (previous.kind === 'authenticating') previous.cancel?.()
   }
 }
 

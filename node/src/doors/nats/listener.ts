@@ -52,7 +52,7 @@ export interface NatsDoorOptions {
   readonly acceptor?: MeshAcceptor
   /** Decides what clients may do. Without it, the door is open. */
   readonly guard?: Guard
-  /** Judges logins by the table of `guard`. The default admits users, but not the owner. */
+  /** Authenticates clients by the table of `guard`. The default admits users, but not the owner. */
   readonly logins?: Logins
   /** Returns the certificate for new TLS connections. Without one, the door offers no TLS. */
   readonly certificate?: () => Certificate | undefined

@@ -82,7 +82,7 @@ function describe(door: MonitoredDoor, client: MonitoredClient, withSubjects: bo
   const { acceptedMs, heardMs, from } = facts
   const { traffic, options } = conversation
   // Whoever knows the token of an inbox can subscribe to it, so a locked node hides the tokens.
-  const isLocked = door.context.guard.enforces(conversation.caller)
+  const isLocked = door.context.guard.enforcesRights(conversation.caller)
   const subjects = [...conversation.subscriptions].map(({ pattern }) =>
     isLocked ? pattern.replace(/^_INBOX\.[^.]{2,}/, '_INBOX.***') : pattern,
   )

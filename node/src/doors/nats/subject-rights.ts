@@ -37,7 +37,7 @@ export class SubjectRights {
 
   /** True if a missing right refuses what this client does. Otherwise it is at most audited. */
   get areEnforced(): boolean {
-    return this.#guard.enforces(this.#caller)
+    return this.#guard.enforcesRights(this.#caller)
   }
 
   get repliesRemembered(): number {
@@ -45,7 +45,7 @@ export class SubjectRights {
   }
 
   mayPublish(subject: string): boolean {
-    if (!this.#guard.checks(this.#caller)) return true
+    if (!this.#guard.auditsRights(this.#caller)) return true
     const untilMs = this.#replies.get(subject) ?? this.#olderReplies.get(subject)
     return (untilMs !== undefined && this.#nowMs() < untilMs) || this.#isGranted(subject)
   }
@@ -55,7 +55,7 @@ export class SubjectRights {
    * free choice would let the client publish anywhere through it.
    */
   mayAskForReply(subject: string): boolean {
-    if (!this.#guard.checks(this.#caller) || subject.startsWith(inboxPrefix)) return true
+    if (!this.#guard.auditsRights(this.#caller) || subject.startsWith(inboxPrefix)) return true
     if (!subject.startsWith('$')) return this.#isGranted(subject)
     const missing = `the right to ask for a reply on subject ${subject}`
     return this.#guard.refuse(this.#caller, 'PUB', missing) === undefined
@@ -88,7 +88,7 @@ export class SubjectRights {
 
   /** Records that the client has received a message with this reply subject. */
   received(reply: string): void {
-    if (!this.#guard.checks(this.#caller)) return
+    if (!this.#guard.auditsRights(this.#caller)) return
     const nowMs = this.#nowMs()
     if (this.#replies.size >= repliesMax || nowMs >= this.#olderExpireMs) {
       this.#olderExpireMs = nowMs + replyWindowMs

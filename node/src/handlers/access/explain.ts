@@ -36,7 +36,7 @@ function handleExplain(context: Context, request: ApiRequest<'explain'>): void {
   const grants = reasons.filter((reason): reason is Grant => typeof reason !== 'string')
   request.respond({
     allowed: missing.length === 0,
-    enforced: guard.enforces(request.caller),
+    enforced: guard.enforcesRights(request.caller),
     // A role that includes one of these permissions includes them all.
     grants: role
       ? []

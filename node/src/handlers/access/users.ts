@@ -160,7 +160,7 @@ function obstaclesOf(node: string, { anonymousClients, sinceRefusalMs }: AccessR
 /**
  * Commits a change, waits for the nodes to confirm it, and calls `done` with those that have not.
  *
- * The caller is judged again with the latest table. A node that was down or cut off may still admit a removed admin, or
+ * The caller is authorized again with the latest table. A node that was down or cut off may still admit a removed admin, or
  * be open in a locked cluster. Such a caller could otherwise create an admin for itself once the node has reconnected.
  */
 function change(
@@ -172,7 +172,7 @@ function change(
   const { guard } = context
   const { caller, verb } = request
   synchronized(context, request, () => {
-    const isEnforced = guard.enforces(caller) || (verb === 'lock' && !caller.isTrustedPeer)
+    const isEnforced = guard.enforcesRights(caller) || (verb === 'lock' && !caller.isTrustedPeer)
     if (isEnforced && !guard.has(caller, { right: 'admin' })) {
       throw guard.refuse(caller, verb, 'the role admin', { remedy: '--role admin', isEnforced })
     }

@@ -25,7 +25,7 @@ const auditedMs = new WeakMap<Caller, number>()
 function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void {
   const nowMs = host.monotonicMs()
   const lastMs = auditedMs.get(caller) ?? Number.NEGATIVE_INFINITY
-  if (!guard.checks(caller) || nowMs - lastMs < auditIntervalMs) return
+  if (!guard.auditsRights(caller) || nowMs - lastMs < auditIntervalMs) return
   auditedMs.set(caller, nowMs)
   guard.audit.change(caller, verb, 'backup, copy from this node', 'done')
 }
@@ -33,7 +33,7 @@ function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void
 function handleLogs(context: Context, request: ApiRequest<'backup-logs'>): void {
   // The dispatcher audits the first page, as a change.
   if (request.body.after !== undefined) auditCopy(context, request)
-  else if (context.guard.checks(request.caller))
+  else if (context.guard.auditsRights(request.caller))
     auditedMs.set(request.caller, context.host.monotonicMs())
   const [afterId = -1] = pageStart(request.body, 1) ?? []
   // The command concludes from a missing topic that it was deleted, so the list must be up to date.

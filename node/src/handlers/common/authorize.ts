@@ -54,10 +54,10 @@ export function refusalOf(
   context: Authorizing,
   { caller, verb }: Asker,
   needs: readonly Need[],
-  isEnforced: boolean = context.guard.enforces(caller),
+  isEnforced: boolean = context.guard.enforcesRights(caller),
 ): QuorateError | undefined {
   const { guard } = context
-  if (!isEnforced && !guard.checks(caller)) return undefined
+  if (!isEnforced && !guard.auditsRights(caller)) return undefined
   for (const need of needs) {
     const lack = lackOf(context, caller, need)
     if (lack === undefined) continue
@@ -73,7 +73,7 @@ export function refusalOf(
 
 /** Returns true if the caller meets the need now, or if rights are not enforced. Nothing is audited. */
 export function isAllowed(context: Authorizing, caller: Caller, need: Need): boolean {
-  return !context.guard.enforces(caller) || lackOf(context, caller, need) === undefined
+  return !context.guard.enforcesRights(caller) || lackOf(context, caller, need) === undefined
 }
 
 /** Returns true if the need is to read a dead-letter queue. What that takes grows when its group joins a topic. */

@@ -92,7 +92,7 @@ export function auditProposal(
   resource: string,
   outcome: Outcome<ProposalResult>,
 ): void {
-  if (!guard.checks(caller)) return
+  if (!guard.auditsRights(caller)) return
   const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
   guard.audit.change(caller, verb, resource, error?.code ?? 'done')
 }

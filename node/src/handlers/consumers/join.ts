@@ -296,7 +296,9 @@ class Joining {
 
   #commit(wish: JoinWish, then: (index: number) => void): void {
     const context = this.#context
-    const change = context.guard.checks(this.#request.caller) ? changeOf(context, wish) : undefined
+    const change = context.guard.auditsRights(this.#request.caller)
+      ? changeOf(context, wish)
+      : undefined
     const done = (outcome: Outcome<ProposalResult>): void => {
       if (change !== undefined) auditProposal(context, this.#request, change, outcome)
       if ('error' in outcome) throw outcome.error

@@ -63,7 +63,7 @@ function* writeItems(context: WriteContext & Authorizing, request: ApiRequest<'w
     if (open === 0) request.respond(results as WriteResult[])
   }
   if (open === 0) request.respond([])
-  const isChecked = context.guard.checks(request.caller)
+  const isChecked = context.guard.auditsRights(request.caller)
   for (const [position, item] of items.entries()) {
     if (position > 0) yield
     const refusal = isChecked

@@ -23,7 +23,7 @@ function handleTransactionCheck(context: TransactContext, request: ApiRequest<'t
     const decision = states.every(isFinal) ? agreed(context, places, states) : 'unknown'
     request.respond(states.includes('asking') ? {} : { decision })
   }
-  if (!search.asks || !context.guard.enforces(request.caller)) {
+  if (!search.asks || !context.guard.enforcesRights(request.caller)) {
     withPlaces(context, request, search, report)
     return
   }

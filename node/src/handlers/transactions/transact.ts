@@ -64,7 +64,7 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
   // Trust only requests that a node makes on its own behalf. A request that it forwards for a client is checked like
   // any client request.
   const isNodesOwn = request.caller.isTrustedPeer && !request.isForwarded
-  const isChecked = context.guard.checks(request.caller)
+  const isChecked = context.guard.auditsRights(request.caller)
   const admitted: HeldOperation[] = []
   /** The results that this handler gives itself, without asking the partition. */
   const own = operations.map((operation): TransactResult | undefined => {

@@ -55,7 +55,7 @@ function login(node: string, name: string): string | undefined {
   tryToken(network, cluster.node(node).address, tokenOf(name), `_INBOX.${node}.${name}`, (user) =>
     results.push(user),
   )
-  cluster.until('the login is judged', () => results.length > 0)
+  cluster.until('the login is checked', () => results.length > 0)
   return results[0]
 }
 
