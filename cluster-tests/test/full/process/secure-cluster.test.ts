@@ -237,15 +237,18 @@ test(
 
     reader.save('hook.mjs', hook)
     const variables = ['', 'NODE_OPTIONS=--import=./hook.mjs', 'QUORATE_LOG_LEVEL=error']
-    await reader.paste(security('--new-plan'))
-    const [format = '', start = ''] = reader.take(security('server start')).split('\n')
+    await reader.paste(installing('--new-plan'))
+    const [format = ''] = reader.take(installing('--node n1')).split('\n')
+    // Without the unit's `--listen`, a node listens at its address in the cluster plan.
+    const [start] = /quorate server start --data \S+/.exec(reader.take(installing('[Service]')))!
     for (const [index, machine] of machines.entries()) {
       const own = (line: string) => line.replace(/\bn1\b/g, `n${index + 1}`)
       await machine.succeed(own(format))
       machine.start(`env QUORATE_HTTP=10.0.0.${index + 1}:8222 ${variables[index]} ${own(start)}`)
     }
     await untilLogged(first, /node\.started/)
-    await reader.paste(security('user add ada'))
+    await reader.paste(installing('user add ada'))
+    await reader.paste(security('user add shop'))
     await startPrometheus(reader)
 
     // The node notices its new certificate only after some seconds, so the other commands run meanwhile.
