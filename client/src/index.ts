@@ -58,7 +58,6 @@ export type {
   ReplaceNodeOptions,
 } from './admin/admin.ts'
 export { Admin } from './admin/admin.ts'
-export type { CallSettings } from './admin/call.ts'
 export type { ListDelayedOptions } from './admin/delayed.ts'
 export type { ResetGroupOptions } from './admin/groups.ts'
 export type {
@@ -74,6 +73,7 @@ export { Client } from './client.ts'
 export type { Duration } from './common/duration.ts'
 export { DecodeFailedError, OffsetOutOfRangeError } from './common/errors.ts'
 export { RetryAfterError, TerminalError } from './common/handler-errors.ts'
+export type { CallSettings } from './common/options.ts'
 export type { ConnectOptions } from './connect.ts'
 export { connect } from './connect.ts'
 export type { Consumer } from './consumer/consumer.ts'

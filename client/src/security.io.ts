@@ -17,8 +17,8 @@ import {
 import { invalid, isGiven, text } from './common/arguments.ts'
 import { refuseUnknown } from './common/options.ts'
 import type { Servers } from './common/servers.ts'
+import { warn, warnOnce } from './common/warning.io.ts'
 import { credentialLogin } from './host/login.io.ts'
-import { warn, warnOnce } from './host/warning.io.ts'
 import type { ClusterClues } from './meant-cluster.io.ts'
 import type { LinkSecurity, TlsSettings } from './transport/handshake.ts'
 

@@ -1,7 +1,8 @@
 // What a session keeps of its settlements once the node has answered them.
 import { expect, test } from 'vitest'
+import { EndedRuns } from '../src/core/group/ended-runs.ts'
 import type { Lease } from '../src/core/group/lease.ts'
-import { EndedRuns, Settlements } from '../src/core/group/settlements.ts'
+import { Settlements } from '../src/core/group/settlements.ts'
 
 test('an answered request keeps no leases, and one that must be retried is sent again', () => {
   const run = { member: { unanswered: 0 } }

@@ -1,6 +1,6 @@
 import { type BatchHeader, decodeWriteRequest, leaderEventSubject } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { Backoff } from '../src/core/backoff.ts'
+import { Backoff } from '../src/core/base/backoff.ts'
 import { PartitionReader } from '../src/core/reader/reader.ts'
 import { topic } from '../src/records/topic.ts'
 import type { FakeRequest } from './support/fake-node.ts'

@@ -325,10 +325,13 @@ describe('rules', () => {
 })
 
 describe('cycles between folders', () => {
-  /** Checks a storage folder in which each file imports the listed files. */
-  function cyclesOf(imports: Readonly<Record<string, readonly string[]>>): string[] {
+  /** Checks a folder in which each file imports the listed files. */
+  function cyclesOf(
+    imports: Readonly<Record<string, readonly string[]>>,
+    folder = 'node/src/storage',
+  ): string[] {
     const files = Object.entries(imports).map(([path, targets]) => [
-      `node/src/storage/${path}`,
+      `${folder}/${path}`,
       header + targets.map((target) => `import type { T } from '${target}'\n`).join(''),
     ])
     return tidy(Object.fromEntries(files)).filter((line) => line.includes('[cycle]'))
@@ -374,6 +377,20 @@ describe('cycles between folders', () => {
   ])('a cycle through %s is found', (_, imports, cycle) => {
     const found = cyclesOf(imports).map((text) => text.replaceAll('node/src/storage/', ''))
     expect(found).toEqual([expect.stringContaining(cycle)])
+  })
+
+  test.each<[string, Record<string, string[]>]>([
+    [
+      'files import each other: x.ts -> y.ts -> z.ts -> x.ts',
+      { 'x.ts': ['./y.ts'], 'y.ts': ['./z.ts'], 'z.ts': ['./x.ts'] },
+    ],
+    [
+      'folders import each other: a/ -> b/ -> a/',
+      { 'a/x.ts': ['../b/x.ts'], 'a/y.ts': [], 'b/x.ts': ['../a/y.ts'] },
+    ],
+  ])('the client is refused if %s', (message, imports) => {
+    const found = cyclesOf(imports, 'client/src').map((text) => text.replaceAll('client/src/', ''))
+    expect(found).toEqual([expect.stringContaining(message)])
   })
 })
 

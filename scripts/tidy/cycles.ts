@@ -1,12 +1,15 @@
 // Finds source folders that import each other, directly or through a longer cycle. The check
 // compares the subfolders of each folder, at every depth. The files that lie directly in the folder
 // count as one more subfolder, so they must be either above or below each real one. Type imports count.
+// In the client, the files of one folder may not form a cycle either.
 import { type Finding, finding } from './finding.ts'
 import { importsOf, targetOf } from './imports.ts'
 import { codeFiles, type Repository } from './repository.ts'
 
-const checked = /^(?:node|backup|laboratory|cli)\/src\//
-/** One import that leads from a folder to its sibling. */
+const checked = /^(?:node|backup|laboratory|cli|client)\/src\//
+const checkedByFile = /^client\/src\//
+
+/** One import that leads from a folder or file to its sibling. */
 interface Arrow {
   readonly path: string
   readonly line: number
@@ -15,21 +18,22 @@ interface Arrow {
   readonly to: string
 }
 
-/** Maps each folder to the siblings that it imports. */
+/** Maps each folder or file to the siblings that it imports. */
 type Graph = Map<string, Map<string, Arrow>>
 
 export function checkCycles(repository: Repository): Finding[] {
   const graph = graphOf(repository)
   const reported = new Set<string>()
   const found: Finding[] = []
-  for (const folder of graph.keys()) {
-    if (reported.has(folder)) continue
-    const cycle = shortestCycle(graph, folder)
+  for (const start of graph.keys()) {
+    if (reported.has(start)) continue
+    const cycle = shortestCycle(graph, start)
     if (cycle === undefined) continue
     for (const { from } of cycle) reported.add(from)
-    const folders = [...cycle.map(({ from }) => from), folder].join(' -> ')
+    const names = [...cycle.map(({ from }) => from), start].join(' -> ')
     const imports = cycle.map(({ path, line, target }) => `\n  ${path}:${line} imports ${target}`)
-    found.push(finding('cycle', folder, `folders import each other: ${folders}${imports.join('')}`))
+    const kind = cycle[0]?.path === start ? 'files' : 'folders'
+    found.push(finding('cycle', start, `${kind} import each other: ${names}${imports.join('')}`))
   }
   return found
 }
@@ -42,7 +46,9 @@ function graphOf(repository: Repository): Graph {
     for (const { specifier, line } of importsOf(file)) {
       const target = targetOf(repository, path, specifier)
       if (target === undefined || !checked.test(target)) continue
-      const [from, to] = [siblingOf(path, target), siblingOf(target, path)]
+      let [from, to] = [siblingOf(path, target), siblingOf(target, path)]
+      // A cycle of files that leaves their folder is also a cycle of folders, so it needs no arrows of its own.
+      if (from === to && checkedByFile.test(path)) [from, to] = [path, target]
       if (from === to) continue
       const arrows = graph.get(from) ?? new Map<string, Arrow>()
       if (!arrows.has(to)) arrows.set(to, { path, line, target, from, to })

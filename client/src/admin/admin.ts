@@ -31,14 +31,26 @@ import type {
   Verb,
 } from '@quorate/protocol'
 import { type DelayedRecord, nodeRequester, operationSender } from '@quorate/protocol/private'
-import { flag, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
-import { checkOptions, type KnownOptions } from '../common/options.ts'
-import { stepMsOfRate } from '../consumer/group-options.ts'
-import type { ApiRequest } from '../core/calls.ts'
+import {
+  flag,
+  invalid,
+  isGiven,
+  shown,
+  stepMsOfRate,
+  text,
+  wholeNumber,
+} from '../common/arguments.ts'
+import {
+  type CallSettings,
+  callSettings,
+  checkOptions,
+  type KnownOptions,
+} from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
+import type { ApiRequest } from '../core/cluster/calls.ts'
 import { topicName } from '../records/topic.ts'
 import { partitionList } from '../stream/stream.ts'
-import { adminCall, allPages, type CallSettings, callSettings, timeLeft } from './call.ts'
+import { adminCall, allPages, timeLeft } from './call.ts'
 import {
   type DeadLetterActionOptions,
   deadLetterAction,

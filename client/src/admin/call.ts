@@ -1,29 +1,14 @@
 // Sends the requests of an admin call as promises, within the caller's timeout and signal. The table of
 // operations supplies the types of body and reply, and says whether a request may be repeated.
+
 import type { Verb } from '@quorate/protocol'
 import { needsProgress, type ReplyOf, type RequestOf } from '@quorate/protocol/private'
 import { abortable } from '../common/abort.ts'
 import { checkSignal, isGiven } from '../common/arguments.ts'
-import { type Duration, durationMs } from '../common/duration.ts'
-import type { KnownOptions } from '../common/options.ts'
-import { type ApiRequest, callApi, confirmedVerbs } from '../core/calls.ts'
+import { durationMs } from '../common/duration.ts'
+import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-
-/** The time limit and cancellation of a call. */
-export interface CallSettings {
-  /**
-   * The time limit for the call, including its retries. Default: `'10s'`, unless the method documents another
-   * default.
-   */
-  readonly timeout?: Duration
-  /**
-   * Aborting this signal rejects the call with the signal's reason. The cluster may still carry out the
-   * operation.
-   */
-  readonly signal?: AbortSignal
-}
-
-export const callSettings: KnownOptions<CallSettings> = { timeout: true, signal: true }
+import { type ApiRequest, callApi, confirmedVerbs } from '../core/cluster/calls.ts'
 
 /**
  * Extracts `timeout`, `signal` and the `needsProgress` flag from a call's options, to pass them to one of the

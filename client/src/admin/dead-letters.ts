@@ -11,12 +11,12 @@ import {
   type TakeDeadLetters,
 } from '@quorate/protocol'
 import { flag, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
-import { checkOptions } from '../common/options.ts'
+import { type CallSettings, callSettings, checkOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 import { topic, topicName } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
-import { adminCall, type CallSettings, callSettings, timeLeft } from './call.ts'
+import { adminCall, timeLeft } from './call.ts'
 import { groupName } from './groups.ts'
 
 /** Options of `admin.replayDeadLetters` and `admin.deleteDeadLetters`. */

@@ -1,9 +1,9 @@
 // Lists the delayed records of a topic, from as many pages as the limit needs.
 import { type DelayedRecord, parseDelayedId, timerName } from '@quorate/protocol/private'
 import { invalid, isGiven, wholeNumber } from '../common/arguments.ts'
-import { refuseUnknown } from '../common/options.ts'
+import { type CallSettings, refuseUnknown } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { adminCall, type CallSettings, timeLeft } from './call.ts'
+import { adminCall, timeLeft } from './call.ts'
 
 /** Options of `admin.listDelayed`. */
 export interface ListDelayedOptions extends CallSettings {

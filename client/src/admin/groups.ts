@@ -14,10 +14,10 @@ import {
 } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
 import { flag, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
-import { checkOptions } from '../common/options.ts'
+import { type CallSettings, callSettings, checkOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { groupLimits } from '../core/group/group-limits.ts'
-import { allPages, type CallSettings, callSettings, timeLeft } from './call.ts'
+import { allPages, timeLeft } from './call.ts'
 
 /** Options of `admin.resetGroup`. At least one of `to` and `orderBy` is required. */
 export interface ResetGroupOptions extends CallSettings {

@@ -10,10 +10,11 @@ import {
 import { OffsetGaps } from '@quorate/protocol/private'
 import { pause } from '../common/abort.ts'
 import { flag, invalid, isGiven, shown } from '../common/arguments.ts'
+import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { randomName } from '../core/group/shared-parts.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
-import { adminCall, type CallSettings, timeLeft } from './call.ts'
+import { adminCall, timeLeft } from './call.ts'
 import { groupName } from './groups.ts'
 import { type Part, partsOf, type Selection, type SelectionOptions } from './selection.ts'
 

@@ -8,12 +8,19 @@ import {
   type SelectionRequest,
   type Selector,
 } from '@quorate/protocol'
-import { invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
-import { refuseUnknown } from '../common/options.ts'
-import { filterOf, isObject } from '../consumer/group-options.ts'
+import {
+  filterOf,
+  invalid,
+  isGiven,
+  isObject,
+  shown,
+  timeMs,
+  wholeNumber,
+} from '../common/arguments.ts'
+import { type CallSettings, refuseUnknown } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { topicName } from '../records/topic.ts'
-import { type CallSettings, callSettingsOf } from './call.ts'
+import { callSettingsOf } from './call.ts'
 import { describeGroup } from './groups.ts'
 
 /**

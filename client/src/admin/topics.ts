@@ -7,9 +7,10 @@ import {
 } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
 import { checkSignal, invalid, isGiven, shown, timeMs } from '../common/arguments.ts'
+import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { listMatching } from '../core/topic-pages.ts'
-import { adminCall, type CallSettings, timeLeft } from './call.ts'
+import { listMatching } from '../core/cluster/topic-pages.ts'
+import { adminCall, timeLeft } from './call.ts'
 import { checkSame, type TopicSettings } from './topic-settings.ts'
 
 export function positionOf(

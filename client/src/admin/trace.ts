@@ -9,12 +9,12 @@ import {
 } from '@quorate/protocol'
 import { delayedId, idempotencyKeyHash, OffsetGaps, type ReplyOf } from '@quorate/protocol/private'
 import { invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
-import { refuseUnknown } from '../common/options.ts'
-import type { ApiRequest } from '../core/calls.ts'
+import { type CallSettings, refuseUnknown } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
+import type { ApiRequest } from '../core/cluster/calls.ts'
 import { topic } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
-import { adminCall, type CallSettings, callSettingsOf, timeLeft } from './call.ts'
+import { adminCall, callSettingsOf, timeLeft } from './call.ts'
 import { listDelayed } from './delayed.ts'
 
 /**

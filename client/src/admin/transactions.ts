@@ -3,8 +3,9 @@
 import type { Decision, TransactionListRequest, TransactionSummary } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
 import { invalid, shown } from '../common/arguments.ts'
+import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { adminCall, allPages, type CallSettings, timeLeft } from './call.ts'
+import { adminCall, allPages, timeLeft } from './call.ts'
 
 const idDigits = 32
 const pollMs = 100

@@ -1,7 +1,9 @@
 // Validates the arguments of public calls. Each error names the argument, the value that was given, and
 // what is expected. Numbers are also accepted as strings and BigInts, because databases and environment
 // variables supply them that way.
+
 import { isDate } from 'node:util/types'
+import { type HeaderFilter, rateStepMs } from '@quorate/protocol'
 import { invalid, lastTimeMs, shown } from '@quorate/protocol/private'
 
 export { invalid, lastTimeMs, shown }
@@ -80,4 +82,32 @@ export function checkSignal(call: string, signal: unknown): void {
       ? 'not an AbortSignal: pass its `signal`'
       : 'not an AbortSignal'
   throw invalid(`${call}: signal is ${shown(signal)}, ${hint}`)
+}
+
+export function stepMsOfRate(rate: unknown): number {
+  const stepMs = typeof rate === 'string' ? rateStepMs(rate) : undefined
+  if (stepMs !== undefined) return stepMs
+  throw invalid(`rate is ${shown(rate)}, not a string like '200/s', '600/m' or '50/h'`)
+}
+
+export function isObject(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === '[object Object]'
+}
+
+export function filterOf(filter: HeaderFilter, option = 'filter'): HeaderFilter {
+  if (!isObject(filter)) {
+    throw invalid(
+      `${option} is ${shown(filter)}, not headers with their values, like { region: 'eu' }`,
+    )
+  }
+  const entries = Object.entries(filter).map(([name, wanted]) => {
+    const values = [wanted].flat()
+    if (values.length === 0 || values.some((value) => typeof value !== 'string')) {
+      throw invalid(
+        `${option} of ${shown(name)} is ${shown(wanted)}, not a string or an array of strings`,
+      )
+    }
+    return [name, typeof wanted === 'string' ? wanted : values] as const
+  })
+  return Object.fromEntries(entries)
 }

@@ -8,7 +8,7 @@ import {
   timestampText,
   unitsMs,
 } from '@quorate/protocol/private'
-import { warnOnce } from '../host/warning.io.ts'
+import { warnOnce } from './warning.io.ts'
 
 export { durationText, looksLikeTimestamp, quietDurationMs, timestampText }
 

@@ -1,12 +1,12 @@
 // The errors with which a handler controls its retries, and the error text that the broker stores for a
 // failed attempt. The errors are recognised by name instead of `instanceof`, because a program often
 // contains two copies of this package.
+
 import { isDate } from 'node:util/types'
-import { keptError } from '@quorate/protocol'
-import type { Verdict } from '../core/group/lease.ts'
-import { warnOnce } from '../host/warning.io.ts'
+import { keptError, type Settlement } from '@quorate/protocol'
 import { timeMs } from './arguments.ts'
 import { type Duration, looksLikeTimestamp, quietDurationMs, timestampText } from './duration.ts'
+import { warnOnce } from './warning.io.ts'
 
 /**
  * Throw this from a handler when a retry cannot help. The message becomes a dead letter immediately. If the
@@ -45,7 +45,10 @@ TerminalError.prototype.name = 'TerminalError'
 RetryAfterError.prototype.name = 'RetryAfterError'
 
 /** Decides how an attempt is settled after its handler threw. It never throws, whatever the value is. */
-export function verdictOf(thrown: unknown, wallMs: number): Verdict {
+export function verdictOf(
+  thrown: unknown,
+  wallMs: number,
+): Pick<Settlement, 'kind' | 'afterMs' | 'error'> {
   const error = keptErrorText(thrown)
   try {
     if (isNamed(thrown, 'TerminalError')) return { kind: 'terminal', error }

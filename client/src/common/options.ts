@@ -2,15 +2,33 @@
 // option, because the caller would otherwise silently get the default. For any other unknown name it only emits
 // a process warning, because some programs pass a whole configuration object. `refuseUnknown` refuses every
 // unknown name.
+
 import { nearestName } from '@quorate/protocol'
-import { warnOnce } from '../host/warning.io.ts'
 import { checkSignal, invalid, isGiven, shown } from './arguments.ts'
+import type { Duration } from './duration.ts'
+import { warnOnce } from './warning.io.ts'
 
 /**
  * The set of option names that a call accepts. A name that is added to a released call is marked `'exact'`. Similar
  * names are then not refused as misspellings of it, because programs that pass them must keep working.
  */
 export type KnownOptions<Options> = Readonly<Record<keyof Options, true | 'exact'>>
+
+/** The time limit and cancellation of a call. */
+export interface CallSettings {
+  /**
+   * The time limit for the call, including its retries. Default: `'10s'`, unless the method documents another
+   * default.
+   */
+  readonly timeout?: Duration
+  /**
+   * Aborting this signal rejects the call with the signal's reason. The cluster may still carry out the
+   * operation.
+   */
+  readonly signal?: AbortSignal
+}
+
+export const callSettings: KnownOptions<CallSettings> = { timeout: true, signal: true }
 
 /** Throws unless `options` is an object without misspelt names. */
 export function checkOptions<Options extends object>(

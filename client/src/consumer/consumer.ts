@@ -6,13 +6,13 @@ import { isGiven } from '../common/arguments.ts'
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
 import type { Work } from '../core/group/lease.ts'
 import { isLater, type Topic } from '../records/topic.ts'
-import { traceAttempt } from '../tracing/process-span.ts'
 import { Attempts } from './attempts.ts'
 import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
 import { type ConsumerHome, ConsumerLifecycle } from './lifecycle.ts'
-import { MarkedAttempt, type Marking } from './marks/marked-attempt.ts'
+import { MarkedAttempt, type Marking } from './marked-attempt.ts'
 import { RetryingStore } from './marks/retrying-store.ts'
 import { GivenManualMessage, GivenMessage, type Message, type Settle } from './message.ts'
+import { traceAttempt } from './process-span.ts'
 
 /** A running member of a consumer group, as returned by `client.consume`. */
 export interface Consumer extends AsyncDisposable {

@@ -1,22 +1,24 @@
 // The options of `consume`, and of `stream` with a group: their types, checks and defaults. The nodes
 // check the cluster's own limits on attempts, pauses and filters.
+
 import {
   defaultRetry,
   type GroupStart,
   groupNameRule,
-  type HeaderFilter,
   type Rate,
   type RetryPolicy,
-  rateStepMs,
   validGroupName,
 } from '@quorate/protocol'
 import { keepSettings } from '@quorate/protocol/private'
 import {
   checkSignal,
+  filterOf,
   flag,
   invalid,
   isGiven,
+  isObject,
   shown,
+  stepMsOfRate,
   timeMs,
   wholeNumber,
 } from '../common/arguments.ts'
@@ -307,12 +309,6 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
   }
 }
 
-export function stepMsOfRate(rate: unknown): number {
-  const stepMs = typeof rate === 'string' ? rateStepMs(rate) : undefined
-  if (stepMs !== undefined) return stepMs
-  throw invalid(`rate is ${shown(rate)}, not a string like '200/s', '600/m' or '50/h'`)
-}
-
 function startOf(from: NonNullable<GroupOptions['from']>): GroupStart {
   if (from === 'earliest' || from === 'latest') return from
   if (typeof from === 'object' && 'time' in from) return { timeMs: timeMs('from.time', from.time) }
@@ -336,28 +332,6 @@ function retryOf(retry: RetryOptions): RetryPolicy {
     attempts: attempts === 'unlimited' ? attempts : wholeNumber('retry.attempts', attempts, 1),
     backoffMs: pauses.map((pause) => durationMs('retry.backoff', pause)),
   }
-}
-
-export function isObject(value: unknown): boolean {
-  return Object.prototype.toString.call(value) === '[object Object]'
-}
-
-export function filterOf(filter: HeaderFilter, option = 'filter'): HeaderFilter {
-  if (!isObject(filter)) {
-    throw invalid(
-      `${option} is ${shown(filter)}, not headers with their values, like { region: 'eu' }`,
-    )
-  }
-  const entries = Object.entries(filter).map(([name, wanted]) => {
-    const values = [wanted].flat()
-    if (values.length === 0 || values.some((value) => typeof value !== 'string')) {
-      throw invalid(
-        `${option} of ${shown(name)} is ${shown(wanted)}, not a string or an array of strings`,
-      )
-    }
-    return [name, typeof wanted === 'string' ? wanted : values] as const
-  })
-  return Object.fromEntries(entries)
 }
 
 /**

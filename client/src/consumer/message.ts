@@ -7,8 +7,8 @@ import { captureContext } from '../common/callback.ts'
 import type { Lease, Settled } from '../core/group/lease.ts'
 import { aborted } from '../core/transact/transaction.ts'
 import { Collector, type TransactionalSend } from '../producer/collector.ts'
+import { transactionSpans } from '../producer/send-spans.ts'
 import { streamRecord, type TopicRecord } from '../stream/stream-record.ts'
-import { transactionSpans } from '../tracing/send-spans.ts'
 
 /**
  * A record that is delivered to a member of a consumer group.
@@ -120,7 +120,9 @@ export class GivenMessage<Value> implements Message<Value> {
    */
   static abort(lease: Lease): void {
     GivenMessage.traceFailure(lease, lease.abortReason)
-    lease.work?.span?.endIfAborted(lease.work.leases)
+    // The span ends once no message of the attempt is being handled. It cannot wait for the handler, which may never
+    // return.
+    if (lease.work?.span && !lease.work.leases.some(isRunning)) lease.work.span.end()
     const controller = (lease.message as GivenMessage<unknown>).#controller
     if (controller === undefined) return
     queueMicrotask(() => outsideHandlers(() => controller.abort(lease.abortReason)))
@@ -228,6 +230,7 @@ export class GivenManualMessage<Value> extends GivenMessage<Value> implements Ma
   }
 }
 
+const isRunning = ({ state, abortReason }: Lease): boolean => state === 'started' && !abortReason
 const ignore = (): void => {}
 
 function handled(promise: Promise<void>): Promise<void> {

@@ -1,21 +1,23 @@
 // The callback-based core of the client. It wires up connections, routing, the detection of unresponsive
 // leaders and API calls, and forwards their events to producers, readers and consumers. The same code runs on
 // real links (connect.ts) and on simulated ones (testing/).
+
 import type { QuorateError } from '@quorate/protocol'
 import type { RequestNode } from '@quorate/protocol/private'
-import { type CallDone, type CallOptions, Calls } from './calls.ts'
-import { ClusterClock } from './cluster-clock.ts'
-import { Connections } from './connections.ts'
-import type { Environment } from './environment.ts'
+import type { Environment } from './base/environment.ts'
+import { type CallDone, type CallOptions, Calls } from './cluster/calls.ts'
+import { ClusterClock } from './cluster/cluster-clock.ts'
+import { Connections } from './cluster/connections.ts'
+import type { CoreParts } from './cluster/core-parts.ts'
+import { NodeRequests } from './cluster/node-requests.ts'
+import { Routing } from './cluster/routing.ts'
+import { SilenceWatch } from './cluster/silence-watch.ts'
 import type { ConsumerCore } from './group/consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from './group/consumer-settings.ts'
 import { Consumers } from './group/consumers.ts'
 import { type Checker, HalfMember, type HalfMemberSettings } from './half/half-member.ts'
-import { NodeRequests } from './node-requests.ts'
 import { ProducerCore, type ProducerSettings } from './producer/producer-core.ts'
 import { ReaderCore, type ReaderListener, type ReaderSettings } from './reader/reader.ts'
-import { Routing } from './routing.ts'
-import { SilenceWatch } from './silence-watch.ts'
 import { Placement } from './transact/placement.ts'
 import { TransactSender } from './transact/sender.ts'
 import {
@@ -24,14 +26,6 @@ import {
   type TransactionParts,
   type TransactionRequest,
 } from './transact/transaction.ts'
-
-/** The shared services that the core gives to its producers and readers. */
-export interface CoreParts {
-  readonly environment: Environment
-  readonly connections: Connections
-  readonly routing: Routing
-  readonly silence: SilenceWatch
-}
 
 export class ClientCore {
   readonly environment: Environment
@@ -89,17 +83,19 @@ export class ClientCore {
     this.#silence = new SilenceWatch(environment, this.#connections, this.#routing)
     this.#calls = new Calls(environment, this.#connections)
     this.#nodeRequests = new NodeRequests(this.#connections)
+    this.clock = new ClusterClock(environment, this.#connections, this.#calls)
     const parts: CoreParts = {
       environment,
       connections: this.#connections,
       routing: this.#routing,
       silence: this.#silence,
+      calls: this.#calls,
+      clock: this.clock,
     }
-    this.clock = new ClusterClock(parts, this.#calls)
-    this.placement = new Placement(parts, this.clock)
+    this.placement = new Placement(parts)
     this.line = new TransactSender(parts)
-    this.#parts = { ...parts, clock: this.clock, placement: this.placement, line: this.line }
-    this.#consumers = new Consumers(this.#parts, this.#calls)
+    this.#parts = { ...parts, placement: this.placement, line: this.line }
+    this.#consumers = new Consumers(this.#parts)
   }
 
   /** The addresses that have an open link, for tests and diagnostics. */
@@ -116,7 +112,7 @@ export class ClientCore {
   }
 
   producer(settings: ProducerSettings): ProducerCore {
-    const producer: ProducerCore = new ProducerCore(this.#parts, this.#calls, settings, () => {
+    const producer: ProducerCore = new ProducerCore(this.#parts, settings, () => {
       this.#producers.delete(producer)
     })
     this.#producers.add(producer)
@@ -133,7 +129,7 @@ export class ClientCore {
   }
 
   reader(settings: ReaderSettings, listener: ReaderListener): ReaderCore {
-    const reader: ReaderCore = new ReaderCore(this.#parts, this.#calls, settings, listener, () => {
+    const reader: ReaderCore = new ReaderCore(this.#parts, settings, listener, () => {
       this.#readers.delete(reader)
     })
     this.#readers.add(reader)
@@ -145,7 +141,7 @@ export class ClientCore {
   }
 
   halfMember(settings: HalfMemberSettings, check: Checker): HalfMember {
-    const member: HalfMember = new HalfMember(this.#parts, this, settings, check, () => {
+    const member: HalfMember = new HalfMember(this.#parts, settings, check, () => {
       this.#halfMembers.delete(member)
     })
     this.#halfMembers.add(member)

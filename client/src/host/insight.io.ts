@@ -7,8 +7,8 @@ import { clearInterval, setInterval } from 'node:timers'
 import { isMainThread, Worker } from 'node:worker_threads'
 import { keptError } from '@quorate/protocol'
 import { errorText } from '../common/handler-errors.ts'
-import type { Insight } from '../core/environment.ts'
-import { warn } from './warning.io.ts'
+import { warn } from '../common/warning.io.ts'
+import type { Insight } from '../core/base/environment.ts'
 
 const tickMs = 100
 /** The number of frames to capture, including the library's own frames at the top. */

@@ -1,11 +1,10 @@
 // Implements one call of `producer.cancel`: tells its two forms apart, checks the arguments and settles the promise.
 // core/producer/cancellations.ts talks to the cluster.
 import { parseDelayedId, timerName } from '@quorate/protocol/private'
-import { type CallSettings, callSettings } from '../admin/call.ts'
 import { abortable } from '../common/abort.ts'
 import { checkSignal, invalid, isGiven } from '../common/arguments.ts'
 import { durationMs } from '../common/duration.ts'
-import { checkOptions, refuseUnknown } from '../common/options.ts'
+import { type CallSettings, callSettings, checkOptions, refuseUnknown } from '../common/options.ts'
 import type { Cancellations, TimerName } from '../core/producer/cancellations.ts'
 import { topicName } from '../records/topic.ts'
 

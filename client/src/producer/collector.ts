@@ -11,8 +11,8 @@ import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
 import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
-import type { TransactionSpans } from '../tracing/send-spans.ts'
 import { EncodedRecord, type SendOptions } from './send.ts'
+import type { TransactionSpans } from './send-spans.ts'
 import { checkSentValue } from './value-check.ts'
 
 /**

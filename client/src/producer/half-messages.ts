@@ -14,10 +14,10 @@ import type { Half, HoldOptions } from '../core/half/half.ts'
 import type { Asked, Checker, HalfMember } from '../core/half/half-member.ts'
 import { checkOneTopic, issuesText, type Topic } from '../records/topic.ts'
 import { type StreamRecord, streamRecord } from '../stream/stream-record.ts'
-import { transactionSpans } from '../tracing/send-spans.ts'
 import { captureDetached, type Tracing } from '../tracing/tracing.ts'
 import { Collector, type TransactionalSendOptions } from './collector.ts'
 import { abortReason } from './send.ts'
+import { transactionSpans } from './send-spans.ts'
 
 /** Options of `client.halfMessages`. */
 export interface HalfMessageOptions<Value> {

@@ -8,14 +8,17 @@ import {
   QuorateError,
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { CallSettings } from '../admin/call.ts'
 import { abortable } from '../common/abort.ts'
 import { invalid, shown, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
-import { checkOptions, endingSignal, type KnownOptions } from '../common/options.ts'
+import {
+  type CallSettings,
+  checkOptions,
+  endingSignal,
+  type KnownOptions,
+} from '../common/options.ts'
 import type { ProducerCore, ProducerSettings } from '../core/producer/producer-core.ts'
 import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
-import { traceRefusal, traceSend } from '../tracing/send-spans.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { cancelDelayed, type TimerSelector, type TopicArgument } from './cancel.ts'
 import type { TransactionalSend } from './collector.ts'
@@ -29,6 +32,7 @@ import {
   type SendOptions,
   type SendResult,
 } from './send.ts'
+import { traceRefusal, traceSend } from './send-spans.ts'
 import { ProducerTransactions } from './transactions.ts'
 import { checkSentValue } from './value-check.ts'
 

@@ -16,15 +16,16 @@ import {
   idempotencyHashes,
   type Recurrence,
   relativeDelay,
+  type SendTerms,
   timerKey,
   ttlMsOf,
 } from '@quorate/protocol/private'
 import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
-import type { Entry, PendingRecord, SendTerms, TopicReceipt } from '../core/producer/batch.ts'
+import { warnOnce } from '../common/warning.io.ts'
+import type { Entry, PendingRecord, TopicReceipt } from '../core/producer/batch.ts'
 import type { ProducerCore } from '../core/producer/producer-core.ts'
-import { warnOnce } from '../host/warning.io.ts'
 import { releaseBytes, takeBytes } from '../records/bytes.ts'
 import { givesNewMemory } from '../records/codec.ts'
 import { isPassedOn } from '../records/passed-on-headers.ts'

@@ -1,22 +1,21 @@
 // Manages the `transaction` calls of one producer. It runs each callback once, watches for callbacks
 // that do not return, and tracks what `flush` and `close` must wait for. collector.ts gathers the
-// records, and core/transact/transaction-queue.ts commits them.
+// records, and core/producer/transaction-queue.ts commits them.
 import { heldLimits, QuorateError } from '@quorate/protocol'
-import type { CallSettings } from '../admin/call.ts'
 import { checkSignal, invalid, shown } from '../common/arguments.ts'
 import { refuseGenerator } from '../common/callback.ts'
 import { durationMs, durationText } from '../common/duration.ts'
-import { checkOptions } from '../common/options.ts'
+import { type CallSettings, checkOptions } from '../common/options.ts'
+import { Waiters } from '../core/base/waiters.ts'
 import type { FlushSpan } from '../core/producer/batch.ts'
 import { FlushSpans } from '../core/producer/flush-spans.ts'
+import type { Queued, TransactionQueue } from '../core/producer/transaction-queue.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { aborted } from '../core/transact/transaction.ts'
-import type { Queued, TransactionQueue } from '../core/transact/transaction-queue.ts'
-import { Waiters } from '../core/waiters.ts'
 import { isLater } from '../records/topic.ts'
-import { transactionSpans } from '../tracing/send-spans.ts'
 import { Collector, type TransactionalSend } from './collector.ts'
 import { abortReason } from './send.ts'
+import { transactionSpans } from './send-spans.ts'
 
 type Collect = (send: TransactionalSend) => unknown
 

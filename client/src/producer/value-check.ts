@@ -6,7 +6,7 @@
 // again only if it has a non-JSON part, such as a `Date`, at a path where none was seen before.
 import type { ErrorCode } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { warn } from '../host/warning.io.ts'
+import { warn } from '../common/warning.io.ts'
 import { isJsonCodec } from '../records/codec.ts'
 import { isLater, issuesText, type Topic } from '../records/topic.ts'
 

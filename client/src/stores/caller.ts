@@ -4,9 +4,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
-import type { Environment } from '../core/environment.ts'
+import { warn } from '../common/warning.io.ts'
+import type { Environment } from '../core/base/environment.ts'
 import { nodeHost, nodeRandom } from '../host/host.io.ts'
-import { warn } from '../host/warning.io.ts'
 
 export interface Caller extends Pick<Environment, 'host' | 'random' | 'warn'> {
   /** Aborting this signal rolls the transaction back, unless COMMIT has already been sent. */

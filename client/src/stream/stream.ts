@@ -15,8 +15,8 @@ import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from '../co
 import { DecodeFailedError } from '../common/errors.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { ClockGate } from '../core/cluster-clock.ts'
-import { PatternReader } from '../core/reader/pattern-reader.ts'
+import { ClockGate } from '../core/cluster/cluster-clock.ts'
+import { PatternReader } from '../core/pattern-reader.ts'
 import type {
   BatchSource,
   FetchedBatch,

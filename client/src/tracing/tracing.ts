@@ -239,3 +239,26 @@ function errorType(thrown: unknown): string {
   if (typeof name !== 'string' || typeof stack !== 'string') return '_OTHER'
   return (name === 'Error' && (thrown as Error).constructor?.name) || name
 }
+
+/** The consumer span of one attempt. */
+export class ProcessSpan {
+  readonly #tracing: Tracing
+  /** The span, or undefined once it has ended. */
+  #started: StartedSpan | undefined
+  #failure: Failure | undefined
+
+  constructor(tracing: Tracing, started: StartedSpan) {
+    this.#tracing = tracing
+    this.#started = started
+  }
+
+  /** Notes that a message of the attempt has failed. The span reports the first failure. */
+  failed(thrown: unknown): void {
+    this.#failure ??= { thrown }
+  }
+
+  end(): void {
+    if (this.#started !== undefined) this.#tracing.end(this.#started, this.#failure)
+    this.#started = undefined
+  }
+}

@@ -15,8 +15,8 @@ import {
   QuorateError,
 } from '@quorate/protocol'
 import { FabricError } from '@quorate/protocol/private'
-import { clusterIdIn } from '../core/reply.ts'
 import {
+  clusterIdIn,
   handshakeError,
   type Info,
   type LinkSecurity,

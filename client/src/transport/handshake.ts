@@ -1,6 +1,6 @@
 // Decides how a link is secured and how it logs in, from the client's settings and the node's first INFO.
 // That INFO arrives in the clear, so it can make the client use TLS, but can never make it do without.
-import { QuorateError } from '@quorate/protocol'
+import { clusterIdField, QuorateError } from '@quorate/protocol'
 import type { SecretLogin } from '@quorate/protocol/private'
 
 export type Info = Readonly<Record<string, unknown>>
@@ -76,4 +76,10 @@ const natsServerAdvice =
 /** A NATS server names its version of Go, which a node never does. */
 function isNatsServer(info: Info): boolean {
   return typeof info['go'] === 'string'
+}
+
+/** Returns the cluster id from a node's INFO message, if it has one. */
+export function clusterIdIn(info: Info): string | undefined {
+  const clusterId = info[clusterIdField]
+  return typeof clusterId === 'string' ? clusterId : undefined
 }

@@ -25,7 +25,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'ended-run-goes-on',
     harm: 'a record that was under way starts although the one before it has failed',
-    patches: [inClient('member')('if (this.session.endedRuns.has(taken)) return false', '')],
+    patches: [inClient('lease')('if (this.session.endedRuns.has(taken)) return false', '')],
     says: /starts before the handler of/,
   },
   {

@@ -3,7 +3,7 @@
 // misconfigured, or a COMMIT got no reply.
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
-import type { Environment } from '../../core/environment.ts'
+import type { Environment } from '../../core/base/environment.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
 import { type Caller, processCaller, withStoreCaller } from '../../stores/caller.ts'
 import { type CalledOnce, calledOnce } from '../../stores/public-store.ts'

@@ -11,10 +11,10 @@ import {
   QuorateError,
   replayPartition,
 } from '@quorate/protocol'
+import { Waiters } from '../base/waiters.ts'
 import type { Target } from '../transact/sender.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import { Transaction, type TransactionParts } from '../transact/transaction.ts'
-import { Waiters } from '../waiters.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import { isCommitting, type Lease, type Verdict, type Work } from './lease.ts'
 import type { PrefetchBuffer } from './prefetch-buffer.ts'

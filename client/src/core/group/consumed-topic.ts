@@ -1,9 +1,11 @@
 // Tracks one topic for all consumers of a client: which nodes they must register with, and the highest known
 // term of each partition. The consumers register with every node that has a replica, so that a newly elected
 // leader already knows them.
+
 import { type JoinedTopic, QuorateError } from '@quorate/protocol'
 import { groupLimits } from './group-limits.ts'
-import type { Member, Terms } from './member.ts'
+import type { Member, Terms } from './lease.ts'
+import type { Session } from './session.ts'
 import type { SharedParts } from './shared-parts.ts'
 
 /** The subscription of one consumer to this topic. */
@@ -11,7 +13,7 @@ export interface Subscription {
   readonly joined: JoinedTopic
   readonly topic: ConsumedTopic
   /** The consumer's members for this topic, by node address. */
-  readonly members: Map<string, Member>
+  readonly members: Map<string, Member<Session>>
   /** Further nodes from which replayed dead letters may come, and the highest known term for replays. */
   readonly replays: { addresses: readonly string[]; term: number }
   moved(): void

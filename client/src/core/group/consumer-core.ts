@@ -2,14 +2,13 @@
 // to request, and implements pausing and closing. consumer.ts and message-stream.ts decode the
 // values and run the handlers, by calling `start`, `settle` and `finish`.
 import type { QuorateError } from '@quorate/protocol'
-import { Alarm } from '../alarm.ts'
+import { Alarm } from '../base/alarm.ts'
 import { Commits } from './commits.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import { type Demand, Tempo } from './credit-plan.ts'
 import { EndWatch } from './end-watch.ts'
 import { groupLimits } from './group-limits.ts'
-import type { Lease, Settled, Verdict, Work } from './lease.ts'
-import type { MemberOwner } from './member.ts'
+import type { Lease, MemberOwner, Settled, Verdict, Work } from './lease.ts'
 import { type ConsumerParts, Membership } from './membership.ts'
 import { PrefetchBuffer } from './prefetch-buffer.ts'
 import { SelfReport } from './self-report.ts'

@@ -2,9 +2,8 @@
 // sends their credit and settlements together, and one periodic timer (the beat), which also detects a
 // blocked event loop. The timer stops when no consumer or session is left.
 import type { JoinedTopic, QuorateError } from '@quorate/protocol'
-import { Alarm } from '../alarm.ts'
-import type { Calls } from '../calls.ts'
-import type { TopicRoute } from '../routing.ts'
+import { Alarm } from '../base/alarm.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import { ConsumedTopic } from './consumed-topic.ts'
 import { ConsumerCore } from './consumer-core.ts'
@@ -30,11 +29,10 @@ export class Consumers {
   /** When the clock was last read. A long gap shows that the event loop was blocked. */
   #seenMs = 0
 
-  constructor(parts: TransactionParts, calls: Calls) {
+  constructor(parts: TransactionParts) {
     this.#alarm = new Alarm(parts.environment.host, (dueMs) => this.#beat(dueMs))
     this.#parts = {
       ...parts,
-      calls,
       budget: new ByteBudget(),
       stragglers: new Stragglers(),
       loop: new LoopWatch(parts.environment),

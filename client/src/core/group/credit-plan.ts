@@ -4,7 +4,7 @@
 // credit, so that their nodes can deliver a new record without waiting for a credit update.
 
 import { groupLimits } from './group-limits.ts'
-import type { Member } from './member.ts'
+import type { Member } from './lease.ts'
 
 export interface Demand {
   /** How many records the consumer wants in addition to those it has. */

@@ -2,9 +2,9 @@
 // now. Records that the cluster counts as leased may still be in transit to this consumer. In that case, the
 // consumer sends each node one more request and waits for the reply, which arrives after any such records.
 import type { GroupDescribeReply, GroupDescription, GroupPartition } from '@quorate/protocol'
-import { Alarm } from '../alarm.ts'
-import { Backoff } from '../backoff.ts'
-import { callApi } from '../calls.ts'
+import { Alarm } from '../base/alarm.ts'
+import { Backoff } from '../base/backoff.ts'
+import { callApi } from '../cluster/calls.ts'
 import type { Membership } from './membership.ts'
 import type { SharedParts } from './shared-parts.ts'
 

@@ -8,14 +8,14 @@ import {
   replayPartition,
 } from '@quorate/protocol'
 import { hasWildcard } from '@quorate/protocol/private'
-import { Alarm } from '../alarm.ts'
-import { Backoff } from '../backoff.ts'
-import { callApi } from '../calls.ts'
+import { Alarm } from '../base/alarm.ts'
+import { Backoff } from '../base/backoff.ts'
+import { callApi } from '../cluster/calls.ts'
 import type { ConsumedTopic, Subscription } from './consumed-topic.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { CreditPlan } from './credit-plan.ts'
 import { groupLimits } from './group-limits.ts'
-import { Member, type MemberOwner, type Terms } from './member.ts'
+import { Member, type MemberOwner, type Terms } from './lease.ts'
 import type { Session } from './session.ts'
 import type { SharedParts } from './shared-parts.ts'
 
@@ -27,7 +27,7 @@ export interface ConsumerParts extends SharedParts {
 }
 
 export class Membership {
-  readonly members: Set<Member> = new Set()
+  readonly members: Set<Member<Session>> = new Set()
   readonly credits: CreditPlan
   readonly mismatches: MismatchWarnings
   /** Ends the consumer with an error. */
@@ -40,7 +40,7 @@ export class Membership {
   readonly #joining: Joining
   /** The consumer's subscriptions, by topic id. */
   readonly #subscriptions = new Map<number, Subscription>()
-  #leavers: readonly Member[] = []
+  #leavers: readonly Member<Session>[] = []
 
   constructor(
     parts: ConsumerParts,
@@ -81,7 +81,7 @@ export class Membership {
     return ![...this.members, ...this.#leavers].some((member) => member.session.awaits(member))
   }
 
-  some(test: (member: Member) => boolean): boolean {
+  some(test: (member: Member<Session>) => boolean): boolean {
     for (const member of this.members) if (test(member)) return true
     return false
   }
@@ -160,16 +160,13 @@ export class Membership {
     }
     for (const address of addresses) {
       if (members.has(address)) continue
-      const member = new Member(
-        this.#owner,
-        joined,
-        termsOf(subscription),
-        this.#parts.sessionAt(address),
-      )
+      const session = this.#parts.sessionAt(address)
+      const terms = termsOf(subscription)
+      const member = new Member(this.#owner, joined, terms, session, session.nextMember())
       members.set(address, member)
       this.members.add(member)
       this.credits.add(member)
-      member.session.add(member)
+      session.add(member)
       this.#owner.wake()
     }
   }
@@ -184,7 +181,7 @@ export class Membership {
     }
   }
 
-  #remove(member: Member): void {
+  #remove(member: Member<Session>): void {
     this.members.delete(member)
     this.credits.remove(member)
     this.mismatches.set(member, undefined)

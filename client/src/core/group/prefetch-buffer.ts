@@ -2,11 +2,10 @@
 // starts next. The leased records of one key form a run, and are started and settled in order. A record
 // leaves the buffer only when it is settled or given back, or when its node has ended the lease.
 import { QuorateError, type TakenRecord } from '@quorate/protocol'
-import { Queue } from '../queue.ts'
+import { Queue } from '../base/queue.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
-import { Lease, type Run, type Verdict, type Work } from './lease.ts'
-import type { Member } from './member.ts'
+import { Lease, type Member, type Run, type Verdict, type Work } from './lease.ts'
 
 type Abort = (lease: Lease, reason: Error) => void
 

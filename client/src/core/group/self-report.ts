@@ -9,8 +9,8 @@ import {
   type RunningHandler,
   reportLimits,
 } from '@quorate/protocol'
-import type { Environment } from '../environment.ts'
-import { jsonBytes } from '../reply.ts'
+import type { Environment } from '../base/environment.ts'
+import { jsonBytes } from '../cluster/reply.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import type { Lease, Work } from './lease.ts'
 

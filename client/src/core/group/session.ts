@@ -1,7 +1,8 @@
 // The session between a client and one node, shared by all of the client's consumers. It announces its members,
-// keeps `take` requests open, passes records to member.ts and sends settlements. A session outlives its
+// keeps `take` requests open, passes records to them and sends settlements. A session outlives its
 // connection for a short time. If it expires, all records from that node are dropped and a new session starts
 // under another id.
+
 import {
   apiSubject,
   type Chunks,
@@ -19,20 +20,20 @@ import {
   type TakeReply,
 } from '@quorate/protocol'
 import { payloadChunks } from '../../transport/link.ts'
-import { Alarm } from '../alarm.ts'
-import { Backoff } from '../backoff.ts'
-import type { Connections } from '../connections.ts'
-import { errorOfReply, jsonBytes, parseJson } from '../reply.ts'
+import { Alarm } from '../base/alarm.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { Connections } from '../cluster/connections.ts'
+import { errorOfReply, jsonBytes, parseJson } from '../cluster/reply.ts'
+import { EndedRuns } from './ended-runs.ts'
 import { groupLimits } from './group-limits.ts'
-import type { Lease } from './lease.ts'
-import type { Member, MemberOwner } from './member.ts'
+import type { Lease, Member, MemberOwner, MemberSession } from './lease.ts'
 import { withinBudget } from './self-report.ts'
-import { EndedRuns, Settlements } from './settlements.ts'
+import { Settlements } from './settlements.ts'
 import { randomName, type SharedParts } from './shared-parts.ts'
 
 const never = Number.POSITIVE_INFINITY
 
-export class Session {
+export class Session implements MemberSession {
   readonly address: string
   readonly endedRuns: EndedRuns = new EndedRuns()
   roundTripMs = 0

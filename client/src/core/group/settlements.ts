@@ -1,7 +1,9 @@
 // Tracks the settlements (acks, failures and give-backs) of one session until the node has answered them.
 // They are sent in the order in which they were made, even when they are resent, and are batched while
 // earlier requests are in flight.
-import type { RunName, SettleReply } from '@quorate/protocol'
+
+import type { SettleReply } from '@quorate/protocol'
+import type { EndedRuns } from './ended-runs.ts'
 import type { Lease } from './lease.ts'
 
 /**
@@ -116,45 +118,4 @@ function finish(lease: Lease, committed: boolean): void {
   member.unanswered -= 1
   if (member.unanswered === 0) member.owner.wake()
   lease.done?.(committed)
-}
-
-/**
- * Remembers the runs (the leased records of one key) that have ended while more of their records
- * may be in transit. Such a record must not be started, because it would overtake the one that
- * failed or was given back.
- */
-export class EndedRuns {
-  readonly #names = new Set<string>()
-  /**
-   * For each run whose end the node has confirmed, the sequence number of the last `take` reply that can
-   * still contain records of that run. After that reply, the run can be forgotten.
-   */
-  readonly #lastAnswers = new Map<string, number>()
-
-  has(run: RunName): boolean {
-    return this.#names.size > 0 && this.#names.has(nameOf(run))
-  }
-
-  add(run: RunName, lastAnswer?: number): void {
-    const name = nameOf(run)
-    this.#names.add(name)
-    if (lastAnswer !== undefined) this.#lastAnswers.set(name, lastAnswer)
-  }
-
-  received(answer: number): void {
-    for (const [name, lastAnswer] of this.#lastAnswers) {
-      if (lastAnswer > answer) continue
-      this.#lastAnswers.delete(name)
-      this.#names.delete(name)
-    }
-  }
-
-  clear(): void {
-    this.#names.clear()
-    this.#lastAnswers.clear()
-  }
-}
-
-function nameOf({ member, partition, term, token }: RunName): string {
-  return `${member}/${partition}/${term}/${token}`
 }

@@ -1,8 +1,7 @@
 // The state that all consumers and sessions of one client share. consumers.ts creates it.
 import type { Random } from '@quorate/actors'
 import type { LoopReport } from '@quorate/protocol'
-import type { Calls } from '../calls.ts'
-import type { Environment, LoopTimes } from '../environment.ts'
+import type { Environment, LoopTimes } from '../base/environment.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { ByteBudget } from './credit-plan.ts'
 import type { Stragglers } from './prefetch-buffer.ts'
@@ -16,7 +15,6 @@ export interface Planned {
 }
 
 export interface SharedParts extends TransactionParts {
-  readonly calls: Calls
   readonly budget: ByteBudget
   readonly stragglers: Stragglers
   readonly loop: LoopWatch

@@ -2,8 +2,8 @@
 // those that keep running long after an abort, and warns the program about likely deadlocks.
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { durationText } from '../../common/duration.ts'
-import { Alarm } from '../alarm.ts'
-import type { Environment } from '../environment.ts'
+import { Alarm } from '../base/alarm.ts'
+import type { Environment } from '../base/environment.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
 import { idsOf, isCommitting, type Lease, type Work } from './lease.ts'

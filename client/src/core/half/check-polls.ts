@@ -12,15 +12,13 @@ import {
   type NodeAddress,
   type QuorateError,
 } from '@quorate/protocol'
-import { Alarm } from '../alarm.ts'
-import { Backoff } from '../backoff.ts'
-import type { CoreParts } from '../client-core.ts'
-import type { ClusterClock } from '../cluster-clock.ts'
-import { errorOfReply, jsonBytes } from '../reply.ts'
+import { Alarm } from '../base/alarm.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { errorOfReply, jsonBytes } from '../cluster/reply.ts'
 
 export class CheckPolls {
   readonly #parts: CoreParts
-  readonly #clock: ClusterClock
   readonly #owner: PollOwner
   readonly #byAddress = new Map<string, CheckPoll>()
   readonly #pause: Alarm
@@ -29,13 +27,8 @@ export class CheckPolls {
   #isSearching = false
   #closed = false
 
-  constructor(
-    parts: CoreParts,
-    clock: ClusterClock,
-    { introduce, replied }: Omit<PollOwner, 'refused'>,
-  ) {
+  constructor(parts: CoreParts, { introduce, replied }: Omit<PollOwner, 'refused'>) {
     this.#parts = parts
-    this.#clock = clock
     this.#pause = new Alarm(parts.environment.host, () => this.wake())
     this.#owner = {
       introduce,
@@ -61,10 +54,10 @@ export class CheckPolls {
     if (this.#isSearching || polls.some(({ address }) => connections.isOpen(address))) return
     this.#isSearching = true
     const untilMs = host.monotonicMs() + checkLimits.pollMs
-    this.#clock.whenKnown(untilMs, (error) => {
+    this.#parts.clock.whenKnown(untilMs, (error) => {
       this.#isSearching = false
       if (this.#closed) return
-      if (error === undefined) this.#follow(this.#clock.nodes)
+      if (error === undefined) this.#follow(this.#parts.clock.nodes)
       this.#pause.at(untilMs)
     })
   }

@@ -1,6 +1,7 @@
 // The callback-based member of a producer group. It begins half messages and answers the cluster's checks. If
 // a check concerns one of its own half messages that is still running or was decided recently, it answers
 // directly. It passes all other checks to the `Checker`.
+
 import {
   type Check,
   type ChecksReply,
@@ -12,10 +13,11 @@ import {
   type QuorateError,
   transactionKey,
 } from '@quorate/protocol'
-import type { CoreParts } from '../client-core.ts'
-import { Waiters } from '../waiters.ts'
+import type { Environment } from '../base/environment.ts'
+import { Waiters } from '../base/waiters.ts'
+import type { TransactionParts } from '../transact/transaction.ts'
 import { type CheckPoll, CheckPolls } from './check-polls.ts'
-import { Half, type HalfSender, type TransactParts } from './half.ts'
+import { Half, type HalfSender } from './half.ts'
 
 export interface HalfMemberSettings {
   readonly producerGroup: string
@@ -43,7 +45,7 @@ export type Checker = (asked: Asked, answer: Answer) => void
 const rememberedMax = 10_000
 
 export class HalfMember {
-  readonly #parts: CoreParts
+  readonly #environment: Environment
   readonly #topic: string | undefined
   readonly #check: Checker
   readonly #gone: () => void
@@ -59,14 +61,14 @@ export class HalfMember {
   #sequence = 0
 
   constructor(
-    parts: CoreParts,
-    { clock, placement, line }: TransactParts,
+    parts: TransactionParts,
     { producerGroup, topic }: HalfMemberSettings,
     check: Checker,
     gone: () => void,
   ) {
+    const { clock, placement, line } = parts
     const { host, warn } = parts.environment
-    this.#parts = parts
+    this.#environment = parts.environment
     this.#topic = topic
     this.#check = check
     this.#gone = gone
@@ -89,7 +91,7 @@ export class HalfMember {
     this.#checking = new Waiters(host, ({ answer }) =>
       answer('unknown', `check did not settle within ${checkLimits.answerMs / 1000} s`),
     )
-    this.#polls = new CheckPolls(parts, clock, {
+    this.#polls = new CheckPolls(parts, {
       introduce: () => ({ producerGroup, member: name, topic, sequence: ++this.#sequence }),
       replied: (reply, poll) => this.#replied(reply, poll),
     })
@@ -101,7 +103,7 @@ export class HalfMember {
    * node may create the topic automatically.
    */
   ready(done: (error?: QuorateError) => void): void {
-    const { host, limits } = this.#parts.environment
+    const { host, limits } = this.#environment
     const empty = { key: null, value: null, headers: [], timestampMs: 0, partition: undefined }
     const records = this.#topic === undefined ? [] : [{ ...empty, topic: this.#topic }]
     this.#sender.placement.place(
@@ -142,7 +144,7 @@ export class HalfMember {
     for (const done of this.#closing.splice(0)) done()
   }
 
-  readonly #draw = (): number => this.#parts.environment.random.integer('client/half-key', 2 ** 32)
+  readonly #draw = (): number => this.#environment.random.integer('client/half-key', 2 ** 32)
 
   #ended({ key, decision }: Half, mayBeHeld: boolean): void {
     this.#inFlight.delete(key)

@@ -1,5 +1,6 @@
 // Manages one half message. It asks all target partitions to hold their batches under one id, and later sends
 // each of them the decision to commit or roll back. The caller runs its work between those two steps.
+
 import type { Host } from '@quorate/actors'
 import {
   type Compression,
@@ -8,12 +9,11 @@ import {
   transactionIdOf,
   type Verdict,
 } from '@quorate/protocol'
-import type { ClusterClock } from '../cluster-clock.ts'
-import type { Environment } from '../environment.ts'
-import type { Placement } from '../transact/placement.ts'
-import type { Submission, Target, TransactSender } from '../transact/sender.ts'
+import type { Environment } from '../base/environment.ts'
+import { clockLimits } from '../cluster/cluster-clock.ts'
+import type { Submission, Target } from '../transact/sender.ts'
 import { keyHashesOf, partsOf, type Share, type TransactionRecord } from '../transact/shares.ts'
-import { transactLimits } from '../transact/transact-limits.ts'
+import type { TransactionParts } from '../transact/transaction.ts'
 
 export interface HoldOptions {
   /**
@@ -34,14 +34,8 @@ export interface HoldOptions {
 export type CommitOutcome = 'committed' | 'pending' | 'rolled-back' | 'failed'
 export type Committed = (outcome: CommitOutcome, error?: QuorateError) => void
 
-export interface TransactParts {
-  readonly clock: ClusterClock
-  readonly placement: Placement
-  readonly line: TransactSender
-}
-
 /** What a half message needs from the producer group member that sends it. */
-export interface HalfSender extends TransactParts {
+export interface HalfSender extends Pick<TransactionParts, 'clock' | 'placement' | 'line'> {
   readonly host: Host
   readonly producerGroup: string
   readonly name: string
@@ -214,7 +208,7 @@ export class Half {
     const { clock, host } = this.#sender
     clock.doubt()
     // Checks find a half message by its key, so it cannot restart under another id. The next one gets a later deadline.
-    const isEarly = this.#deadlineMs - host.monotonicMs() > transactLimits.clockErrorMs
+    const isEarly = this.#deadlineMs - host.monotonicMs() > clockLimits.clockErrorMs
     const laterMs = isEarly ? clock.laterDeadlineMs(this.#deadlineMs) : undefined
     if (laterMs !== undefined) clock.keepDeadline(laterMs)
     const detail = 'the half message was rolled back, or arrived after its deadline in cluster time'

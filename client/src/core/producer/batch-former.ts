@@ -4,21 +4,33 @@
 // records wait too, so order is kept.
 import { type Compression, encodeBatch, QuorateError } from '@quorate/protocol'
 import { timersLevel } from '@quorate/protocol/private'
-import type { ClockGate } from '../cluster-clock.ts'
-import type { Environment } from '../environment.ts'
+import type { Environment } from '../base/environment.ts'
+import type { ClockGate } from '../cluster/cluster-clock.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { bundleBytes, needsBundle } from './bundle.ts'
-import type { DeliveryListener } from './delivery.ts'
 import type { Identity } from './identity.ts'
 import type { Lane, Numbering } from './lane.ts'
 import { type Moment, timed } from './timed-record.ts'
+
+export interface FormerListener {
+  /** Called when the lane (the send queue for one partition) may be able to send again. */
+  wake(lane: Lane): void
+  /** A batch was formed from the lane's records. */
+  formed(lane: Lane): void
+  settled(
+    entries: readonly Entry[],
+    error: QuorateError | undefined,
+    partition: number,
+    offset: number,
+  ): void
+}
 
 export interface FormerParts {
   readonly environment: Environment
   readonly identity: Identity
   readonly clock: ClockGate
   readonly compression: Compression
-  readonly listener: DeliveryListener
+  readonly listener: FormerListener
 }
 
 const hasTerms = ({ record }: Entry): boolean => record.terms !== undefined
@@ -76,7 +88,7 @@ export function formNext(
 
 /** Fails those records of the lane's next batch that the cluster does not support, and requeues the others. */
 function refuse(
-  listener: DeliveryListener,
+  listener: FormerListener,
   lane: Lane,
   isRefused: (entry: Entry) => boolean,
   error: QuorateError,

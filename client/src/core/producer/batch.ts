@@ -1,32 +1,17 @@
 // The types for records inside a producer: a single record (`Entry`), the records collected for the next
 // batch (`Gathering`), and an encoded batch with the state of its attempts (`Batch`). lane.ts collects
 // records, and delivery.ts sends and settles them.
-import {
-  batchHeaderBytes,
-  type QuorateError,
-  type Receipt,
-  type RecordHeader,
-  type RecordInput,
-} from '@quorate/protocol'
-import type { SendTerms } from '@quorate/protocol/private'
-import type { Watched } from '../silence-watch.ts'
 
-export type { SendTerms }
+import { batchHeaderBytes, type QuorateError, type Receipt } from '@quorate/protocol'
+import type { OutgoingRecord } from '../base/outgoing-record.ts'
+import type { Watched } from '../cluster/silence-watch.ts'
 
 /** The leader's result for one record of a bundle, the format that carries delays and idempotency keys. */
 export interface TopicReceipt extends Receipt {
   readonly topicId: number
 }
 
-export interface PendingRecord extends RecordInput {
-  readonly topic: string
-  readonly key: Uint8Array | null
-  readonly value: Uint8Array | null
-  readonly headers: readonly RecordHeader[]
-  readonly timestampMs: number
-  /** The partition that the caller chose. It takes precedence over the key. */
-  readonly partition: number | undefined
-  readonly terms?: SendTerms | undefined
+export interface PendingRecord extends OutgoingRecord {
   /** Called exactly once, unless the record is cancelled. `offset` is -1 if it is unknown. */
   settled(
     error: QuorateError | undefined,

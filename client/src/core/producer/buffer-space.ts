@@ -1,6 +1,6 @@
 // Backpressure for a producer: the limit on buffered bytes, and the sends that wait for space.
 import type { Host, TimerHandle } from '@quorate/actors'
-import { Queue } from '../queue.ts'
+import { Queue } from '../base/queue.ts'
 import type { Entry } from './batch.ts'
 
 /** Counts the bytes of a producer's unsettled records, including a fixed overhead for each. */

@@ -1,6 +1,7 @@
 // Records with a delay or an idempotency key are sent in a bundle instead of a batch. The leader answers a
 // bundle with one result per record, called a receipt. This file decides which records share a bundle, encodes
 // it, and settles each record by its receipt.
+
 import {
   type BatchFields,
   type BundledRecord,
@@ -16,8 +17,8 @@ import {
   type RecordInput,
 } from '@quorate/protocol'
 import { delayedBundleBytesMax, noProducer, refusalText } from '@quorate/protocol/private'
+import type { Target } from '../transact/sender.ts'
 import type { Entry, Gathering } from './batch.ts'
-import type { Lane } from './lane.ts'
 import { type Moment, timed } from './timed-record.ts'
 
 /**
@@ -78,7 +79,7 @@ function batchOf(record: RecordInput, compression: Compression): Uint8Array {
 }
 
 export interface BundleAnswer {
-  readonly lane: Pick<Lane, 'topic' | 'topicId' | 'partition'>
+  readonly lane: Target
   readonly result: BundleResult | undefined
   /** The cluster time at which the bundle was formed. */
   readonly madeMs: number

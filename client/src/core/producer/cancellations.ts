@@ -3,7 +3,7 @@
 // timer's name is first resolved to an id, so that a retry never removes a timer that was set in the meantime.
 import { QuorateError } from '@quorate/protocol'
 import { type DelayedName, parseDelayedId, timersLevel } from '@quorate/protocol/private'
-import { type Calls, callApi } from '../calls.ts'
+import { callApi } from '../cluster/calls.ts'
 import type { Submission, Target } from '../transact/sender.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { FlushSpans } from './flush-spans.ts'
@@ -18,15 +18,13 @@ export interface TimerName {
 
 export class Cancellations {
   readonly #parts: TransactionParts
-  readonly #calls: Calls
   readonly #spans: FlushSpans
   /** For each open call, the function that ends it with QUORATE_CLOSED. */
   readonly #open = new Set<() => void>()
   #closed = false
 
-  constructor(parts: TransactionParts, calls: Calls, spans: FlushSpans) {
+  constructor(parts: TransactionParts, spans: FlushSpans) {
     this.#parts = parts
-    this.#calls = calls
     this.#spans = spans
   }
 
@@ -78,7 +76,7 @@ export class Cancellations {
   ): () => void {
     const request = { verb: 'cancel', topic, body: { timer, dryRun: true } } as const
     const leftMs = Math.max(1, untilMs - this.#parts.environment.host.monotonicMs())
-    return callApi(this.#calls, request, leftMs, (error, reply) => {
+    return callApi(this.#parts.calls, request, leftMs, (error, reply) => {
       if (error?.code === 'QUORATE_UNKNOWN_TOPIC') done(false)
       else if (error !== undefined)
         done(new QuorateError(error.code, error.detail, { outcome: 'not-applied' }))

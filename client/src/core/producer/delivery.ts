@@ -2,6 +2,7 @@
 // formed when its lane (the queue of one partition) is ready to send, and all batches for one node go into as
 // few requests as possible. After a retriable refusal, a timeout or a change of leader, the same batch is
 // sent again. A failed batch gets the outcome `not-applied` only if it is certain that no attempt was stored.
+
 import type { Clock } from '@quorate/actors'
 import {
   apiSubject,
@@ -17,11 +18,11 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
-import type { CoreParts } from '../client-core.ts'
-import type { ClockGate } from '../cluster-clock.ts'
-import { errorOfReply, withNeededRight } from '../reply.ts'
+import type { ClockGate } from '../cluster/cluster-clock.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
 import { type Attempt, type Batch, type Entry, emptyBatch } from './batch.ts'
-import { type FormerParts, formNext } from './batch-former.ts'
+import { type FormerListener, type FormerParts, formNext } from './batch-former.ts'
 import type { BundleAnswer } from './bundle.ts'
 import type { Identity } from './identity.ts'
 import type { Lane } from './lane.ts'
@@ -32,17 +33,7 @@ interface DeliveryOptions {
   readonly compression: Compression
 }
 
-export interface DeliveryListener {
-  /** Called when the lane (the send queue for one partition) may be able to send again. */
-  wake(lane: Lane): void
-  /** A batch was formed from the lane's records. */
-  formed(lane: Lane): void
-  settled(
-    entries: readonly Entry[],
-    error: QuorateError | undefined,
-    partition: number,
-    offset: number,
-  ): void
+interface DeliveryListener extends FormerListener {
   /** The leader has answered a bundle. `answer` says for each of the `entries` whether it was stored. */
   answered(entries: readonly Entry[], answer: BundleAnswer): void
 }

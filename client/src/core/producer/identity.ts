@@ -2,9 +2,9 @@
 // discarded. The cluster hands out ids from ranges that it has durably reserved, so no two producers ever
 // share one.
 import type { QuorateError } from '@quorate/protocol'
-import { Backoff } from '../backoff.ts'
-import { type Calls, callApi } from '../calls.ts'
-import type { Environment } from '../environment.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { Environment } from '../base/environment.ts'
+import { type Calls, callApi } from '../cluster/calls.ts'
 
 export class Identity {
   readonly #environment: Environment

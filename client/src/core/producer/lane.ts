@@ -1,7 +1,7 @@
 // A lane is one producer's send queue for one partition. It holds the gathered records, the batches in
 // flight, and the producer id, epoch and sequence for the next batch. delivery.ts decides when to send.
 import type { TimerHandle } from '@quorate/actors'
-import type { Backoff } from '../backoff.ts'
+import type { Backoff } from '../base/backoff.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { fitsBundle, isDelayed, needsBundle } from './bundle.ts'
 

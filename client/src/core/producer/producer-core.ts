@@ -10,15 +10,13 @@ import {
 } from '@quorate/protocol'
 import { partitionForIdempotency } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
-import { Backoff } from '../backoff.ts'
-import type { Calls } from '../calls.ts'
-import type { CoreParts } from '../client-core.ts'
-import { ClockGate } from '../cluster-clock.ts'
-import { Queue } from '../queue.ts'
-import { withNeededRight } from '../reply.ts'
-import type { TopicRoute } from '../routing.ts'
+import { Backoff } from '../base/backoff.ts'
+import { Queue } from '../base/queue.ts'
+import { ClockGate } from '../cluster/cluster-clock.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { withNeededRight } from '../cluster/reply.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
-import { TransactionQueue } from '../transact/transaction-queue.ts'
 import type { Batch, Entry, Gathering, PendingRecord } from './batch.ts'
 import { BufferSpace, WaitingSends } from './buffer-space.ts'
 import { settleByReceipts } from './bundle.ts'
@@ -28,6 +26,7 @@ import { FlushSpans } from './flush-spans.ts'
 import { Identity } from './identity.ts'
 import { Lane } from './lane.ts'
 import { sendRefusal, sizeOf } from './record-size.ts'
+import { TransactionQueue } from './transaction-queue.ts'
 
 export interface ProducerSettings {
   readonly lingerMs: number
@@ -60,7 +59,7 @@ export class ProducerCore {
   readonly #gone: () => void
 
   /** `gone` is called once, when the producer has ended. */
-  constructor(parts: TransactionParts, calls: Calls, settings: ProducerSettings, gone: () => void) {
+  constructor(parts: TransactionParts, settings: ProducerSettings, gone: () => void) {
     this.#parts = parts
     this.#settings = settings
     this.#gone = gone
@@ -81,11 +80,11 @@ export class ProducerCore {
     })
     this.#identity = new Identity(
       parts.environment,
-      calls,
+      parts.calls,
       () => this.wakeAll(),
       (error) => this.failed(error),
     )
-    this.cancellations = new Cancellations(parts, calls, this.#spans)
+    this.cancellations = new Cancellations(parts, this.#spans)
     const clock = new ClockGate(parts.environment, parts.clock, () => this.wakeAll())
     this.#delivery = new Delivery(parts, this.#identity, clock, settings, {
       wake: (lane) => this.#wake(lane),

@@ -22,13 +22,13 @@ import {
 import { OffsetGaps } from '@quorate/protocol/private'
 import { OffsetOutOfRangeError } from '../../common/errors.ts'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
-import { Backoff } from '../backoff.ts'
-import { type Calls, callApi } from '../calls.ts'
-import type { CoreParts } from '../client-core.ts'
-import { Queue } from '../queue.ts'
-import { errorOfReply, withNeededRight } from '../reply.ts'
-import type { TopicRoute } from '../routing.ts'
-import type { Watched } from '../silence-watch.ts'
+import { Backoff } from '../base/backoff.ts'
+import { Queue } from '../base/queue.ts'
+import { type Calls, callApi } from '../cluster/calls.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
+import type { Watched } from '../cluster/silence-watch.ts'
 
 export interface ReaderSettings extends StartSettings {
   /**
@@ -92,7 +92,6 @@ export class ReaderCore {
 
   constructor(
     parts: CoreParts,
-    calls: Calls,
     settings: ReaderSettings,
     listener: ReaderListener,
     gone: () => void,
@@ -104,7 +103,7 @@ export class ReaderCore {
     this.#fetched = new FetchedBuffer(settings)
     const { host, limits } = parts.environment
     this.#startByMs = host.monotonicMs() + limits.streamStartMs
-    this.#starts = new StartFinder(calls, settings)
+    this.#starts = new StartFinder(parts.calls, settings)
     this.#startTimer = host.setTimer(() => {
       if (settings.from.kind === 'beginning') return
       const detail = `no route to ${settings.topic} after ${limits.streamStartMs} ms`

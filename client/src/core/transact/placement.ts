@@ -3,11 +3,10 @@
 // a route may create the topic automatically.
 import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
 import { timersLevel } from '@quorate/protocol/private'
-import type { CoreParts } from '../client-core.ts'
-import type { ClusterClock } from '../cluster-clock.ts'
-import { withNeededRight } from '../reply.ts'
-import type { TopicRoute } from '../routing.ts'
-import { Waiters } from '../waiters.ts'
+import { Waiters } from '../base/waiters.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { withNeededRight } from '../cluster/reply.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
 import { isDelayed, type Share, sharesOf, type TransactionRecord } from './shares.ts'
 
 export type Placed = (result: Share[] | QuorateError) => void
@@ -26,13 +25,11 @@ const notApplied = { outcome: 'not-applied' } as const
 
 export class Placement {
   readonly #parts: CoreParts
-  readonly #clock: ClusterClock
   readonly #waiters: Waiters<Waiter>
   #closed: QuorateError | undefined
 
-  constructor(parts: CoreParts, clock: ClusterClock) {
+  constructor(parts: CoreParts) {
     this.#parts = parts
-    this.#clock = clock
     this.#waiters = new Waiters(parts.environment.host, ({ done, missing }) => {
       done(
         new QuorateError(
@@ -60,15 +57,15 @@ export class Placement {
       else this.#try({ records, compression, untilMs, done, fresh: [], missing: [] })
     }
     if (!records.some(isDelayed)) {
-      this.#clock.whenKnown(untilMs, whenReady)
+      this.#parts.clock.whenKnown(untilMs, whenReady)
       return
     }
     // The delays of a transaction all count from the same time. Records from a mark have their due times already.
     const fromMs = records.find(isDelayed)?.delayFromMs ?? Number.NEGATIVE_INFINITY
-    this.#clock.doubtIfOld()
-    this.#clock.whenLevel(timersLevel, untilMs, (error) => {
+    this.#parts.clock.doubtIfOld()
+    this.#parts.clock.whenLevel(timersLevel, untilMs, (error) => {
       if (error !== undefined) done(error)
-      else this.#clock.whenKnownSince(fromMs, untilMs, whenReady)
+      else this.#parts.clock.whenKnownSince(fromMs, untilMs, whenReady)
     })
   }
 
@@ -80,8 +77,8 @@ export class Placement {
     const ageMs = monotonicMs - (record.delayFromMs ?? monotonicMs)
     const dueMs =
       'atMs' in delay
-        ? Math.max(delay.atMs, this.#clock.nowMs() - ageMs)
-        : this.#clock.latestMs() - ageMs + delay.afterMs
+        ? Math.max(delay.atMs, this.#parts.clock.nowMs() - ageMs)
+        : this.#parts.clock.latestMs() - ageMs + delay.afterMs
     return { ...record, dueMs: Math.ceil(dueMs) }
   }
 
@@ -144,7 +141,7 @@ export class Placement {
     const record = this.withDueTime(given)
     const ttlMs = record.terms?.ttlMs
     if (ttlMs === undefined) return record
-    return { ...record, ...withExpiry(record, (record.dueMs ?? this.#clock.nowMs()) + ttlMs) }
+    return { ...record, ...withExpiry(record, (record.dueMs ?? this.#parts.clock.nowMs()) + ttlMs) }
   }
 
   #ask({ missing }: Waiter): void {

@@ -19,13 +19,13 @@ import {
   type Verdict,
 } from '@quorate/protocol'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
-import { Alarm } from '../alarm.ts'
-import { Backoff } from '../backoff.ts'
-import type { CoreParts } from '../client-core.ts'
-import { errorOfReply } from '../reply.ts'
-import type { TopicRoute } from '../routing.ts'
-import type { Watched } from '../silence-watch.ts'
-import { Waiters } from '../waiters.ts'
+import { Alarm } from '../base/alarm.ts'
+import { Backoff } from '../base/backoff.ts'
+import { Waiters } from '../base/waiters.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import { errorOfReply } from '../cluster/reply.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
+import type { Watched } from '../cluster/silence-watch.ts'
 import { transactLimits } from './transact-limits.ts'
 
 /** A partition, with the topic name that is needed to read its route. */

@@ -1,6 +1,7 @@
 // Divides the records of a transaction among their partitions and encodes them. An explicit partition or a key
 // is treated as in `send`. A topic's other records all go to one partition, because each additional partition
 // costs two more writes.
+
 import {
   batchHeaderBytes,
   type Chunks,
@@ -16,15 +17,12 @@ import {
   recordByteLength,
 } from '@quorate/protocol'
 import { noProducer, tagBatch } from '@quorate/protocol/private'
-import type { CoreParts } from '../client-core.ts'
-import type { PendingRecord } from '../producer/batch.ts'
-import type { TopicRoute } from '../routing.ts'
+import type { OutgoingRecord } from '../base/outgoing-record.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
 import type { Target } from './sender.ts'
 
-export type TransactionRecord = Pick<
-  PendingRecord,
-  'topic' | 'key' | 'value' | 'headers' | 'timestampMs' | 'partition' | 'terms'
-> & {
+export interface TransactionRecord extends OutgoingRecord {
   /** The monotonic time from which `terms.delay` counts, which is when the transaction's callback ended. */
   readonly delayFromMs?: number | undefined
   /** The due time in cluster time. `Placement` derives it from `terms.delay`, unless it is set already. */

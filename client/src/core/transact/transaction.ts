@@ -3,6 +3,7 @@
 // commit has been sent, the client tells the participants to drop their records only if the coordinator refuses
 // the commit. If the client cannot find out whether the commit was applied, the transaction fails with
 // QUORATE_UNDECIDED.
+
 import {
   type CommitOperation,
   type Compression,
@@ -13,15 +14,13 @@ import {
   type TransactOperation,
   type Verdict,
 } from '@quorate/protocol'
-import type { CoreParts } from '../client-core.ts'
-import type { ClusterClock } from '../cluster-clock.ts'
+import { clockLimits } from '../cluster/cluster-clock.ts'
+import type { CoreParts } from '../cluster/core-parts.ts'
 import type { Placement } from './placement.ts'
 import type { Submission, Submitted, Target, TransactSender } from './sender.ts'
 import { partsOf, type Share, type TransactionRecord } from './shares.ts'
-import { transactLimits } from './transact-limits.ts'
 
 export interface TransactionParts extends CoreParts {
-  readonly clock: ClusterClock
   readonly placement: Placement
   readonly line: TransactSender
 }
@@ -178,7 +177,7 @@ export class Transaction {
       return
     }
     const isVerdict = typeof result === 'string'
-    const isEarly = isVerdict && leftMs > transactLimits.clockErrorMs
+    const isEarly = isVerdict && leftMs > clockLimits.clockErrorMs
     if (isVerdict || result.code === 'QUORATE_INVALID_ARGUMENT') clock.doubt()
     const wasMisled = isVerdict ? isEarly : ofOldKnowledge.includes(result.code) && leftMs > 0
     const laterMs = isEarly ? clock.laterDeadlineMs(this.#deadlineMs) : undefined

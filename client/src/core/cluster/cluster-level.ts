@@ -1,8 +1,8 @@
 // Finds out whether the cluster has a feature level, before the client sends a format that older nodes cannot read.
 // Such a node would refuse the whole request, including the records in it that need no new feature.
 import { QuorateError } from '@quorate/protocol'
+import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
-import { Waiters } from './waiters.ts'
 
 interface Waiter {
   readonly level: number

@@ -2,18 +2,34 @@
 // clock, so a wrong wall clock on this machine changes no deadline. Only a cluster that supports
 // transactions reports its time. Waiting for cluster time therefore also checks that the nodes support
 // transactions, delays and similar features.
+
 import { type ClockReply, type NodeAddress, QuorateError, transactionId } from '@quorate/protocol'
+import type { Environment } from '../base/environment.ts'
+import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
-import type { CoreParts } from './client-core.ts'
 import { ClusterLevel } from './cluster-level.ts'
-import type { Environment } from './environment.ts'
-import { transactLimits } from './transact/transact-limits.ts'
-import { Waiters } from './waiters.ts'
+import type { Connections } from './connections.ts'
 
 interface Waiter {
   readonly untilMs: number
   readonly done: (error?: QuorateError) => void
 }
+
+export const clockLimits = {
+  /** A reading of cluster time that is older than this is refreshed when it is next used. */
+  clockAgeMs: 30_000,
+  /**
+   * The tolerated error in the client's estimate of cluster time. The time is read again if the request for
+   * it took longer than this, or if the local wall clock and monotonic clock have drifted apart by more than
+   * this.
+   */
+  clockErrorMs: 1_000,
+  /**
+   * How far ahead a deadline may be set to get past deadlines that a partition refuses. Nodes accept 6 minutes, and the
+   * rest allows for differences between their clocks.
+   */
+  deadlineAheadMs: 355_000,
+} as const
 
 const deadlineGrowth = 4
 
@@ -22,7 +38,8 @@ export class ClusterClock {
   nodes: readonly NodeAddress[] = []
   /** Whether the clock has been read at least once, which proves that the cluster supports held records. */
   isSupported = false
-  readonly #parts: CoreParts
+  readonly #environment: Environment
+  readonly #connections: Connections
   readonly #calls: Calls
   readonly #waiters: Waiters<Waiter>
   readonly #level: ClusterLevel
@@ -40,11 +57,12 @@ export class ClusterClock {
   #isDoubted = true
   #isReading = false
 
-  constructor(parts: CoreParts, calls: Calls) {
-    this.#parts = parts
+  constructor(environment: Environment, connections: Connections, calls: Calls) {
+    this.#environment = environment
+    this.#connections = connections
     this.#calls = calls
     this.#level = new ClusterLevel(calls)
-    this.#waiters = new Waiters(parts.environment.host, ({ done }) => {
+    this.#waiters = new Waiters(environment.host, ({ done }) => {
       const detail = 'no node has reported the cluster time'
       done(new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' }))
     })
@@ -52,12 +70,12 @@ export class ClusterClock {
 
   /** Calls `done` as soon as cluster time is known, or with an error by the monotonic time `untilMs`. */
   whenKnown(untilMs: number, done: (error?: QuorateError) => void): void {
-    const { host } = this.#parts.environment
+    const { host } = this.#environment
     const nowMs = host.monotonicMs()
     // The monotonic clock stops while a machine sleeps. A jump of the wall clock reveals that.
     const partedMs = Math.abs(host.wallMs() - nowMs - this.#wallOffsetMs)
-    this.#isDoubted ||= partedMs > transactLimits.clockErrorMs
-    if (this.#isDoubted || nowMs - this.#readMs >= transactLimits.clockAgeMs) this.#read()
+    this.#isDoubted ||= partedMs > clockLimits.clockErrorMs
+    if (this.#isDoubted || nowMs - this.#readMs >= clockLimits.clockAgeMs) this.#read()
     if (this.#isDoubted) this.#waiters.add({ untilMs, done })
     else done()
   }
@@ -70,7 +88,7 @@ export class ClusterClock {
    */
   whenKnownSince(sinceMs: number, untilMs: number, done: (error?: QuorateError) => void): void {
     this.whenKnown(untilMs, (error) => {
-      const isSlow = this.#roundTripMs > transactLimits.clockErrorMs
+      const isSlow = this.#roundTripMs > clockLimits.clockErrorMs
       if (error === undefined && isSlow && this.#sentMs < sinceMs) {
         this.doubt()
         this.whenKnownSince(sinceMs, untilMs, done)
@@ -88,7 +106,7 @@ export class ClusterClock {
    * `whenKnown` must have succeeded.
    */
   nowMs(): number {
-    return this.#parts.environment.host.monotonicMs() + this.#offsetMs
+    return this.#environment.host.monotonicMs() + this.#offsetMs
   }
 
   /** Works like `nowMs`, but errs towards a later time, so that a delay that counts from it is never too short. */
@@ -114,8 +132,8 @@ export class ClusterClock {
    * minutes. The deadline grows in steps, because a partition keeps a transaction's state until then.
    */
   laterDeadlineMs(refusedMs: number): number | undefined {
-    const { deadlineAheadMs, clockErrorMs } = transactLimits
-    const nowMs = this.#parts.environment.host.monotonicMs()
+    const { deadlineAheadMs, clockErrorMs } = clockLimits
+    const nowMs = this.#environment.host.monotonicMs()
     const aheadMs = Math.max(refusedMs - nowMs, clockErrorMs)
     if (aheadMs >= deadlineAheadMs - clockErrorMs) return undefined
     return nowMs + Math.min(deadlineGrowth * aheadMs, deadlineAheadMs)
@@ -139,8 +157,8 @@ export class ClusterClock {
    * reading could give records a wrong expiry time, which nodes cannot detect.
    */
   doubtIfOld(): void {
-    const ageMs = this.#parts.environment.host.monotonicMs() - this.#readMs
-    if (ageMs >= 2 * transactLimits.clockAgeMs) this.doubt()
+    const ageMs = this.#environment.host.monotonicMs() - this.#readMs
+    if (ageMs >= 2 * clockLimits.clockAgeMs) this.doubt()
   }
 
   /** How long the last reading took. The estimate of cluster time lags by at most this much. */
@@ -148,17 +166,16 @@ export class ClusterClock {
     return this.#readMs - this.#sentMs
   }
 
-  readonly #draw = (): number =>
-    this.#parts.environment.random.integer('client/transaction-id', 2 ** 32)
+  readonly #draw = (): number => this.#environment.random.integer('client/transaction-id', 2 ** 32)
 
   #read(isRepeated = false): void {
     if (this.#isReading) return
     this.#isReading = true
-    const { host, limits } = this.#parts.environment
+    const { host, limits } = this.#environment
     const sentMs = host.monotonicMs()
     callApi(this.#calls, { verb: 'clock', body: {} }, limits.callDeadlineMs, (error, reply) => {
       this.#isReading = false
-      const isSlow = host.monotonicMs() - sentMs > transactLimits.clockErrorMs
+      const isSlow = host.monotonicMs() - sentMs > clockLimits.clockErrorMs
       if (error?.retriable) {
         if (this.#waiters.size > 0) this.#read()
       } else if (!isClockReply(reply)) this.#tell(refusal(error))
@@ -168,7 +185,7 @@ export class ClusterClock {
   }
 
   #set({ nowMs, nodes }: ClockReply, sentMs: number): void {
-    const { host } = this.#parts.environment
+    const { host } = this.#environment
     this.#readMs = host.monotonicMs()
     this.#sentMs = sentMs
     this.#offsetMs = nowMs - this.#readMs
@@ -176,7 +193,7 @@ export class ClusterClock {
     this.#isDoubted = false
     this.isSupported = true
     this.nodes = nodes
-    this.#parts.connections.learn(nodes)
+    this.#connections.learn(nodes)
     this.#tell()
   }
 

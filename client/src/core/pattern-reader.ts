@@ -3,15 +3,15 @@
 // Deleting a topic ends only its own reader.
 import type { TimerHandle } from '@quorate/actors'
 import type { ListReply, QuorateError } from '@quorate/protocol'
-import type { ClientCore } from '../client-core.ts'
-import { listMatching } from '../topic-pages.ts'
+import type { ClientCore } from './client-core.ts'
+import { listMatching } from './cluster/topic-pages.ts'
 import type {
   BatchSource,
   FetchedBatch,
   ReaderCore,
   ReaderListener,
   ReaderSettings,
-} from './reader.ts'
+} from './reader/reader.ts'
 
 export class PatternReader implements BatchSource {
   readonly #core: ClientCore

@@ -1,26 +1,26 @@
 // Lists the topics that match a pattern, page by page. The oldest nodes support neither patterns
 // nor pages and return all topics, so the result is also filtered here.
+
 import {
   type ListRequest,
   QuorateError,
   subjectMatches,
   type TopicSummary,
 } from '@quorate/protocol'
-import { callApi } from './calls.ts'
-import type { ClientCore } from './client-core.ts'
+import { type Calls, callApi } from './calls.ts'
 
 /** Lists the matching topics, and returns a function that cancels the listing without calling `done`. */
 export function listMatching(
-  core: ClientCore,
+  calls: Pick<Calls, 'call' | 'environment'>,
   pattern: string,
   timeoutMs: number,
   done: (error: QuorateError | undefined, topics: readonly TopicSummary[]) => void,
 ): () => void {
-  const { host } = core.environment
+  const { host } = calls.environment
   const untilMs = host.monotonicMs() + timeoutMs
   const found = new Map<string, TopicSummary>()
   const ask = (body: ListRequest, deadlineMs: number): (() => void) =>
-    callApi(core, { verb: 'list', body }, deadlineMs, (error, reply) => {
+    callApi(calls, { verb: 'list', body }, deadlineMs, (error, reply) => {
       const { topics, next } = reply ?? {}
       if (!Array.isArray(topics)) {
         done(error ?? new QuorateError('QUORATE_INTERNAL', 'list: reply without topics'), [])

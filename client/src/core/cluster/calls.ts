@@ -9,10 +9,10 @@ import {
   type RequestBody,
   type RequestOf,
 } from '@quorate/protocol/private'
-import type { LinkMessage, RequestFailure } from '../transport/link.ts'
-import { Backoff } from './backoff.ts'
+import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { Environment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
-import type { Environment } from './environment.ts'
 import { errorOfReply, jsonBytes, parseJson } from './reply.ts'
 
 export interface CallOptions {

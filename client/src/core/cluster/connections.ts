@@ -11,10 +11,15 @@ import {
   type NodeAddress,
   QuorateError,
 } from '@quorate/protocol'
-import { TlsFailure, UndecidedLogin } from '../transport/handshake.ts'
-import { type Link, type LinkMessage, type RequestFailure, takesChunks } from '../transport/link.ts'
-import { Backoff } from './backoff.ts'
-import type { Environment } from './environment.ts'
+import { TlsFailure, UndecidedLogin } from '../../transport/handshake.ts'
+import {
+  type Link,
+  type LinkMessage,
+  type RequestFailure,
+  takesChunks,
+} from '../../transport/link.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { Environment } from '../base/environment.ts'
 import { isLeaderEvent, parseJson } from './reply.ts'
 
 export interface ConnectionsListener {

@@ -2,9 +2,9 @@
 // after the record is encoded, so they cannot change its key, its partition or its idempotency hashes.
 import type { RecordHeader } from '@quorate/protocol'
 import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
-import type { DelayedSendResult, EncodedRecord, Send, SendResult } from '../producer/send.ts'
-import type { Attributes } from './api.ts'
-import type { Failure, StartedSpan, Tracing } from './tracing.ts'
+import type { Attributes } from '../tracing/api.ts'
+import type { Failure, StartedSpan, Tracing } from '../tracing/tracing.ts'
+import type { DelayedSendResult, EncodedRecord, Send, SendResult } from './send.ts'
 
 /** Traces a `producer.send` until it is acknowledged or fails. The send must not have started. */
 export function traceSend(tracing: Tracing, send: Send): void {

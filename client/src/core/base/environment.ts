@@ -3,9 +3,9 @@
 // implementations are in host.io.ts and byte-link.ts.
 import type { Host, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
-import type { ClientLimits } from '../common/limits.ts'
-import type { Tracing } from '../tracing/tracing.ts'
-import type { LinkOpener } from '../transport/link.ts'
+import type { ClientLimits } from '../../common/limits.ts'
+import type { Tracing } from '../../tracing/tracing.ts'
+import type { LinkOpener } from '../../transport/link.ts'
 import type { ClientProbe } from './probes.ts'
 
 /** The time that the event loop has spent active and idle since the process started. */

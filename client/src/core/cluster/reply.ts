@@ -1,6 +1,5 @@
 // Parses and validates the replies of nodes, without trusting that they are well formed.
 import {
-  clusterIdField,
   errorOfBody,
   headerNames,
   isLetterTopic,
@@ -9,16 +8,10 @@ import {
   QuorateError,
   type Route,
 } from '@quorate/protocol'
-import type { LinkMessage } from '../transport/link.ts'
+import type { LinkMessage } from '../../transport/link.ts'
 
 const decoder = new TextDecoder()
 const encoder = new TextEncoder()
-
-/** Returns the cluster id from a node's INFO message, if it has one. */
-export function clusterIdIn(info: object | undefined): string | undefined {
-  const clusterId = fields(info)?.[clusterIdField]
-  return typeof clusterId === 'string' ? clusterId : undefined
-}
 
 /** Parses JSON, or returns undefined if the bytes are not valid JSON. */
 export function parseJson(bytes: Uint8Array): unknown {

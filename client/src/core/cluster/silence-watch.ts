@@ -3,8 +3,8 @@
 // routing.ts, which notifies the request's sender if the leader has changed. One timer serves all requests.
 import type { TimerHandle } from '@quorate/actors'
 import { apiSubject } from '@quorate/protocol'
+import type { Environment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
-import type { Environment } from './environment.ts'
 import { errorOfReply, isLeaderReply, jsonBytes, parseJson } from './reply.ts'
 import type { Routing } from './routing.ts'
 

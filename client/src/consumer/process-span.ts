@@ -1,9 +1,10 @@
 // The consumer span of one attempt, which covers decoding, the handler and the transaction of a store. For a single
 // message it is a child of the producer span. A batch has many producer spans, so it only links to them.
+
 import type { Lease, Work } from '../core/group/lease.ts'
 import { isLater } from '../records/topic.ts'
-import type { Attributes } from './api.ts'
-import type { Failure, StartedSpan, Tracing } from './tracing.ts'
+import type { Attributes } from '../tracing/api.ts'
+import { ProcessSpan, type StartedSpan, type Tracing } from '../tracing/tracing.ts'
 
 export interface TracedConsumer {
   readonly tracing: Tracing
@@ -39,37 +40,6 @@ export function traceAttempt(consumer: TracedConsumer, work: Work, run: () => un
   } catch (thrown) {
     threw(thrown)
     throw thrown
-  }
-}
-
-export class ProcessSpan {
-  readonly #tracing: Tracing
-  /** The span, or undefined once it has ended. */
-  #started: StartedSpan | undefined
-  #failure: Failure | undefined
-
-  constructor(tracing: Tracing, started: StartedSpan) {
-    this.#tracing = tracing
-    this.#started = started
-  }
-
-  /** Notes that a message of the attempt has failed. The span reports the first failure. */
-  failed(thrown: unknown): void {
-    this.#failure ??= { thrown }
-  }
-
-  /**
-   * Ends the span if no message of the attempt is still being handled, after timeouts or lost leases. The span cannot
-   * wait for the handler, which may never return.
-   */
-  endIfAborted(leases: readonly Lease[]): void {
-    const isRunning = ({ state, abortReason }: Lease) => state === 'started' && !abortReason
-    if (!leases.some(isRunning)) this.end()
-  }
-
-  end(): void {
-    if (this.#started !== undefined) this.#tracing.end(this.#started, this.#failure)
-    this.#started = undefined
   }
 }
 

@@ -10,9 +10,9 @@ import {
   type Route,
   type RouteRequest,
 } from '@quorate/protocol'
-import { Backoff } from './backoff.ts'
+import { Backoff } from '../base/backoff.ts'
+import type { Environment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
-import type { Environment } from './environment.ts'
 import { errorOfReply, isRoute, jsonBytes, parseJson } from './reply.ts'
 
 export interface Leader {

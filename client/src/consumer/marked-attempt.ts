@@ -3,13 +3,12 @@
 // handler passed to `send`. After COMMIT, those records go to the cluster with the acknowledgement. If an
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
 import { QuorateError, type Verdict } from '@quorate/protocol'
-import { invalid, shown } from '../../common/arguments.ts'
-import type { ClientCore } from '../../core/client-core.ts'
-import type { ConsumerCore } from '../../core/group/consumer-core.ts'
-import type { Lease } from '../../core/group/lease.ts'
-import { isDelayed, type Share, type TransactionRecord } from '../../core/transact/shares.ts'
-import type { Attempts } from '../attempts.ts'
-import { GivenMessage, type Message } from '../message.ts'
+import { invalid, shown } from '../common/arguments.ts'
+import type { ClientCore } from '../core/client-core.ts'
+import type { ConsumerCore } from '../core/group/consumer-core.ts'
+import type { Lease } from '../core/group/lease.ts'
+import { isDelayed, type Share, type TransactionRecord } from '../core/transact/shares.ts'
+import type { Attempts } from './attempts.ts'
 import {
   decodeMark,
   encodeMark,
@@ -20,8 +19,9 @@ import {
   markNames,
   type StoredMark,
   sendsOf,
-} from './mark.ts'
-import type { Asking, RetryingStore } from './retrying-store.ts'
+} from './marks/mark.ts'
+import type { Asking, RetryingStore } from './marks/retrying-store.ts'
+import { GivenMessage, type Message } from './message.ts'
 
 /** The dependencies that every `MarkedAttempt` of one consumer shares. */
 export interface Marking<Value> {

@@ -2,7 +2,7 @@
 // suits a caller that has its own rules for failover, such as `quorate backup create`.
 import { apiSubject, type Chunks, QuorateError } from '@quorate/protocol'
 import type { NodeRequest } from '@quorate/protocol/private'
-import { payloadChunks } from '../transport/link.ts'
+import { payloadChunks } from '../../transport/link.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, jsonBytes } from './reply.ts'
 

@@ -1,13 +1,18 @@
 // Queues the transactions of one producer. Each begins when there is buffer space for its records,
 // and is sent only after the producer's earlier sends to the same partitions.
 import { type Compression, QuorateError, recordByteLength } from '@quorate/protocol'
-import type { Environment } from '../environment.ts'
-import { BufferSpace } from '../producer/buffer-space.ts'
-import { Queue } from '../queue.ts'
-import { Waiters } from '../waiters.ts'
-import type { Target } from './sender.ts'
-import type { Share, TransactionRecord } from './shares.ts'
-import { aborted, Transaction, type TransactionDone, type TransactionParts } from './transaction.ts'
+import type { Environment } from '../base/environment.ts'
+import { Queue } from '../base/queue.ts'
+import { Waiters } from '../base/waiters.ts'
+import type { Target } from '../transact/sender.ts'
+import type { Share, TransactionRecord } from '../transact/shares.ts'
+import {
+  aborted,
+  Transaction,
+  type TransactionDone,
+  type TransactionParts,
+} from '../transact/transaction.ts'
+import { BufferSpace } from './buffer-space.ts'
 
 /** Lets a transaction wait for the records that its producer has sent before it. */
 export interface EarlierSends {
