@@ -2,7 +2,7 @@
 // list's length before reading its items, so the cost is bounded by the size of the value.
 import { QuorateError } from './error.ts'
 import { nearestName } from './near-name.ts'
-import type { JsonSchema, Schema } from './schema.ts'
+import type { JsonSchema, SchemaWithin } from './schema.ts'
 
 type JsonObject = Readonly<Record<string, unknown>>
 
@@ -27,7 +27,7 @@ export class Mismatch {
 }
 
 /** Returns the value without unknown fields. Throws an error that names the first invalid field. */
-export function validated<Value>(schema: Schema<Value>, value: unknown, name: string): Value {
+export function validated<Value>(schema: SchemaWithin<Value>, value: unknown, name: string): Value {
   if (schema.checkSpelling && isObject(value)) checkSpelling(name, value, schema)
   const result = read(schema, value)
   if (!(result instanceof Mismatch)) return result as Value
@@ -39,12 +39,12 @@ export function validated<Value>(schema: Schema<Value>, value: unknown, name: st
  * Returns the value without unknown fields, and with its fields in the order of the schema. For an invalid value, it
  * returns a `Mismatch`, so that the caller can throw its own error.
  */
-export function readValue<Value>(schema: Schema<Value>, value: unknown): Value | Mismatch {
+export function readValue<Value>(schema: SchemaWithin<Value>, value: unknown): Value | Mismatch {
   return read(schema, value) as Value | Mismatch
 }
 
 /** Like `readValue`, but parses the text first. The `Mismatch` of a syntax error does not quote the text. */
-export function readJson<Value>(schema: Schema<Value>, text: string): Value | Mismatch {
+export function readJson<Value>(schema: SchemaWithin<Value>, text: string): Value | Mismatch {
   let value: unknown
   try {
     value = JSON.parse(text)
@@ -54,7 +54,7 @@ export function readJson<Value>(schema: Schema<Value>, text: string): Value | Mi
   return readValue(schema, value)
 }
 
-export function matches<Value>(schema: Schema<Value>, value: unknown): value is Value {
+export function matches<Value>(schema: SchemaWithin<Value>, value: unknown): value is Value {
   return !(read(schema, value) instanceof Mismatch)
 }
 
@@ -62,7 +62,8 @@ function read(schema: JsonSchema, value: unknown): unknown {
   let result = readShape(schema, value)
   if (schema.test !== undefined && !(result instanceof Mismatch) && !schema.test(result as never))
     result = new Mismatch(`must be ${ruleOf(schema)}`)
-  if (schema.isArgument && result instanceof Mismatch) result.isArgument = true
+  if (!(result instanceof Mismatch)) return schema.verbatim ? value : result
+  if (schema.isArgument) result.isArgument = true
   return result
 }
 

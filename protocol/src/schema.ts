@@ -36,6 +36,8 @@ export interface JsonSchema {
   readonly tag?: string
   /** A further condition, for what JSON Schema cannot express. It gets a value that is otherwise valid. */
   readonly test?: (value: never) => boolean
+  /** If set, a valid value is returned as it was given, with its unknown fields and in its own order. */
+  readonly verbatim?: true
   /** If set, `null` is treated as an absent field. */
   readonly nullable?: true
   /**
@@ -59,6 +61,11 @@ export interface JsonSchema {
 /** A schema of exactly the type `Value`. `describes` exists only for the compiler. */
 export interface Schema<Value> extends JsonSchema {
   readonly describes?: (value: Value) => Value
+}
+
+/** A schema of `Value` or of a narrower type, for code that only reads with it. */
+export interface SchemaWithin<Value> extends JsonSchema {
+  readonly describes?: (value: never) => Value
 }
 
 export type ValueOf<Of> = Of extends Schema<infer Value> ? Value : never
@@ -170,6 +177,16 @@ export function matching(pattern: RegExp, description: string): Schema<string> {
   return { ...text, pattern: pattern.source, description }
 }
 
+/** Checks a value without rebuilding it. Use it for data that is passed on, so that a newer version's fields survive. */
+export function verbatim<Value>(schema: Schema<Value>): Schema<Value> {
+  return { ...schema, verbatim: true }
+}
+
+/** Makes an invalid field count as absent, and drops an invalid item from its list. */
+export function lenient<Value>(schema: Schema<Value>): Schema<Value> {
+  return { ...schema, ignoreInvalid: true }
+}
+
 export function argument<Value>(schema: Schema<Value>): Schema<Value> {
   return { ...schema, isArgument: true }
 }
@@ -226,6 +243,7 @@ export const s = {
   flag,
   inline,
   integer,
+  lenient,
   list,
   matching,
   number,
@@ -240,5 +258,6 @@ export const s = {
   tagged,
   text,
   tuple,
+  verbatim,
   withDefault,
 }

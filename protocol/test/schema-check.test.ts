@@ -25,6 +25,7 @@ import {
   tagged,
   text,
   tuple,
+  verbatim,
   withDefault,
 } from '../src/schema.ts'
 import { Mismatch, matches, readJson, validated } from '../src/schema-check.ts'
@@ -230,6 +231,12 @@ test('a default replaces an absent field, and the fields come in the order of th
   expect(JSON.stringify(read(pair, { b: true }))).toBe('{"a":7,"b":true}')
   expect(read(pair, { a: 0 })).toEqual({ a: 0, b: false })
   expect(matches(pair, { a: null })).toBe(false)
+})
+
+test('a verbatim value is checked, and keeps its unknown fields and their order', () => {
+  const row = inline({ kept: verbatim(inline({ a: count })) })
+  expect(JSON.stringify(read(row, { kept: { b: 1, a: 2 }, c: 3 }))).toBe('{"kept":{"b":1,"a":2}}')
+  expect(matches(row, { kept: { b: 1 } })).toBe(false)
 })
 
 test('readJson returns the value or the problem, and does not quote invalid text', () => {

@@ -1,9 +1,7 @@
 // Defines the access table as JSON. The metadata's checkpoints, the file `access` and the transfer between nodes
 // all use this form.
 
-import { grant, roles, userNamePattern, verifier } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming } from '../api/peers.ts'
+import { grant, roles, type Schema, s, userNamePattern, verifier } from '@quorate/protocol/private'
 import type { AccessTable, User } from './table.ts'
 
 export interface StoredTable {
@@ -13,17 +11,17 @@ export interface StoredTable {
 }
 
 /** The fields are listed in the order in which the metadata creates them, so that equal tables have equal bytes. */
-const userSchema: z.ZodType<User> = z.strictObject({
-  name: z.string().regex(userNamePattern),
-  role: z.exactOptional(z.enum(roles)),
-  grants: z.array(conforming(grant)),
-  credentials: z.array(z.strictObject({ id: z.int(), verifier: conforming(verifier) })),
+const userSchema: Schema<User> = s.strict({
+  name: s.matching(userNamePattern, 'a user name'),
+  role: s.optional(s.oneOf(...roles)),
+  grants: s.list(s.verbatim(grant)),
+  credentials: s.list(s.strict({ id: s.integer, verifier: s.verbatim(verifier) })),
 })
 
-export const storedTableSchema: z.ZodType<StoredTable> = z.strictObject({
-  index: z.int().min(0),
-  locked: z.boolean(),
-  users: z.array(userSchema),
+export const storedTableSchema: Schema<StoredTable> = s.strict({
+  index: s.count,
+  locked: s.flag,
+  users: s.list(userSchema),
 })
 
 /** Returns the table with its users sorted by name. */

@@ -2,14 +2,7 @@
 // doors/nats/peers.ts implements it over the mesh.
 
 import type { QuorateError, Verb } from '@quorate/protocol'
-import {
-  type Invocation,
-  matches,
-  type ReplyOf,
-  type RequestOf,
-  type Schema,
-} from '@quorate/protocol/private'
-import { z } from 'zod'
+import type { Invocation, ReplyOf, RequestOf, SchemaWithin } from '@quorate/protocol/private'
 import type { Actor } from './caller.ts'
 import type { Respond } from './request.ts'
 
@@ -23,9 +16,9 @@ export interface PeerMethod<Body, Reply, Context> {
    * name.
    */
   readonly name: string
-  readonly request: z.ZodType<Body>
+  readonly request: SchemaWithin<Body>
   /** The schema of the reply, or `'bytes'` for a binary reply (`Chunks`), which is sent without copying. */
-  readonly reply: z.ZodType<Reply> | 'bytes'
+  readonly reply: SchemaWithin<Reply> | 'bytes'
   /** How long the caller waits for the reply. The default is `limits.peerQuestionTimeoutMs`. */
   readonly timeoutMs?: number
   /** Serves a call. It must call `done` exactly once, either synchronously or later. */
@@ -69,21 +62,6 @@ export interface Peers {
     done: (outcome: PeerOutcome<ReplyOf<Each>>) => void,
   ): void
 }
-
-/**
- * Wraps a schema of the protocol package as a zod schema, so that it can be part of a peer method's request or
- * reply.
- */
-export function conforming<Value>(schema: Schema<Value>): z.ZodType<Value> {
-  return z.custom<Value>((value) => matches(schema, value))
-}
-
-/**
- * The deeply read-only type of the values that a schema accepts. It is read-only so that a sender can pass its own
- * state without copying it.
- */
-export type Shape<Of extends z.ZodType> = DeepReadonly<z.infer<Of>>
-type DeepReadonly<Value> = { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> }
 
 /** Runs `begin` for all items concurrently, and calls `done` with the results in the order of the items. */
 export function together<Item, Result>(

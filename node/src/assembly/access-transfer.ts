@@ -1,7 +1,7 @@
 // Copies the access table from a peer, in pages that fit into a frame. Only a node that asks receives the table, so a
 // version that cannot read it never does.
 
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import {
   fromStored,
   type StoredTable,
@@ -30,8 +30,8 @@ export const accessTableMethod: PeerMethod<
   Needs<'host' | 'guard' | 'metadata' | 'metadataLog'>
 > = {
   name: 'access-table',
-  request: z.object({ from: z.int().min(0), linearizable: z.boolean() }),
-  reply: z.object({ table: storedTableSchema, total: z.int() }).nullable(),
+  request: s.inline({ from: s.count, linearizable: s.flag }),
+  reply: s.orNull(s.inline({ table: storedTableSchema, total: s.integer })),
   serve: ({ host, guard, metadata, metadataLog }, { from, linearizable }, done) => {
     if (!linearizable) done({ value: pageOf(guard.current.table, from) })
     else {

@@ -2,11 +2,12 @@
 // and the metadata actor retries.
 
 import type { ActorRef } from '@quorate/actors'
-import { isErrorCode, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { QuorateError } from '@quorate/protocol'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
+import { errorCodeSchema } from '../metadata/machine-codec.ts'
 import type { MetadataMessage, ProposalResult } from '../metadata/metadata-message.ts'
 import { parseMetadataRequest } from '../metadata/metadata-request.ts'
 import type { MetadataForwarder } from '../metadata/request-router.ts'
@@ -15,15 +16,12 @@ interface Context {
   readonly metadataActor: ActorRef<MetadataMessage>
 }
 
-const whole = z.int().min(0)
-const ifWhole = z.exactOptional(whole)
+const ifWhole = s.optional(s.count)
 /** The error in a reply. A code that this version does not know becomes QUORATE_INTERNAL. */
-const refusal = z
-  .object({ code: z.string(), detail: z.string().catch('') })
-  .transform(({ code, detail }) => ({
-    code: isErrorCode(code) ? code : 'QUORATE_INTERNAL',
-    detail,
-  }))
+const refusal = s.inline({
+  code: s.withDefault(s.lenient(errorCodeSchema), 'QUORATE_INTERNAL'),
+  detail: s.withDefault(s.lenient(s.text), ''),
+})
 
 interface Proposal {
   readonly request: unknown
@@ -33,13 +31,13 @@ interface Proposal {
 
 export const proposeMethod: PeerMethod<Proposal, ProposalResult, Context> = {
   name: 'metadata.propose',
-  request: z.object({ request: z.unknown(), withinMs: ifWhole }),
-  reply: z.object({
-    index: whole,
-    reply: z.object({
-      error: z.exactOptional(refusal),
+  request: s.inline({ request: s.anything, withinMs: ifWhole }),
+  reply: s.inline({
+    index: s.count,
+    reply: s.inline({
+      error: s.optional(refusal),
       topicId: ifWhole,
-      closing: z.exactOptional(z.literal(true)),
+      closing: s.optional(s.oneOf(true)),
       replicaId: ifWhole,
       firstId: ifWhole,
       count: ifWhole,
@@ -57,8 +55,8 @@ export const proposeMethod: PeerMethod<Proposal, ProposalResult, Context> = {
 
 export const readMethod: PeerMethod<object, number, Context> = {
   name: 'metadata.read',
-  request: z.object({}),
-  reply: whole,
+  request: s.inline({}),
+  reply: s.count,
   serve: ({ metadataActor }, _body, respond) =>
     askMetadata(metadataActor, { type: 'peer-read', respond }),
 }

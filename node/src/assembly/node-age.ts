@@ -5,12 +5,12 @@
 // peer, then periodically, and when it stops. It saves each age before it announces it, and its peers save what they
 // have seen. If all nodes are restored from the same moment, they cannot detect that in each other.
 
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../api/peers.ts'
 import { grownBy, isForked } from '../mesh/folder-history.ts'
 import type { FolderAges } from '../mesh/handshake.ts'
 import {
-  agesIn,
+  agesSchema,
   type FolderAge,
   type Objection,
   readAgesSync,
@@ -28,8 +28,8 @@ interface Announcement {
 /** The peer request that announces ages. The reply is the highest age that the receiver has seen for the sender. */
 export const ageMethod: PeerMethod<Announcement, number, { readonly age: NodeAge }> = {
   name: 'age',
-  request: z.object({ ages: z.unknown().transform(agesIn), isDoubted: z.boolean().optional() }),
-  reply: z.int().min(0),
+  request: s.inline({ ages: agesSchema, isDoubted: s.optionalOrUndefined(s.flag) }),
+  reply: s.count,
   serve: ({ age }, announcement, done) => done({ value: age.told(announcement) }),
 }
 

@@ -5,7 +5,7 @@
 // before it accepts anything from a peer that has marked its own.
 
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../api/peers.ts'
 import type { Needs } from '../handlers/common/context.ts'
 import { withRequestId } from '../handlers/common/metadata.ts'
@@ -44,8 +44,8 @@ export const raiseMethod: PeerMethod<
   { readonly level: Pick<NodeLevel, 'raise'> }
 > = {
   name: 'raise-level',
-  request: z.object({ level: z.int().min(0) }),
-  reply: z.int().min(0),
+  request: s.inline({ level: s.count }),
+  reply: s.count,
   serve: (context, { level }, done) =>
     context.level.raise(level, (error) => done(error === undefined ? { value: level } : { error })),
 }

@@ -6,7 +6,7 @@
 // The mesh connects to the nodes in the list. The list is also saved to a file: after a power cut the applied metadata
 // may be old, and no more can be applied until the nodes find each other.
 
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { Needs } from '../handlers/common/context.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -134,8 +134,12 @@ export class NodeMembers {
 /** Returns the cluster's nodes, with their metadata index. A caller that knows a higher index ignores the reply. */
 export const clusterMembersMethod: PeerMethod<object, Members, Needs<'cluster'>> = {
   name: 'members',
-  request: z.object({}),
-  reply: z.custom<Members>((members) => membersOf(Object(members)) !== undefined),
+  request: s.inline({}),
+  reply: s.satisfying<unknown, Members>(
+    s.anything,
+    (members) => membersOf(Object(members)) !== undefined,
+    'members',
+  ),
   serve: ({ cluster }, _body, done) => done({ value: cluster.members() }),
 }
 

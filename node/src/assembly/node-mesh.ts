@@ -2,8 +2,7 @@
 // message goes to the replica that it names, and a request goes to doors/nats/peers.ts.
 
 import { noProbe } from '@quorate/actors'
-import { accessLevel } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { accessLevel, s } from '@quorate/protocol/private'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { MeshEvents, PeerRequest } from '../mesh/events.ts'
 import { Mesh } from '../mesh/mesh.ts'
@@ -77,8 +76,8 @@ export function createNodeMesh(parts: MeshParts & Receivers, rpc: ServingPeers):
 /** Tells a peer that `node` has a certificate, so that it moves its plain links to that node to TLS. */
 export const encryptMethod: PeerMethod<{ readonly node: string }, true, { readonly mesh: Mesh }> = {
   name: 'encrypt-links',
-  request: z.object({ node: z.string() }),
-  reply: z.literal(true),
+  request: s.inline({ node: s.text }),
+  reply: s.oneOf(true),
   serve: ({ mesh }, { node }, done) => {
     mesh.renew(mesh.connections().filter((each) => each.node === node && !each.isEncrypted))
     done({ value: true })

@@ -8,68 +8,77 @@
 //
 // `requestId` has the form `<node id>/<anything>` and is never reused for another request. A proposer that
 // does not know the outcome of its command proposes it again with the same id, and receives the first reply.
+import { isLetterTopic, QuorateError, validGroupName, validTopicPattern } from '@quorate/protocol'
 import {
-  type GroupSettings,
-  isLetterTopic,
-  QuorateError,
-  validGroupName,
-  validTopicPattern,
-} from '@quorate/protocol'
-import { grant, roles, userNamePattern, verifier } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming } from '../api/peers.ts'
+  type AnyFields,
+  grant,
+  Mismatch,
+  readValue,
+  roles,
+  type Schema,
+  s,
+  userNamePattern,
+  type ValueOf,
+  verifier,
+} from '@quorate/protocol/private'
 import { zonePattern } from '../text/zone-name.ts'
-import { orderBySchema, settingsShape, startSchema } from './group-settings.ts'
+import { orderBySchema, settingsSchema, startSchema } from './group-settings.ts'
 import { fromReleasedCommand, toReleasedCommand } from './released-forms.ts'
 import { type JoinContext, setStateSchema } from './settings-history.ts'
 import { topicConfigSchema } from './topic-config.ts'
 
+/** Unlike `maxLength`, this counts code points. All versions must agree on which commands are valid. */
+export function textUpTo(max: number): Schema<string> {
+  const fits = (text: string): boolean => text.length <= max || [...text].length <= max
+  return s.satisfying(
+    s.refined(s.text, { maxLength: 2 * max }),
+    fits,
+    `a string of at most ${max} characters`,
+  )
+}
+
 /** Builds the schema of a command or request. `kind` can be a list of kinds that have the same fields. */
-export function withKind<const Kind extends string, Fields extends z.ZodRawShape>(
+export function withKind<const Kind extends string, Fields extends AnyFields>(
   kind: Kind | Kind[],
   fields: Fields,
 ) {
-  const requestId = z.string().min(1).max(128)
-  return z.strictObject({ kind: z.literal([kind].flat() as Kind[]), requestId, ...fields })
+  const requestId = s.refined(textUpTo(128), { minLength: 1 })
+  return s.strict({ kind: s.oneOf(...([kind].flat() as Kind[])), requestId, ...fields })
 }
 
-/** The type that a schema parses to, made deeply read-only. */
-export type Parsed<Schema> = DeepReadonly<z.infer<Schema>>
-type DeepReadonly<Value> = { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> }
-
-const count = z.int().min(0)
+const { count } = s
 const topicId = count
-const nodeId = z.string().regex(/^[A-Za-z0-9-]{1,32}$/)
-const incarnation = z.string().regex(/^[0-9a-f]{16}$/)
+const nodeId = s.matching(/^[A-Za-z0-9-]{1,32}$/, 'a node id')
+const incarnation = s.matching(/^[0-9a-f]{16}$/, '16 hexadecimal digits')
 /** `host:port`. The address of the HTTP API is empty if the node has none. */
-const address = z.string().max(261)
+const address = textUpTo(261)
 /**
  * The replicas of a partition, each with its node. The preferred leader is first. New replicas have consecutive
  * ids.
  */
-const places = z.array(z.strictObject({ nodeId, replicaId: count }))
+const places = s.list(s.strict({ nodeId, replicaId: count }))
 /** The fields that identify a shard. Topic id 0 stands for the metadata shard. */
 const shard = { topicId, partition: count }
 
 // ── topics ─────────────────────────────────────────────────────────────────────────────────────
 
 const createTopic = withKind('create-topic', {
-  name: z.string(),
+  name: s.text,
   replicas: count,
   config: topicConfigSchema,
-  placement: z.array(places),
+  placement: s.list(places),
 })
 
 const alterTopic = withKind('alter-topic', {
   /** The desired number of replicas per partition. If it is absent, the number does not change. */
-  replicas: count.optional(),
+  replicas: s.optionalOrUndefined(count),
   topicId,
   /** The topic's complete new options, not only the changed ones. */
   config: topicConfigSchema,
 })
 
 /** Deletes the topic that has both this name and this id. If `topicId` is 0, only the name must match. */
-const deleteTopic = withKind('delete-topic', { name: z.string(), topicId })
+const deleteTopic = withKind('delete-topic', { name: s.text, topicId })
 
 /**
  * Marks a topic as a transaction coordinator, before one of its partitions first commits a transaction that involves
@@ -101,7 +110,7 @@ const setAddress = withKind('set-address', { nodeId, address, httpAddress: addre
 export const zoneSchema = withKind('set-zone', {
   nodeId,
   incarnation,
-  zone: z.exactOptional(z.string().regex(zonePattern)),
+  zone: s.optional(s.matching(zonePattern, 'a zone name')),
 })
 
 /** Adds a node, which gets replicas from now on. Its replica of the metadata shard starts as a learner. */
@@ -137,8 +146,8 @@ const changeReplicas = withKind(['change-replicas', 'resize-partition'], {
 /** A shard's leader reports its committed Raft configuration with this command. See `ReplicasNow`. */
 const replicasChanged = withKind('replicas-changed', {
   ...shard,
-  voters: z.array(count),
-  learners: z.array(count),
+  voters: s.list(count),
+  learners: s.list(count),
   changedIndex: count,
 })
 
@@ -152,8 +161,8 @@ const replaceReplica = withKind('replace-replica', {
 
 /** Sets the voters and learners of the metadata shard. Nodes in neither list leave it. */
 const setMetadataVoters = withKind('set-metadata-voters', {
-  voters: z.array(nodeId),
-  learners: z.array(nodeId),
+  voters: s.list(nodeId),
+  learners: s.list(nodeId),
 })
 
 /**
@@ -164,7 +173,7 @@ const confirmDrop = withKind('confirm-drop', {
   nodeId,
   topicId,
   /** The deleted replica. If it is absent, the command covers all of the node's replicas of a deleted topic. */
-  replicaId: z.exactOptional(count),
+  replicaId: s.optional(count),
 })
 
 // ── the whole cluster ──────────────────────────────────────────────────────────────────────────
@@ -172,12 +181,10 @@ const confirmDrop = withKind('confirm-drop', {
 const allocateProducerIds = withKind('allocate-producer-ids', { nodeId, count })
 
 /** Makes the metadata leader move replicas and preferred leaders until they are spread evenly. */
-export const rebalancingSchema = withKind('set-rebalancing', { on: z.boolean() })
-
-export const belowSchema = z.enum(['normal', 'high', 'off'])
+export const rebalancingSchema = withKind('set-rebalancing', { on: s.flag })
 
 /** Turns load shedding on or off: topics less important than `below` refuse records. Needs feature level 5. */
-export const degradeSchema = withKind('degrade', { below: belowSchema })
+export const degradeSchema = withKind('degrade', { below: s.oneOf('normal', 'high', 'off') })
 
 /** Records the time of the cut of a backup that is complete. Needs feature level 7. */
 export const backupTimeSchema = withKind('set-backup-time', { timeMs: count })
@@ -189,31 +196,30 @@ const setLevel = withKind('set-level', {
    * The nodes that have recorded the new level in their data directories. Older versions that do not support the level
    * can no longer open those directories.
    */
-  prepared: z.array(z.strictObject({ nodeId, incarnation: z.string() })),
+  prepared: s.list(s.strict({ nodeId, incarnation: s.text })),
 })
 
 // ── groups ─────────────────────────────────────────────────────────────────────────────────────
 
-const name = z.string().refine(validGroupName)
-const settings: z.ZodType<GroupSettings> = z.strictObject(settingsShape)
-const joinContext: z.ZodType<JoinContext> = z.strictObject({
-  reversible: z.boolean(),
-  unused: z.array(z.int()),
-  askedRevision: z.int(),
+const name = s.satisfying(s.text, validGroupName, 'a group name')
+const joinContext: Schema<JoinContext> = s.strict({
+  reversible: s.flag,
+  unused: s.list(s.integer),
+  askedRevision: s.integer,
 })
 
 const joinFields = {
   name,
   /** The name or pattern that the member consumes. */
-  pattern: z.string().refine(validTopicPattern),
+  pattern: s.satisfying(s.text, validTopicPattern, 'a topic name or pattern'),
   /** The topic at which to register the group. If it is absent, the join only stores the pattern. */
-  topicId: z.exactOptional(topicId),
+  topicId: s.optional(topicId),
   from: startSchema,
-  settings,
+  settings: settingsSchema,
   /** If true, the join does not change the settings at topics where the group is already registered. */
-  keepSettings: z.boolean(),
+  keepSettings: s.flag,
   /** What the proposing node knew about the group's members. Needs feature level 6. */
-  context: z.exactOptional(joinContext),
+  context: s.optional(joinContext),
 }
 
 /**
@@ -225,7 +231,7 @@ const joinGroup = withKind('join-group', joinFields)
 /** Registers the group at the dead-letter topic of another group. Needs feature level 4. */
 const joinLetters = withKind('join-letters', {
   ...joinFields,
-  pattern: z.string().refine(isLetterTopic),
+  pattern: s.satisfying(s.text, isLetterTopic, 'a dead-letter topic'),
 })
 
 /** Reports which of a group's `SettingsSet`s at one topic are still used by its members. Needs feature level 6. */
@@ -233,9 +239,9 @@ const reviewSettings = withKind('review-settings', {
   name,
   topicId,
   /** The revision of the group record that was reviewed. If the record has changed since, the command does nothing. */
-  revision: z.int(),
+  revision: s.integer,
   /** For each set in the group record's `history.sets`, in the same order: whether members still use it. */
-  states: z.array(setStateSchema),
+  states: s.list(setStateSchema),
 })
 
 const orderGroup = withKind('order-group', { name, topicId, orderBy: orderBySchema })
@@ -244,7 +250,7 @@ const orderGroup = withKind('order-group', { name, topicId, orderBy: orderBySche
  * Reserves a share of the group's rate limit for replayed dead letters. The leader of `$dlq.<group>` turns this on
  * while any replayed record is waiting to be acknowledged. Needs feature level 4.
  */
-const shareRate = withKind('share-rate', { name, topicId, shares: z.boolean() })
+const shareRate = withKind('share-rate', { name, topicId, shares: s.flag })
 
 export const groupSchemas = [
   joinGroup,
@@ -253,12 +259,12 @@ export const groupSchemas = [
   orderGroup,
   shareRate,
   // A pause applies to all topics of the group, including those that it joins later.
-  withKind('pause-group', { name, paused: z.boolean() }),
+  withKind('pause-group', { name, paused: s.flag }),
   // The leader turns `remove-group` into `remove-group-and-letters` if the group has a dead-letter topic.
   withKind(['remove-group', 'remove-group-and-letters'], { name }),
 ] as const
 
-const groupKinds = new Set<string>(groupSchemas.flatMap(({ shape }) => [...shape.kind.values]))
+const groupKinds = new Set(groupSchemas.flatMap(({ properties }) => properties?.['kind']?.enum))
 
 export function isGroupCommand(command: { readonly kind: string }): command is GroupCommand {
   return groupKinds.has(command.kind)
@@ -266,39 +272,39 @@ export function isGroupCommand(command: { readonly kind: string }): command is G
 
 // ── users and the lock ─────────────────────────────────────────────────────────────────────────
 
-const userName = z.string().regex(userNamePattern)
+const userName = s.matching(userNamePattern, 'a user name')
 /**
  * The index of the proposing node's access table. The changed table gets a higher one, so that it wins on every node
  * even if the metadata log has lost entries, as it can when an operator gives a node up.
  */
 const seenIndex = count
 /** True if that table is locked. The lock then survives the loss of the entry that set it. */
-const seenLocked = z.boolean().optional()
+const seenLocked = s.optionalOrUndefined(s.flag)
 
 /** Creates or changes a user. It revokes before it grants, and adds a credential before it finishes a rotation. */
 const setUser = withKind('set-user', {
   seenIndex,
   seenLocked,
   name: userName,
-  create: z.boolean(),
-  role: z.enum([...roles, 'none']).optional(),
-  grant: z.array(conforming(grant)),
-  revoke: z.array(conforming(grant)),
-  credential: conforming(verifier).optional(),
-  finishRotation: z.boolean(),
-  cancelRotation: z.boolean().optional(),
+  create: s.flag,
+  role: s.optionalOrUndefined(s.oneOf(...roles, 'none')),
+  grant: s.list(s.verbatim(grant)),
+  revoke: s.list(s.verbatim(grant)),
+  credential: s.optionalOrUndefined(s.verbatim(verifier)),
+  finishRotation: s.flag,
+  cancelRotation: s.optionalOrUndefined(s.flag),
 })
 
 /** The commands that change the access table. They need feature level 6. */
 export const accessSchemas = [
   setUser,
   withKind('remove-user', { seenIndex, seenLocked, name: userName }),
-  withKind('set-lock', { seenIndex, seenLocked, locked: z.boolean() }),
+  withKind('set-lock', { seenIndex, seenLocked, locked: s.flag }),
 ] as const
 
 // ── all commands ───────────────────────────────────────────────────────────────────────────────
 
-const commandSchema = z.discriminatedUnion('kind', [
+const commandSchema = s.tagged('kind', [
   createTopic,
   alterTopic,
   deleteTopic,
@@ -325,33 +331,33 @@ const commandSchema = z.discriminatedUnion('kind', [
   ...accessSchemas,
 ])
 
-export type MetadataCommand = Parsed<typeof commandSchema>
-export type GroupCommand = Parsed<(typeof groupSchemas)[number]>
-export type AccessCommand = Parsed<(typeof accessSchemas)[number]>
-export type SetUser = Parsed<typeof setUser>
-export type JoinGroup = Parsed<typeof joinGroup | typeof joinLetters>
-export type SetRebalancing = Parsed<typeof rebalancingSchema>
-export type CreateTopic = Parsed<typeof createTopic>
-export type AlterTopic = Parsed<typeof alterTopic>
-export type DeleteTopic = Parsed<typeof deleteTopic>
-export type CloseTopic = Parsed<typeof closeTopic>
-export type RegisterNode = Parsed<typeof registerNode>
-export type SetAddress = Parsed<typeof setAddress>
-export type SetZone = Parsed<typeof zoneSchema>
-export type AddNode = Parsed<typeof addNode>
-export type ReplaceNode = Parsed<typeof replaceNode>
-export type RemoveNode = Parsed<typeof removeNode>
-export type ForgetNode = Parsed<typeof forgetNode>
-export type ChangeReplicas = Parsed<typeof changeReplicas>
-export type ReplicasChanged = Parsed<typeof replicasChanged>
-export type ReplaceReplica = Parsed<typeof replaceReplica>
-export type SetMetadataVoters = Parsed<typeof setMetadataVoters>
-export type ConfirmDrop = Parsed<typeof confirmDrop>
-export type AllocateProducerIds = Parsed<typeof allocateProducerIds>
-export type SetLevel = Parsed<typeof setLevel>
-export type ReviewSettings = Parsed<typeof reviewSettings>
-export type OrderGroup = Parsed<typeof orderGroup>
-export type ShareRate = Parsed<typeof shareRate>
+export type MetadataCommand = ValueOf<typeof commandSchema>
+export type GroupCommand = ValueOf<(typeof groupSchemas)[number]>
+export type AccessCommand = ValueOf<(typeof accessSchemas)[number]>
+export type SetUser = ValueOf<typeof setUser>
+export type JoinGroup = ValueOf<typeof joinGroup | typeof joinLetters>
+export type SetRebalancing = ValueOf<typeof rebalancingSchema>
+export type CreateTopic = ValueOf<typeof createTopic>
+export type AlterTopic = ValueOf<typeof alterTopic>
+export type DeleteTopic = ValueOf<typeof deleteTopic>
+export type CloseTopic = ValueOf<typeof closeTopic>
+export type RegisterNode = ValueOf<typeof registerNode>
+export type SetAddress = ValueOf<typeof setAddress>
+export type SetZone = ValueOf<typeof zoneSchema>
+export type AddNode = ValueOf<typeof addNode>
+export type ReplaceNode = ValueOf<typeof replaceNode>
+export type RemoveNode = ValueOf<typeof removeNode>
+export type ForgetNode = ValueOf<typeof forgetNode>
+export type ChangeReplicas = ValueOf<typeof changeReplicas>
+export type ReplicasChanged = ValueOf<typeof replicasChanged>
+export type ReplaceReplica = ValueOf<typeof replaceReplica>
+export type SetMetadataVoters = ValueOf<typeof setMetadataVoters>
+export type ConfirmDrop = ValueOf<typeof confirmDrop>
+export type AllocateProducerIds = ValueOf<typeof allocateProducerIds>
+export type SetLevel = ValueOf<typeof setLevel>
+export type ReviewSettings = ValueOf<typeof reviewSettings>
+export type OrderGroup = ValueOf<typeof orderGroup>
+export type ShareRate = ValueOf<typeof shareRate>
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
@@ -361,17 +367,15 @@ const decoder = new TextDecoder('utf-8', { fatal: true })
  * command that cannot be decoded.
  */
 export function encodeCommand(command: MetadataCommand): Uint8Array {
-  const checked = commandSchema.safeParse(command)
-  if (!checked.success) {
-    throw new QuorateError('QUORATE_INVALID_ARGUMENT', z.prettifyError(checked.error))
-  }
-  const { data } = checked
+  const data = readValue(commandSchema, command)
+  if (data instanceof Mismatch)
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', data.describe('the command'))
   return encoder.encode(JSON.stringify('config' in data ? toReleasedCommand(data) : data))
 }
 
 /** Throws a plain Error if the bytes are not a command that this version knows. */
 export function decodeCommand(bytes: Uint8Array): MetadataCommand {
-  const parsed = commandSchema.safeParse(fromReleasedCommand(JSON.parse(decoder.decode(bytes))))
-  if (!parsed.success) throw new Error(`invalid metadata command: ${z.prettifyError(parsed.error)}`)
-  return parsed.data
+  const parsed = readValue(commandSchema, fromReleasedCommand(JSON.parse(decoder.decode(bytes))))
+  if (parsed instanceof Mismatch) throw new Error(`invalid metadata command: ${parsed.describe()}`)
+  return parsed
 }

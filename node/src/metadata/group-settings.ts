@@ -7,84 +7,66 @@ import {
   type HeaderFilter,
   type MemberSettings,
   type OrderBy,
-  QuorateError,
   type Rate,
   rateStepMs,
 } from '@quorate/protocol'
-import { z } from 'zod'
+import { type Schema, s, validated } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
+import { isJsonObject } from '../text/shown-json.ts'
 
-export const orderBySchema: z.ZodType<OrderBy> = z.enum(['key', 'partition', 'none'], {
-  error: 'orderBy must be "key", "partition" or "none"',
+export const orderBySchema: Schema<OrderBy> = s.oneOf('key', 'partition', 'none')
+export const startSchema: Schema<GroupStart> = s.anyOf(
+  s.oneOf('earliest', 'latest'),
+  s.strict({ timeMs: s.count }),
+)
+
+const description =
+  `1 to ${limits.backoffStepsMax} pauses in whole milliseconds, ` +
+  `each at most ${limits.backoffMsMax / 86_400_000} days`
+const pauses = s.refined(s.list(s.between(0, limits.backoffMsMax), limits.backoffStepsMax), {
+  minItems: 1,
 })
-
-const startRule = {
-  error: 'from must be "earliest", "latest" or { timeMs } with an integer of 0 or more',
-}
-export const startSchema: z.ZodType<GroupStart> = z.union(
-  [z.enum(['earliest', 'latest']), z.strictObject({ timeMs: z.int(startRule).min(0) }, startRule)],
-  startRule,
+const retrySchema = s.strict({
+  attempts: s.anyOf(s.between(1, limits.attemptsMax), s.oneOf('unlimited')),
+  // With `anyOf`, an invalid pause is reported with the rule of the whole list.
+  backoffMs: s.refined(s.anyOf(pauses), { description }),
+})
+const rateSchema = s.satisfying(
+  s.text,
+  (rate): rate is Rate => rateStepMs(rate) !== undefined,
+  'a number above 0 followed by /s, /m or /h, such as "200/s"',
 )
-
-const attemptsRule = {
-  error: `retry.attempts must be an integer from 1 to ${limits.attemptsMax}, or "unlimited"`,
-}
-const backoffRule = {
-  error:
-    `retry.backoffMs must list 1 to ${limits.backoffStepsMax} pauses in whole milliseconds, ` +
-    `each at most ${limits.backoffMsMax / 86_400_000} days`,
-}
-const retrySchema = z.strictObject(
-  {
-    attempts: z.union(
-      [z.int(attemptsRule).min(1).max(limits.attemptsMax), z.literal('unlimited')],
-      attemptsRule,
-    ),
-    backoffMs: z
-      .array(z.int(backoffRule).min(0).max(limits.backoffMsMax), backoffRule)
-      .min(1)
-      .max(limits.backoffStepsMax),
-  },
-  { error: 'retry must be an object with attempts and backoffMs' },
-)
-const rateSchema = z.custom<Rate>(
-  (rate) => typeof rate === 'string' && rateStepMs(rate) !== undefined,
-  { error: 'rate must be a number above 0 followed by /s, /m or /h, such as "200/s"' },
-)
-// `z.record` is not used here, because it would drop a header named __proto__.
-export const filterSchema: z.ZodType<HeaderFilter> = z.custom<HeaderFilter>(isFilter, {
-  error:
-    'filter must map each header to a string or a non-empty list of strings, ' +
+export const filterSchema: Schema<HeaderFilter> = s.satisfying(
+  s.dictionary(s.anyOf(s.text, s.refined(s.list(s.text), { minItems: 1 }))),
+  (filter) => jsonBytes(filter) <= limits.filterBytesMax,
+  'a map from each header to a string or a non-empty list of strings, ' +
     `in at most ${limits.filterBytesMax} bytes of JSON`,
-})
+)
 
 export const memberSettingsShape = {
   retry: retrySchema,
-  rate: z.exactOptional(rateSchema),
-  filter: z.exactOptional(filterSchema),
+  rate: s.optional(rateSchema),
+  filter: s.optional(filterSchema),
 } as const
 export const settingsShape = { orderBy: orderBySchema, ...memberSettingsShape } as const
 
-/** Parses a value, or throws QUORATE_INVALID_ARGUMENT with the rule that the value breaks. */
-export function checked<Value>(schema: z.ZodType<Value>, given: unknown): Value {
-  const parsed = schema.safeParse(given)
-  if (parsed.success) return parsed.data
-  throw new QuorateError('QUORATE_INVALID_ARGUMENT', parsed.error.issues[0]?.message)
-}
+export const settingsSchema: Schema<GroupSettings> = s.strict(settingsShape)
+const givenSettings = s.refined(settingsSchema, { isArgument: true })
 
 /** Validates and normalizes settings, and fills in the defaults. Throws QUORATE_INVALID_ARGUMENT. */
 export function groupSettings(
   given: { readonly [Name in keyof GroupSettings]?: unknown },
 ): GroupSettings {
-  const { orderBy = 'key', retry = {}, rate, filter = {} } = given
-  const headers = Object.entries(checked(filterSchema, filter))
-  headers.sort(([one], [other]) => (one < other ? -1 : 1))
-  return {
-    orderBy: checked(orderBySchema, orderBy),
-    retry: checked(retrySchema, isObject(retry) ? withDefaults(retry) : retry),
-    ...(rate === undefined ? {} : { rate: checked(rateSchema, rate) }),
-    ...(headers.length === 0 ? {} : { filter: Object.fromEntries(headers) }),
+  const { orderBy = 'key', retry = {} } = given
+  const filled = {
+    orderBy,
+    retry: isJsonObject(retry) ? withDefaults(retry) : retry,
+    rate: given.rate,
+    filter: given.filter,
   }
+  const { filter = {}, ...settings } = validated(givenSettings, filled, 'the settings')
+  const headers = Object.entries(filter).sort(([one], [other]) => (one < other ? -1 : 1))
+  return headers.length === 0 ? settings : { ...settings, filter: Object.fromEntries(headers) }
 }
 
 /** Copies only the settings from a larger object, such as a group record. */
@@ -113,19 +95,4 @@ export function jsonBytes(value: unknown): number {
 function withDefaults(retry: Readonly<Record<string, unknown>>): unknown {
   const { attempts = defaultRetry.attempts, backoffMs = defaultRetry.backoffMs } = retry
   return { attempts, backoffMs }
-}
-
-function isFilter(filter: unknown): boolean {
-  const isText = (value: unknown): boolean => typeof value === 'string'
-  const isWish = (value: unknown): boolean =>
-    Array.isArray(value) ? value.length > 0 && value.every(isText) : isText(value)
-  return (
-    isObject(filter) &&
-    Object.values(filter).every(isWish) &&
-    jsonBytes(filter) <= limits.filterBytesMax
-  )
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -4,7 +4,7 @@
 // Equal states have equal bytes: lists have a fixed order, and the schemas below list fields in the order in which the
 // machine creates them. Only the structure is checked here. The checkpoint file detects damage.
 import { isErrorCode, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { Mismatch, matches, readValue, type Schema, s } from '@quorate/protocol/private'
 import { storedTableSchema } from '../access/stored-table.ts'
 import {
   backlogLevel,
@@ -31,168 +31,163 @@ const versionWithoutClosing = 4
 const versionWithoutGroups = 3
 /** The format version that is written at feature level 1. This format has no `level` field. */
 const versionWithoutLevel = 2
-const versionSchema = z.literal([
+const versionSchema = s.oneOf(
   versionWithoutGroups,
   versionWithoutClosing,
   versionWithoutIntake,
   versionWithoutHistory,
   version,
-])
+)
 
-const chain = z.strictObject({ high: z.int(), low: z.int() })
-const roll = z.strictObject({
-  index: z.int(),
-  offset: z.int(),
+const chain = s.strict({ high: s.integer, low: s.integer })
+const roll = s.strict({
+  index: s.integer,
+  offset: s.integer,
   chain,
-  recordsTimeMs: z.int(),
-  logBytes: z.int(),
+  recordsTimeMs: s.integer,
+  logBytes: s.integer,
 })
-const logSchema: z.ZodType<LogProgressState> = z.strictObject({
-  applied: z.strictObject({ index: z.int(), term: z.int(), chain }),
-  nextOffset: z.int(),
-  lastAppendTimeMs: z.int(),
-  lastRecordsTimeMs: z.int(),
-  logBytes: z.int(),
+const logSchema: Schema<LogProgressState> = s.strict({
+  applied: s.strict({ index: s.integer, term: s.integer, chain }),
+  nextOffset: s.integer,
+  lastAppendTimeMs: s.integer,
+  lastRecordsTimeMs: s.integer,
+  logBytes: s.integer,
   logStart: roll,
-  rolls: z.array(roll),
+  rolls: s.list(roll),
   lastRoll: roll,
-  openSinceMs: z.int(),
+  openSinceMs: s.integer,
 })
-const place = z.strictObject({
-  nodeId: z.string(),
-  replicaId: z.int(),
-  sinceIndex: z.exactOptional(z.int()),
+const place = s.strict({
+  nodeId: s.text,
+  replicaId: s.integer,
+  sinceIndex: s.optional(s.integer),
 })
-const places = z.array(place)
-const reply: z.ZodType<CommandReply> = z.strictObject({
-  error: z.exactOptional(
-    z.strictObject({ code: z.string().refine(isErrorCode), detail: z.string() }),
-  ),
-  topicId: z.exactOptional(z.int()),
-  closing: z.exactOptional(z.literal(true)),
-  replicaId: z.exactOptional(z.int()),
-  firstId: z.exactOptional(z.int()),
-  count: z.exactOptional(z.int()),
-  accessIndex: z.exactOptional(z.int()),
+const places = s.list(place)
+export const errorCodeSchema = s.satisfying(s.text, isErrorCode, 'an error code')
+const reply: Schema<CommandReply> = s.strict({
+  error: s.optional(s.strict({ code: errorCodeSchema, detail: s.text })),
+  topicId: s.optional(s.integer),
+  closing: s.optional(s.oneOf(true)),
+  replicaId: s.optional(s.integer),
+  firstId: s.optional(s.integer),
+  count: s.optional(s.integer),
+  accessIndex: s.optional(s.integer),
 })
-const groups: z.ZodType<GroupFields> = z.strictObject({
-  groups: z.array(
-    z.strictObject({
-      name: z.string(),
-      paused: z.boolean(),
-      consumed: z.array(
-        z.strictObject({
-          pattern: z.string(),
-          sinceIndex: z.int(),
-          settings: z.exactOptional(
-            z.strictObject({ orderBy: orderBySchema, history: historySchema }),
-          ),
+const groups: Schema<GroupFields> = s.strict({
+  groups: s.list(
+    s.strict({
+      name: s.text,
+      paused: s.flag,
+      consumed: s.list(
+        s.strict({
+          pattern: s.text,
+          sinceIndex: s.integer,
+          settings: s.optional(s.strict({ orderBy: orderBySchema, history: historySchema })),
         }),
       ),
     }),
   ),
-  records: z.array(
-    z.strictObject({
-      id: z.int(),
-      name: z.string(),
-      topicId: z.int(),
-      registeredAtMs: z.int(),
+  records: s.list(
+    s.strict({
+      id: s.integer,
+      name: s.text,
+      topicId: s.integer,
+      registeredAtMs: s.integer,
       from: startSchema,
-      paused: z.boolean(),
-      revision: z.int(),
+      paused: s.flag,
+      revision: s.integer,
       ...settingsShape,
-      sharesRate: z.exactOptional(z.literal(true)),
-      pattern: z.exactOptional(z.string()),
-      protectedFilters: z.exactOptional(z.array(filterSchema)),
-      history: z.exactOptional(historySchema),
+      sharesRate: s.optional(s.oneOf(true)),
+      pattern: s.optional(s.text),
+      protectedFilters: s.optional(s.list(filterSchema)),
+      history: s.optional(historySchema),
     }),
   ),
-  revisions: z.array(z.tuple([z.int(), z.int()])),
+  revisions: s.list(s.tuple(s.integer, s.integer)),
 })
-const fieldsSchema: z.ZodType<MetadataFields> = z.strictObject({
-  clusterId: z.string(),
-  metadataPlaces: z.strictObject({
+const fieldsSchema: Schema<MetadataFields> = s.strict({
+  clusterId: s.text,
+  metadataPlaces: s.strict({
     voters: places,
     learners: places,
     removing: places,
-    changedIndex: z.exactOptional(z.int()),
+    changedIndex: s.optional(s.integer),
   }),
-  nodes: z.array(
-    z.strictObject({
-      nodeId: z.string(),
-      incarnation: z.string(),
-      address: z.string(),
-      httpAddress: z.string(),
-      leaving: z.boolean(),
-      sinceIndex: z.int(),
-      zone: z.exactOptional(z.string()),
+  nodes: s.list(
+    s.strict({
+      nodeId: s.text,
+      incarnation: s.text,
+      address: s.text,
+      httpAddress: s.text,
+      leaving: s.flag,
+      sinceIndex: s.integer,
+      zone: s.optional(s.text),
     }),
   ),
-  topics: z.array(
-    z.strictObject({
-      id: z.int(),
-      name: z.string(),
-      createdAtMs: z.int(),
+  topics: s.list(
+    s.strict({
+      id: s.integer,
+      name: s.text,
+      createdAtMs: s.integer,
       config: topicConfigSchema,
-      partitions: z.array(
-        z.strictObject({
-          partition: z.int(),
+      partitions: s.list(
+        s.strict({
+          partition: s.integer,
           replicas: places,
           removing: places,
-          changedIndex: z.exactOptional(z.int()),
-          growing: z.exactOptional(z.literal(true)),
-          first: z.exactOptional(places),
+          changedIndex: s.optional(s.integer),
+          growing: s.optional(s.oneOf(true)),
+          first: s.optional(places),
         }),
       ),
-      replicasBeforeRestore: z.exactOptional(z.int()),
-      altered: z.exactOptional(
-        z.strictObject({ index: z.int(), replicas: z.int(), firstConfig: topicConfigSchema }),
+      replicasBeforeRestore: s.optional(s.integer),
+      altered: s.optional(
+        s.strict({ index: s.integer, replicas: s.integer, firstConfig: topicConfigSchema }),
       ),
     }),
   ),
-  tombstones: z.array(
-    z.strictObject({
-      topicId: z.int(),
-      name: z.string(),
-      deletedIndex: z.int(),
-      replicas: z.array(
-        z.strictObject({ partition: z.int(), nodeId: z.string(), replicaId: z.int() }),
-      ),
+  tombstones: s.list(
+    s.strict({
+      topicId: s.integer,
+      name: s.text,
+      deletedIndex: s.integer,
+      replicas: s.list(s.strict({ partition: s.integer, nodeId: s.text, replicaId: s.integer })),
     }),
   ),
-  replicaTombstones: z.array(
-    z.strictObject({
-      topicId: z.int(),
-      partition: z.int(),
-      nodeId: z.string(),
-      replicaId: z.int(),
-      deletedIndex: z.int(),
+  replicaTombstones: s.list(
+    s.strict({
+      topicId: s.integer,
+      partition: s.integer,
+      nodeId: s.text,
+      replicaId: s.integer,
+      deletedIndex: s.integer,
     }),
   ),
-  requests: z.array(
-    z.strictObject({
-      nodeId: z.string(),
-      answered: z.array(
-        z.strictObject({
-          requestId: z.string(),
-          index: z.int(),
+  requests: s.list(
+    s.strict({
+      nodeId: s.text,
+      answered: s.list(
+        s.strict({
+          requestId: s.text,
+          index: s.integer,
           reply,
         }),
       ),
     }),
   ),
-  nextReplicaId: z.int(),
-  nextProducerId: z.int(),
-  rebalancing: z.boolean(),
-  level: z.int().min(firstLevel),
-  groups: z.exactOptional(groups),
-  decidingTopics: z.exactOptional(z.array(z.int())),
-  closingTopics: z.exactOptional(z.array(z.int())),
-  degradedBelow: z.exactOptional(z.enum(['normal', 'high'])),
-  access: z.exactOptional(storedTableSchema),
-  lastBackupMs: z.exactOptional(z.int()),
+  nextReplicaId: s.integer,
+  nextProducerId: s.integer,
+  rebalancing: s.flag,
+  level: s.refined(s.integer, { minimum: firstLevel }),
+  groups: s.optional(groups),
+  decidingTopics: s.optional(s.list(s.integer)),
+  closingTopics: s.optional(s.list(s.integer)),
+  degradedBelow: s.optional(s.oneOf('normal', 'high')),
+  access: s.optional(storedTableSchema),
+  lastBackupMs: s.optional(s.integer),
 })
-const snapshotSchema = z.strictObject({
+const snapshotSchema = s.strict({
   version: versionSchema,
   log: logSchema,
   fields: fieldsSchema,
@@ -224,31 +219,30 @@ export function decodeMetadata(bytes: Uint8Array): {
 } {
   const snapshot = withLevel(withMembership(parse(bytes)))
   const found = (snapshot as { version?: unknown } | null)?.version
-  if (Number.isSafeInteger(found) && !versionSchema.safeParse(found).success) {
+  if (Number.isSafeInteger(found) && !matches(versionSchema, found)) {
     throw new QuorateError('QUORATE_FORMAT_VERSION', `the metadata state has version ${found}`)
   }
-  const checked = snapshotSchema.safeParse(snapshot)
-  if (!checked.success) {
-    throw new QuorateError('QUORATE_STORAGE_DAMAGED', z.prettifyError(checked.error))
+  const checked = readValue(snapshotSchema, snapshot)
+  if (checked instanceof Mismatch) {
+    throw new QuorateError('QUORATE_STORAGE_DAMAGED', checked.describe('the metadata'))
   }
-  const { fields, log } = checked.data
+  const { fields, log } = checked
   return { state: new MetadataState(fields), log }
 }
 
-const firstSchema = z.looseObject({
-  version: z.literal(1),
-  fields: z.looseObject({
-    voters: z.array(z.unknown()),
-    nodes: z.array(z.looseObject({})),
-    topics: z.array(z.looseObject({ partitions: z.array(z.looseObject({})) })),
+const firstSchema = s.inline({
+  version: s.oneOf(1),
+  fields: s.inline({
+    voters: s.list(s.anything),
+    nodes: s.list(s.inline({})),
+    topics: s.list(s.inline({ partitions: s.list(s.inline({})) })),
   }),
 })
 
 /** Upgrades a state of version 1, which has only the cluster plan's voters and no membership changes. */
 function withMembership(snapshot: unknown): unknown {
-  const first = firstSchema.safeParse(snapshot)
-  if (!first.success) return snapshot
-  const { fields, ...rest } = first.data
+  if (!matches(firstSchema, snapshot)) return snapshot
+  const { fields, ...rest } = snapshot
   const { voters, nodes, topics, ...others } = fields
   return {
     ...rest,
@@ -267,15 +261,14 @@ function withMembership(snapshot: unknown): unknown {
   }
 }
 
-const withoutLevelSchema = z.looseObject({
-  version: z.literal(versionWithoutLevel),
-  fields: z.looseObject({}),
+const withoutLevelSchema = s.inline({
+  version: s.oneOf(versionWithoutLevel),
+  fields: s.inline({}),
 })
 
 function withLevel(snapshot: unknown): unknown {
-  const found = withoutLevelSchema.safeParse(snapshot)
-  if (!found.success) return snapshot
-  const { fields, ...rest } = found.data
+  if (!matches(withoutLevelSchema, snapshot)) return snapshot
+  const { fields, ...rest } = snapshot
   return { ...rest, version, fields: { ...fields, level: firstLevel } }
 }
 

@@ -3,8 +3,7 @@
 // replica goes on which node, and with which id.
 
 import { QuorateError, validTopicName } from '@quorate/protocol'
-import { levelOfOptions } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
 import {
   accessLevel,
   backlogLevel,
@@ -28,8 +27,8 @@ import {
   isGroupCommand,
   type MetadataCommand,
   markSchema,
-  type Parsed,
   rebalancingSchema,
+  textUpTo,
   withKind,
   zoneSchema,
 } from './commands.ts'
@@ -45,43 +44,42 @@ import { alteredConfig, topicConfig, topicOptionsSchema } from './topic-config.t
 import { Topology } from './topology.ts'
 import { loadByNode } from './views.ts'
 
-const whole = z.int().min(0)
-const text = z.string().max(300)
-const shard = { topicId: whole, partition: whole }
-const ids = z.array(whole).max(64)
-const nodes = z.array(text).max(64)
+const text = textUpTo(300)
+const shard = { topicId: s.count, partition: s.count }
+const ids = s.list(s.count, 64)
+const nodes = s.list(text, 64)
 const node = { nodeId: text, incarnation: text }
 
 const createRequest = withKind('create-topic', {
   name: text,
-  partitions: whole,
-  replicas: whole,
+  partitions: s.count,
+  replicas: s.count,
   config: topicOptionsSchema,
 })
 
 /** A request to alter a topic. `config` contains only the options to change. */
 const alterRequest = withKind('alter-topic', {
   name: text,
-  replicas: whole.optional(),
+  replicas: s.optionalOrUndefined(s.count),
   config: topicOptionsSchema,
 })
 
 const deleteRequest = withKind('delete-topic', {
   name: text,
   /** The id that the topic must have. If it is absent, any topic with this name is deleted. */
-  topicId: whole.optional(),
+  topicId: s.optionalOrUndefined(s.count),
   /**
    * Deletes the topic without waiting for its transactions, because it has finished closing or an operator has
    * forced the deletion. Needs feature level 4.
    */
-  atOnce: z.literal(true).optional(),
+  atOnce: s.optionalOrUndefined(s.oneOf(true)),
 })
 
 /** A request to place a partition's replicas on `nodes`. The first node is the preferred leader. */
 const replicasRequest = withKind(['change-replicas', 'resize-partition'], { ...shard, nodes })
 
 /** All metadata requests. commands.ts explains each kind. A request lacks the fields that the leader decides. */
-const requestSchema = z.discriminatedUnion('kind', [
+const requestSchema = s.tagged('kind', [
   ...groupSchemas,
   ...accessSchemas,
   markSchema,
@@ -94,29 +92,29 @@ const requestSchema = z.discriminatedUnion('kind', [
   deleteRequest,
   replicasRequest,
   // `groupId` identifies the group record whose topic produced the group's first dead letter.
-  withKind('create-letter-topic', { groupId: whole }),
+  withKind('create-letter-topic', { groupId: s.count }),
   withKind('register-node', { ...node, address: text, httpAddress: text }),
   withKind('set-address', { nodeId: text, address: text, httpAddress: text }),
   withKind('add-node', { ...node, address: text }),
   withKind('replace-node', { ...node, address: text }),
   withKind('remove-node', { nodeId: text }),
   withKind('forget-node', { nodeId: text }),
-  withKind('replicas-changed', { ...shard, voters: ids, learners: ids, changedIndex: whole }),
-  withKind('replace-replica', { ...shard, nodeId: text, replicaId: whole }),
+  withKind('replicas-changed', { ...shard, voters: ids, learners: ids, changedIndex: s.count }),
+  withKind('replace-replica', { ...shard, nodeId: text, replicaId: s.count }),
   withKind('set-metadata-voters', { voters: nodes, learners: nodes }),
-  withKind('confirm-drop', { nodeId: text, topicId: whole, replicaId: z.exactOptional(whole) }),
-  withKind('allocate-producer-ids', { nodeId: text, count: whole }),
+  withKind('confirm-drop', { nodeId: text, topicId: s.count, replicaId: s.optional(s.count) }),
+  withKind('allocate-producer-ids', { nodeId: text, count: s.count }),
   withKind('set-level', {
-    level: whole,
-    prepared: z.array(z.strictObject(node)).max(limits.nodesMax),
+    level: s.count,
+    prepared: s.list(s.strict(node), limits.nodesMax),
   }),
 ])
 
-export type MetadataRequest = Parsed<typeof requestSchema>
-export type CreateTopicRequest = Parsed<typeof createRequest>
-export type ChangeReplicasRequest = Parsed<typeof replicasRequest>
-export type AlterTopicRequest = Parsed<typeof alterRequest>
-export type DeleteTopicRequest = Parsed<typeof deleteRequest>
+export type MetadataRequest = ValueOf<typeof requestSchema>
+export type CreateTopicRequest = ValueOf<typeof createRequest>
+export type ChangeReplicasRequest = ValueOf<typeof replicasRequest>
+export type AlterTopicRequest = ValueOf<typeof alterRequest>
+export type DeleteTopicRequest = ValueOf<typeof deleteRequest>
 
 /** Returns the value that is sent as JSON to the leader's node, where `parseMetadataRequest` reads it. */
 export function encodeMetadataRequest(request: MetadataRequest): object {
@@ -125,9 +123,7 @@ export function encodeMetadataRequest(request: MetadataRequest): object {
 
 /** Parses a request that a peer has sent. Throws QUORATE_INVALID_REQUEST. */
 export function parseMetadataRequest(value: unknown): MetadataRequest {
-  const parsed = requestSchema.safeParse(fromReleasedRequest(value))
-  if (parsed.success) return parsed.data
-  throw new QuorateError('QUORATE_INVALID_REQUEST', z.prettifyError(parsed.error))
+  return validated(requestSchema, fromReleasedRequest(value), 'the request')
 }
 
 /** Returns the feature level that the cluster needs before the request may be proposed. */

@@ -3,8 +3,7 @@
 // way, so that older nodes can read them. Newer options are simply included in `config`, and need no code here. Parsing
 // is left to the callers' schemas.
 import { isLetterTopic } from '@quorate/protocol'
-import { levelOfOptions, type TopicOptionValues } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { levelOfOptions, matches, s, type TopicOptionValues } from '@quorate/protocol/private'
 import { backlogLevel, heldLevel } from '../limits/level.ts'
 
 interface TopicChange {
@@ -29,28 +28,27 @@ export function toReleasedCommand(command: TopicChange): object {
   return { ...command, kind, config: first }
 }
 
-const releasedCommand = z.looseObject({
-  kind: z.literal([
+const releasedCommand = s.inline({
+  kind: s.oneOf(
     'create-expiring-topic',
     'create-windowed-topic',
     'create-intake-topic',
     'create-letter-topic',
     'alter-windowed-topic',
     'alter-intake-topic',
-  ]),
-  config: z.looseObject({}),
+  ),
+  config: s.inline({}),
 })
 
 /** Reverses `toReleasedCommand`. Any other value is returned as it is. */
 export function fromReleasedCommand(value: unknown): unknown {
-  const { data } = releasedCommand.safeParse(value)
-  if (data === undefined) return value
+  if (!matches(releasedCommand, value)) return value
   return {
-    ...data,
-    kind: data.kind.startsWith('create') ? 'create-topic' : 'alter-topic',
+    ...value,
+    kind: value.kind.startsWith('create') ? 'create-topic' : 'alter-topic',
     config: {
-      ...data.config,
-      ...(data.kind === 'create-expiring-topic' && { unsettled: 'expire' }),
+      ...value.config,
+      ...(value.kind === 'create-expiring-topic' && { unsettled: 'expire' }),
     },
   }
 }
@@ -66,17 +64,18 @@ export function toReleasedRequest(request: TopicChange): object {
   return unsettled === 'expire' ? { ...released, kind: 'create-expiring-topic' } : released
 }
 
-const releasedRequest = z.looseObject({
-  kind: z.literal(['create-topic', 'create-expiring-topic', 'alter-topic']),
-  config: z.looseObject({}),
-  intake: z.looseObject({}).optional(),
+const releasedRequest = s.inline({
+  kind: s.oneOf('create-topic', 'create-expiring-topic', 'alter-topic'),
+  config: s.inline({}),
+  unsettled: s.optional(s.anything),
+  idempotencyWindowMs: s.optional(s.anything),
+  intake: s.optionalOrUndefined(s.inline({})),
 })
 
 /** Reverses `toReleasedRequest`. Any other value is returned as it is. */
 export function fromReleasedRequest(value: unknown): unknown {
-  const { data } = releasedRequest.safeParse(value)
-  if (data === undefined) return value
-  const { unsettled, idempotencyWindowMs, intake, ...request } = data
+  if (!matches(releasedRequest, value)) return value
+  const { unsettled, idempotencyWindowMs, intake, ...request } = value
   const expires = request.kind === 'create-expiring-topic'
   const options = { unsettled: expires ? 'expire' : unsettled, idempotencyWindowMs, ...intake }
   const given = Object.entries(options).filter(([, option]) => option !== undefined)

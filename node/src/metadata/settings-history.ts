@@ -2,7 +2,7 @@
 // lets the cluster restore earlier settings when the newest member leaves, and protect a filter that
 // members still use. The functions here are pure; execute-join.ts and execute-groups.ts apply them.
 import { type HeaderFilter, type MemberSettings, murmur2 } from '@quorate/protocol'
-import { z } from 'zod'
+import { type Schema, s } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import type { CommandPosition } from './execution.ts'
 import { memberSettingsOf, memberSettingsShape } from './group-settings.ts'
@@ -65,29 +65,30 @@ export interface JoinContext {
   readonly askedRevision: number
 }
 
-export const setStateSchema: z.ZodType<SetState> = z.enum(['live', 'left', 'gone'])
+export const setStateSchema: Schema<SetState> = s.oneOf('live', 'left', 'gone')
 
 /**
  * The schema of a stored settings history. The fields are in the order in which `newSet` creates them, so that equal
  * states are encoded as identical bytes.
  */
-export const historySchema: z.ZodType<SettingsHistory> = z.strictObject({
-  sets: z
-    .array(
-      z.strictObject({
-        id: z.int(),
+export const historySchema: Schema<SettingsHistory> = s.strict({
+  sets: s.refined(
+    s.list(
+      s.strict({
+        id: s.integer,
         ...memberSettingsShape,
-        pattern: z.exactOptional(z.string()),
-        joinedRevision: z.int(),
-        joinedAtMs: z.int(),
-        plain: z.boolean(),
+        pattern: s.optional(s.text),
+        joinedRevision: s.integer,
+        joinedAtMs: s.integer,
+        plain: s.flag,
         state: setStateSchema,
-        leftAtMs: z.int(),
+        leftAtMs: s.integer,
       }),
-    )
-    .min(1),
-  pinned: z.boolean(),
-  timeline: z.array(z.tuple([z.int(), z.int()])),
+    ),
+    { minItems: 1 },
+  ),
+  pinned: s.flag,
+  timeline: s.list(s.tuple(s.integer, s.integer)),
 })
 
 const timelineMax = 32

@@ -4,6 +4,8 @@
 import { QuorateError } from '@quorate/protocol'
 import {
   collectTopicOptions,
+  type Schema,
+  s,
   type TopicOption,
   type TopicOptionValues,
   topicOption,
@@ -11,7 +13,6 @@ import {
   topicOptions,
   unlimited,
 } from '@quorate/protocol/private'
-import { z } from 'zod'
 import { firstLevel, groupsLevel } from '../limits/level.ts'
 
 /**
@@ -29,12 +30,12 @@ export interface TopicConfig extends TopicOptionValues {
  * Builds a schema of topic options that checks only their types. `topicConfigProblem` checks the ranges, because it
  * gives better error messages.
  */
-function schemaOf<Values>(isRequired: (option: TopicOption) => boolean): z.ZodType<Values> {
+function schemaOf<Values>(isRequired: (option: TopicOption) => boolean): Schema<Values> {
   const fields = topicOptionList.map((option) => {
-    const value = option.kind === 'choice' ? z.enum(option.choices) : z.int()
-    return [option.name, isRequired(option) ? value : z.exactOptional(value)]
+    const value = option.kind === 'choice' ? s.oneOf(...option.choices) : s.integer
+    return [option.name, isRequired(option) ? value : { optional: value }]
   })
-  return z.strictObject(Object.fromEntries(fields)) as z.ZodType as z.ZodType<Values>
+  return s.closed(s.object<Values>(Object.fromEntries(fields)))
 }
 
 export const topicOptionsSchema = schemaOf<TopicOptionValues>(() => false)

@@ -4,28 +4,27 @@
 //   reply = length of the head uint32 | head | data
 
 import { ChunkCursor, type Chunks, chunksOf, emptyChunks, viewOf } from '@quorate/protocol'
-import { z } from 'zod'
+import { Mismatch, readJson, s, type ValueOf } from '@quorate/protocol/private'
 
-const whole = z.int().min(0)
-const point = z.object({
-  index: whole,
-  term: whole,
-  chain: z.object({ high: z.int(), low: z.int() }),
-})
+const pointFields = {
+  index: s.count,
+  term: s.count,
+  chain: s.inline({ high: s.integer, low: s.integer }),
+}
 
-const headSchema = z.object({
+const headSchema = s.inline({
   /** The position just before the replica's first entry. */
-  start: point.extend({ endOffset: whole, appendTimeMs: whole }),
+  start: s.inline({ ...pointFields, endOffset: s.count, appendTimeMs: s.count }),
   /** The last index that the replica knows to be committed and has applied. */
-  commitIndex: whole,
+  commitIndex: s.count,
   /** For `position`, the term and chain hash at the requested index. It is absent outside `start` to `commitIndex`. */
-  point: point.optional(),
+  point: s.optionalOrUndefined(s.inline(pointFields)),
   /** For `state`, the size of the whole state. */
-  stateBytes: whole.optional(),
+  stateBytes: s.optionalOrUndefined(s.count),
   /** For `entries`, true if a segment ends with the last entry. */
-  endsSegment: z.boolean().optional(),
+  endsSegment: s.optionalOrUndefined(s.flag),
 })
-export type PieceHead = z.infer<typeof headSchema>
+export type PieceHead = ValueOf<typeof headSchema>
 
 /** A reply has no data if the replica does not have what was requested. `start` and `commitIndex` then say why. */
 export interface BackupPiece extends PieceHead {
@@ -49,10 +48,6 @@ export function decodeBackupPiece(bytes: Chunks): BackupPiece | undefined {
   if (cursor.remaining < lengthBytes) return undefined
   const headBytes = viewOf(cursor.takeJoined(lengthBytes)).getUint32(0)
   if (headBytes > cursor.remaining) return undefined
-  try {
-    const head = headSchema.parse(JSON.parse(decoder.decode(cursor.takeJoined(headBytes))))
-    return { ...head, data: cursor.take(cursor.remaining) }
-  } catch {
-    return undefined
-  }
+  const head = readJson(headSchema, decoder.decode(cursor.takeJoined(headBytes)))
+  return head instanceof Mismatch ? undefined : { ...head, data: cursor.take(cursor.remaining) }
 }

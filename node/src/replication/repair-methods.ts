@@ -3,7 +3,7 @@
 // count towards the node's rate limit for snapshots.
 
 import { type Chunks, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
@@ -27,14 +27,18 @@ export interface RepairSource {
 
 type RepairMethod<Wanted> = PeerMethod<Wanted, Chunks, { readonly repairSource: RepairSource }>
 
-const position = z.int().min(0)
-
 /** The peer RPC that fetches a range of log entries. A reply without entries means that the peer does not have them. */
 export const entriesMethod: RepairMethod<EntriesWanted> = {
   name: 'entries',
-  request: z
-    .object({ group: z.string(), fromIndex: position.min(1), lastIndex: position })
-    .refine(({ fromIndex, lastIndex }) => fromIndex <= lastIndex),
+  request: s.satisfying(
+    s.inline({
+      group: s.text,
+      fromIndex: s.refined(s.integer, { minimum: 1 }),
+      lastIndex: s.count,
+    }),
+    ({ fromIndex, lastIndex }) => fromIndex <= lastIndex,
+    'a range of entries',
+  ),
   reply: 'bytes',
   timeoutMs: limits.repairTimeoutMs,
   serve: ({ repairSource }, wanted, done) => serveEntries(repairSource, wanted, done),
@@ -46,11 +50,11 @@ export const entriesMethod: RepairMethod<EntriesWanted> = {
  */
 export const stateMethod: RepairMethod<StateWanted> = {
   name: 'state',
-  request: z.object({
-    group: z.string(),
-    fromIndex: position,
-    lastIndex: position,
-    offset: position,
+  request: s.inline({
+    group: s.text,
+    fromIndex: s.count,
+    lastIndex: s.count,
+    offset: s.count,
   }),
   reply: 'bytes',
   timeoutMs: limits.repairTimeoutMs,

@@ -1,6 +1,7 @@
 // Repair of holes, decision by decision: whom a replica asks, what it believes, when it gives up.
 
 import { chunksOf } from '@quorate/protocol'
+import { matches, validated } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import { beforeEach, describe, expect, test } from 'vitest'
 import {
@@ -330,9 +331,13 @@ describe('a node that is asked', () => {
     const shards = new Map([['5-0', { log }]]) as never
     let reply: unknown
     const repairSource = { storage: { shards, readCheckpoint: () => {} }, admits: () => admits }
-    entriesMethod.serve({ repairSource }, entriesMethod.request.parse(body), (outcome) => {
-      reply = 'error' in outcome ? outcome.error : { payload: outcome.value }
-    })
+    entriesMethod.serve(
+      { repairSource },
+      validated(entriesMethod.request, body, 'body'),
+      (outcome) => {
+        reply = 'error' in outcome ? outcome.error : { payload: outcome.value }
+      },
+    )
     return reply as { payload: ReturnType<typeof encodeEntries>; code?: string }
   }
 
@@ -359,12 +364,8 @@ describe('a node that is asked', () => {
   })
 
   test('refuses what is no question, and what is too much for now', () => {
-    expect(entriesMethod.request.safeParse({ group: 5, fromIndex: 1, lastIndex: 2 }).success).toBe(
-      false,
-    )
-    expect(
-      entriesMethod.request.safeParse({ group: '5-0', fromIndex: 3, lastIndex: 2 }).success,
-    ).toBe(false)
+    expect(matches(entriesMethod.request, { group: 5, fromIndex: 1, lastIndex: 2 })).toBe(false)
+    expect(matches(entriesMethod.request, { group: '5-0', fromIndex: 3, lastIndex: 2 })).toBe(false)
     expect(ask({ group: '5-0', fromIndex: 3, lastIndex: 6 }, false).code).toBe('QUORATE_OVERLOADED')
   })
 

@@ -3,7 +3,7 @@
 // have proven that they know the cluster secret have a mesh link, so no client can call a peer method.
 
 import { type Chunks, errorOfBody, QuorateError, type Verb } from '@quorate/protocol'
-import type { ReplyOf } from '@quorate/protocol/private'
+import { Mismatch, type ReplyOf, readValue } from '@quorate/protocol/private'
 import {
   type PeerInvocation,
   type PeerMethod,
@@ -108,10 +108,12 @@ export class MeshPeers<Context> implements Peers {
     }
     try {
       const method = this.#method(subject.slice(methodPrefix.length))
-      const body = method.request.safeParse(jsonBody(payload))
-      if (!body.success)
-        throw invalidRequest(`the peer method ${method.name} received an invalid body`)
-      method.serve(this.#options.context(), body.data, (outcome) => {
+      const body = readValue(method.request, jsonBody(payload))
+      if (body instanceof Mismatch)
+        throw invalidRequest(
+          `the peer method ${method.name} received an invalid body: ${body.describe()}`,
+        )
+      method.serve(this.#options.context(), body, (outcome) => {
         // Send the error of a binary method as a mesh error, because older versions treat any reply payload of such a
         // method as data.
         if (method.reply === 'bytes')
@@ -172,9 +174,9 @@ function readReply<Reply>(
   } catch {
     // Leave `body` empty. The check below then rejects the reply, because it has no `answer`.
   }
-  const answer = schema.safeParse(body['answer'])
+  const answer = readValue(schema, body['answer'])
   const error = errorOfBody(body)
-  if (error === undefined && answer.success) return answer.data
+  if (error === undefined && !(answer instanceof Mismatch)) return answer
   throw (
     error ??
     new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'the reply of another node could not be decoded')

@@ -20,6 +20,7 @@ import {
 import {
   EncodedHeaders,
   headerCount,
+  Mismatch,
   type NextRequest,
   type PlainAck,
   type PlainAckReply,
@@ -28,8 +29,9 @@ import {
   parseLease,
   type ReplyOf,
   type RequestOf,
+  readValue,
+  s,
 } from '@quorate/protocol/private'
-import { z } from 'zod'
 import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { utf8Text } from '../../text/encoding.ts'
@@ -49,15 +51,15 @@ const fragile = /^\s|\s$|[\p{Cc}\p{Zl}\p{Zp}]/u
  * headers. It keeps the number of headers below `maxHeaders`.
  */
 const lineBytes = 64
-const forwardedNext = z.object({ groupId: z.int().min(0), waitMs: z.int().min(0) })
+const forwardedNext = s.inline({ groupId: s.count, waitMs: s.count })
 
 /** Decodes `next`. A peer that forwards it names the group and the time to wait. A client's body is ignored. */
 export function* decodeNext({ payload, caller }: WireRequest): Steps<NextRequest> {
   const body = yield* jsonBodyInSteps(payload)
   if (caller.door !== 'mesh') return undefined
-  const { data } = forwardedNext.safeParse(body)
-  if (data === undefined) throw invalidRequest('a forwarded next needs groupId and waitMs')
-  return data
+  const next = readValue(forwardedNext, body)
+  if (next instanceof Mismatch) throw invalidRequest('a forwarded next needs groupId and waitMs')
+  return next
 }
 
 /**

@@ -7,7 +7,7 @@
 // node also finishes last, so that no rotation begins before the previous one has ended everywhere.
 
 import { QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import {
   type RotationReport,
   type RotationStep,
@@ -119,22 +119,22 @@ function plainProblem(node: string, { plainTo }: RotationReport): QuorateError |
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
-const hex = z.string().regex(/^[0-9a-f]{64}$/)
+const hex = s.matching(/^[0-9a-f]{64}$/, '64 hexadecimal digits')
 
 const reportMethod: PeerMethod<{ readonly id: string }, RotationReport, Context> = {
   name: 'secret-report',
-  request: z.object({ id: hex }),
-  reply: z.object({ stage: z.enum(rotationStages), plainTo: z.array(z.string()) }),
+  request: s.inline({ id: hex }),
+  reply: s.inline({ stage: s.oneOf(...rotationStages), plainTo: s.list(s.text) }),
   serve: ({ secrets }, { id }, done) => done({ value: secrets.report(id) }),
 }
 
 const stepMethod: PeerMethod<RotationStep, true, Context> = {
   name: 'secret-step',
-  request: z.union([
-    z.object({ step: z.literal('accept'), secret: hex }),
-    z.object({ step: z.enum(['prove', 'renew', 'forget']), id: hex }),
-  ]),
-  reply: z.literal(true),
+  request: s.anyOf(
+    s.inline({ step: s.oneOf('accept'), secret: hex }),
+    s.inline({ step: s.oneOf('prove', 'renew', 'forget'), id: hex }),
+  ),
+  reply: s.oneOf(true),
   // A step waits for the disk, or for new links.
   timeoutMs: 5_000,
   serve: ({ secrets }, step, done) =>

@@ -2,8 +2,7 @@
 // and answered once every node has it on disk, so that no restart can bring a removed credential back.
 
 import { QuorateError } from '@quorate/protocol'
-import { decodePublicNkey, type UserDescription } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { decodePublicNkey, s, type UserDescription } from '@quorate/protocol/private'
 import { grantProblem } from '../../access/rights.ts'
 import { openTable, type User } from '../../access/table.ts'
 import { type PeerMethod, together } from '../../api/peers.ts'
@@ -27,11 +26,11 @@ const answerMarginMs = 200
 
 const reportMethod: PeerMethod<object, AccessReport, Needs<'access'>> = {
   name: 'access-report',
-  request: z.object({}),
-  reply: z.object({
-    savedIndex: z.int(),
-    anonymousClients: z.int(),
-    sinceRefusalMs: z.number().nullable(),
+  request: s.inline({}),
+  reply: s.inline({
+    savedIndex: s.integer,
+    anonymousClients: s.integer,
+    sinceRefusalMs: s.orNull(s.number),
   }),
   serve: ({ access }, _body, done) => done({ value: access.report() }),
 }

@@ -2,7 +2,7 @@
 // entries, and one that was down or behind has counted fewer. So the highest count of each section is the right one,
 // and the sections are summed.
 
-import { z } from 'zod'
+import { type JsonSchema, type Schema, s } from '@quorate/protocol/private'
 import type { Topic } from '../../metadata/machine.ts'
 import { latencyBoundsSeconds } from '../../observe/histogram.ts'
 import type { ValuesByNodes } from '../../partition/activity/node-history.ts'
@@ -16,11 +16,10 @@ export interface NodeValues {
   readonly sections: ValuesByNodes
 }
 
-export const seriesSchema: z.ZodType<SeriesValues> = z.record(
-  z.string(),
-  z.array(z.number().nullable()),
-)
-export const sectionsSchema: z.ZodType<ValuesByNodes> = z.record(z.string(), seriesSchema)
+export const seriesSchema: Schema<SeriesValues> = s.dictionary(
+  s.list(s.orNull(s.number)),
+) as JsonSchema
+export const sectionsSchema = s.dictionary(seriesSchema)
 
 /** Returns the keys of the sections that these topics have now. */
 export function sectionKeys(topics: readonly Topic[]): string[] {

@@ -2,9 +2,8 @@
 // It uses this node's copy of the metadata, so it also works without a quorum.
 
 import { QuorateError } from '@quorate/protocol'
-import type { RatesReply } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { type RatesReply, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { Topic } from '../../metadata/machine.ts'
@@ -28,19 +27,19 @@ import {
 type Context = Needs<'guard' | 'cluster' | 'metadata' | 'peers' | 'held' | 'history'>
 
 /** Without `topicId` and `groups`, the request is for the whole cluster. */
-const wantedSchema = z.object({
-  firstStep: z.int(),
-  lastStep: z.int(),
-  topicId: z.int().optional(),
-  groups: z.array(z.object({ groupId: z.int(), topicId: z.int() })).optional(),
+const wantedSchema = s.inline({
+  firstStep: s.integer,
+  lastStep: s.integer,
+  topicId: s.optionalOrUndefined(s.integer),
+  groups: s.optionalOrUndefined(s.list(s.inline({ groupId: s.integer, topicId: s.integer }))),
 })
-const answerSchema = z.object({
-  measured: z.array(z.boolean()),
+const answerSchema = s.inline({
+  measured: s.list(s.flag),
   sections: sectionsSchema,
-  commits: seriesSchema.optional(),
+  commits: s.optionalOrUndefined(seriesSchema),
 })
-type Wanted = Shape<typeof wantedSchema>
-type Answer = z.infer<typeof answerSchema>
+type Wanted = ValueOf<typeof wantedSchema>
+type Answer = ValueOf<typeof answerSchema>
 
 const historyMethod: PeerMethod<Wanted, Answer, Context> = {
   name: 'history',

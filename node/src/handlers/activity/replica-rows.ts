@@ -1,9 +1,8 @@
 // Reports the role of every partition replica on one node, and what its leaders know about their followers. The rows
 // are lists instead of objects, so that the answer for all partitions of the largest cluster fits in one message.
 
-import type { ReplicaSummary } from '@quorate/protocol/private'
+import { type ReplicaSummary, s } from '@quorate/protocol/private'
 import type { RaftInspection } from '@quorate/raft'
-import { z } from 'zod'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import type { Needs } from '../common/context.ts'
@@ -34,8 +33,11 @@ export type ReplicaRow = readonly [
   ...progress: number[],
 ]
 
-const isRow = (row: unknown): boolean =>
-  Array.isArray(row) && row.length >= 5 && row.every((item) => typeof item === 'number')
+const rowSchema = s.satisfying(
+  s.list(s.number),
+  (row): row is ReplicaRow => row.length >= 5,
+  'a replica row',
+)
 
 export const replicaRowsMethod: PeerMethod<
   { readonly topicId?: number | undefined },
@@ -43,8 +45,8 @@ export const replicaRowsMethod: PeerMethod<
   Needs<'history'>
 > = {
   name: 'replica-rows',
-  request: z.object({ topicId: z.int().optional() }),
-  reply: z.custom<readonly ReplicaRow[]>((rows) => Array.isArray(rows) && rows.every(isRow)),
+  request: s.inline({ topicId: s.optionalOrUndefined(s.integer) }),
+  reply: s.list(rowSchema),
   timeoutMs: liveTimeoutMs,
   serve: ({ history }, { topicId }, done) => {
     const all = [...history.meters()]

@@ -2,10 +2,8 @@
 // a partition, so the figures stay known while it has no leader. Pages are ordered by topic name.
 
 import { validTopicName } from '@quorate/protocol'
-import type { TopicUsage } from '@quorate/protocol/private'
-import { groupBy } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { groupBy, s, type TopicUsage, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Topic } from '../../metadata/machine.ts'
@@ -25,23 +23,23 @@ const rateSteps = 3
 /** The maximum total number of partitions that one page of topics may cover. */
 const pagePartitionsMax = 2 * limits.partitionsPerTopicMax
 
-const wantedSchema = z.object({ topicIds: z.array(z.int()), lastStep: z.int() })
-const replicaSchema = z.object({
-  partition: z.number(),
-  applied: z.number(),
-  records: z.number(),
-  sizeBytes: z.number(),
-  delayed: z.number(),
+const wantedSchema = s.inline({ topicIds: s.list(s.integer), lastStep: s.integer })
+const replicaSchema = s.inline({
+  partition: s.number,
+  applied: s.number,
+  records: s.number,
+  sizeBytes: s.number,
+  delayed: s.number,
 })
-const answerSchema = z.object({
-  measured: z.array(z.boolean()),
+const answerSchema = s.inline({
+  measured: s.list(s.flag),
   /** One item for each requested topic. */
-  topics: z.array(z.object({ replicas: z.array(replicaSchema), sections: sectionsSchema })),
+  topics: s.list(s.inline({ replicas: s.list(replicaSchema), sections: sectionsSchema })),
 })
-type ReplicaUsage = z.infer<typeof replicaSchema>
-type Answer = z.infer<typeof answerSchema>
+type ReplicaUsage = ValueOf<typeof replicaSchema>
+type Answer = ValueOf<typeof answerSchema>
 
-const usageMethod: PeerMethod<Shape<typeof wantedSchema>, Answer, Context> = {
+const usageMethod: PeerMethod<ValueOf<typeof wantedSchema>, Answer, Context> = {
   name: 'usage',
   request: wantedSchema,
   reply: answerSchema,

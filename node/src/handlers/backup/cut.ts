@@ -9,7 +9,7 @@
 // `backup-done` stores the time of a cut in the metadata once its backup is complete, so that every node can report it.
 
 import { QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -38,8 +38,8 @@ const longerPause = '(see --max-pause)'
  */
 const pauseMethod: PeerMethod<{ pauseMs?: number | undefined }, string | null, Context> = {
   name: 'backup-pause',
-  request: z.object({ pauseMs: z.int().min(0).max(limits.backupPauseMsMax).optional() }),
-  reply: z.string().nullable(),
+  request: s.inline({ pauseMs: s.optionalOrUndefined(s.between(0, limits.backupPauseMsMax)) }),
+  reply: s.orNull(s.text),
   serve: ({ pause, metadataLog }, { pauseMs }, done) => {
     const id = metadataLog.requestId()
     done({ value: pause.pause(id, pauseMs) ? id : null })
@@ -47,10 +47,10 @@ const pauseMethod: PeerMethod<{ pauseMs?: number | undefined }, string | null, C
 }
 
 /** Resumes and confirms the leaders of a node. The reply is null if the pause has expired. */
-const resumeMethod: PeerMethod<{ id: string }, LeaderRow[] | null, Context> = {
+const resumeMethod: PeerMethod<{ id: string }, readonly LeaderRow[] | null, Context> = {
   name: 'backup-resume',
-  request: z.object({ id: z.string() }),
-  reply: z.array(z.tuple([z.int(), z.int(), z.int(), z.int()])).nullable(),
+  request: s.inline({ id: s.text }),
+  reply: s.orNull(s.list(s.tuple(s.integer, s.integer, s.integer, s.integer))),
   serve: ({ pause }, { id }, done) => pause.resume(id, (rows) => done({ value: rows ?? null })),
 }
 

@@ -4,10 +4,10 @@
 // assembly/node-given-up.ts and the replicas then act on it.
 
 import { type GiveUpReply, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest, Outcome } from '../../api/request.ts'
-import { type GivenUpNode, isGivenUpNode } from '../../storage/folder/given-up-file.ts'
+import { type GivenUpNode, givenUpFields } from '../../storage/folder/given-up-file.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'peers' | 'givenUp'>
@@ -93,10 +93,8 @@ function askAll(
  */
 const giveUpMethod: PeerMethod<GiveUpStep, true, Context> = {
   name: 'give-up',
-  request: z
-    .object({ nodeId: z.string(), incarnation: z.string(), only: z.enum(['ask', 'keep']) })
-    .refine((step) => isGivenUpNode(step)),
-  reply: z.literal(true),
+  request: s.inline({ ...givenUpFields, only: s.oneOf('ask', 'keep') }),
+  reply: s.oneOf(true),
   serve: ({ givenUp }, { only, ...node }, done) => {
     const ended = (error: QuorateError | undefined): void =>
       done(error === undefined ? { value: true } : { error })

@@ -1,8 +1,8 @@
 // Asks every node about the shards that it leads: which voters are missing, and which shards would lose their
 // quorum if some nodes stopped. A shard that no node answers for has no reachable leader.
 
-import { z } from 'zod'
-import { type PeerMethod, type Shape, together } from '../../api/peers.ts'
+import { s, type ValueOf } from '@quorate/protocol/private'
+import { type PeerMethod, together } from '../../api/peers.ts'
 import type { Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import {
@@ -18,19 +18,19 @@ import { callUnlessSilent } from '../common/silent-nodes.ts'
 
 type Context = Needs<'cluster' | 'peers' | 'replicas'>
 
-const keys = z.array(z.string())
-const answerSchema = z.object({
+const keys = s.list(s.text)
+const answerSchema = s.inline({
   /** The keys of all shards that the node leads. */
   led: keys,
   /** The shards with voters that are down or lagging. The list has at most `limits.listedGroupsMax` entries. */
-  missing: z.array(z.object({ key: z.string(), voters: z.number(), nodes: z.array(z.string()) })),
-  missingCount: z.int(),
+  missing: s.list(s.inline({ key: s.text, voters: s.number, nodes: s.list(s.text) })),
+  missingCount: s.integer,
   /** The shards that would lose their quorum if the nodes named in the request were stopped. */
   critical: keys,
   /** True if `missing` and `critical` may say too much, because a leader is new. Older versions leave it out. */
-  hasNewLeader: z.boolean().optional(),
+  hasNewLeader: s.optionalOrUndefined(s.flag),
 })
-export type ShardsAnswer = Shape<typeof answerSchema>
+export type ShardsAnswer = ValueOf<typeof answerSchema>
 
 /**
  * Reports the health of the shards that this node leads. `stopped` has the ids of the nodes that an operator wants
@@ -64,14 +64,14 @@ function shardsHere(
   })
 }
 
-const requestSchema = z.object({
+const requestSchema = s.inline({
   /** A node to be stopped, or empty if there is none. */
-  without: z.string(),
+  without: s.text,
   /** Further nodes to be stopped. Older versions ignore the field, so it needs the feature level of zones. */
-  others: z.array(z.string()).max(limits.nodesMax).optional(),
+  others: s.optionalOrUndefined(s.list(s.text, limits.nodesMax)),
 })
 
-export const shardsMethod: PeerMethod<Shape<typeof requestSchema>, ShardsAnswer, Context> = {
+export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswer, Context> = {
   name: 'groups',
   request: requestSchema,
   reply: answerSchema,

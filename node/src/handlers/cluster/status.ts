@@ -2,7 +2,7 @@
 // answer is listed as down. `degrade` starts or ends the refusal of sends to less important topics.
 
 import type { ClusterStatus, DegradeReply, NodeStatus } from '@quorate/protocol'
-import { z } from 'zod'
+import { type JsonSchema, s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -33,8 +33,9 @@ type Context = Needs<
 /** Returns a node's own status. The reply is only loosely validated, because older versions leave fields out. */
 const statusMethod: PeerMethod<object, OwnStatus, Context> = {
   name: 'status',
-  request: z.object({}),
-  reply: z.custom<OwnStatus>((status) => typeof Object(status).node === 'string'),
+  request: s.inline({}),
+  // The other fields differ between versions, and are passed to the client unchecked.
+  reply: s.verbatim<OwnStatus>(s.inline({ node: s.text }) as JsonSchema),
   serve: ({ health }, _body, done) => done({ value: health.status() }),
 }
 

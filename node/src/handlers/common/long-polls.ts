@@ -3,8 +3,8 @@
 // needed, so that a lost message or a dead node leaves nothing behind for long.
 
 import { QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 
 /** The longest wait at one node. It is well below the timeout of the call that asks for it. */
@@ -45,16 +45,16 @@ export class LongPolls {
   }
 }
 
-const endWaitSchema = z.object({ id: z.string() })
+const endWaitSchema = s.inline({ id: s.text })
 
 export const endWaitMethod: PeerMethod<
-  Shape<typeof endWaitSchema>,
+  ValueOf<typeof endWaitSchema>,
   null,
   { readonly longPolls: LongPolls }
 > = {
   name: 'end-wait',
   request: endWaitSchema,
-  reply: z.null(),
+  reply: s.oneOf(null),
   serve: ({ longPolls }, { id }, done) => {
     longPolls.end(id)
     done({ value: null })

@@ -2,7 +2,7 @@
 // the next request through this node sees it. `commitChange` waits only for the commit.
 
 import { QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -100,8 +100,8 @@ export function auditProposal(
 /** The peer request that makes a node apply every committed metadata change before it replies. */
 export const catchUpMethod: PeerMethod<object, number, Needs<'host' | 'metadataLog'>> = {
   name: 'group-catch-up',
-  request: z.object({}),
-  reply: z.int(),
+  request: s.inline({}),
+  reply: s.integer,
   serve: ({ host, metadataLog }, _body, done) =>
     metadataLog.synchronize(host.monotonicMs() + limits.peerQuestionTimeoutMs, done),
 }

@@ -3,8 +3,8 @@
 // sessions. A join uses the result to decide whether members still rely on the filter that it replaces, and
 // settings-review.ts uses it to restore earlier settings.
 
-import { z } from 'zod'
-import { type PeerMethod, type Shape, together } from '../../api/peers.ts'
+import { s, type ValueOf } from '@quorate/protocol/private'
+import { type PeerMethod, together } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import { type GroupRecord, historyOf, setIdOfMember } from '../../metadata/group-record.ts'
 import { recordsMatching } from '../../metadata/pattern-settings.ts'
@@ -18,16 +18,16 @@ type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'groups'>
  * What a node has seen of the members that use one set of settings: the set's id, the state of their sessions, and
  * the highest revision of the group's settings that any of them joined with.
  */
-const sightingSchema = z.tuple([z.int(), z.enum(['present', 'closed', 'lost']), z.int()])
-const attendanceSchema = z.object({
-  node: z.string(),
+const sightingSchema = s.tuple(s.integer, s.oneOf('present', 'closed', 'lost'), s.integer)
+const attendanceSchema = s.inline({
+  node: s.text,
   /** How long the node has been running. It has no record of members that left before it started. */
-  uptimeMs: z.number(),
+  uptimeMs: s.number,
   /** For each group id, the members that this node has seen, with one entry per combination of group settings. */
-  groups: z.array(z.tuple([z.int(), z.array(sightingSchema)])),
+  groups: s.list(s.tuple(s.integer, s.list(sightingSchema))),
 })
-type Sighting = Shape<typeof sightingSchema>
-type Attendance = Shape<typeof attendanceSchema>
+type Sighting = ValueOf<typeof sightingSchema>
+type Attendance = ValueOf<typeof attendanceSchema>
 
 /**
  * Whether any member of a group uses a given set of settings.
@@ -44,9 +44,9 @@ type SetPresence = 'present' | 'closed' | 'absent' | 'unsure'
  */
 const groupsPerCallMax = 500
 
-export const attendanceMethod: PeerMethod<{ groupIds: number[] }, Attendance, Context> = {
+export const attendanceMethod: PeerMethod<{ groupIds: readonly number[] }, Attendance, Context> = {
   name: 'group-attendance',
-  request: z.object({ groupIds: z.array(z.int()).max(groupsPerCallMax) }),
+  request: s.inline({ groupIds: s.list(s.integer, groupsPerCallMax) }),
   reply: attendanceSchema,
   serve: (context, { groupIds }, done) => done({ value: attendanceHere(context, groupIds) }),
 }

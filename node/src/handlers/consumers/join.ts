@@ -13,8 +13,7 @@ import {
   validTopicName,
   validTopicPattern,
 } from '@quorate/protocol'
-import { hasWildcard, type JoinBody } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { hasWildcard, type JoinBody, s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
 import { groupSettingsLevel } from '../../limits/level.ts'
@@ -359,12 +358,12 @@ const hasMembers = Number.MAX_SAFE_INTEGER
  * When a group last had a member. The group is identified by the id of one of its metadata records, which is
  * shorter than its name.
  */
-type Seen = [groupId: number, seenMs: number]
+type Seen = readonly [groupId: number, seenMs: number]
 
-const seenMethod: PeerMethod<object, Seen[], Context> = {
+const seenMethod: PeerMethod<object, readonly Seen[], Context> = {
   name: 'group-seen',
-  request: z.object({}),
-  reply: z.array(z.tuple([z.int(), z.number()])),
+  request: s.inline({}),
+  reply: s.list(s.tuple(s.integer, s.number)),
   serve: ({ groups }, _body, done) => {
     const seen = new Map<string, Seen>()
     for (const { group, seenMs } of groups.allLed()) {
@@ -405,10 +404,14 @@ function groupsFull(context: Context, request: AnyRequest, bound: string): void 
  * The peer request that asks where each group already has a start offset. The reply lists those partitions, among the
  * ones that the receiver leads.
  */
-const startedMethod: PeerMethod<{ readonly groupIds: number[] }, number[][], Context> = {
+const startedMethod: PeerMethod<
+  { readonly groupIds: readonly number[] },
+  readonly (readonly number[])[],
+  Context
+> = {
   name: 'group-started',
-  request: z.object({ groupIds: z.array(z.int()) }),
-  reply: z.array(z.array(z.int())),
+  request: s.inline({ groupIds: s.list(s.integer) }),
+  reply: s.list(s.list(s.integer)),
   serve: ({ groups }, { groupIds }, done) =>
     done({ value: groupIds.map((id) => groups.ledOf(id).map(({ partition }) => partition)) }),
 }
@@ -443,7 +446,7 @@ function whenStarted(
   }
   const poll = (node: string, pauseMs: number): void => {
     if (isOver) return
-    const heard = (started: readonly number[][]): void => {
+    const heard = (started: readonly (readonly number[])[]): void => {
       for (const [index, partitions] of started.entries()) {
         for (const partition of partitions) open[index]?.delete(partition)
       }

@@ -2,24 +2,24 @@
 // partition/rate/rate-pool.ts). Nodes send it only from feature level 6 on. A lost request or reply only reduces
 // throughput, so the request is not retried.
 
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { LoanAnswer, LoanRequest, RatePeers } from '../../partition/rate/rate-pool.ts'
 import type { Needs } from '../common/context.ts'
 
 type Context = Needs<'cluster' | 'peers' | 'groups'>
 
-const loan = z.object({ from: z.int(), to: z.int(), partitions: z.array(z.int()) })
+const loan = s.inline({ from: s.integer, to: s.integer, partitions: s.list(s.integer) })
 
 export const loanMethod: PeerMethod<LoanRequest, LoanAnswer, Context> = {
   name: 'rate-loan',
-  request: z.object({
-    key: z.string(),
-    node: z.string(),
-    count: z.int().min(1),
-    idleMs: z.number(),
+  request: s.inline({
+    key: s.text,
+    node: s.text,
+    count: s.refined(s.integer, { minimum: 1 }),
+    idleMs: s.number,
   }),
-  reply: z.object({ loans: z.array(loan), nowMs: z.number() }),
+  reply: s.inline({ loans: s.list(loan), nowMs: s.number }),
   serve: ({ groups }, request, done) => done({ value: groups.rates.lend(request) }),
 }
 

@@ -7,9 +7,10 @@ import {
   type ReceivedMessage,
   receivedMessage,
   recordContent,
+  s,
+  type ValueOf,
 } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { PlainRecord } from '../../partition/delivery/local-groups.ts'
@@ -20,28 +21,28 @@ import { positionOf, recordsBytesMax } from '../common/record-replies.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'groups' | 'longPolls'>
 
-const wantedSchema = z.object({
+const wantedSchema = s.inline({
   /** Identifies this long poll, so that the asking node can cancel it with the peer method `end-wait`. */
-  id: z.string(),
+  id: s.text,
   /** The node that serves the client. */
-  node: z.string(),
-  groupId: z.int(),
-  topic: z.string(),
-  member: z.string().optional(),
-  max: z.int().min(1),
-  bytesMax: z.int(),
-  waitMs: z.int().min(0).max(waitSliceMs),
+  node: s.text,
+  groupId: s.integer,
+  topic: s.text,
+  member: s.optionalOrUndefined(s.text),
+  max: s.refined(s.integer, { minimum: 1 }),
+  bytesMax: s.integer,
+  waitMs: s.between(0, waitSliceMs),
 })
-const leasedSchema = z.object({
-  messages: z.array(z.object({ bytes: z.int(), message: conforming(receivedMessage) })),
+const leasedSchema = s.inline({
+  messages: s.list(s.inline({ bytes: s.integer, message: s.verbatim(receivedMessage) })),
   /** True if the only message is suspected of crashing its consumer, so that it must not share a batch. */
-  isIsolated: z.boolean(),
+  isIsolated: s.flag,
   /** True if this node leads any of the group's partitions. */
-  leads: z.boolean(),
+  leads: s.flag,
 })
-export type Leased = Shape<typeof leasedSchema>
+export type Leased = ValueOf<typeof leasedSchema>
 
-export const leaseMethod: PeerMethod<Shape<typeof wantedSchema>, Leased, Context> = {
+export const leaseMethod: PeerMethod<ValueOf<typeof wantedSchema>, Leased, Context> = {
   name: 'receive',
   request: wantedSchema,
   reply: leasedSchema,

@@ -3,8 +3,8 @@
 // the partitions how many they have moved. The leader of the queue then answers once that many have arrived.
 
 import { letterTopicName, QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { type Schema, type Shape, s } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
@@ -15,21 +15,21 @@ import type { Needs } from '../common/context.ts'
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'deadLetterIndexes'>
 
 export type Given = readonly [groupId: number, partition: number, count: number]
-export const givenSchema: z.ZodType<readonly Given[]> = z.array(
-  z.tuple([z.int(), z.int(), z.int()]),
+export const givenSchema: Schema<readonly Given[]> = s.list(
+  s.tuple(s.integer, s.integer, s.integer),
 )
 
-export const indexRequestSchema = z.object({
-  group: z.string(),
+export const indexRequestFields = {
+  group: s.text,
   /** How many dead letters each partition has moved to `$dlq.<group>`. `withIndex` waits for them to arrive. */
   given: givenSchema,
   /**
    * How many dead letters each partition has moved or is about to move. `withIndex` also waits for these to arrive,
    * unless the dead-letter queue is full.
    */
-  promised: givenSchema.optional(),
-})
-export type IndexRequest = Shape<typeof indexRequestSchema>
+  promised: s.optionalOrUndefined(givenSchema),
+}
+export type IndexRequest = Shape<typeof indexRequestFields>
 
 export function givenBy(all: readonly LedGroup[], countOf: (led: LedGroup) => number): Given[] {
   return all

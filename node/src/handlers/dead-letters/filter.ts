@@ -2,9 +2,7 @@
 // without reading the log, but testing a key or an error text may require reading the record.
 
 import { type LetterCopy, QuorateError } from '@quorate/protocol'
-import { groupBy } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { Shape } from '../../api/peers.ts'
+import { groupBy, type Shape, s } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import type { Needs } from '../common/context.ts'
 import type { GroupAtTopic } from '../common/group-lookup.ts'
@@ -12,14 +10,14 @@ import { partitionsText } from '../common/visibility.ts'
 
 type Context = Needs<'metadata'>
 
-export const filterSchema = z.object({
-  groupIds: z.array(z.int()),
-  ids: z.array(z.string()).optional(),
-  key: z.string().optional(),
-  error: z.string().optional(),
-  errorLine: z.string().optional(),
-})
-export type Filter = Shape<typeof filterSchema>
+export const filterFields = {
+  groupIds: s.list(s.integer),
+  ids: s.optionalOrUndefined(s.list(s.text)),
+  key: s.optionalOrUndefined(s.text),
+  error: s.optionalOrUndefined(s.text),
+  errorLine: s.optionalOrUndefined(s.text),
+}
+export type Filter = Shape<typeof filterFields>
 
 export type OriginTest = (groupId: number, partition: number, offset: number) => boolean
 type Content = Pick<LetterCopy, 'record' | 'error'>

@@ -3,36 +3,39 @@
 // idempotent.
 
 import { type GroupReset, QuorateError } from '@quorate/protocol'
-import { groupBy } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, Outcome } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { PartitionReset } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from '../common/context.ts'
 import { adminDeadlineMs } from '../common/metadata.ts'
-import { callIndexLeader, type Given, indexRequestSchema, withIndex } from './at-index.ts'
+import { callIndexLeader, type Given, indexRequestFields, withIndex } from './at-index.ts'
 import { lettersBetween } from './take.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'deadLetterIndexes'>
 
-const forgetSchema = indexRequestSchema.extend({
+const forgetSchema = s.inline({
+  ...indexRequestFields,
   /** The offset to which the group was reset in each partition, in the same order as `given`. */
-  targets: z.array(z.int()),
-  from: z.int(),
-  dryRun: z.boolean(),
+  targets: s.list(s.integer),
+  from: s.integer,
+  dryRun: s.flag,
 })
 /**
  * The reply to one step of the discard. For each partition, `skipped` counts the discarded dead letters whose original
  * offset is below the reset's target. The group will not receive those records again.
  */
-const forgottenSchema = z.object({ skipped: z.array(z.int()), next: z.int().optional() })
-type Forgotten = Shape<typeof forgottenSchema>
+const forgottenSchema = s.inline({
+  skipped: s.list(s.integer),
+  next: s.optionalOrUndefined(s.integer),
+})
+type Forgotten = ValueOf<typeof forgottenSchema>
 
 const retryMs = 50
 
-export const forgetMethod: PeerMethod<Shape<typeof forgetSchema>, Forgotten, Context> = {
+export const forgetMethod: PeerMethod<ValueOf<typeof forgetSchema>, Forgotten, Context> = {
   name: 'group-letters-forget',
   request: forgetSchema,
   reply: forgottenSchema,

@@ -14,9 +14,8 @@ import {
   messageIdOf,
   type QuorateError,
 } from '@quorate/protocol'
-import { deadLetter } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
+import { deadLetter, type Shape, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, Outcome, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
@@ -33,13 +32,13 @@ import {
   givenBy,
   givenSchema,
   type IndexRequest,
-  indexRequestSchema,
+  indexRequestFields,
   withIndex,
 } from './at-index.ts'
 import {
   checkCovered,
   contentTest,
-  filterSchema,
+  filterFields,
   type OriginTest,
   originTest,
   topicOf,
@@ -64,21 +63,26 @@ function newestFirst(one: Rank, other: Rank): number {
   return compareRanks(other, one)
 }
 
-const rankSchema = z.array(z.number()).length(rankLength)
-const searchSchema = filterSchema.extend({ after: rankSchema.optional(), limit: z.int().min(1) })
-const foundSchema = z.object({
-  letters: z.array(z.object({ rank: rankSchema, letter: conforming(deadLetter) })),
+const rankSchema = s.refined(s.list(s.number), { minItems: rankLength, maxItems: rankLength })
+const searchFields = {
+  ...filterFields,
+  after: s.optionalOrUndefined(rankSchema),
+  limit: s.refined(s.integer, { minimum: 1 }),
+}
+const foundFields = {
+  letters: s.list(s.inline({ rank: rankSchema, letter: s.verbatim(deadLetter) })),
   /** The sort key of the last dead letter that was examined. It is absent if there are no older dead letters. */
-  until: rankSchema.optional(),
-})
-const foundInCursorsSchema = foundSchema.extend({
-  led: z.array(z.array(z.int())),
+  until: s.optionalOrUndefined(rankSchema),
+}
+const foundInCursorsSchema = s.inline({
+  ...foundFields,
+  led: s.list(s.list(s.integer)),
   /** How many dead letters each partition had moved to `$dlq.<group>` when the search ended. */
-  given: givenSchema.optional(),
+  given: s.optionalOrUndefined(givenSchema),
 })
-type Search = Shape<typeof searchSchema>
-type Found = Shape<typeof foundSchema>
-type FoundInCursors = Shape<typeof foundInCursorsSchema>
+type Search = Shape<typeof searchFields>
+type Found = Shape<typeof foundFields>
+type FoundInCursors = ValueOf<typeof foundInCursorsSchema>
 
 interface ReadLetter extends Omit<LetterCopy, 'groupId' | 'homeId' | 'resets' | 'cause'> {
   readonly group: string
@@ -208,7 +212,7 @@ const readsInOneTurn = { ofRecords: 8, ofCopies: 100 }
 
 const cursorSearchMethod: PeerMethod<Search, FoundInCursors, Context> = {
   name: 'group-dead-letters',
-  request: searchSchema,
+  request: s.inline(searchFields),
   reply: foundInCursorsSchema,
   serve: (context, search, done) => {
     const ledByGroup = search.groupIds.map((groupId) => context.groups.ledOf(groupId))
@@ -227,8 +231,8 @@ const cursorSearchMethod: PeerMethod<Search, FoundInCursors, Context> = {
 
 const indexSearchMethod: PeerMethod<Search & IndexRequest, Found, Context> = {
   name: 'group-letters-search',
-  request: searchSchema.extend(indexRequestSchema.shape),
-  reply: foundSchema,
+  request: s.inline({ ...searchFields, ...indexRequestFields }),
+  reply: s.inline(foundFields),
   serve: (context, search, done) =>
     withIndex(context, search, done, (index) => {
       const piles = pilesOfIndex(index, search.group, originTest(context, search))

@@ -6,9 +6,8 @@
 // replay it twice.
 
 import { type DeadLettersTaken, decodeLetterCopy, QuorateError } from '@quorate/protocol'
-import { compactRecord } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { compactRecord, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, Outcome, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
@@ -21,8 +20,8 @@ import {
 import { handlerModule, type Needs } from '../common/context.ts'
 import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
 import { pageStart } from '../common/page.ts'
-import { callIndexLeader, givenBy, givenSchema, indexRequestSchema, withIndex } from './at-index.ts'
-import { checkCovered, contentTest, type Filter, filterSchema, originTest } from './filter.ts'
+import { callIndexLeader, givenBy, givenSchema, indexRequestFields, withIndex } from './at-index.ts'
+import { checkCovered, contentTest, type Filter, filterFields, originTest } from './filter.ts'
 
 type Context = Needs<
   | 'guard'
@@ -39,21 +38,22 @@ type Context = Needs<
  * The progress of a replay or deletion in `$dlq.<group>`: that topic's id, the offset at which to continue, and the
  * offset at which to stop.
  */
-const positionSchema = z.tuple([z.int(), z.int(), z.int()])
-const sweepSchema = filterSchema.extend({
-  ...indexRequestSchema.shape,
-  kind: z.enum(['replay', 'discard']),
-  dryRun: z.boolean(),
+const positionSchema = s.tuple(s.integer, s.integer, s.integer)
+const sweepSchema = s.inline({
+  ...filterFields,
+  ...indexRequestFields,
+  kind: s.oneOf('replay', 'discard'),
+  dryRun: s.flag,
   /**
    * Where to continue. It is absent in the first step, which changes nothing and only finds the offset at which to
    * stop. Later steps pass that offset along, so a retried step stops at the same offset.
    */
-  place: positionSchema.optional(),
+  place: s.optionalOrUndefined(positionSchema),
 })
-const sweptSchema = z.object({ count: z.int(), next: positionSchema.optional() })
-type SweepPosition = Shape<typeof positionSchema>
-type Sweep = Shape<typeof sweepSchema>
-type Swept = Shape<typeof sweptSchema>
+const sweptSchema = s.inline({ count: s.integer, next: s.optionalOrUndefined(positionSchema) })
+type SweepPosition = ValueOf<typeof positionSchema>
+type Sweep = ValueOf<typeof sweepSchema>
+type Swept = ValueOf<typeof sweptSchema>
 
 const stepLetters = 8192
 const readMs = limits.peerQuestionTimeoutMs / 4
@@ -153,16 +153,16 @@ function byContent(
 
 type TakeRequest = ApiRequest<'dlq-replay' | 'dlq-delete'>
 
-const countedSchema = z.object({
-  led: z.array(z.array(z.int())),
+const countedSchema = s.inline({
+  led: s.list(s.list(s.integer)),
   given: givenSchema,
   promised: givenSchema,
 })
-type Counted = Shape<typeof countedSchema>
+type Counted = ValueOf<typeof countedSchema>
 
 const givenMethod: PeerMethod<{ readonly groupIds: readonly number[] }, Counted, Context> = {
   name: 'group-letters-given',
-  request: z.object({ groupIds: z.array(z.int()) }),
+  request: s.inline({ groupIds: s.list(s.integer) }),
   reply: countedSchema,
   serve: ({ groups }, { groupIds }, done) => {
     const ledByGroup = groupIds.map((groupId) => groups.ledOf(groupId))

@@ -7,9 +7,8 @@ import {
   replayPartition,
   shortKey,
 } from '@quorate/protocol'
-import { delayedId, groupBy, memberDescription } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod } from '../../api/peers.ts'
+import { delayedId, groupBy, memberDescription, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Leadership } from '../../partition/leader/leader-service.ts'
@@ -28,52 +27,52 @@ type Context = Needs<
   'host' | 'cluster' | 'metadata' | 'health' | 'groups' | 'held' | 'deadLetterIndexes'
 >
 
-const subjectSchema = z.object({ topicId: z.int(), groupId: z.int().optional() })
-const factsSchema = z.object({
+const subjectSchema = s.inline({ topicId: s.integer, groupId: s.optionalOrUndefined(s.integer) })
+const factsSchema = s.inline({
   /** The partitions that this node leads. */
-  led: z.array(z.int()),
-  delayed: z.number(),
+  led: s.list(s.integer),
+  delayed: s.number,
   /** The number of undecided half messages that were restored from a backup. Older nodes omit this field. */
-  restoredHalves: z.int().optional(),
+  restoredHalves: s.optionalOrUndefined(s.integer),
   /** The schedules that are ahead of the cluster's clock, if any: their number, and the one that is furthest ahead. */
-  ahead: z.object({ schedules: z.int(), id: z.string(), aheadMs: z.number() }).optional(),
+  ahead: s.optionalOrUndefined(s.inline({ schedules: s.integer, id: s.text, aheadMs: s.number })),
   /** The reason why one of these partitions refuses sends, if any does. */
-  refusal: z.string().optional(),
-  slowest: z.object({ partition: z.int(), commitMs: z.number() }).optional(),
+  refusal: s.optionalOrUndefined(s.text),
+  slowest: s.optionalOrUndefined(s.inline({ partition: s.integer, commitMs: s.number })),
   summary: summarySchema,
-  memberCount: z.int(),
-  handlers: z.number(),
+  memberCount: s.integer,
+  handlers: s.number,
   /**
    * The group's members, sorted so that the likeliest causes of trouble come first. Each lists only its oldest running
    * handlers and its latest error in this topic.
    */
-  members: z.array(conforming(memberDescription)),
-  silent: z.object({ process: z.string(), silentMs: z.number() }).optional(),
+  members: s.list(s.verbatim(memberDescription)),
+  silent: s.optionalOrUndefined(s.inline({ process: s.text, silentMs: s.number })),
   /** Attempts per second across all topics that share the group's rate limit. Older nodes omit this field. */
-  pooledRate: z.number().optional(),
+  pooledRate: s.optionalOrUndefined(s.number),
   /**
    * The group's dead-letter counts. `unmoved` are still in their original partitions, and `moved` counts all that
    * were ever moved to `$dlq.<group>`. `gone` counts those replayed or deleted since, and only the leader of
    * `$dlq.<group>` knows it. Older nodes leave this field out.
    */
-  letters: z
-    .object({ unmoved: z.number(), moved: z.number(), gone: z.number().optional() })
-    .optional(),
+  letters: s.optionalOrUndefined(
+    s.inline({ unmoved: s.number, moved: s.number, gone: s.optionalOrUndefined(s.number) }),
+  ),
 })
-const answerSchema = z.object({
-  node: z.string(),
-  diskMs: z.number().optional(),
+const answerSchema = s.inline({
+  node: s.text,
+  diskMs: s.optionalOrUndefined(s.number),
   /** The facts for each requested pair of topic and group, in order. The list is truncated to fit in a page. */
-  facts: z.array(factsSchema).min(1),
+  facts: s.refined(s.list(factsSchema), { minItems: 1 }),
 })
 
-type Subject = z.infer<typeof subjectSchema>
-export type FactsHere = z.infer<typeof factsSchema>
-export type NodeFacts = z.infer<typeof answerSchema>
+type Subject = ValueOf<typeof subjectSchema>
+export type FactsHere = ValueOf<typeof factsSchema>
+export type NodeFacts = ValueOf<typeof answerSchema>
 
-export const factsMethod: PeerMethod<{ subjects: Subject[] }, NodeFacts, Context> = {
+export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts, Context> = {
   name: 'doctor-facts',
-  request: z.object({ subjects: z.array(subjectSchema) }),
+  request: s.inline({ subjects: s.list(subjectSchema) }),
   reply: answerSchema,
   serve: (context, { subjects }, done) => {
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
@@ -236,7 +235,7 @@ function nameKey(
   const led = lanes.find(({ partition }) => partition === key.partition)!
   led.read(key.offset, (_error, record) => {
     const isWhole = (record?.key?.byteLength ?? 0) <= 256
-    key.key = isWhole ? shortKey(record?.key ?? null).key : undefined
+    Object.assign(key, { key: isWhole ? shortKey(record?.key ?? null).key : undefined })
     ended()
   })
 }

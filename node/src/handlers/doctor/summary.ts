@@ -2,21 +2,25 @@
 // partitions that it leads, and facts.ts adds the summaries of all nodes. Everything here is pure.
 
 import type { GroupPartition, Rates } from '@quorate/protocol'
-import { z } from 'zod'
+import { type Schema, s, type ValueOf } from '@quorate/protocol/private'
 import { type Obstacles, suspicionOf } from '../../partition/inspection/inspection.ts'
 import type { FlowFacts } from '../../partition/leases/flow.ts'
 
-const rates = z.object({ arrival: z.number(), settle: z.number(), failure: z.number() })
-const place = { partition: z.int(), offset: z.int() }
+const numbersNamed = <Name extends string>(names: readonly Name[]) =>
+  s.inline(
+    Object.fromEntries(names.map((name) => [name, s.number])) as Record<Name, Schema<number>>,
+  )
+const rates = s.inline({ arrival: s.number, settle: s.number, failure: s.number })
+const place = { partition: s.integer, offset: s.integer }
 /** The schema of `FailingRecord`, plus its partition. Nodes of older versions leave out the optional fields. */
-const failingRecord = z.object({
+const failingRecordFields = {
   ...place,
-  attempts: z.int(),
-  error: z.string(),
-  failingMs: z.number().optional(),
-  failedAgoMs: z.array(z.number()).optional(),
-  failsAlone: z.boolean().optional(),
-})
+  attempts: s.integer,
+  error: s.text,
+  failingMs: s.optionalOrUndefined(s.number),
+  failedAgoMs: s.optionalOrUndefined(s.list(s.number)),
+  failsAlone: s.optionalOrUndefined(s.flag),
+}
 const sums = [
   ...['lag', 'leased', 'waiting', 'parked', 'heldBytes', 'work', 'peak', 'excess'],
   ...['behindFailing', 'behindStuck', 'failing', 'stuckCount'],
@@ -32,47 +36,47 @@ const counts = [
  * no attempt has failed, and `nextAttemptMs` is `neverMs` if no retry is scheduled. Before the first acknowledgement,
  * `sinceAckMs` is the time since the leader began, or `neverMs` if there is no lag.
  */
-const progressSchema = z.object({
-  counts: z.record(z.enum(counts), z.number()),
-  sinceAckMs: z.number(),
-  nextAttemptMs: z.number(),
-  sinceFailureMs: z.number(),
-  acksAgoMs: z.array(z.number()),
-  sessionEnds: z.number(),
+const progressSchema = s.inline({
+  counts: numbersNamed(counts),
+  sinceAckMs: s.number,
+  nextAttemptMs: s.number,
+  sinceFailureMs: s.number,
+  acksAgoMs: s.list(s.number),
+  sessionEnds: s.number,
   /** Nodes of older versions leave this out. */
-  overtaken: z.number().optional(),
-  crashed: z.array(failingRecord.extend({ crashes: z.int() })),
+  overtaken: s.optionalOrUndefined(s.number),
+  crashed: s.list(s.inline({ ...failingRecordFields, crashes: s.integer })),
 })
 
-export const summarySchema = z.object({
+export const summarySchema = s.inline({
   /** A pair of partition number and lag for each partition that the summary covers. */
-  lags: z.array(z.tuple([z.int(), z.number()])),
+  lags: s.list(s.tuple(s.integer, s.number)),
   /**
    * Totals over the partitions. `excess` is the number of records that arrived beyond the usual rate, counted only
    * in partitions whose arrival rate reached `burstFactor` times the usual one.
    */
-  sums: z.record(z.enum(sums), z.number()),
+  sums: numbersNamed(sums),
   /**
    * The timestamp of the oldest unsettled record. Like `now` and `usual`, it is null if any partition does not know
    * its value.
    */
-  oldestTimestampMs: z.number().nullable(),
-  now: rates.nullable(),
-  usual: rates.nullable(),
-  usualHandlerMs: z.number().optional(),
+  oldestTimestampMs: s.orNull(s.number),
+  now: s.orNull(rates),
+  usual: s.orNull(rates),
+  usualHandlerMs: s.optionalOrUndefined(s.number),
   /** How long the group has been falling behind. This is the maximum over the partitions. */
-  behindMs: z.number(),
-  stopped: z.object({ partition: z.int(), why: z.string() }).optional(),
+  behindMs: s.number,
+  stopped: s.optionalOrUndefined(s.inline({ partition: s.integer, why: s.text })),
   /** The group's recent progress. Older nodes omit it, so read it through `progressOf`, which supplies an estimate. */
-  progress: progressSchema.optional(),
-  worst: failingRecord.optional(),
-  stuck: z.array(z.object({ ...place, member: z.string(), forMs: z.number() })),
+  progress: s.optionalOrUndefined(progressSchema),
+  worst: s.optionalOrUndefined(s.inline(failingRecordFields)),
+  stuck: s.list(s.inline({ ...place, member: s.text, forMs: s.number })),
   /** The keys with the most unsettled records. `key` is absent unless the key is short and is text. */
-  hot: z.array(z.object({ ...place, records: z.number(), key: z.string().optional() })),
+  hot: s.list(s.inline({ ...place, records: s.number, key: s.optionalOrUndefined(s.text) })),
 })
 
-export type Summary = z.infer<typeof summarySchema>
-export type Progress = z.infer<typeof progressSchema>
+export type Summary = ValueOf<typeof summarySchema>
+export type Progress = ValueOf<typeof progressSchema>
 
 export const neverMs = Number.MAX_SAFE_INTEGER
 /** The value of `oldestTimestampMs` for a partition without lag. It is so large that it never affects a minimum. */

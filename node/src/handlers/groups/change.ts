@@ -3,7 +3,7 @@
 // does not confirm it, because that node may still deliver records.
 
 import { QuorateError } from '@quorate/protocol'
-import { z } from 'zod'
+import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -15,10 +15,14 @@ import { boundedMember } from './states.ts'
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
 
 /** Returns the processes that have members of these groups. */
-const processesMethod: PeerMethod<{ readonly groupIds: number[] }, string[], Context> = {
+const processesMethod: PeerMethod<
+  { readonly groupIds: readonly number[] },
+  readonly string[],
+  Context
+> = {
   name: 'group-processes',
-  request: z.object({ groupIds: z.array(z.int()) }),
-  reply: z.array(z.string()),
+  request: s.inline({ groupIds: s.list(s.integer) }),
+  reply: s.list(s.text),
   serve: ({ groups }, { groupIds }, done) => {
     const members = groupIds.flatMap((groupId) => groups.membersOf(groupId))
     done({ value: firstWithin(new Set(members.map((member) => boundedMember(member).process))) })
@@ -58,7 +62,7 @@ export function withoutMembers(
   found: readonly GroupAtTopic[],
   then: () => void,
 ): void {
-  const answered = (answers: string[][], [failure]: QuorateError[]): void => {
+  const answered = (answers: (readonly string[])[], [failure]: QuorateError[]): void => {
     const processes = [...new Set(answers.flat())].sort().map((name) => JSON.stringify(name))
     if (processes.length > 0) {
       throw new QuorateError(

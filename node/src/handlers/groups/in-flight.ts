@@ -10,9 +10,8 @@ import {
   replayPartition,
   shortKey,
 } from '@quorate/protocol'
-import { inFlightRecord } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
+import { inFlightRecord, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
@@ -31,15 +30,15 @@ import { firstWithin } from '../common/page.ts'
 
 type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
 
-const wantedSchema = z.object({
-  sort: z.enum(['attempts', 'age']),
-  limit: z.int().min(1).max(500),
-  groupIds: z.array(z.int()),
+const wantedSchema = s.inline({
+  sort: s.oneOf('attempts', 'age'),
+  limit: s.between(1, 500),
+  groupIds: s.list(s.integer),
 })
-const answerSchema = z.object({ records: z.array(conforming(inFlightRecord)), led: z.int() })
-type InFlightAnswer = z.infer<typeof answerSchema>
+const answerSchema = s.inline({ records: s.list(s.verbatim(inFlightRecord)), led: s.integer })
+type InFlightAnswer = ValueOf<typeof answerSchema>
 
-const inFlightMethod: PeerMethod<Shape<typeof wantedSchema>, InFlightAnswer, Context> = {
+const inFlightMethod: PeerMethod<ValueOf<typeof wantedSchema>, InFlightAnswer, Context> = {
   name: 'group-inflight',
   request: wantedSchema,
   reply: answerSchema,

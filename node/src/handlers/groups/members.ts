@@ -2,9 +2,8 @@
 // several nodes, and the most recent report is used. Pages are ordered by member name.
 
 import { type MemberDescription, type MembersReply, QuorateError } from '@quorate/protocol'
-import { memberDescription } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
+import { memberDescription, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { type GroupAtTopic, ledCount, withVisibleGroup } from '../common/group-lookup.ts'
@@ -13,15 +12,15 @@ import { seesAll, seesMessage } from '../common/visibility.ts'
 
 type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
 
-const wantedSchema = z.object({ groupIds: z.array(z.int()), after: z.string() })
-const answerSchema = z.object({
-  members: z.array(conforming(memberDescription)),
-  hasMore: z.boolean(),
-  led: z.int(),
+const wantedSchema = s.inline({ groupIds: s.list(s.integer), after: s.text })
+const answerSchema = s.inline({
+  members: s.list(s.verbatim(memberDescription)),
+  hasMore: s.flag,
+  led: s.integer,
 })
-type MembersHere = z.infer<typeof answerSchema>
+type MembersHere = ValueOf<typeof answerSchema>
 
-const membersMethod: PeerMethod<Shape<typeof wantedSchema>, MembersHere, Context> = {
+const membersMethod: PeerMethod<ValueOf<typeof wantedSchema>, MembersHere, Context> = {
   name: 'group-members',
   request: wantedSchema,
   reply: answerSchema,

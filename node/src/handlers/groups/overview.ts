@@ -89,7 +89,7 @@ function gather(
     pagePartitionsMax,
     ({ topic }) => topic.partitions.length,
   )
-  const answered = (answers: readonly GroupHere[][]): void => {
+  const answered = (answers: readonly (readonly GroupHere[])[]): void => {
     const told = asked.slice(0, Math.min(...answers.map(({ length }) => length)))
     const viewsOf = (index: number): GroupHere[] => answers.map((answer) => answer[index]!)
     done(told.map((group, index) => merged(context, group, viewsOf(index))))

@@ -4,20 +4,15 @@
 // Partitions without a leader are tried again. A reset with an unknown outcome is not retried, because a second
 // reset could make members receive the same records yet again.
 
-import {
-  type GroupReset,
-  type GroupResetRequest,
-  isErrorCode,
-  QuorateError,
-} from '@quorate/protocol'
-import { keptMarksLevel } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { type PeerMethod, type Shape, together } from '../../api/peers.ts'
+import { type GroupReset, type GroupResetRequest, QuorateError } from '@quorate/protocol'
+import { keptMarksLevel, s, type ValueOf } from '@quorate/protocol/private'
+import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest, Outcome } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
 import type { Topic } from '../../metadata/machine.ts'
+import { errorCodeSchema } from '../../metadata/machine-codec.ts'
 import type { LedGroup, PartitionReset } from '../../partition/delivery/local-groups.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
@@ -37,42 +32,41 @@ type Context = Needs<
   | 'deadLetterIndexes'
 >
 
-const whole = z.int()
-const targetSchema = z.object({
-  partition: whole,
-  to: z.union([startSchema, z.object({ offset: whole })]),
+const targetSchema = s.inline({
+  partition: s.integer,
+  to: s.anyOf(startSchema, s.inline({ offset: s.integer })),
 })
-const wantedSchema = z.object({
-  groupId: whole,
-  targets: z.array(targetSchema),
-  dryRun: z.boolean(),
+const wantedSchema = s.inline({
+  groupId: s.integer,
+  targets: s.list(targetSchema),
+  dryRun: s.flag,
   /** True if the requesting node has reached `heldLevel`, the feature level from which a cursor counts its resets. */
-  counted: z.exactOptional(z.boolean()),
+  counted: s.optional(s.flag),
   /** It is set only if the requesting node has reached `keptMarksLevel`. */
-  keepsMarks: z.exactOptional(z.boolean()),
+  keepsMarks: s.optional(s.flag),
 })
-const resultSchema = z.union([
-  z.object({
-    partition: whole,
-    from: whole,
-    to: whole,
-    repeated: whole,
-    skipped: whole,
-    moved: z.exactOptional(whole),
-    usesStore: z.exactOptional(z.boolean()),
+const resultSchema = s.anyOf(
+  s.inline({
+    partition: s.integer,
+    from: s.integer,
+    to: s.integer,
+    repeated: s.integer,
+    skipped: s.integer,
+    moved: s.optional(s.integer),
+    usesStore: s.optional(s.flag),
   }),
-  z.object({ partition: whole, code: z.string().refine(isErrorCode), detail: z.string() }),
-])
-type PartitionTarget = Shape<typeof targetSchema>
-type Result = Shape<typeof resultSchema>
+  s.inline({ partition: s.integer, code: errorCodeSchema, detail: s.text }),
+)
+type PartitionTarget = ValueOf<typeof targetSchema>
+type Result = ValueOf<typeof resultSchema>
 
 const retryMs = 50
 const detailBytesMax = 400
 
-const resetMethod: PeerMethod<Shape<typeof wantedSchema>, Result[], Context> = {
+const resetMethod: PeerMethod<ValueOf<typeof wantedSchema>, readonly Result[], Context> = {
   name: 'group-reset',
   request: wantedSchema,
-  reply: z.array(resultSchema),
+  reply: s.list(resultSchema),
   serve: ({ groups, cluster: { level } }, request, done) => {
     const { groupId, targets, dryRun, counted, keepsMarks } = request
     const kind = level.has(heldLevel) ? 'reset' : 'start'
@@ -120,7 +114,7 @@ function resetPartitions(
       outcome: 'unknown',
     })
   }
-  const answered = (answers: Result[][], errors: QuorateError[]): void => {
+  const answered = (answers: (readonly Result[])[], errors: QuorateError[]): void => {
     const results = answers.flat()
     for (const result of results) {
       if ('code' in result) continue

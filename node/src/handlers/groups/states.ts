@@ -2,9 +2,14 @@
 // a session with it. overview.ts merges the answers of all nodes.
 
 import type { GroupMember, GroupPartition } from '@quorate/protocol'
-import { groupMember, groupPartition, unhandledCounts } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape } from '../../api/peers.ts'
+import {
+  groupMember,
+  groupPartition,
+  s,
+  unhandledCounts,
+  type ValueOf,
+} from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
@@ -13,52 +18,54 @@ import { cutText, firstWithin } from '../common/page.ts'
 
 type Context = Needs<'host' | 'metadata' | 'groups' | 'deadLetterIndexes'>
 
-const wantedSchema = z.object({
-  groupIds: z.array(z.int()),
+const wantedSchema = s.inline({
+  groupIds: s.list(s.integer),
   /** True to list each member, and to include the figures that must be read from the log. */
-  inDetail: z.boolean(),
+  inDetail: s.flag,
   /** True to get `totals` instead of `led`. Older nodes ignore it. */
-  onlyTotals: z.boolean().optional(),
+  onlyTotals: s.optionalOrUndefined(s.flag),
 })
-const stateSchema = conforming(groupPartition)
-const ledSchema = z.object({
-  term: z.int(),
+const stateSchema = s.verbatim(groupPartition)
+const ledSchema = s.inline({
+  term: s.integer,
   /**
    * The group's state in the partition. `state.deadLetters` counts only the dead letters that have not been moved
    * to the dead-letter queue yet, and `moved` counts the others.
    */
   state: stateSchema,
-  moved: z.exactOptional(z.number()),
+  moved: s.optional(s.number),
 })
-const number = z.number()
+const number = s.number
 /**
  * The part of `ledSchema` that a group's totals need: partition, term, lag, dead letters, moved, parked, lost, and the
  * oldest timestamp or -1. A list of groups has thousands of these, which would be slow to encode and check as objects.
  */
-const totalsSchema = z.tuple([number, number, number, number, number, number, number, number])
-const indexSchema = z.object({
-  term: z.int(),
+const totalsSchema = s.tuple(number, number, number, number, number, number, number, number)
+const indexSchema = s.inline({
+  term: s.integer,
   /**
    * For each partition, how many of its dead letters have left the dead-letter queue by being replayed or removed.
    * overview.ts subtracts this from the partition's own count of dead letters, which includes those in transit to the
    * queue.
    */
-  gone: z.array(z.int()),
+  gone: s.list(s.integer),
   /** For each partition that has any, the numbers of dead letters that were dropped, skipped or lost. */
-  ended: z.array(z.object({ partition: z.int(), counts: conforming(unhandledCounts) })).optional(),
-  replayed: stateSchema.optional(),
+  ended: s.optionalOrUndefined(
+    s.list(s.inline({ partition: s.integer, counts: s.verbatim(unhandledCounts) })),
+  ),
+  replayed: s.optionalOrUndefined(stateSchema),
 })
-const groupSchema = z.object({
-  led: z.array(ledSchema),
-  totals: z.array(totalsSchema).optional(),
+const groupSchema = s.inline({
+  led: s.list(ledSchema),
+  totals: s.optionalOrUndefined(s.list(totalsSchema)),
   /** The dead-letter index, if this node leads `$dlq.<group>`. */
-  shelf: indexSchema.optional(),
-  members: z.int(),
-  connected: z.array(conforming(groupMember)),
+  shelf: s.optionalOrUndefined(indexSchema),
+  members: s.integer,
+  connected: s.list(s.verbatim(groupMember)),
 })
-export type LedHere = Shape<typeof ledSchema>
-export type IndexHere = Shape<typeof indexSchema>
-export type GroupHere = Shape<typeof groupSchema>
+export type LedHere = ValueOf<typeof ledSchema>
+export type IndexHere = ValueOf<typeof indexSchema>
+export type GroupHere = ValueOf<typeof groupSchema>
 
 /**
  * The maximum size of a group's member list for one topic. It also limits the total size of the texts that explain why
@@ -70,10 +77,14 @@ const nameBytesMax = 160
 const readMs = { inDetail: limits.peerQuestionTimeoutMs / 2, inShort: 100 }
 
 /** Returns the states of the first groups in the request, as many as fit in a page. */
-export const statesMethod: PeerMethod<Shape<typeof wantedSchema>, GroupHere[], Context> = {
+export const statesMethod: PeerMethod<
+  ValueOf<typeof wantedSchema>,
+  readonly GroupHere[],
+  Context
+> = {
   name: 'group-states',
   request: wantedSchema,
-  reply: z.array(groupSchema).min(1),
+  reply: s.refined(s.list(groupSchema), { minItems: 1 }),
   serve: (context, { groupIds, inDetail, onlyTotals }, done) => {
     const ledByGroup = groupIds.map((groupId) => [...context.groups.ledOf(groupId)])
     const replays = groupIds.flatMap((groupId) => context.groups.replaysOf(groupId) ?? [])
@@ -98,7 +109,7 @@ export const statesMethod: PeerMethod<Shape<typeof wantedSchema>, GroupHere[], C
   },
 }
 
-function totalsOf(led: LedGroup, state: GroupPartition): Shape<typeof totalsSchema> {
+function totalsOf(led: LedGroup, state: GroupPartition): ValueOf<typeof totalsSchema> {
   const { partition, lag = 0, parked = 0, lost = 0, oldestTimestampMs = -1 } = state
   return [partition, led.term, lag, led.unmoved, led.moved, parked, lost, oldestTimestampMs]
 }

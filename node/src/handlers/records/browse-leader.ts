@@ -2,11 +2,10 @@
 // partitions by time, and another waits until one of them has a new record. browse.ts makes these calls.
 
 import { type Chunks, QuorateError } from '@quorate/protocol'
-import { readRecord } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { readRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
-import { conforming, type PeerMethod, type Shape, together } from '../../api/peers.ts'
+import { type PeerMethod, together } from '../../api/peers.ts'
 import type { Outcome, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
@@ -20,35 +19,35 @@ import { fittedRecord } from './browse-record.ts'
 
 type Context = Needs<'host' | 'shares' | 'replicas' | 'held' | 'longPolls'>
 
-const offset = z.int().min(0)
-const placeSchema = { topicId: z.int(), partitions: z.array(offset) }
-const pageSchema = z.object({
+const offset = s.count
+const placeSchema = { topicId: s.integer, partitions: s.list(offset) }
+const pageSchema = s.inline({
   ...placeSchema,
-  topic: z.string(),
+  topic: s.text,
   /** A list has one position for each of `partitions`. */
-  start: z.union([z.enum(['earliest', 'latest']), z.object({ timeMs: offset }), z.array(offset)]),
-  backwards: z.boolean(),
-  key: z.string().optional(),
-  limit: z.int().min(1),
-  maxValueBytes: offset.optional(),
+  start: s.anyOf(s.oneOf('earliest', 'latest'), s.inline({ timeMs: offset }), s.list(offset)),
+  backwards: s.flag,
+  key: s.optionalOrUndefined(s.text),
+  limit: s.refined(s.integer, { minimum: 1 }),
+  maxValueBytes: s.optionalOrUndefined(offset),
 })
-const nodePageSchema = z.object({
-  records: z.array(
-    z.object({
-      rank: z.number(),
-      bytes: z.int(),
-      isCut: z.boolean(),
-      shown: conforming(readRecord),
+const nodePageSchema = s.inline({
+  records: s.list(
+    s.inline({
+      rank: s.number,
+      bytes: s.integer,
+      isCut: s.flag,
+      shown: s.verbatim(readRecord),
     }),
   ),
   /** The position in each partition after `records`. */
-  positions: z.array(offset),
-  ended: z.boolean(),
-  scanned: z.int(),
-  skipped: z.int(),
+  positions: s.list(offset),
+  ended: s.flag,
+  scanned: s.integer,
+  skipped: s.integer,
 })
-export type PageWanted = Shape<typeof pageSchema>
-export type NodePage = Shape<typeof nodePageSchema>
+export type PageWanted = ValueOf<typeof pageSchema>
+export type NodePage = ValueOf<typeof nodePageSchema>
 
 /** A page ends early once it has read or decoded this many bytes, or has taken this long. */
 const [workBytesMax, workMsMax] = [48 * 1024 * 1024, 250]
@@ -255,18 +254,18 @@ class Merge {
 /** The size of the JSON around each record in a reply between nodes. */
 const wrapperBytes = 96
 
-const waitSchema = z.object({
+const waitSchema = s.inline({
   ...placeSchema,
-  id: z.string(),
-  positions: z.array(offset),
-  waitMs: offset.max(waitSliceMs),
+  id: s.text,
+  positions: s.list(offset),
+  waitMs: s.between(0, waitSliceMs),
 })
 
 /** Answers when one of the partitions has a record at its position or changes its leader, or when the time is up. */
-export const awaitMethod: PeerMethod<Shape<typeof waitSchema>, null, Context> = {
+export const awaitMethod: PeerMethod<ValueOf<typeof waitSchema>, null, Context> = {
   name: 'read-await',
   request: waitSchema,
-  reply: z.null(),
+  reply: s.oneOf(null),
   timeoutMs: limits.plainRequestTimeoutMs,
   serve: ({ host, replicas, longPolls }, { id, topicId, partitions, positions, waitMs }, done) => {
     // The long polls at all partitions share this caller, so closing it cancels all of them.
@@ -287,10 +286,10 @@ export const awaitMethod: PeerMethod<Shape<typeof waitSchema>, null, Context> = 
   },
 }
 
-const batchSchema = z.object({ topicId: z.int(), partition: offset, offset })
+const batchSchema = s.inline({ topicId: s.integer, partition: offset, offset })
 
 /** Returns the stored batch that has a record. Unlike the record's JSON, a batch always fits into a reply. */
-export const batchMethod: PeerMethod<Shape<typeof batchSchema>, Chunks, Context> = {
+export const batchMethod: PeerMethod<ValueOf<typeof batchSchema>, Chunks, Context> = {
   name: 'read-batch',
   request: batchSchema,
   reply: 'bytes',

@@ -14,9 +14,10 @@ import {
   delayedId,
   delayedRecord,
   recordContent,
+  s,
+  type ValueOf,
 } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod, type Shape, together } from '../../api/peers.ts'
+import { type PeerMethod, together } from '../../api/peers.ts'
 import type { Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
@@ -34,27 +35,27 @@ import { compareRanks, firstWithin } from '../common/page.ts'
 type Context = Needs<'host' | 'cluster' | 'held' | 'decoder'>
 
 /** The sort key of a record: its due time, its partition and its number in that partition. */
-const rankSchema = z.array(z.number()).length(3)
-const searchSchema = z.object({
-  topic: z.string(),
-  topicId: z.int(),
-  partitions: z.array(z.int()),
+const rankSchema = s.refined(s.list(s.number), { minItems: 3, maxItems: 3 })
+const searchSchema = s.inline({
+  topic: s.text,
+  topicId: s.integer,
+  partitions: s.list(s.integer),
   /** If given, only the record with this number is wanted. */
-  number: z.int().optional(),
+  number: s.optionalOrUndefined(s.integer),
   /** If given, only the timer whose name has this hash is wanted. */
-  hash: z.string().length(32).optional(),
+  hash: s.optionalOrUndefined(s.refined(s.text, { minLength: 32, maxLength: 32 })),
   /** If true, a schedule is listed with the user who set it. */
-  showsUsers: z.boolean().optional(),
-  after: rankSchema.optional(),
-  limit: z.int().min(1),
+  showsUsers: s.optionalOrUndefined(s.flag),
+  after: s.optionalOrUndefined(rankSchema),
+  limit: s.refined(s.integer, { minimum: 1 }),
 })
-const foundSchema = z.object({
-  rows: z.array(z.object({ rank: rankSchema, record: conforming(delayedRecord) })),
+const foundSchema = s.inline({
+  rows: s.list(s.inline({ rank: rankSchema, record: s.verbatim(delayedRecord) })),
   /** True if the node has further records after these. */
-  isCut: z.boolean(),
+  isCut: s.flag,
 })
-export type Search = Shape<typeof searchSchema>
-export type Found = z.infer<typeof foundSchema>
+export type Search = ValueOf<typeof searchSchema>
+export type Found = ValueOf<typeof foundSchema>
 
 export interface Candidate {
   readonly rank: [dueMs: number, partition: number, number: number]
@@ -218,7 +219,7 @@ function rowsOf(
   candidates: readonly Candidate[],
   records: readonly (DecodedRecord | undefined)[],
 ): Found['rows'] {
-  const rows: Found['rows'] = []
+  const rows: Found['rows'][number][] = []
   let pageBytes = 0
   for (const [at, decoded] of records.entries()) {
     const candidate = candidates[at]!

@@ -2,21 +2,24 @@
 // after it has committed a log entry, so the answer includes every timer whose send was acknowledged before.
 
 import { partitionForKey, QuorateError, type TransactResult } from '@quorate/protocol'
-import { timerHash, timerKey } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { s, timerHash, timerKey, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { Topic } from '../../metadata/machine.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 
-const placeSchema = z.object({ topicId: z.int(), partition: z.int(), hash: z.string().length(32) })
-const stateSchema = z.discriminatedUnion('state', [
-  z.object({ state: z.literal('pending'), number: z.int() }),
+const placeSchema = s.inline({
+  topicId: s.integer,
+  partition: s.integer,
+  hash: s.refined(s.text, { minLength: 32, maxLength: 32 }),
+})
+const stateSchema = s.tagged('state', [
+  s.inline({ state: s.oneOf('pending'), number: s.integer }),
   /** `undecided` means that a transaction may still set the timer, so the caller must ask again. */
-  z.object({ state: z.enum(['cancelled', 'unknown', 'undecided']) }),
+  s.inline({ state: s.oneOf('cancelled', 'unknown', 'undecided') }),
 ])
-export type TimerPlace = Shape<typeof placeSchema>
-export type TimerState = z.infer<typeof stateSchema>
+export type TimerPlace = ValueOf<typeof placeSchema>
+export type TimerState = ValueOf<typeof stateSchema>
 
 /** Returns where a topic keeps the timer with this name. Throws QUORATE_INVALID_ARGUMENT if the name is invalid. */
 export function placeOfTimer({ id, partitions }: Topic, name: string): TimerPlace {

@@ -3,14 +3,8 @@
 // partitions that it leads, and a page ends at the earliest point at which a node's list was truncated.
 
 import { QuorateError } from '@quorate/protocol'
-import {
-  matches as conforms,
-  delayedId,
-  operationOf,
-  type ReplyOf,
-} from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { delayedId, listedSchedule, type ReplyOf, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Topic } from '../../metadata/machine.ts'
@@ -29,27 +23,23 @@ import { type Candidate, decodedOf, read, readable, scheduleOf, timerOf } from '
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
 
 /** The sort key of a schedule is its topic id, its partition and its number. A tick changes none of them. */
-const rankSchema = z.array(z.number()).length(3)
-const searchSchema = z.object({
+const rankSchema = s.refined(s.list(s.number), { minItems: 3, maxItems: 3 })
+const searchSchema = s.inline({
   /** The ids of the topics to search, in ascending order. */
-  topicIds: z.array(z.int()),
-  setBy: z.string().optional(),
-  showsUsers: z.boolean(),
-  after: rankSchema.optional(),
+  topicIds: s.list(s.integer),
+  setBy: s.optionalOrUndefined(s.text),
+  showsUsers: s.flag,
+  after: s.optionalOrUndefined(rankSchema),
 })
-type Listed = ReplyOf<'schedule-list'>['schedules'][number]
-const listedSchedule = z.custom<Listed>((schedule) =>
-  conforms(operationOf('schedule-list').reply, { schedules: [schedule] }),
-)
-const foundSchema = z.object({
+const foundSchema = s.inline({
   /** The keys of the partitions that the answer covers. */
-  led: z.array(z.string()),
-  rows: z.array(z.object({ rank: rankSchema, schedule: listedSchedule })),
+  led: s.list(s.text),
+  rows: s.list(s.inline({ rank: rankSchema, schedule: s.verbatim(listedSchedule) })),
   /** True if the node has further schedules after these. */
-  isCut: z.boolean(),
+  isCut: s.flag,
 })
-type Search = Shape<typeof searchSchema>
-type Found = z.infer<typeof foundSchema>
+type Search = ValueOf<typeof searchSchema>
+type Found = ValueOf<typeof foundSchema>
 type Ranked = { readonly rank: readonly number[] }
 
 interface Match extends Pick<Candidate, 'held' | 'place' | 'setBy'> {

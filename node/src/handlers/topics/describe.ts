@@ -3,7 +3,7 @@
 // Raft term, and the client uses the hint with the highest term.
 
 import type { ReplicaState, Route, TopicDescription } from '@quorate/protocol'
-import { z } from 'zod'
+import { type JsonSchema, s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -39,8 +39,6 @@ function handleDescribe(context: Context, request: ApiRequest<'describe'>): void
 
 type ReplicaReport = ReplicaState & { readonly partition: number }
 
-const index = z.int().min(0)
-
 /**
  * The peer request for the states of a node's replicas of one topic. Only the partition number of each state is
  * validated, and the rest is passed to the client unchanged.
@@ -51,12 +49,10 @@ const describeMethod: PeerMethod<
   Context
 > = {
   name: 'describe',
-  request: z.object({ topicId: index, partitions: index }),
-  reply: z
-    .array(z.unknown())
-    .transform((all) =>
-      all.filter((each): each is ReplicaReport => index.safeParse(Object(each).partition).success),
-    ),
+  request: s.inline({ topicId: s.count, partitions: s.count }),
+  reply: s.list(
+    s.lenient(s.verbatim<ReplicaReport>(s.inline({ partition: s.count }) as JsonSchema)),
+  ),
   serve: (context, { topicId, partitions }, done) => {
     const length = Math.min(partitions, limits.partitionsPerTopicMax)
     together<number, ReplicaReport | undefined>(

@@ -4,7 +4,6 @@
 // partition may still have in memory who sent the record and which members attempted it.
 
 import {
-  type FailedAttempt,
   type FindKeyReply,
   type GroupTrace,
   letterTopicName,
@@ -15,9 +14,8 @@ import {
   readBatchHeader,
   shortKey,
 } from '@quorate/protocol'
-import { groupBy } from '@quorate/protocol/private'
-import { z } from 'zod'
-import type { PeerMethod, Shape } from '../../api/peers.ts'
+import { failedAttempt, groupBy, type Shape, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
@@ -56,8 +54,8 @@ type Context = Needs<
   | 'peers'
 >
 
-const [number, text] = [z.exactOptional(z.number()), z.exactOptional(z.string())]
-const placeSchema = z.object({ topicId: z.int(), partition: z.int(), offset: z.int() })
+const [number, text] = [s.optional(s.number), s.optional(s.text)]
+const placeFields = { topicId: s.integer, partition: s.integer, offset: s.integer }
 const states = [
   'ready',
   'leased',
@@ -70,29 +68,23 @@ const states = [
   'before-start',
   'unknown',
 ] as const
-const ownStateSchema = z.object({
-  state: z.exactOptional(z.enum(states)),
+const ownStateFields = {
+  state: s.optional(s.oneOf(...states)),
   attempts: number,
   member: text,
   error: text,
   nextAttemptTimestampMs: number,
-})
-const stateSchema = ownStateSchema.extend({
-  blockedBy: z.exactOptional(ownStateSchema.extend({ offset: z.int() })),
+}
+const stateFields = {
+  ...ownStateFields,
+  blockedBy: s.optional(s.inline({ ...ownStateFields, offset: s.integer })),
   moved: number,
-})
-const failureSchema: z.ZodType<FailedAttempt> = z.object({
-  attempt: z.int(),
-  timestampMs: z.number(),
-  member: z.string(),
-  process: text,
-  error: z.string(),
-})
-const storedSchema = z.object({
+}
+const storedSchema = s.inline({
   /** `term` is the answering leader's current Raft term. `storedTerm` is the term in which the record was stored. */
-  term: z.int(),
-  storedTerm: z.int(),
-  record: z.object({
+  term: s.integer,
+  storedTerm: s.integer,
+  record: s.inline({
     key: text,
     keyBase64: text,
     timestampMs: number,
@@ -100,40 +92,42 @@ const storedSchema = z.object({
     producerId: number,
     origin: text,
   }),
-  states: z.array(stateSchema.extend({ groupId: z.int() })),
+  states: s.list(s.inline({ ...stateFields, groupId: s.integer })),
 })
 /** If `groupIds` is given, the answer covers only these groups. */
-const askedSchema = placeSchema.extend({ groupIds: z.array(z.int()).optional() })
-const wantedSchema = askedSchema.extend({ storedTerm: z.int(), producerId: z.int() })
-const memorySchema = z.object({
-  groupId: z.int(),
-  failures: z.array(failureSchema),
+const askedFields = { ...placeFields, groupIds: s.optionalOrUndefined(s.list(s.integer)) }
+const wantedSchema = s.inline({ ...askedFields, storedTerm: s.integer, producerId: s.integer })
+const memorySchema = s.inline({
+  groupId: s.integer,
+  failures: s.list(failedAttempt),
   /**
    * The state of the record's copy in `$dlq.<group>`, or null if there is no copy. The field is absent unless the
    * answering node leads that topic.
    */
-  letter: stateSchema.extend({ copyOffset: z.number().optional() }).nullish(),
+  letter: s.optionalOrUndefined(
+    s.orNull(s.inline({ ...stateFields, copyOffset: s.optionalOrUndefined(s.number) })),
+  ),
   /**
    * Describes a dead letter that is not in `$dlq.<group>`, and is present only if `letter` is null. `state` says what
    * became of it, and `arrived` counts the dead letters that have reached that queue from the record's partition.
    */
-  gone: z.object({ state: z.enum(states), arrived: z.int() }).optional(),
+  gone: s.optionalOrUndefined(s.inline({ state: s.oneOf(...states), arrived: s.integer })),
 })
-const memoriesSchema = z.object({
-  sender: z.object({ node: z.string(), peer: z.string(), connection: number }).optional(),
-  groups: z.array(memorySchema),
+const memoriesSchema = s.inline({
+  sender: s.optionalOrUndefined(s.inline({ node: s.text, peer: s.text, connection: number })),
+  groups: s.list(memorySchema),
 })
-type RecordPlace = Shape<typeof askedSchema>
-type StoredHere = Shape<typeof storedSchema>
-type MemoryHere = Shape<typeof memorySchema>
+type RecordPlace = Shape<typeof askedFields>
+type StoredHere = ValueOf<typeof storedSchema>
+type MemoryHere = ValueOf<typeof memorySchema>
 
 const decoder = new TextDecoder()
 
 /** Returns the stored record and its state in each group, or null if this node does not lead the partition. */
 const storedMethod: PeerMethod<RecordPlace, StoredHere | null, Context> = {
   name: 'trace-stored',
-  request: askedSchema,
-  reply: storedSchema.nullable(),
+  request: s.inline(askedFields),
+  reply: s.orNull(storedSchema),
   serve: storedHere,
 }
 
@@ -210,8 +204,8 @@ function endsText(context: Context, place: RecordPlace): string {
 }
 
 const memoryMethod: PeerMethod<
-  Shape<typeof wantedSchema>,
-  Shape<typeof memoriesSchema>,
+  ValueOf<typeof wantedSchema>,
+  ValueOf<typeof memoriesSchema>,
   Context
 > = {
   name: 'trace-memory',
@@ -263,11 +257,11 @@ type KeysHere = { readonly led: readonly number[] } & Pick<FindKeyReply, 'sends'
 
 const keyMethod: PeerMethod<{ topicId: number; keyHash: string }, KeysHere, Context> = {
   name: 'trace-key',
-  request: z.object({ topicId: z.int(), keyHash: z.string() }),
-  reply: z.object({
-    led: z.array(z.int()),
-    sends: z.array(
-      z.object({ partition: z.int(), offset: z.int(), number: z.int(), dueMs: z.number() }),
+  request: s.inline({ topicId: s.integer, keyHash: s.text }),
+  reply: s.inline({
+    led: s.list(s.integer),
+    sends: s.list(
+      s.inline({ partition: s.integer, offset: s.integer, number: s.integer, dueMs: s.number }),
     ),
   }),
   serve: ({ held }, { topicId, keyHash }, done) => {

@@ -3,8 +3,7 @@
 // therefore be repeated, and two operators cannot commit it in one partition and roll it back in another.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
-import type { Need } from '@quorate/protocol/private'
-import { z } from 'zod'
+import { type Need, s, type ValueOf } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
 import type { LedChecks } from '../../partition/checks/node-checks.ts'
@@ -134,30 +133,30 @@ function refused(detail: string): QuorateError {
   return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
-const idSchema = z.string().regex(/^[0-9a-f]{32}$/)
+const idSchema = s.matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits')
 
-const finalSchema = z.enum(['commit', 'rollback'])
+const finalSchema = s.oneOf('commit', 'rollback')
 
-const searchSchema = z.object({
+const searchSchema = s.inline({
   id: idSchema,
-  asks: z.boolean(),
+  asks: s.flag,
   /** If given, members are asked only about the parts in these topics. */
-  topicIds: z.array(z.int()).optional(),
+  topicIds: s.optionalOrUndefined(s.list(s.integer)),
 })
-const shardSchema = z.object({ topicId: z.int(), partition: z.int() })
-const orderSchema = z.object({ shard: shardSchema, id: idSchema, decision: finalSchema })
-const placeSchema = z.object({
-  node: z.string(),
+const shardSchema = s.inline({ topicId: s.integer, partition: s.integer })
+const orderSchema = s.inline({ shard: shardSchema, id: idSchema, decision: finalSchema })
+const placeSchema = s.inline({
+  node: s.text,
   shard: shardSchema,
-  state: z.enum(['commit', 'rollback', 'open', 'asking', 'records']),
-  lacksParts: z.boolean(),
+  state: s.oneOf('commit', 'rollback', 'open', 'asking', 'records'),
+  lacksParts: s.flag,
 })
-const foundSchema = z.object({ led: z.array(z.string()), places: z.array(placeSchema) })
-type Final = z.infer<typeof finalSchema>
-type Lookup = z.infer<typeof searchSchema>
-type Participant = z.infer<typeof placeSchema>
+const foundSchema = s.inline({ led: s.list(s.text), places: s.list(placeSchema) })
+type Final = ValueOf<typeof finalSchema>
+type Lookup = ValueOf<typeof searchSchema>
+type Participant = ValueOf<typeof placeSchema>
 
-const placesMethod: PeerMethod<Lookup, z.infer<typeof foundSchema>, TransactContext> = {
+const placesMethod: PeerMethod<Lookup, ValueOf<typeof foundSchema>, TransactContext> = {
   name: 'transaction-places',
   request: searchSchema,
   reply: foundSchema,
@@ -192,7 +191,7 @@ function stateIn(led: LedChecks, { id, asks, topicIds }: Lookup): Participant['s
   return led.watched.get(id)?.isBusy ? 'asking' : 'open'
 }
 
-const decideMethod: PeerMethod<z.infer<typeof orderSchema>, Final, TransactContext> = {
+const decideMethod: PeerMethod<ValueOf<typeof orderSchema>, Final, TransactContext> = {
   name: 'transaction-decide',
   request: orderSchema,
   reply: finalSchema,

@@ -12,9 +12,8 @@ import {
   type TransactionSummary,
   transactionId,
 } from '@quorate/protocol'
-import { onTopic, transactionSummary } from '@quorate/protocol/private'
-import { z } from 'zod'
-import { conforming, type PeerMethod } from '../../api/peers.ts'
+import { onTopic, s, transactionSummary, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import type { Hold } from '../../partition/parts/held-change.ts'
@@ -32,23 +31,23 @@ type Rank = readonly number[]
 const rankLength = 4
 const rowsMax = 2000
 
-const rankSchema = z.array(z.number()).length(rankLength)
-const searchSchema = z.object({
-  state: z.enum(['open', 'unanswered']).optional(),
-  endsWith: z.string().optional(),
-  after: rankSchema.optional(),
+const rankSchema = s.refined(s.list(s.number), { minItems: rankLength, maxItems: rankLength })
+const searchSchema = s.inline({
+  state: s.optionalOrUndefined(s.oneOf('open', 'unanswered')),
+  endsWith: s.optionalOrUndefined(s.text),
+  after: s.optionalOrUndefined(rankSchema),
   /** If given, only these topics are searched. */
-  topicIds: z.array(z.int()).optional(),
+  topicIds: s.optionalOrUndefined(s.list(s.integer)),
   /** If given, only the ids of half messages in these topics are shown whole. */
-  decidableIds: z.array(z.int()).optional(),
+  decidableIds: s.optionalOrUndefined(s.list(s.integer)),
 })
-const foundSchema = z.object({
-  led: z.array(z.string()),
-  rows: z.array(z.object({ rank: rankSchema, summary: conforming(transactionSummary) })),
-  isCut: z.boolean(),
+const foundSchema = s.inline({
+  led: s.list(s.text),
+  rows: s.list(s.inline({ rank: rankSchema, summary: s.verbatim(transactionSummary) })),
+  isCut: s.flag,
 })
-type Search = z.infer<typeof searchSchema>
-type Found = z.infer<typeof foundSchema>
+type Search = ValueOf<typeof searchSchema>
+type Found = ValueOf<typeof foundSchema>
 
 const undecidedMethod: PeerMethod<Search, Found, Context> = {
   name: 'transactions-undecided',

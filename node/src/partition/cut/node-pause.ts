@@ -14,7 +14,12 @@ export const notReady = -1
 export const notConfirmed = -2
 
 /** Says where one leader stood during a pause. It is a tuple, so that the rows of a whole cluster fit into one reply. */
-export type LeaderRow = [topicId: number, partition: number, index: number, logStartIndex: number]
+export type LeaderRow = readonly [
+  topicId: number,
+  partition: number,
+  index: number,
+  logStartIndex: number,
+]
 
 /** The share of the coordinator's timeout for which a node waits for its leaders to be confirmed. */
 const confirmShare = 0.75

@@ -1,8 +1,9 @@
 // Encodes the payload of a restore entry, which marks where the log of a backup ends and that of a restored cluster
 // begins. ../restore/restore-entries.ts writes it, and each part of the state applies the fields that concern it. The
 // payload is JSON, because the entry is rare.
+
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
-import { z } from 'zod'
+import { Mismatch, readJson, s } from '@quorate/protocol/private'
 
 export interface Restore {
   /** The offset of the next record. The offsets between the previous end of the log and this one form a gap. */
@@ -23,12 +24,11 @@ export interface MovedCount {
   readonly startOffset: number
 }
 
-const whole = z.int().min(0)
-const restoreSchema = z.strictObject({
-  offset: whole,
-  delayedNumber: whole,
-  calendarJumpMs: whole,
-  moved: z.array(z.strictObject({ groupId: whole, count: whole, startOffset: whole })),
+const restoreSchema = s.strict({
+  offset: s.count,
+  delayedNumber: s.count,
+  calendarJumpMs: s.count,
+  moved: s.list(s.strict({ groupId: s.count, count: s.count, startOffset: s.count })),
 })
 
 export function encodeRestore(restore: Restore): Chunks {
@@ -37,5 +37,7 @@ export function encodeRestore(restore: Restore): Chunks {
 
 /** Decodes a restore entry. An invalid payload throws a plain Error: hashes rule out damage, so it means a bug. */
 export function decodeRestore(payload: Chunks): Restore {
-  return restoreSchema.parse(JSON.parse(new TextDecoder().decode(joinChunks(payload))))
+  const restore = readJson(restoreSchema, new TextDecoder().decode(joinChunks(payload)))
+  if (restore instanceof Mismatch) throw new Error(`invalid restore entry: ${restore.describe()}`)
+  return restore
 }

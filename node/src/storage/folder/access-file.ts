@@ -2,6 +2,7 @@
 // applied can be older than before, until there is a leader. Without this file, removed users would come back
 // during that time, and a locked cluster would be open. The file is replaced by rename, and read at start-up.
 
+import { Mismatch, readValue } from '@quorate/protocol/private'
 import { fromStored, storedTableSchema, toStored } from '../../access/stored-table.ts'
 import type { AccessTable } from '../../access/table.ts'
 import type { Disk } from '../disk/disk.ts'
@@ -27,6 +28,8 @@ export function readAccessSync(
   const bytes = readCheckedFileSync(disk, accessPath(folder))
   if (bytes === undefined) return 'missing'
   const fields = checkedFields(bytes, { magic, formatVersion })
-  const { data } = storedTableSchema.safeParse(fields?.['table'])
-  return data === undefined || fields?.['clusterId'] !== clusterId ? 'damaged' : fromStored(data)
+  const data = readValue(storedTableSchema, fields?.['table'])
+  return data instanceof Mismatch || fields?.['clusterId'] !== clusterId
+    ? 'damaged'
+    : fromStored(data)
 }

@@ -5,6 +5,7 @@
 // by rename one after the other. If both are missing, the directory counts as new. node-age.ts
 // reads them.
 
+import { s } from '@quorate/protocol/private'
 import type { Disk, Done } from '../disk/disk.ts'
 import { replaceBoth } from '../disk/replace-file.ts'
 import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked-text.ts'
@@ -87,6 +88,11 @@ function areRuns(value: unknown): value is readonly AgeRun[] {
 export function isAge(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
+
+export const agesSchema = s.withDefault(
+  s.lenient(s.list(s.lenient(s.satisfying(s.anything, isFolderAge, 'an age')))),
+  [],
+)
 
 /** Returns the valid ages in a JSON value, and ignores anything else. */
 export function agesIn(value: unknown): readonly FolderAge[] {

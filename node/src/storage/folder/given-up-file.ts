@@ -3,6 +3,7 @@
 // are replaced by rename one after the other. A node counts as given up if either copy names it, so
 // one damaged file cannot readmit it. Both are read at start-up.
 
+import { s } from '@quorate/protocol/private'
 import type { Disk, Done } from '../disk/disk.ts'
 import { replaceBoth } from '../disk/replace-file.ts'
 import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked-text.ts'
@@ -51,7 +52,12 @@ function nodesIn(bytes: Uint8Array): readonly GivenUpNode[] {
   return Array.isArray(nodes) ? nodes.filter(isGivenUpNode) : []
 }
 
-export function isGivenUpNode(value: unknown): value is GivenUpNode {
+export const givenUpFields = {
+  nodeId: s.matching(/^[A-Za-z0-9-]{1,32}$/, 'a node id'),
+  incarnation: s.matching(/^[0-9a-f]{16}$/, '16 hexadecimal digits'),
+}
+
+function isGivenUpNode(value: unknown): value is GivenUpNode {
   if (typeof value !== 'object' || value === null) return false
   return isMember({ ...value, address: 'host:1' })
 }
