@@ -1,11 +1,13 @@
 // Asks the cluster for a cut until it gets a valid one. handlers/backup/cut.ts takes the cut and decides whether it is
 // valid.
 
+import type { Outcome } from '@quorate/node/api/request'
+import type { Task } from '@quorate/node/api/task'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import type { BackupCutReply } from '@quorate/protocol/private'
-import { obstacleOf, type Run, retryMs } from './run.ts'
+import { type BackupRun, retryMs } from './run.ts'
 
 export interface CutLog {
   readonly shard: ShardId
@@ -35,37 +37,25 @@ export interface CutOptions {
   readonly partial?: boolean | undefined
   /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. */
   readonly pauseMs?: number | undefined
-  /** Called each time that a step has failed and will be retried. */
-  waiting?(obstacle: string): void
 }
 
-export function takeCut(
-  run: Run,
-  { partial, pauseMs, waiting }: CutOptions,
-  done: (cut: Cut) => void,
-): void {
-  run.retry<BackupCutReply>(
-    'no cut was possible',
-    (waitedMs, answered) => {
-      const body = {
-        ...(partial && waitedMs >= electionMs && { partial }),
-        ...(pauseMs !== undefined && { pauseMs }),
-      }
-      run.call({ address: undefined, verb: 'backup-cut', body }, (outcome) => {
-        if ('error' in outcome) {
-          // Older versions refuse the field.
-          if (pauseMs !== undefined && outcome.error.code === 'QUORATE_INVALID_REQUEST') {
-            const detail = '--max-pause needs a newer version of quorate on every node'
-            throw new QuorateError('QUORATE_UNSUPPORTED', detail)
-          }
-          waiting?.(obstacleOf(outcome.error))
-        }
-        answered(outcome)
-      })
-    },
-    (reply) => done(cutOf(reply)),
-    pauseMs === undefined ? retryMs : pauseMs * retryPauses,
-  )
+export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task<Cut> {
+  function* attempt(waitedMs: number): Task<Outcome<BackupCutReply>> {
+    const body = {
+      ...(partial && waitedMs >= electionMs && { partial }),
+      ...(pauseMs !== undefined && { pauseMs }),
+    }
+    const outcome = yield* run.call({ address: undefined, verb: 'backup-cut', body })
+    const isRefused = 'error' in outcome && outcome.error.code === 'QUORATE_INVALID_REQUEST'
+    // Older versions refuse the field.
+    if (isRefused && pauseMs !== undefined) {
+      const detail = '--max-pause needs a newer version of quorate on every node'
+      throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+    }
+    return outcome
+  }
+  const delayMs = pauseMs === undefined ? retryMs : pauseMs * retryPauses
+  return cutOf(yield* run.retry('no cut was possible', attempt, delayMs))
 }
 
 function cutOf({ timeMs, level, plan, topics }: BackupCutReply): Cut {

@@ -1,12 +1,12 @@
 // Asks every node which logs it stores. The backup learns from this where each log can be read, without the rights to
 // describe topics, and also while replicas are moving.
 
-import { together } from '@quorate/node/api/peers'
-import type { Outcome, Respond } from '@quorate/node/api/request'
+import type { Outcome } from '@quorate/node/api/request'
+import { all, type Task } from '@quorate/node/api/task'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import type { QuorateError } from '@quorate/protocol'
 import type { BackupLogsReply } from '@quorate/protocol/private'
-import type { Run } from './run.ts'
+import type { BackupRun } from './run.ts'
 
 export interface ListedReplica {
   readonly node: string
@@ -32,44 +32,36 @@ export interface Listing {
   readonly failures: readonly QuorateError[]
 }
 
-/** Lists the logs of all nodes that can be reached. It fails only if the first node that it asks does. */
-export function listLogs(run: Run, done: Respond<Listing>): void {
-  run.call({ address: undefined, verb: 'backup-logs', body: {} }, (first) => {
-    if ('error' in first) {
-      done(first)
-      return
-    }
-    const nodes = first.value.nodes.filter(({ up }) => up)
-    together<(typeof nodes)[number], Outcome<BackupLogsReply[]>>(
-      nodes,
-      ({ id, address }, listed) =>
-        listNode(run, address, id === first.value.node ? [first.value] : [], listed),
-      (outcomes) => {
-        const pages = outcomes.flatMap((outcome) => ('value' in outcome ? outcome.value : []))
-        const failures = outcomes.flatMap((outcome) => ('error' in outcome ? outcome.error : []))
-        if (pages.length === 0) done({ error: failures[0]! })
-        else done({ value: { ...merged(pages), clusterId: first.value.clusterId, failures } })
-      },
+/** Lists the logs of all nodes that can be reached. An attempt fails only if the first node that it asks does. */
+export function listLogs(run: BackupRun): Task<Listing> {
+  return run.retry<Listing>('the logs could not be listed', function* () {
+    const first = yield* run.call({ address: undefined, verb: 'backup-logs', body: {} })
+    if ('error' in first) return first
+    const { node, nodes, clusterId } = first.value
+    const asked = nodes.filter(({ up }) => up)
+    const outcomes = yield* all(
+      asked.map(({ id, address }) => listNode(run, address, id === node ? [first.value] : [])),
     )
+    const pages = outcomes.flatMap((outcome) => ('value' in outcome ? outcome.value : []))
+    const failures = outcomes.flatMap((outcome) => ('error' in outcome ? outcome.error : []))
+    if (pages.length === 0) return { error: failures[0]! }
+    return { value: { ...merged(pages), clusterId, failures } }
   })
 }
 
 /** Requests the pages that follow `pages` from one node. */
-function listNode(
-  run: Run,
+function* listNode(
+  run: BackupRun,
   address: string,
   pages: BackupLogsReply[],
-  done: Respond<BackupLogsReply[]>,
-): void {
-  const after = pages.at(-1)?.next
-  if (pages.length > 0 && after === undefined) {
-    done({ value: pages })
-    return
+): Task<Outcome<BackupLogsReply[]>> {
+  for (;;) {
+    const after = pages.at(-1)?.next
+    if (pages.length > 0 && after === undefined) return { value: pages }
+    const outcome = yield* run.call({ address, verb: 'backup-logs', body: { after } })
+    if ('error' in outcome) return outcome
+    pages.push(outcome.value)
   }
-  run.call({ address, verb: 'backup-logs', body: { after } }, (outcome) => {
-    if ('error' in outcome) done(outcome)
-    else listNode(run, address, [...pages, outcome.value], done)
-  })
 }
 
 function merged(pages: readonly BackupLogsReply[]): Pick<Listing, 'topics' | 'logs'> {

@@ -2,6 +2,8 @@
 // the stored files that the cluster's hash chain confirms, and reads only the entries after them. Committed entries are
 // the same on every replica, so each piece may come from another one.
 
+import type { Outcome } from '@quorate/node/api/request'
+import type { Task } from '@quorate/node/api/task'
 import type { BackupPiece } from '@quorate/node/replication/backup-piece'
 import { decodeEntries } from '@quorate/node/replication/repair-codec'
 import { chainText, sameChain } from '@quorate/node/storage/log/chain'
@@ -27,15 +29,11 @@ export interface CopyDependencies {
   progressed(reused: readonly DataFile[]): void
 }
 
-/** One call of `copyTo`. */
-interface Attempt {
-  readonly lastIndex: number
-  readonly done: (outcome: CopyOutcome) => void
-  /** The nodes whose replicas have failed or are behind. */
-  readonly excluded: Set<string>
-  obstacle: string | undefined
-  overtakes: number
-}
+/**
+ * Why a step has not advanced the copy: retention has deleted what it needs, the replica's node is overloaded, or the
+ * replica cannot supply the piece, for the reason in `fault`.
+ */
+type Setback = 'overtaken' | 'overloaded' | { readonly fault: string }
 
 export class LogCopy {
   readonly shard: ShardId
@@ -54,10 +52,31 @@ export class LogCopy {
 
   /**
    * Copies the log up to `lastIndex`, which must be committed. Each replica gets one chance. If retention deletes what
-   * is needed next, the copy begins again at the new log start. `done` may be called synchronously.
+   * is needed next, the copy begins again at the new log start.
    */
-  copyTo(lastIndex: number, done: (outcome: CopyOutcome) => void): void {
-    this.#next({ lastIndex, done, excluded: new Set(), obstacle: undefined, overtakes: 0 })
+  *copyTo(lastIndex: number): Task<CopyOutcome> {
+    const { sources } = this.#dependencies
+    /** The nodes whose replicas have failed or are behind. */
+    const excluded = new Set<string>()
+    let obstacle: string | undefined
+    let overtakes = 0
+    while (!this.#hasStart || this.writer.last.index < lastIndex) {
+      const replica = sources.choose(this.shard, excluded)
+      if (replica === undefined) {
+        const ofNode = sources.failure && obstacleOf(sources.failure)
+        return { obstacle: obstacle ?? ofNode ?? 'no node that is up has a replica' }
+      }
+      const setback = yield* this.#nextStep(replica, lastIndex)
+      if (setback === 'overtaken') {
+        this.#hasStart = false
+        overtakes += 1
+        if (overtakes === retentionTriesMax) return 'overtaken'
+      } else if (typeof setback === 'object') {
+        excluded.add(replica.node)
+        obstacle = `the replica on ${replica.node} cannot be read: ${setback.fault}`
+      }
+    }
+    return 'copied'
   }
 
   /**
@@ -88,30 +107,16 @@ export class LogCopy {
     }
   }
 
-  #next(attempt: Attempt): void {
-    const { lastIndex, done, excluded } = attempt
-    const { sources } = this.#dependencies
-    if (this.#hasStart && this.writer.last.index >= lastIndex) {
-      done('copied')
-      return
-    }
-    const replica = sources.choose(this.shard, excluded)
-    if (replica === undefined) {
-      const ofNode = sources.failure && obstacleOf(sources.failure)
-      done({ obstacle: attempt.obstacle ?? ofNode ?? 'no node that is up has a replica' })
-    } else if (!this.#hasStart) this.#findStart(attempt, replica)
-    else {
-      const stored = this.#storedMarks().find(({ index }) => index <= lastIndex)
-      if (stored === undefined) this.#readEntries(attempt, replica)
-      else this.#compare(attempt, replica, stored)
-    }
+  #nextStep(replica: ListedReplica, lastIndex: number): Task<Setback | undefined> {
+    if (!this.#hasStart) return this.#findStart(replica)
+    const stored = this.#storedMarks().find(({ index }) => index <= lastIndex)
+    return stored ? this.#compare(replica, stored) : this.#readEntries(replica, lastIndex)
   }
 
-  #findStart(attempt: Attempt, replica: ListedReplica): void {
-    this.#read(attempt, replica, { part: 'position', index: 0 }, ({ start }) => {
-      if (this.#begin(start)) this.#next(attempt)
-      else this.#readState(attempt, replica, 0)
-    })
+  *#findStart(replica: ListedReplica): Task<Setback | undefined> {
+    const read = yield* this.#read(replica, { part: 'position', index: 0 })
+    if ('error' in read) return setbackOf(read.error)
+    return this.#begin(read.value.start) ? undefined : yield* this.#readState(replica)
   }
 
   /** Returns false if the state at `start` must be read. */
@@ -122,40 +127,39 @@ export class LogCopy {
   }
 
   /** Reads all pieces of a state from one replica, because replicas may encode the same state differently. */
-  #readState(attempt: Attempt, replica: ListedReplica, offset: number, totalBytes?: number): void {
+  *#readState(replica: ListedReplica): Task<Setback | undefined> {
     const { writer } = this
     const { index } = writer.start
-    this.#read(attempt, replica, { part: 'state', index, offset }, (piece) => {
-      const { start, data, stateBytes } = piece
-      if (start.index > index && stateBytes === undefined) this.#overtaken(attempt)
-      else if (stateBytes === undefined || stateBytes !== (totalBytes ?? stateBytes)) {
-        this.#exclude(attempt, replica, 'its state was replaced during the copy')
-      } else {
-        for (const bytes of data.pieces) writer.writeState(bytes)
-        const end = offset + data.byteLength
-        this.#dependencies.progressed([])
-        if (end < stateBytes) this.#readState(attempt, replica, end, stateBytes)
-        else {
-          writer.endState()
-          this.#hasStart = true
-          this.#next(attempt)
-        }
+    let totalBytes: number | undefined
+    for (let offset = 0; totalBytes === undefined || offset < totalBytes; ) {
+      const read = yield* this.#read(replica, { part: 'state', index, offset })
+      if ('error' in read) {
+        if (read.error.code === 'QUORATE_OVERLOADED') continue
+        return setbackOf(read.error)
       }
-    })
+      const { start, data, stateBytes } = read.value
+      if (start.index > index && stateBytes === undefined) return 'overtaken'
+      totalBytes ??= stateBytes
+      if (stateBytes === undefined || stateBytes !== totalBytes)
+        return { fault: 'its state was replaced during the copy' }
+      for (const bytes of data.pieces) writer.writeState(bytes)
+      offset += data.byteLength
+      this.#dependencies.progressed([])
+    }
+    writer.endState()
+    this.#hasStart = true
+    return undefined
   }
 
   /** Reuses the stored files up to `mark` if the cluster's log has the same chain hash there. */
-  #compare(attempt: Attempt, replica: ListedReplica, mark: LogMark): void {
-    this.#read(attempt, replica, { part: 'position', index: mark.index }, (piece) => {
-      const { point } = piece
-      if (point === undefined) {
-        this.#lacks(attempt, replica, piece, mark.index)
-        return
-      }
-      if (sameChain(point.chain, mark.chain)) this.#reuse(mark)
-      else this.#refuted.add(keyOf(mark))
-      this.#next(attempt)
-    })
+  *#compare(replica: ListedReplica, mark: LogMark): Task<Setback | undefined> {
+    const read = yield* this.#read(replica, { part: 'position', index: mark.index })
+    if ('error' in read) return setbackOf(read.error)
+    const { point } = read.value
+    if (point === undefined) return lacking(read.value, mark.index)
+    if (sameChain(point.chain, mark.chain)) this.#reuse(mark)
+    else this.#refuted.add(keyOf(mark))
+    return undefined
   }
 
   #reuse(mark: LogMark): void {
@@ -168,66 +172,40 @@ export class LogCopy {
     return this.writer.storedMarks().filter((mark) => !this.#refuted.has(keyOf(mark)))
   }
 
-  #readEntries(attempt: Attempt, replica: ListedReplica): void {
+  *#readEntries(replica: ListedReplica, lastIndex: number): Task<Setback | undefined> {
     const index = this.writer.last.index + 1
-    const { lastIndex } = attempt
-    this.#read(attempt, replica, { part: 'entries', index, lastIndex }, (piece) => {
-      const fault = piece.data.byteLength === 0 ? undefined : this.#append(piece)
-      if (piece.data.byteLength === 0) this.#lacks(attempt, replica, piece, index)
-      else if (fault !== undefined) this.#exclude(attempt, replica, fault)
-      else {
-        this.#dependencies.progressed([])
-        this.#next(attempt)
-      }
-    })
-  }
-
-  /** Appends the entries of a piece, or returns what is wrong with them. */
-  #append({ data, endsSegment }: BackupPiece): string | undefined {
+    const read = yield* this.#read(replica, { part: 'entries', index, lastIndex })
+    if ('error' in read) return setbackOf(read.error)
+    const { data, endsSegment } = read.value
+    if (data.byteLength === 0) return lacking(read.value, index)
     const entries = decodeEntries(data)
-    if (entries === undefined) return 'its entries cannot be decoded'
+    if (entries === undefined) return { fault: 'its entries cannot be decoded' }
     try {
       this.writer.append(entries, endsSegment ? [entries.at(-1)!.index] : [])
-      return undefined
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'QUORATE_STORAGE_DAMAGED') throw error
-      return error.message
+      return { fault: error.message }
     }
-  }
-
-  /** Continues after a replica has answered that its committed entries do not include `index`. */
-  #lacks(attempt: Attempt, replica: ListedReplica, piece: BackupPiece, index: number): void {
-    if (piece.start.index >= index) this.#overtaken(attempt)
-    else this.#exclude(attempt, replica, `it has applied only ${piece.commitIndex} entries`)
-  }
-
-  #overtaken(attempt: Attempt): void {
-    this.#hasStart = false
-    attempt.overtakes += 1
-    if (attempt.overtakes < retentionTriesMax) this.#next(attempt)
-    else attempt.done('overtaken')
-  }
-
-  #exclude(attempt: Attempt, { node }: ListedReplica, why: string): void {
-    attempt.excluded.add(node)
-    attempt.obstacle = `the replica on ${node} cannot be read: ${why}`
-    this.#next(attempt)
+    this.#dependencies.progressed([])
+    return undefined
   }
 
   #read(
-    attempt: Attempt,
     replica: ListedReplica,
     wanted: Omit<BackupReadRequest, keyof ShardId>,
-    then: (piece: BackupPiece) => void,
-  ): void {
-    this.#dependencies.sources.read(replica, { ...this.shard, ...wanted }, (outcome) => {
-      if ('value' in outcome) then(outcome.value)
-      else if (outcome.error.code !== 'QUORATE_OVERLOADED') {
-        this.#exclude(attempt, replica, obstacleOf(outcome.error))
-      } else if (wanted.part === 'state') this.#read(attempt, replica, wanted, then)
-      else this.#next(attempt)
-    })
+  ): Task<Outcome<BackupPiece>> {
+    return this.#dependencies.sources.read(replica, { ...this.shard, ...wanted })
   }
+}
+
+function setbackOf(error: QuorateError): Setback {
+  return error.code === 'QUORATE_OVERLOADED' ? 'overloaded' : { fault: obstacleOf(error) }
+}
+
+/** Explains a replica's answer that its committed entries do not include `index`. */
+function lacking({ start, commitIndex }: BackupPiece, index: number): Setback {
+  if (start.index >= index) return 'overtaken'
+  return { fault: `it has applied only ${commitIndex} entries` }
 }
 
 function keyOf({ index, chain }: LogMark): string {

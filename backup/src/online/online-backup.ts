@@ -1,6 +1,7 @@
 // Backs up a running cluster. It copies what the logs contain already, takes a cut, and then copies each log up to its
 // index in the cut. Retention never waits for it, so a cut may become unusable, and the backup then takes another.
 
+import { all, runTask, sleep, type Task } from '@quorate/node/api/task'
 import { required } from '@quorate/node/observe/invariants'
 import {
   metadataKey,
@@ -9,7 +10,6 @@ import {
   type ShardKey,
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
-import type { RequestNode } from '@quorate/protocol/private'
 import { type BackupShard, type DataFile, filesOf, shardName } from '../files/manifest.ts'
 import type { Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
@@ -17,15 +17,16 @@ import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
-import { type Cut, type CutOptions, takeCut } from './cut.ts'
-import { committedIn, type Listing, listedBytes, listLogs } from './listing.ts'
-import { type CopyOutcome, LogCopy, retentionTriesMax } from './log-copy.ts'
-import { giveUpMs, incomplete, obstacleOf, Run, type RunHost, retryMs } from './run.ts'
+import { type Cut, type CutLog, type CutOptions, takeCut } from './cut.ts'
+import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
+import { LogCopy, retentionTriesMax } from './log-copy.ts'
+import { BackupRun, type BackupRunOptions, giveUpMs, incomplete, retryMs } from './run.ts'
 import { Sources } from './sources.ts'
 
-export interface OnlineBackupOptions extends Omit<BackupWriterOptions, 'clusterId'>, CutOptions {
-  readonly host: RunHost
-  readonly request: RequestNode
+export interface OnlineBackupOptions
+  extends Omit<BackupWriterOptions, 'clusterId'>,
+    CutOptions,
+    BackupRunOptions {
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
   /** The number of backups that remain in the directory afterwards. By default all remain. */
@@ -60,12 +61,6 @@ interface Unread extends Target {
   readonly obstacle: string
 }
 
-/** Says since when the copy after a cut has lacked the same number of entries. */
-interface Stall {
-  readonly missing: number
-  readonly sinceMs: number
-}
-
 /** The number of logs that are copied at a time. Each has at most one request in flight, which bounds the memory. */
 const copiesMax = 8
 /** The copy before the cut is repeated, up to `passesMax` times, while it takes longer than `quickPassMs`. */
@@ -82,42 +77,35 @@ export function backUpCluster(
   options: OnlineBackupOptions,
   done: (outcome: BackupOutcome) => void,
 ): () => void {
+  const run = new BackupRun(options)
   let writer: BackupWriter | undefined
   const stop = (): void => {
     run.end()
     writer?.close()
   }
+  function* backUp(): Task<BackupResult> {
+    const listing = yield* listLogs(run)
+    writer = new BackupWriter({ ...options, clusterId: listing.clusterId })
+    return yield* new OnlineBackup(options, run, listing, writer).take()
+  }
   const end = (outcome: BackupOutcome): void => {
     stop()
     done(outcome)
   }
-  const run = new Run(options.host, options.request, (error) => end({ error }))
-  list(run, options, (listing) => {
-    writer = new BackupWriter({ ...options, clusterId: listing.clusterId })
-    const sources = new Sources(run, listing, options.bytesPerSecond)
-    new OnlineBackup(options, run, sources, writer, (value) => end({ value })).copyBeforeCut(1)
-  })
+  const failed = (error: unknown): void => {
+    // An exception after the end comes from the caller's own `done`, which must not be called a second time.
+    if (run.hasEnded) throw error
+    end({ error })
+  }
+  runTask({ host: run, failed }, backUp(), (value) => end({ value }))
   return stop
-}
-
-function list(run: Run, options: OnlineBackupOptions, done: (listing: Listing) => void): void {
-  run.retry<Listing>(
-    'the logs could not be listed',
-    (_waitedMs, listed) =>
-      listLogs(run, (outcome) => {
-        if ('error' in outcome) options.waiting?.(obstacleOf(outcome.error))
-        listed(outcome)
-      }),
-    done,
-  )
 }
 
 class OnlineBackup {
   readonly #options: OnlineBackupOptions
-  readonly #run: Run
+  readonly #run: BackupRun
   readonly #sources: Sources
   readonly #writer: BackupWriter
-  readonly #done: (result: BackupResult) => void
   readonly #copies = new Map<ShardKey, LogCopy>()
   /** The names of all topics that any listing has shown, including those that were deleted since. */
   readonly #names: Map<number, string>
@@ -125,118 +113,116 @@ class OnlineBackup {
   readonly #reused = new Set<string>()
   #reusedBytes = 0
   #totalBytes: number
-  #cuts = 0
-  #overtakenCuts = 0
 
   constructor(
     options: OnlineBackupOptions,
-    run: Run,
-    sources: Sources,
+    run: BackupRun,
+    listing: Listing,
     writer: BackupWriter,
-    done: (result: BackupResult) => void,
   ) {
     this.#options = options
     this.#run = run
-    this.#sources = sources
+    this.#sources = new Sources(run, listing, options.bytesPerSecond)
     this.#writer = writer
-    this.#done = done
-    this.#names = new Map(sources.listing.topics)
-    this.#totalBytes = listedBytes(sources.listing)
+    this.#names = new Map(listing.topics)
+    this.#totalBytes = listedBytes(listing)
   }
 
-  /** Copies what was committed at the last listing. A log that cannot be read now is left for after the cut. */
-  copyBeforeCut(pass: number): void {
-    const sinceMs = this.#run.nowMs()
-    const logs = [...this.#sources.listing.logs.values()]
-    const targets = logs.map((log) => ({ shard: log.shard, index: committedIn(log) }))
-    this.#copyAll(targets, (unread) => {
-      const isMuchLeft = unread.length > 0 || this.#run.nowMs() - sinceMs > quickPassMs
-      if (isMuchLeft && pass < passesMax) this.#listAgain(() => this.copyBeforeCut(pass + 1))
-      else this.#cut()
-    })
-  }
-
-  #cut(): void {
-    takeCut(this.#run, this.#options, (cut) => {
+  *take(): Task<BackupResult> {
+    let overtakenCuts = 0
+    for (let cuts = 1; ; cuts += 1) {
+      yield* this.#copyBeforeCut(cuts === 1 ? passesMax : 1)
+      const cut = yield* takeCut(this.#run, this.#options)
       this.#options.cutTaken?.(cut)
-      this.#cuts += 1
-      const isListed = ({ shard }: Target): boolean =>
-        this.#sources.listing.logs.has(shardKey(shard))
-      if (cut.leaderless.length === 0 && cut.logs.every(isListed)) this.#copyToCut(cut, cut.logs)
-      else this.#listAgain(() => this.#copyLeaderless(cut))
-    })
+      const isListed = cut.logs.every(({ shard }) => this.#listed(shard) !== undefined)
+      if (cut.leaderless.length > 0 || !isListed) yield* this.#listAgain()
+      yield* this.#copyCommitted(cut.leaderless.flatMap((shard) => this.#listed(shard) ?? []))
+      const unread = yield* this.#copyToCut(cut)
+
+      const short = new Map<ShardKey, string>([
+        ...cut.leaderless.map((shard) => [shardKey(shard), 'it has no leader'] as const),
+        ...unread.map(({ shard, obstacle }) => [shardKey(shard), obstacle] as const),
+      ])
+      const whole = cut.logs.filter(({ shard }) => !short.has(shardKey(shard)))
+      const deleted = unread.find((log) => this.#isDeleted(log))
+      const spoiled = deleted ?? whole.find((log) => this.#isOvertaken(log))
+      if (spoiled === undefined) return this.#finish(cut, whole, short)
+
+      if (deleted === undefined) overtakenCuts += 1
+      if (overtakenCuts === retentionTriesMax) throw this.#overtakenError(spoiled.shard)
+      const name = this.#nameOf(spoiled.shard)
+      const why = deleted ? `${name} was deleted` : `retention overtook the copy of ${name}`
+      if (cuts === cutsMax) throw incomplete(`none of ${cutsMax} cuts could be copied: ${why}`)
+      yield* this.#listAgain()
+    }
   }
 
-  #copyLeaderless(cut: Cut): void {
-    const targets = cut.leaderless.flatMap((shard) => {
-      const log = this.#sources.listing.logs.get(shardKey(shard))
-      return log === undefined ? [] : [{ shard, index: committedIn(log) }]
-    })
-    this.#copyAll(targets, () => this.#copyToCut(cut, cut.logs))
+  /** Copies what is committed already. A log that cannot be read now is left for after the cut. */
+  *#copyBeforeCut(passes: number): Task {
+    for (let pass = 1; ; pass += 1) {
+      const sinceMs = this.#run.monotonicMs()
+      const unread = yield* this.#copyCommitted([...this.#sources.listing.logs.values()])
+      const isMuchLeft = unread.length > 0 || this.#run.monotonicMs() - sinceMs > quickPassMs
+      if (!isMuchLeft || pass === passes) return
+      yield* this.#listAgain()
+    }
   }
 
-  /** Copies logs up to the cut, and retries those that cannot be read for as long as any of them gets further. */
-  #copyToCut(cut: Cut, targets: readonly Target[], before?: Stall): void {
-    this.#copyAll(targets, (unread) => {
-      if (unread.length === 0) {
-        this.#finish(cut, [])
-        return
-      }
+  /**
+   * Copies logs up to the cut, and retries those that cannot be read for as long as any of them gets further. Returns
+   * the unread logs if one of them was deleted, or if a partial backup can do without them.
+   */
+  *#copyToCut(cut: Cut): Task<Unread[]> {
+    let unread = yield* this.#copyAll(cut.logs)
+    let stall = { missing: Number.POSITIVE_INFINITY, sinceMs: 0 }
+    while (unread.length > 0) {
       const missing = unread.reduce(
         (sum, { shard, index }) => sum + index - this.#copyOf(shard).writer.last.index,
         0,
       )
-      const isStill = before !== undefined && missing >= before.missing
-      const stall = isStill ? before : { missing, sinceMs: this.#run.nowMs() }
-      this.#listAgain(() => {
-        const { topics } = this.#sources.listing
-        const deleted = unread.find(({ shard }) => !topics.has(shard.topicId))
-        const required = unread.find(
-          ({ shard }) => !this.#options.partial || shardKey(shard) === metadataKey,
-        )
-        const { shard, obstacle } = required ?? unread[0]!
-        const problem = `${this.#nameOf(shard)} could not be copied`
-        if (deleted !== undefined) this.#cutAgain(`${this.#nameOf(deleted.shard)} was deleted`)
-        else if (this.#run.nowMs() - stall.sinceMs < giveUpMs) {
-          this.#options.waiting?.(`${problem}: ${obstacle}`)
-          this.#run.after(retryMs, () => this.#copyToCut(cut, unread, stall))
-        } else if (required === undefined) this.#finish(cut, unread)
-        else throw incomplete(`${problem} for 1 minute: ${obstacle}`)
-      })
-    })
-  }
-
-  #cutAgain(why: string): void {
-    if (this.#cuts === cutsMax) throw incomplete(`none of ${cutsMax} cuts could be copied: ${why}`)
-    this.#listAgain(() => this.copyBeforeCut(passesMax))
-  }
-
-  #finish(cut: Cut, unread: readonly Unread[]): void {
-    const short = new Map<ShardKey, string>([
-      ...cut.leaderless.map((shard) => [shardKey(shard), 'it has no leader'] as const),
-      ...unread.map(({ shard, obstacle }) => [shardKey(shard), obstacle] as const),
-    ])
-    const whole = cut.logs.filter(({ shard }) => !short.has(shardKey(shard)))
-    // A later log start may lack records and held batches that the partition still had at the cut.
-    const overtaken = whole.find(
-      ({ shard, logStartIndex }) => this.#copyOf(shard).writer.start.index > logStartIndex,
-    )
-    if (overtaken !== undefined) {
-      this.#overtakenCuts += 1
-      if (this.#overtakenCuts === retentionTriesMax) throw this.#overtakenError(overtaken.shard)
-      this.#cutAgain(`retention overtook the copy of ${this.#nameOf(overtaken.shard)}`)
-      return
+      if (missing < stall.missing) stall = { missing, sinceMs: this.#run.monotonicMs() }
+      yield* this.#listAgain()
+      if (unread.some((log) => this.#isDeleted(log))) break
+      const needed = unread.find(
+        ({ shard }) => !this.#options.partial || shardKey(shard) === metadataKey,
+      )
+      const { shard, obstacle } = needed ?? unread[0]!
+      const problem = `${this.#nameOf(shard)} could not be copied`
+      if (this.#run.monotonicMs() - stall.sinceMs >= giveUpMs) {
+        if (needed === undefined) break
+        throw incomplete(`${problem} for 1 minute: ${obstacle}`)
+      }
+      this.#options.waiting?.(`${problem}: ${obstacle}`)
+      yield* sleep(retryMs)
+      unread = yield* this.#copyAll(unread)
     }
+    return unread
+  }
+
+  #listed(shard: ShardId): ListedLog | undefined {
+    return this.#sources.listing.logs.get(shardKey(shard))
+  }
+
+  #isDeleted({ shard }: Target): boolean {
+    return !this.#sources.listing.topics.has(shard.topicId)
+  }
+
+  /** A copy with a later log start may lack records and held batches that the partition still had at the cut. */
+  #isOvertaken({ shard, logStartIndex }: CutLog): boolean {
+    return this.#copyOf(shard).writer.start.index > logStartIndex
+  }
+
+  #finish(cut: Cut, whole: readonly CutLog[], short: ReadonlyMap<ShardKey, string>): BackupResult {
     // A follower may have supplied entries that the leader had not applied at the cut.
     for (const { shard, index } of whole) this.#copyOf(shard).writer.endAt(index)
-    const all = [...cut.logs.map(({ shard }) => shard), ...cut.leaderless]
-    all.sort((one, other) => one.topicId - other.topicId || one.partition - other.partition)
-    const shortShards = all.filter((shard) => short.has(shardKey(shard)))
+    const logs = [...cut.logs.map(({ shard }) => shard), ...cut.leaderless]
+    logs.sort((one, other) => one.topicId - other.topicId || one.partition - other.partition)
+    const shortShards = logs.filter((shard) => short.has(shardKey(shard)))
     if (shortShards.length > 0) this.#keepBestPrefixes(cut, shortShards)
-    const shards = all.map((shard) =>
+    const shards = logs.map((shard) =>
       this.#copyOf(shard).writer.finish(this.#names.get(shard.topicId) || undefined),
     )
-    this.#publish(cut, shards, short)
+    return this.#publish(cut, shards, short)
   }
 
   #keepBestPrefixes({ plan }: Cut, partitions: readonly ShardId[]): void {
@@ -251,7 +237,11 @@ class OnlineBackup {
     }
   }
 
-  #publish(cut: Cut, shards: readonly BackupShard[], short: ReadonlyMap<ShardKey, string>): void {
+  #publish(
+    cut: Cut,
+    shards: readonly BackupShard[],
+    short: ReadonlyMap<ShardKey, string>,
+  ): BackupResult {
     const { timeMs, level, plan } = cut
     const { keep } = this.#options
     const kind = short.size === 0 ? 'consistent' : 'salvaged'
@@ -264,7 +254,7 @@ class OnlineBackup {
     const report = kind === 'salvaged' ? buildReport(source, originOf) : undefined
     const backup = this.#writer.publish({ timeMs, level, plan, kind, shards, report })
     const reused = shards.flatMap(filesOf).filter(({ sha256 }) => this.#reused.has(sha256))
-    this.#done({
+    return {
       backup,
       readBytes: this.#sources.readBytes,
       reusedBytes: reused.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
@@ -273,42 +263,34 @@ class OnlineBackup {
         return reason === undefined ? [] : [{ shard, reason }]
       }),
       pruned: keep === undefined ? undefined : this.#writer.prune(keep),
-    })
+    }
   }
 
-  /** Makes one attempt to copy each log, `copiesMax` at a time. `done` gets those that no replica could supply. */
-  #copyAll(targets: readonly Target[], done: (unread: Unread[]) => void): void {
+  #copyCommitted(logs: readonly ListedLog[]): Task<Unread[]> {
+    return this.#copyAll(logs.map((log) => ({ shard: log.shard, index: committedIn(log) })))
+  }
+
+  /** Makes one attempt to copy each log, `copiesMax` at a time. Returns those that no replica could supply. */
+  *#copyAll(targets: readonly Target[]): Task<Unread[]> {
+    const queue = targets.values()
     const unread: Unread[] = []
-    let [started, running] = [0, 0]
-    let isStarting = false
-    const ended = ({ shard, index }: Target, outcome: CopyOutcome): void => {
+    yield* all(Array.from({ length: copiesMax }, () => this.#copyFrom(queue, unread)))
+    return unread
+  }
+
+  *#copyFrom(queue: Iterable<Target>, unread: Unread[]): Task {
+    for (const { shard, index } of queue) {
+      const outcome = yield* this.#copyOf(shard).copyTo(index)
       if (outcome === 'overtaken') throw this.#overtakenError(shard)
       if (outcome !== 'copied') unread.push({ shard, index, ...outcome })
-      running -= 1
-      // A log that is complete already ends synchronously, and thousands of them must not deepen the stack.
-      if (!isStarting) startMore()
     }
-    const startMore = (): void => {
-      isStarting = true
-      while (running < copiesMax && started < targets.length) {
-        const target = targets[started]!
-        started += 1
-        running += 1
-        this.#copyOf(target.shard).copyTo(target.index, (outcome) => ended(target, outcome))
-      }
-      isStarting = false
-      if (running === 0) done(unread)
-    }
-    startMore()
   }
 
-  #listAgain(then: () => void): void {
-    list(this.#run, this.#options, (listing) => {
-      this.#sources.listing = listing
-      this.#totalBytes = listedBytes(listing)
-      for (const [topicId, name] of listing.topics) this.#names.set(topicId, name)
-      then()
-    })
+  *#listAgain(): Task {
+    const listing = yield* listLogs(this.#run)
+    this.#sources.listing = listing
+    this.#totalBytes = listedBytes(listing)
+    for (const [topicId, name] of listing.topics) this.#names.set(topicId, name)
   }
 
   #copyOf(shard: ShardId): LogCopy {

@@ -1,7 +1,8 @@
-// What the parts of one online backup share: requests to nodes, timers, and the end of the run. Every callback passes
-// through here, so an exception anywhere fails the run once, and nothing touches the directory after the run has ended.
+// What the parts of one online backup share: requests to nodes, timers, and the end of the run. No reply or timer
+// reaches a task after the run has ended, so nothing touches the directory from then on.
 import type { Host, TimerHandle } from '@quorate/actors'
-import type { Respond } from '@quorate/node/api/request'
+import type { Outcome } from '@quorate/node/api/request'
+import { sleep, type Task, type TaskHost, waitFor } from '@quorate/node/api/task'
 import { type Chunks, type ErrorCode, joinChunks, QuorateError } from '@quorate/protocol'
 import {
   type NodeRequest,
@@ -11,7 +12,12 @@ import {
   validated,
 } from '@quorate/protocol/private'
 
-export type RunHost = Pick<Host, 'monotonicMs' | 'setTimer' | 'clearTimer'>
+export interface BackupRunOptions {
+  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'clearTimer'>
+  readonly request: RequestNode
+  /** Called each time that a step has failed and will be retried. */
+  waiting?(obstacle: string): void
+}
 
 /** How long a step is retried without progress before the backup fails. */
 export const giveUpMs = 60_000
@@ -29,96 +35,84 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set([
 
 type Target = Omit<NodeRequest, 'timeoutMs'>
 
-export class Run {
-  readonly #host: RunHost
-  readonly #request: RequestNode
-  readonly #failed: (error: unknown) => void
+export class BackupRun implements TaskHost {
+  readonly #options: BackupRunOptions
   readonly #timers = new Set<TimerHandle>()
   #hasEnded = false
 
-  /** `failed` is called with the first exception of a callback. */
-  constructor(host: RunHost, request: RequestNode, failed: (error: unknown) => void) {
-    this.#host = host
-    this.#request = request
-    this.#failed = failed
+  constructor(options: BackupRunOptions) {
+    this.#options = options
   }
 
-  nowMs(): number {
-    return this.#host.monotonicMs()
+  monotonicMs(): number {
+    return this.#options.host.monotonicMs()
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded
   }
 
   /** Cancels the timers, and ignores all replies from now on. */
   end(): void {
     this.#hasEnded = true
-    for (const timer of this.#timers) this.#host.clearTimer(timer)
+    for (const timer of this.#timers) this.#options.host.clearTimer(timer)
     this.#timers.clear()
   }
 
   after(delayMs: number, run: () => void): void {
-    const timer = this.#host.setTimer(() => {
+    if (this.#hasEnded) return
+    const timer = this.#options.host.setTimer(() => {
       this.#timers.delete(timer)
-      this.#guard(run)
+      run()
     }, delayMs)
     this.#timers.add(timer)
   }
 
-  /** Sends a request once. An error that cannot pass fails the run instead of reaching `done`. */
-  send(target: Target, done: Respond<Chunks>): void {
-    this.#request({ ...target, timeoutMs: requestTimeoutMs }, (error, reply) =>
-      this.#guard(() => {
-        if (error?.code === 'QUORATE_UNKNOWN_SUBJECT') {
-          const detail = 'online backups need a newer version of quorate on every node'
-          throw new QuorateError('QUORATE_UNSUPPORTED', detail)
-        }
-        if (error !== undefined && finalCodes.has(error.code)) throw error
-        done(error === undefined ? { value: reply! } : { error })
+  /** Sends a request once. It returns an error that another attempt may avoid, and throws any other. */
+  *send(target: Target): Task<Outcome<Chunks>> {
+    const outcome = yield* waitFor<Outcome<Chunks>>((resume) =>
+      this.#options.request({ ...target, timeoutMs: requestTimeoutMs }, (error, reply) => {
+        if (!this.#hasEnded) resume(error === undefined ? { value: reply! } : { error })
       }),
     )
+    if ('value' in outcome) return outcome
+    if (outcome.error.code === 'QUORATE_UNKNOWN_SUBJECT') {
+      const detail = 'online backups need a newer version of quorate on every node'
+      throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+    }
+    if (finalCodes.has(outcome.error.code)) throw outcome.error
+    return outcome
   }
 
   /** Works like `send` for an operation with a JSON reply, which it validates. */
-  call<Each extends 'backup-logs' | 'backup-cut'>(
+  *call<Each extends 'backup-logs' | 'backup-cut'>(
     target: Target & { readonly verb: Each },
-    done: Respond<ReplyOf<Each>>,
-  ): void {
+  ): Task<Outcome<ReplyOf<Each>>> {
     const { verb } = target
-    this.send(target, (outcome) => {
-      if ('error' in outcome) done(outcome)
-      else {
-        const json: unknown = JSON.parse(new TextDecoder().decode(joinChunks(outcome.value)))
-        done({ value: validated(operationOf(verb).reply, json, `the reply to ${verb}`) })
-      }
-    })
+    const outcome = yield* this.send(target)
+    if ('error' in outcome) return outcome
+    const json: unknown = JSON.parse(new TextDecoder().decode(joinChunks(outcome.value)))
+    return { value: validated(operationOf(verb).reply, json, `the reply to ${verb}`) }
   }
 
   /**
-   * Repeats an attempt every `delayMs` until it succeeds. After `giveUpMs` the run fails with an error that starts with
+   * Repeats an attempt every `delayMs` until it succeeds. After `giveUpMs` it throws an error that starts with
    * `failure` and names the last obstacle.
    */
-  retry<Value>(
+  *retry<Value>(
     failure: string,
-    attempt: (waitedMs: number, done: Respond<Value>) => void,
-    done: (value: Value) => void,
+    attempt: (waitedMs: number) => Task<Outcome<Value>>,
     delayMs: number = retryMs,
-  ): void {
-    const sinceMs = this.nowMs()
-    const again = (): void =>
-      attempt(this.nowMs() - sinceMs, (outcome) => {
-        if ('value' in outcome) done(outcome.value)
-        else if (this.nowMs() - sinceMs < giveUpMs) this.after(delayMs, again)
-        else throw incomplete(`${failure} for 1 minute: ${obstacleOf(outcome.error)}`)
-      })
-    again()
-  }
-
-  #guard(run: () => void): void {
-    if (this.#hasEnded) return
-    try {
-      run()
-    } catch (error) {
-      // An exception after the end comes from the caller's own `done`, which must not be called a second time.
-      if (this.#hasEnded) throw error
-      this.#failed(error)
+  ): Task<Value> {
+    const sinceMs = this.monotonicMs()
+    for (;;) {
+      const outcome = yield* attempt(this.monotonicMs() - sinceMs)
+      if ('value' in outcome) return outcome.value
+      const obstacle = obstacleOf(outcome.error)
+      this.#options.waiting?.(obstacle)
+      if (this.monotonicMs() - sinceMs >= giveUpMs)
+        throw incomplete(`${failure} for 1 minute: ${obstacle}`)
+      yield* sleep(delayMs)
     }
   }
 }

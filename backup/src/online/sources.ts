@@ -1,13 +1,14 @@
 // Chooses the replica for each read of a backup, and keeps the reads from each node within the rate limit. Followers
 // come first, because a leader also serves producers and consumers.
 
-import type { Respond } from '@quorate/node/api/request'
+import type { Outcome } from '@quorate/node/api/request'
+import { sleep, type Task, waitFor } from '@quorate/node/api/task'
 import { type BackupPiece, decodeBackupPiece } from '@quorate/node/replication/backup-piece'
 import { type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import type { BackupReadRequest } from '@quorate/protocol/private'
 import { committedIn, type ListedReplica, type Listing } from './listing.ts'
-import { giveUpMs, incomplete, type Run } from './run.ts'
+import { type BackupRun, giveUpMs, incomplete } from './run.ts'
 
 /** The number of reads of data that one node serves at a time. A second one hides the round trip. */
 const readsPerNodeMax = 2
@@ -32,14 +33,14 @@ interface NodeReads {
 export class Sources {
   /** The bytes of states and entries that have arrived. */
   readBytes = 0
-  readonly #run: Run
+  readonly #run: BackupRun
   readonly #bytesPerMs: number
   readonly #nodes = new Map<string, NodeReads>()
   #listing: Listing
   /** The nodes that have failed since the listing. They are not asked again before the next listing. */
   readonly #unreachable = new Map<string, QuorateError>()
 
-  constructor(run: Run, listing: Listing, bytesPerSecond: number) {
+  constructor(run: BackupRun, listing: Listing, bytesPerSecond: number) {
     this.#run = run
     this.#listing = listing
     this.#bytesPerMs = bytesPerSecond / 1000
@@ -64,7 +65,7 @@ export class Sources {
     const log = this.#listing.logs.get(shardKey(shard))
     if (log === undefined) return undefined
     const committed = committedIn(log)
-    const nowMs = this.#run.nowMs()
+    const nowMs = this.#run.monotonicMs()
     const rank = ({ isLeader, commitIndex }: ListedReplica): number =>
       isLeader ? 1 : committed - commitIndex > lagMax ? 2 : 0
     const waitMs = ({ node }: ListedReplica): number =>
@@ -77,40 +78,40 @@ export class Sources {
   }
 
   /** Reads one piece. After QUORATE_OVERLOADED the caller may ask again at once, because the next read will wait. */
-  read(replica: ListedReplica, body: BackupReadRequest, done: Respond<BackupPiece>): void {
+  *read(replica: ListedReplica, body: BackupReadRequest): Task<Outcome<BackupPiece>> {
     const reads = this.#readsOf(replica.node)
-    const send = (): void => {
-      reads.inFlight += 1
-      this.#send(replica, body, (outcome) => {
-        reads.inFlight -= 1
-        const nowMs = this.#run.nowMs()
-        if ('value' in outcome) {
-          const { byteLength } = outcome.value.data
-          this.readBytes += byteLength
-          reads.busySinceMs = undefined
-          const fromMs = Math.max(reads.notBeforeMs, nowMs - creditMs)
-          reads.notBeforeMs = fromMs + byteLength / this.#bytesPerMs
-        } else if (outcome.error.code === 'QUORATE_OVERLOADED') {
-          reads.notBeforeMs = Math.max(reads.notBeforeMs, nowMs + yieldMs)
-          reads.busySinceMs ??= nowMs
-          if (nowMs - reads.busySinceMs >= giveUpMs) {
-            const detail = `${replica.node} has been overloaded for 1 minute`
-            this.#unreachable.set(replica.node, incomplete(detail))
-          }
-        }
-        done(outcome)
-        this.#startDue(reads)
-      })
+    yield* waitFor((resume) => {
+      reads.waiting.push(resume)
+      this.#startDue(reads)
+    })
+    const outcome = yield* this.#send(replica, body)
+    reads.inFlight -= 1
+    const nowMs = this.#run.monotonicMs()
+    if ('value' in outcome) {
+      const { byteLength } = outcome.value.data
+      this.readBytes += byteLength
+      reads.busySinceMs = undefined
+      const fromMs = Math.max(reads.notBeforeMs, nowMs - creditMs)
+      reads.notBeforeMs = fromMs + byteLength / this.#bytesPerMs
+    } else if (outcome.error.code === 'QUORATE_OVERLOADED') {
+      reads.notBeforeMs = Math.max(reads.notBeforeMs, nowMs + yieldMs)
+      reads.busySinceMs ??= nowMs
+      if (nowMs - reads.busySinceMs >= giveUpMs) {
+        const detail = `${replica.node} has been overloaded for 1 minute`
+        this.#unreachable.set(replica.node, incomplete(detail))
+      }
     }
-    reads.waiting.push(send)
     this.#startDue(reads)
+    return outcome
   }
 
   #startDue(reads: NodeReads): void {
     while (reads.waiting.length > 0 && reads.inFlight < readsPerNodeMax && !reads.isTimerSet) {
-      const waitMs = reads.notBeforeMs - this.#run.nowMs()
-      if (waitMs <= 0) reads.waiting.shift()!()
-      else {
+      const waitMs = reads.notBeforeMs - this.#run.monotonicMs()
+      if (waitMs <= 0) {
+        reads.inFlight += 1
+        reads.waiting.shift()!()
+      } else {
         reads.isTimerSet = true
         this.#run.after(Math.ceil(waitMs), () => {
           reads.isTimerSet = false
@@ -120,30 +121,28 @@ export class Sources {
     }
   }
 
-  #send({ node, address }: ListedReplica, body: object, done: Respond<BackupPiece>): void {
+  *#send({ node, address }: ListedReplica, body: object): Task<Outcome<BackupPiece>> {
     // A read that was waiting for its turn need not also wait for the timeout of a node that has just failed.
     const known = this.#unreachable.get(node)
     if (known !== undefined) {
-      this.#run.after(0, () => done({ error: known }))
-      return
+      yield* sleep(0)
+      return { error: known }
     }
-    this.#run.send({ address, verb: 'backup-read', body }, (outcome) => {
-      if ('error' in outcome) {
-        const { error } = outcome
-        if (error.code === 'QUORATE_CONNECTION_FAILED') this.#unreachable.set(node, error)
-        done(outcome)
-        return
-      }
-      const piece = decodeBackupPiece(outcome.value)
-      if (piece !== undefined) done({ value: piece })
-      else done({ error: new QuorateError('QUORATE_INTERNAL', 'the reply cannot be decoded') })
-    })
+    const outcome = yield* this.#run.send({ address, verb: 'backup-read', body })
+    if ('error' in outcome) {
+      const { error } = outcome
+      if (error.code === 'QUORATE_CONNECTION_FAILED') this.#unreachable.set(node, error)
+      return outcome
+    }
+    const piece = decodeBackupPiece(outcome.value)
+    if (piece !== undefined) return { value: piece }
+    return { error: new QuorateError('QUORATE_INTERNAL', 'the reply cannot be decoded') }
   }
 
   #readsOf(node: string): NodeReads {
     let reads = this.#nodes.get(node)
     if (reads === undefined) {
-      reads = { notBeforeMs: this.#run.nowMs(), inFlight: 0, waiting: [], isTimerSet: false }
+      reads = { notBeforeMs: this.#run.monotonicMs(), inFlight: 0, waiting: [], isTimerSet: false }
       this.#nodes.set(node, reads)
     }
     return reads

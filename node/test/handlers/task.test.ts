@@ -1,0 +1,129 @@
+import { QuorateError } from '@quorate/protocol'
+import { expect, test } from 'vitest'
+import {
+  all,
+  deadlineIn,
+  resultOf,
+  runTask,
+  sleep,
+  spawn,
+  type Task,
+  waitFor,
+  within,
+} from '../../src/api/task.ts'
+import { FakeNode } from './fake-node.ts'
+
+function started(task: Task<unknown>, deadlineMs?: number) {
+  const host = new FakeNode()
+  const results: unknown[] = []
+  const errors: unknown[] = []
+  runTask({ host, deadlineMs, failed: (error) => errors.push(error) }, task, (result) =>
+    results.push(result),
+  )
+  return { host, results, errors }
+}
+
+/** Returns the value after a delay, or throws it if it is an error. */
+function* after(delayMs: number, value: unknown) {
+  yield* sleep(delayMs)
+  if (value instanceof Error) throw value
+  return value
+}
+
+function* caught(task: Task<unknown>) {
+  try {
+    return yield* task
+  } catch (error) {
+    return { caught: error }
+  }
+}
+
+const first = new QuorateError('QUORATE_TIMEOUT')
+const second = new Error('second')
+
+test('a task continues inside the callback, and a repeated callback does not end its next wait', () => {
+  const callbacks: ((value: string) => void)[] = []
+  const next = () => waitFor<string>((resume) => callbacks.push(resume))
+  function* task() {
+    return [yield* next(), yield* next()]
+  }
+  const { results } = started(task())
+  callbacks[0]!('a')
+  callbacks[0]!('again')
+  expect(results).toEqual([])
+  callbacks[1]!('b')
+  expect(results).toEqual([['a', 'b']])
+})
+
+test('waits that end at once do not deepen the stack', () => {
+  function* task() {
+    let sum = 0
+    while (sum < 100_000) sum += yield* waitFor<number>((resume) => resume(1))
+    return sum
+  }
+  expect(started(task()).results).toEqual([100_000])
+})
+
+test('an exception reaches the scope and not the code that called back', () => {
+  const { host, results, errors } = started(after(5, second))
+  host.pass(5)
+  expect([results, errors]).toEqual([[], [second]])
+})
+
+test('a task can catch the error of an outcome, and an exception from starting a wait', () => {
+  const failing = resultOf((done) => done({ error: first }))
+  const throwing = waitFor(() => {
+    throw second
+  })
+  const { results } = started(all([caught(failing), caught(throwing)]))
+  expect(results).toEqual([[{ caught: first }, { caught: second }]])
+})
+
+test('concurrent tasks give their results in order, as soon as the slowest has ended', () => {
+  const { host, results } = started(all([after(9, 'slow'), after(2, 'fast'), all([])]))
+  host.pass(8)
+  expect(results).toEqual([])
+  host.pass(1)
+  expect(results).toEqual([['slow', 'fast', []]])
+})
+
+test('the first exception of concurrent tasks is thrown, and a later one is not lost', () => {
+  const { host, results, errors } = started(caught(all([after(9, second), after(2, first)])))
+  host.pass(2)
+  expect([results, errors]).toEqual([[{ caught: first }], []])
+  host.pass(7)
+  expect(errors).toEqual([second])
+})
+
+test('a task that outlasts its time limit or its parent goes on', () => {
+  const { host, results, errors } = started(
+    all<unknown>([
+      within(5, after(4, 'early')),
+      within(5, after(6, first)),
+      spawn(after(7, second)),
+    ]),
+  )
+  host.pass(5)
+  expect([results, errors]).toEqual([[['early', undefined, undefined]], []])
+  host.pass(2)
+  expect(errors).toEqual([first, second])
+})
+
+test.each([
+  [undefined, [200, 150, 100, 50]],
+  [120, [120, 70, 20]],
+])(
+  'attempts end before the earlier of their own deadline and the deadline %s of the scope',
+  (deadlineMs, expected) => {
+    function* task() {
+      const deadline = yield* deadlineIn(200)
+      const left = []
+      do left.push(deadline.leftMs())
+      while (yield* deadline.backOff(50))
+      return left
+    }
+    const { host, results } = started(all([task()]), deadlineMs)
+    host.pass(1000)
+    expect(results).toEqual([[expected]])
+  },
+)
