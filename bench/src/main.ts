@@ -6,55 +6,39 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
-import { consoleAtScale } from './console/console.ts'
-import { coreMessaging } from './core-messaging.ts'
 import { delay } from './delay/delay.ts'
 import { schedules } from './delay/schedules.ts'
 import { timers } from './delay/timers.ts'
 import { failover } from './failover.ts'
-import { manyGroups } from './groups/many.ts'
-import { groupMembers } from './groups/members.ts'
-import { groupSpeed } from './groups/speed.ts'
-import { groupUnsettled } from './groups/unsettled.ts'
 import { type GrowthOptions, growth } from './growth/growth.ts'
-import { halfMessages } from './half-messages.ts'
 import { largeCluster } from './large-cluster/large-cluster.ts'
-import { largeState } from './large-state/large-state.ts'
 import { latency } from './latency.ts'
 import { limit } from './limit.ts'
-import { overload } from './overload/overload.ts'
 import { manyPartitions } from './partitions.ts'
 import { fabric } from './peers/fabric.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { defaultFile, newReport, type Outcome, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
-import { sendCpu } from './send-cpu/send-cpu.ts'
 import { simulation } from './simulation.ts'
 import { steady } from './steady.ts'
 import { throughput } from './throughput.ts'
 import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          limit, throughput, latency, failover, partitions, steady, simulation, half-messages,
-                transactions, delay, core-messaging, large-state, groups, members, unsettled, many-groups,
-                overload, security, growth, large-cluster, console, peers, fabric, timers, schedules, send-cpu,
-                backup or all
+  WHAT          peers, fabric, throughput, latency, transactions, failover, steady, growth, partitions,
+                timers, schedules, delay, security, backup, simulation, large-cluster, limit or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1.5 for fabric, 1 for growth,
-                16 for console, and 30 for schedules)
-  --rounds N    of throughput, latency, large-state, groups, overload, simulation, console and fabric (default 3),
-                of partitions and growth (default 1), of peers (default 5), of backup (default 6), and of send-cpu (default 12)
+                and 30 for schedules)
+  --rounds N    of throughput, latency, transactions, simulation and fabric (default 3),
+                of partitions and growth (default 1), of peers (default 5), and of backup (default 6)
   --minutes N   of steady (default 10) and security (default 4)
-  --records N   of groups, delay and timers (default 1000000), members (60000), schedules (10000), and
-                unsettled and console (10000000)
-  --partitions N, --groups N
-                of console (default 1000 and 100)
+  --records N   of delay and timers (default 1000000), and of schedules (default 10000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
                 the larger sizes of growth (default 1000, 500, 100 and 100000)
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
-  --views A,B   console: measure only these views
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
@@ -65,8 +49,7 @@ const usage = `npm run bench -- WHAT [options]
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers: also measure the quorate in DIR, with its own client; may be repeated
-                send-cpu: the checkout whose client is compared with this one
-  --profile     throughput and groups: print where the time of a leader goes
+  --profile     throughput: print where the time of a leader goes
   --out FILE    report, without ending (default bench/results/DATE-WHAT)
 `
 
@@ -81,7 +64,6 @@ const flags = {
   nodes: { type: 'string', default: '5' },
   gib: { type: 'string', default: '10' },
   rate: { type: 'string' },
-  views: { type: 'string' },
   systems: { type: 'string' },
   parts: { type: 'string' },
   'warm-up': { type: 'string' },
@@ -116,24 +98,14 @@ async function main(): Promise<number> {
     latency: () => latency(options),
     failover,
     transactions: () => transactions(rounds, seconds),
-    overload: () => overload(rounds, seconds),
     security: () => security({ minutes, seconds }),
     partitions: () => manyPartitions(rounds),
-    'half-messages': () => halfMessages({ ...options, profile: values.profile }),
-    'core-messaging': coreMessaging,
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
-    'large-state': () => largeState(rounds, dataFolder),
-    groups: () => groupSpeed({ ...options, records: records(1_000_000), profile: values.profile }),
-    members: () => groupMembers(records(60_000)),
-    unsettled: () => groupUnsettled(records(10_000_000)),
-    delay: () => delay(records(1_000_000), seconds),
+    delay: () => delay(records(1_000_000)),
     timers: () => timers(records(1_000_000)),
     schedules: () => schedules(records(10_000), seconds),
-    'send-cpu': () => sendCpu(rounds, values.checkout),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
-    'many-groups': manyGroups,
-    console: () => consoleAtScale({ ...options, ...consoleOptionsOf(values, records(10_000_000)) }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
@@ -165,14 +137,10 @@ async function main(): Promise<number> {
 /** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
 function numbersOf(what: string, values: Values): number[] {
   const givenRounds =
-    values.rounds ??
-    ({ partitions: '1', peers: '5', growth: '1', 'send-cpu': '12', backup: '6' }[what] || '3')
+    values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', backup: '6' }[what] || '3')
   const givenSeconds =
     values.seconds ??
-    ({ security: '0.2', console: '16', peers: '2', fabric: '1.5', growth: '1', schedules: '30' }[
-      what
-    ] ||
-      '5')
+    ({ security: '0.2', peers: '2', fabric: '1.5', growth: '1', schedules: '30' }[what] || '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,
@@ -204,11 +172,6 @@ function backupOptionsOf(values: Values): Omit<BackupOptions, 'rounds' | 'dataFo
   const warmUpSeconds = Number(values['warm-up'] ?? 10)
   const parts = values.parts?.split(',')
   return { gibibytes: Number(values.gib), warmUpSeconds, rate: values.rate, parts }
-}
-
-function consoleOptionsOf(values: Values, records: number) {
-  const [partitions, groups] = [Number(values.partitions), Number(values.groups)]
-  return { partitions, groups, records, views: values.views?.split(',') }
 }
 
 function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'> {

@@ -18,7 +18,7 @@ export async function sendAsFastAsPossible(
   name: string,
   seconds: number,
 ): Promise<SendRate> {
-  const target = topic(name, { codec: 'bytes' })
+  const target = bytesTopic(name)
   const producer = client.producer()
   const startMs = performance.now()
   const untilMs = startMs + seconds * 1000
@@ -59,7 +59,7 @@ export async function sendAtRate(
   seconds: number,
   into: Histogram,
 ): Promise<void> {
-  const target = topic(name, { codec: 'bytes' })
+  const target = bytesTopic(name)
   const producer = client.producer()
   await atRate(perSecond, seconds, () => {
     const startMs = performance.now()
@@ -76,7 +76,7 @@ export async function streamAtRate(
   seconds: number,
   into: Histogram,
 ): Promise<void> {
-  const target = topic(name, { codec: 'bytes' })
+  const target = bytesTopic(name)
   const producer = client.producer()
   const stream = client.stream(target, { from: 'latest' })
   await stream.ready()
@@ -94,40 +94,13 @@ export async function streamAtRate(
   await producer.close()
 }
 
-/** As `sendAtRate`, with a group: time until each record is acknowledged, and until its handler has it. */
-export async function consumeAtRate(
-  client: Client,
-  name: string,
-  perSecond: number,
-  seconds: number,
-  into: { readonly acked: Histogram; readonly handled: Histogram },
-): Promise<void> {
-  const target = bytesTopic(name)
-  const group = `paced-${Math.round(performance.now())}`
-  const all = Promise.withResolvers<void>()
-  await using producer = client.producer()
-  await using _consumer = await client.consume(
-    target,
-    { group, from: 'latest' },
-    ({ value: bytes }) => {
-      record(into.handled, new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0))
-      if (into.handled.totalCount === Math.round(perSecond * seconds)) all.resolve()
-    },
-  )
-  await atRate(perSecond, seconds, () => {
-    const startMs = performance.now()
-    return sendStamped(producer, target).then(() => record(into.acked, startMs))
-  })
-  await all.promise
-}
-
 /** Sends and reads at once for the time; the rate at which records come out of the stream. */
 export async function streamAsFastAsPossible(
   client: Client,
   name: string,
   seconds: number,
 ): Promise<SendRate> {
-  const stream = client.stream(topic(name, { codec: 'bytes' }), { from: 'latest' })
+  const stream = client.stream(bytesTopic(name), { from: 'latest' })
   await stream.ready()
   const startMs = performance.now()
   let expected = Number.POSITIVE_INFINITY

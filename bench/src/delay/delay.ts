@@ -1,16 +1,14 @@
-// What delayed records and idempotency keys cost in one partition: sends a second, the leader's memory for
-// each, and the time that a new leader takes with them. Then how they are released: releases.ts.
+// Measures the memory that the leader of one partition needs for each delayed record and each idempotency key.
 import { type SendOptions, topic } from '@quorate/client'
 import { memoryArguments, memoryInUse, PlannedCluster } from '@quorate/cluster-tests'
 import type { Outcome } from '../report.ts'
 import { rounded, thousands } from '../statistics.ts'
-import { burst, lateness } from './releases.ts'
 import { scattered, sendAll, value } from './sends.ts'
 
 const bench = topic('bench', { codec: 'bytes' })
 const dayMs = 86_400_000
 
-export async function delay(records: number, seconds: number): Promise<Outcome> {
+export async function delay(records: number): Promise<Outcome> {
   const firstMs = Date.now() + dayMs
   const delayed = await remembered('delayed', records, (record) => ({
     delay: new Date(firstMs + scattered(record, records)),
@@ -18,14 +16,7 @@ export async function delay(records: number, seconds: number): Promise<Outcome> 
   const keyed = await remembered('keyed', records, (record) => ({
     idempotencyKey: `order/${record}`,
   }))
-  await using cluster = await PlannedCluster.start()
-  const client = await cluster.connect()
-  const rows = [
-    ...delayed.rows,
-    ...keyed.rows,
-    ...(await lateness(client, seconds)),
-    ...(await burst(client, records, delayed.rate)),
-  ]
+  const rows = [...delayed, ...keyed]
   const title = `${thousands(records)} records of ${value.length} bytes in one partition`
   const note =
     "Due times are distinct. Memory is what the leader's heap and buffers grew by, after collections. As many plain records went before, to fill the log's cache: with few records its growth is counted too."
@@ -36,7 +27,7 @@ async function remembered(
   kind: string,
   records: number,
   optionsOf: (record: number) => SendOptions & { readonly delay?: Date },
-): Promise<{ rate: number; rows: string[][] }> {
+): Promise<string[][]> {
   await using cluster = await PlannedCluster.start({ runtimeArguments: memoryArguments })
   const client = await cluster.connect()
   await client.admin.createTopic(bench, { partitions: 1 })
@@ -49,20 +40,8 @@ async function remembered(
   const [heap, buffers] = (['heapUsed', 'external'] as const).map((part) =>
     rounded((after[part] - before[part]) / records, 0),
   )
-  await using stream = client.stream(bench, { from: 'latest' })
-  await stream.ready()
-  const killedMs = performance.now()
-  await leader.kill()
-  await producer.send(bench, value, { delay: 0 })
-  await stream.next()
-  const rows = [
+  return [
     [`${kind} sends`, `${thousands(rate)}/s (plain: ${thousands(plainRate)}/s)`],
     ['… memory for each: heap + buffers', `${heap} + ${buffers} B`],
-    [
-      '… from SIGKILL of the leader to a release by the next',
-      `${thousands(performance.now() - killedMs)} ms`,
-    ],
   ]
-  for (const row of rows) process.stderr.write(`${row.join(': ')}\n`)
-  return { rate, rows }
 }

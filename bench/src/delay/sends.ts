@@ -1,5 +1,5 @@
 // The load of the benchmark of delays and keys: records of 200 bytes, many on their way at once.
-import { perSecond } from '../groups/keyed-load.ts'
+import { perSecond } from '../keyed-load.ts'
 
 export const value: Uint8Array = new Uint8Array(200).fill(0x78)
 const sendsAtOnce = 4000

@@ -2,7 +2,7 @@
 // work whatever the size. The caller deletes the topics afterwards.
 import { type Client, topic } from '@quorate/client'
 import type { PlannedCluster } from '@quorate/cluster-tests'
-import { drain, sendKeyed } from '../groups/keyed-load.ts'
+import { drain, sendKeyed } from '../keyed-load.ts'
 import type { Meter } from './meter.ts'
 
 export interface Run {

@@ -1,5 +1,5 @@
 // Members of a group in processes of their own (worker-main.ts), to be killed and replaced, and what their
-// handlers did, in one order for all. For tests and benchmarks with real processes.
+// handlers did, in one order for all. For tests with real processes.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,9 +1,9 @@
 // Whole nodes whose partition has a state of many slices, chunks and pieces. The ballast objects to the
 // next record when a row is missing, so a replica that takes part afterwards has all of them.
 
-import { addBallast } from '@quorate/laboratory/self-test/faults/ballast'
 import { afterAll, afterEach, expect, test } from 'vitest'
 import { TestCluster } from '../node/cluster.ts'
+import { addBallast } from '../partition/ballast.ts'
 
 const rowBytes = 60_000
 afterAll(addBallast({ rowBytes, rowsMax: 10_000 }))

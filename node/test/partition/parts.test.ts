@@ -1,10 +1,10 @@
-import { ballast } from '@quorate/laboratory/self-test/faults/ballast'
 import { describe, expect, test } from 'vitest'
 import { firstLevel } from '../../src/limits/level.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import { producers } from '../../src/partition/parts/producers.ts'
 import { atLevel } from '../at-level.ts'
+import { ballast } from './ballast.ts'
 import { headerOf, LogBuilder } from './log-builder.ts'
 import { restore, stateOf } from './states.ts'
 

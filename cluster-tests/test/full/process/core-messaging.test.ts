@@ -1,6 +1,5 @@
 // Core messaging between nodes as stock clients see it: nothing is lost while nobody fails, however
-// fast it comes and however workers come and go. `npm run bench -- core-messaging` plays the same with
-// more rounds, and beside stock servers.
+// fast it comes and however workers come and go.
 import { connect } from '@nats-io/transport-node'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, expect, test } from 'vitest'

@@ -1,13 +1,13 @@
 // A part of the partition state machine whose only purpose is to make the state large, by keeping a
-// row of text for each record. Tests and benchmarks add it to their nodes to exercise checkpoints,
+// row of text for each record. Tests add it to their nodes to exercise checkpoints,
 // snapshots and elections at that size. It is also the shortest example of a part
 // (partition/parts/part.ts).
 
-import type { Part, PartKind, PartStep, Section } from '@quorate/node/partition/parts/part'
-import { partKinds } from '@quorate/node/partition/parts/part-kinds'
-import { type Row, type Rows, Table } from '@quorate/node/partition/tables/table'
-import { TableLayer } from '@quorate/node/partition/tables/table-layer'
 import { type FieldReader, QuorateError } from '@quorate/protocol'
+import type { Part, PartKind, PartStep, Section } from '../../src/partition/parts/part.ts'
+import { partKinds } from '../../src/partition/parts/part-kinds.ts'
+import { type Row, type Rows, Table } from '../../src/partition/tables/table.ts'
+import { TableLayer } from '../../src/partition/tables/table-layer.ts'
 
 export interface BallastSize {
   readonly rowBytes: number
