@@ -53,6 +53,7 @@ jobs:
       - run: .ci/install schemathesis
       - run: .ci/install generators
       - run: .ci/install helm
+      - run: .ci/install site
       - run: npm ci
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root

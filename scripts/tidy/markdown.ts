@@ -93,7 +93,13 @@ function linkProblem(repository: Repository, from: string, target: string): stri
   return anchorsOf(document).has(anchor) ? undefined : `'${target}': no such heading`
 }
 
-/** Anchors as GitHub makes them: lower case, punctuation gone, spaces as hyphens, repeats numbered. */
+/** Returns a heading's anchor as GitHub makes it: in lower case, without punctuation, and with hyphens for spaces. */
+export function anchorOf(heading: string): string {
+  const words = heading.toLowerCase().replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
+  return words.trim().replaceAll(/\s/g, '-')
+}
+
+/** Returns all anchors of a page. Repeated headings are numbered. */
 export function anchorsOf({ lines }: SourceFile): Set<string> {
   const anchors = new Set<string>()
   for (const { text } of prose(lines)) {
@@ -101,11 +107,7 @@ export function anchorsOf({ lines }: SourceFile): Set<string> {
     const explicit = /<a (?:id|name)="([^"]+)"/.exec(text)?.[1]
     if (explicit !== undefined) anchors.add(explicit)
     if (heading === undefined) continue
-    const words = heading.replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase()
-    const anchor = words
-      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-      .trim()
-      .replaceAll(/\s/g, '-')
+    const anchor = anchorOf(heading.replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1'))
     let unique = anchor
     for (let i = 1; anchors.has(unique); i += 1) unique = `${anchor}-${i}`
     anchors.add(unique)

@@ -84,6 +84,10 @@ const prerequisites = {
     isMet: () => chromiumPath() !== undefined,
     advice: `Chromium is not installed. ${apt('chromium')}`,
   },
+  site: {
+    isMet: () => existsSync(resolve(import.meta.dirname, '../../../site/node_modules/vitepress')),
+    advice: "The generator of the manual's site is not installed. Run .ci/install site.",
+  },
   runtimes: {
     isMet: () => Object.values(runtimeCommands).every((command) => existsSync(command)),
     advice: 'Bun, Deno and Node 20.0 are not installed. Run .ci/install runtimes.',

@@ -117,6 +117,7 @@ export const elsewhere: readonly Row[] = [
     lines: /^npm run build -w console/,
     notRun: 'it does what `npm ci` has done, while nodes serve the result',
   },
+  { lines: /^npm run site(?::preview)?$/, runBy: 'cluster-tests/test/full/process/site.test.ts' },
   { lines: /^npm run format$/, notRun: 'it rewrites the files under test' },
   {
     lines: /^quorate chaos run /,
