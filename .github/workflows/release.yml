@@ -18,7 +18,7 @@ jobs:
       - name: Check that the tag, the packages and the changelog name the same version
         run: |
           version="${GITHUB_REF_NAME#v}"
-          for manifest in package.json {protocol,raft,actors,client,node}/package.json; do
+          for manifest in package.json {protocol,raft,actors,client,node,backup,laboratory,cli,quorate}/package.json; do
             found="$(jq -r .version "$manifest")"
             if [ "$found" != "$version" ]; then
               echo "The tag is $GITHUB_REF_NAME, but $manifest has version $found." >&2
