@@ -19,7 +19,7 @@ describe('plans', () => {
     [
       'an unknown setting',
       (plan) => ({ ...plan, settings: { ...plan.settings, colour: 1 } }),
-      'settings.colour',
+      'settings has no field "colour"',
     ],
     [
       'a missing setting',

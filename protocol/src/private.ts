@@ -144,6 +144,7 @@ export {
 } from './rights.ts'
 export {
   type AnyFields,
+  type Fields,
   type JsonSchema,
   type Schema,
   type SchemaWithin,

@@ -2,6 +2,7 @@
 // running `dev`. It is a Unix socket in the data directory that only its owner can open, so the
 // network cannot reach it. A connection carries one line of JSON in each direction; the format is
 // internal. The server passes requests to faults.ts.
+
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -9,6 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { dataFolderHolder } from '@quorate/node/storage/folder/lock.io'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { Mismatch, readJson, s } from '@quorate/protocol/private'
 import { GuidedError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
 import {
@@ -25,6 +27,12 @@ export interface ControlRequest {
   /** The id of the node to act on. It is absent for `status`, and for a `heal` of all nodes. */
   readonly id?: string | undefined
 }
+
+const requestSchema = s.anyOf(
+  s.inline({ action: s.oneOf('status') }),
+  s.inline({ action: s.oneOf('heal'), id: s.optional(s.text) }),
+  s.inline({ action: s.oneOf(...faultActions), id: s.text }),
+)
 
 export interface ControlReply {
   readonly nodes?: readonly DevNodeStatus[]
@@ -102,22 +110,12 @@ async function answer(
   faults: Faults,
   consoleUrl: string | undefined,
 ): Promise<ControlReply> {
-  const { action, id } = parseRequest(line)
-  if (action === 'status') return { nodes: await faults.status(), console: consoleUrl }
-  if (action === 'heal' && id === undefined) return { outcomes: await faults.healAll() }
-  const known = faultActions.find((each) => each === action)
-  if (known !== undefined && typeof id === 'string') {
-    return { outcomes: [await faults.apply(known, id)] }
-  }
-  throw new QuorateError('QUORATE_INVALID_REQUEST', 'quorate dev does not know this command')
-}
-
-function parseRequest(line: string): { readonly action?: unknown; readonly id?: unknown } {
-  try {
-    return JSON.parse(line) ?? {}
-  } catch {
-    return {}
-  }
+  const request = readJson(requestSchema, line)
+  if (request instanceof Mismatch)
+    throw new QuorateError('QUORATE_INVALID_REQUEST', 'quorate dev does not know this command')
+  if (request.action === 'status') return { nodes: await faults.status(), console: consoleUrl }
+  if (request.id === undefined) return { outcomes: await faults.healAll() }
+  return { outcomes: [await faults.apply(request.action, request.id)] }
 }
 
 function errorReply(error: Error): ControlReply {

@@ -66,7 +66,7 @@ describe('a history file', () => {
 
   const bad: readonly [string, string][] = [
     ['{"index":', 'line 3: not JSON'],
-    ['[]', 'line 3: expected an object'],
+    ['[]', 'line 3: a line must be an object, but is an array'],
     [line({ f: 'sent' }), 'line 3: f must be one of send, poll'],
     [line({ f: 'toString' }), 'line 3: f must be one of send, poll'],
     [line({ type: 'done' }), 'line 3: type must be one of invoke, ok, fail, info'],
@@ -74,16 +74,22 @@ describe('a history file', () => {
     [line({ timeMs: '1' }), 'line 3: timeMs must be a number, but is the string "1"'],
     [line({ process: 3 }), 'line 3: process must be a string, but is 3'],
     [line({ value: null }), 'line 3: value must be an object, but is null'],
-    [line({ value: { topic: 't' } }), 'line 3: value must be a string, but is missing'],
-    [line({ value: { topic: 't', value: 'x', key: 1 } }), 'line 3: key must be a string or absent'],
-    [line({ f: 'poll', type: 'ok', value: { records: {} } }), 'line 3: records must be an array'],
+    [line({ value: { topic: 't' } }), 'line 3: value.value must be a string, but is missing'],
+    [
+      line({ value: { topic: 't', value: 'x', key: 1 } }),
+      'line 3: value.key must be a string, but is 1',
+    ],
+    [
+      line({ f: 'poll', type: 'ok', value: { records: {} } }),
+      'line 3: value.records must be a list',
+    ],
     [
       line({ f: 'assign', value: { positions: [{ topic: 't' }] } }),
-      'line 3: partition must be a whole',
+      'line 3: value.positions[0].partition must be a whole',
     ],
     [
       line({ f: 'register', value: { register: 'a', do: 'increase' } }),
-      'line 3: do must be one of',
+      'line 3: value.do must be "read", "write" or "compare-and-set", but is the string "increase"',
     ],
   ]
   test.each(bad)('with the line %s is refused with its number', (text, message) => {

@@ -2,7 +2,10 @@
 // so it stays valid when the code that generated it changes. A fault does nothing if its target does not exist,
 // and neither does a crash, stop or pause of a machine that is not running. Any subset of a list of faults is
 // therefore also valid. fault-runner.ts carries the faults out.
+
 import { cannotBe } from '@quorate/node/text/shown-json'
+import { s } from '@quorate/protocol/private'
+import { checked, type ErrorStyle, nameIn } from '../simulator/plan/checked.ts'
 import { invalid } from './invalid.ts'
 
 interface FaultRow {
@@ -105,56 +108,51 @@ export function parseTarget(text: string): FaultTarget | undefined {
 
 const longestMs = 3_600_000
 
+const faultList = s.list(
+  s.object<Fault>({
+    atMs: s.between(0, longestMs),
+    fault: nameIn(faultKinds),
+    target: s.text,
+    forMs: s.between(0, longestMs),
+    afterCalls: s.optional(s.between(1, 1_000_000)),
+  }),
+)
+
+const planSchema = s.object<FaultPlan>({
+  version: s.oneOf(1),
+  seed: s.between(0, Number.MAX_SAFE_INTEGER),
+  nodes: s.oneOf(1, 3, 5),
+  faults: faultList,
+})
+
+const style: ErrorStyle = {
+  name: 'plan',
+  describe: (field, expected, found) => cannotBe(field, found, expected),
+  error: (message) => invalid(`fault plan: ${message}`),
+}
+
 /**
  * Validates a fault plan, such as one parsed from JSON, and returns it. Throws QUORATE_INVALID_ARGUMENT
  * with the name of the first invalid field.
  */
 export function parseFaultPlan(value: unknown): FaultPlan {
-  const { version, seed, nodes, faults } = objectOf(value, 'plan')
-  if (version !== 1) throw wrong('version', version, '1')
-  if (nodes !== 1 && nodes !== 3 && nodes !== 5) throw wrong('nodes', nodes, '1, 3 or 5')
-  if (!Array.isArray(faults)) throw wrong('faults', faults, 'an array')
-  return {
-    version,
-    seed: wholeNumber(seed, 'seed', 0, Number.MAX_SAFE_INTEGER),
-    nodes,
-    faults: faults.map((fault, position) => parseFault(fault, `faults[${position}]`)),
-  }
+  const plan = checked(planSchema, value, style)
+  plan.faults.forEach(checkTarget)
+  return plan
 }
 
-/** Validates one fault. Errors refer to it as `name`. */
-export function parseFault(value: unknown, name: string): Fault {
-  const { atMs, fault, target, forMs, afterCalls } = objectOf(value, name)
-  const kind = faultKinds.find((each) => each === fault)
-  if (kind === undefined) throw wrong(`${name}.fault`, fault, `one of ${faultKinds.join(', ')}`)
-  const aimed = typeof target === 'string' ? parseTarget(target) : undefined
-  if (aimed === undefined) throw wrong(`${name}.target`, target)
-  const roles: readonly TargetRole[] = faultTable[kind].targets
-  if (aimed.role !== 'name' && !roles.includes(aimed.role)) throw wrong(`${name}.target`, target)
-  const checked = {
-    atMs: wholeNumber(atMs, `${name}.atMs`, 0, longestMs),
-    fault: kind,
-    target: String(target),
-    forMs: wholeNumber(forMs, `${name}.forMs`, 0, longestMs),
-  }
-  if (afterCalls === undefined) return checked
-  if (kind !== 'crash' || aimed.role === 'handler') throw wrong(`${name}.afterCalls`, afterCalls)
-  return { ...checked, afterCalls: wholeNumber(afterCalls, `${name}.afterCalls`, 1, 1_000_000) }
+/** Validates a list of faults, as `parseFaultPlan` does for those of a fault plan. */
+export function parseFaults(value: unknown): readonly Fault[] {
+  const { faults } = checked(s.inline({ faults: faultList }), { faults: value }, style)
+  faults.forEach(checkTarget)
+  return faults
 }
 
-function objectOf(value: unknown, name: string): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw wrong(name, value, 'an object')
-  return value as Record<string, unknown>
-}
-
-function wholeNumber(value: unknown, name: string, min: number, max: number): number {
-  if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) {
-    return Number(value)
-  }
-  throw wrong(name, value, `a whole number from ${min} to ${max}`)
-}
-
-function wrong(name: string, value: unknown, expected?: string): Error {
-  return invalid(`fault plan: ${cannotBe(name, value, expected)}`)
+function checkTarget({ fault, target, afterCalls }: Fault, position: number): void {
+  const role = parseTarget(target)?.role
+  const roles: readonly TargetRole[] = faultTable[fault].targets
+  if (role === undefined || (role !== 'name' && !roles.includes(role)))
+    throw style.error(cannotBe(`faults[${position}].target`, target))
+  if (afterCalls !== undefined && (fault !== 'crash' || role === 'handler'))
+    throw style.error(cannotBe(`faults[${position}].afterCalls`, afterCalls))
 }

@@ -11,7 +11,7 @@ import { QuorateError } from '@quorate/protocol'
 import { fileKinds } from '../simulator/plan/fault-table.ts'
 import type { RunTimeline } from '../simulator/report/model.ts'
 import { Driver, stuckMs, type TimeMode } from './driver.ts'
-import { type Fault, parseFault } from './fault.ts'
+import { type Fault, parseFaults } from './fault.ts'
 import { FaultRunner } from './fault-runner.ts'
 import { checkFunction, checkNodes, checkWhole, invalid, isNot } from './invalid.ts'
 import type { FinishedMessage } from './lost-acks.ts'
@@ -346,7 +346,7 @@ export class TestCluster implements AsyncDisposable {
   ): Promise<Result> {
     if (!Array.isArray(faults)) throw isNot('faults', faults, 'a list of faults')
     checkFunction('work', work)
-    const checked = faults.map((fault, position) => parseFault(fault, `faults[${position}]`))
+    const checked = parseFaults(faults)
     this.#wasUnderFaults = true
     const runner = new FaultRunner(this.#world)
     await this.#waits.act('underFaults', () => runner.start(checked))

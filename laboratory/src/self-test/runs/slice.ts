@@ -16,42 +16,47 @@ import {
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { encodingOf, textOf } from '@quorate/node/text/encoding'
-import { isJsonObject, mustBe } from '@quorate/node/text/shown-json'
+import { mustBe } from '@quorate/node/text/shown-json'
+import { type Shape, s } from '@quorate/protocol/private'
+import { anyNumber, checked, nameIn } from '../../simulator/plan/checked.ts'
 import { faultNames } from '../../simulator/plan/fault-table.ts'
 import { probeNames } from '../../simulator/plan/probe-table.ts'
-import { isPlanKind, type PlanKind, planKinds } from '../draw/plan-kinds.ts'
+import { type PlanKind, planKinds } from '../draw/plan-kinds.ts'
 import type { Frequency, SeedTally } from './tally.ts'
 
-export interface Slice {
+const sliceFields = {
+  kind: nameIn(planKinds),
   /** The last commit that changed the simulated code, with a `+` if there were uncommitted changes. */
-  readonly commit: string
-  readonly kind: PlanKind
-  readonly firstSeed: number
-  readonly plans: number
+  commit: s.text,
+  firstSeed: anyNumber,
+  plans: anyNumber,
   /**
    * The number of plans that tested enough to count: at least 10 simulated seconds, 100 acks and one fault
    * that took effect.
    */
-  readonly counted: number
+  counted: anyNumber,
   /** The number of plans in which no send was acknowledged. */
-  readonly zeroAcks: number
-  readonly wallSeconds: number
-  readonly simulatedSeconds: number
-  readonly acked: number
-  readonly events: number
+  zeroAcks: anyNumber,
+  wallSeconds: anyNumber,
+  simulatedSeconds: anyNumber,
+  acked: anyNumber,
+  events: anyNumber,
   /** For each fault, the number of seeds in which it took effect. */
-  readonly faults: Readonly<Record<string, number>>
+  faults: s.dictionary(anyNumber),
   /**
    * For each probe, the number of seeds in which it fired. A probe (observe/probes.ts) either counts a rarely
    * taken branch, or lets the simulation force an unusual but legal decision.
    */
-  readonly coverage: Readonly<Record<string, number>>
+  coverage: s.dictionary(anyNumber),
   /** The seeds that had a violation. */
-  readonly violations: readonly number[]
+  violations: s.list(anyNumber),
   /** The hashes of all runs, concatenated in seed order. Each has 16 hexadecimal digits. */
-  readonly hashes: string
+  hashes: s.text,
 }
 
+export interface Slice extends Shape<typeof sliceFields> {}
+
+const sliceSchema = s.object<Slice>(sliceFields)
 const hashDigits = 16
 
 export function sliceOf(
@@ -93,52 +98,17 @@ export function readSlices(file: string): Slice[] {
   return slices
 }
 
-type FieldRule = readonly [expected: string, fits: (value: unknown) => boolean]
-
-const isNumber = (value: unknown): boolean => typeof value === 'number'
-const aNumber: FieldRule = ['a number', isNumber]
-const aString: FieldRule = ['a string', (value) => typeof value === 'string']
-const counts: FieldRule = [
-  'an object with a number for each name',
-  (value) => isJsonObject(value) && Object.values(value).every(isNumber),
-]
-
-const fieldRules: Readonly<Record<keyof Slice, FieldRule>> = {
-  kind: [
-    `one of ${planKinds.join(', ')}`,
-    (value) => typeof value === 'string' && isPlanKind(value),
-  ],
-  commit: aString,
-  firstSeed: aNumber,
-  plans: aNumber,
-  counted: aNumber,
-  zeroAcks: aNumber,
-  wallSeconds: aNumber,
-  simulatedSeconds: aNumber,
-  acked: aNumber,
-  events: aNumber,
-  faults: counts,
-  coverage: counts,
-  violations: [
-    'an array with only numbers',
-    (value) => Array.isArray(value) && value.every(isNumber),
-  ],
-  hashes: aString,
-}
-
 function parseSlice(text: string, place: string): Slice {
+  const error = (message: string): Error => new Error(`${place}: ${message}`)
   let slice: Slice
   try {
     slice = JSON.parse(text) as Slice
   } catch {
-    throw new Error(`${place}: not JSON`)
+    throw error('not JSON')
   }
-  if (!isJsonObject(slice)) throw new Error(`${place}: ${mustBe('a line', 'an object', slice)}`)
-  for (const [name, [expected, fits]] of Object.entries(fieldRules)) {
-    if (!fits(slice[name])) throw new Error(`${place}: ${mustBe(name, expected, slice[name])}`)
-  }
+  checked(sliceSchema, slice, { name: 'a line', describe: mustBe, error })
   if (slice.hashes.length !== slice.plans * hashDigits)
-    throw new Error(`${place}: hashes must have ${hashDigits} digits for each plan`)
+    throw error(`hashes must have ${hashDigits} digits for each plan`)
   return slice
 }
 

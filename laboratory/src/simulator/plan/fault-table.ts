@@ -463,7 +463,3 @@ export function isDetail(fault: FaultName, detail: unknown): boolean {
 }
 
 export const faultNames = Object.keys(faultTable) as readonly FaultName[]
-
-export function isFault(name: unknown): name is FaultName {
-  return typeof name === 'string' && Object.hasOwn(faultTable, name)
-}

@@ -1,34 +1,45 @@
 // The features that a fault plan combines, as plain data: what is sent to the topics `jobs.*`, and which
 // groups consume them with which settings. What operators do meanwhile is in the plan's steps. plan.ts
 // validates this data, combined-plans.ts generates it, and combined-traffic.ts runs the traffic.
+
 import type { GroupSettings, OrderBy } from '@quorate/protocol'
+import { type Fields, type Schema, type Shape, s } from '@quorate/protocol/private'
+import { omittable } from './checked.ts'
+import { groupsMax, orderBySchema } from './plan-consumers.ts'
+
+/** Every record has one of these values in its header `region`. */
+export const regions = ['eu', 'us', 'asia'] as const
+/** The regions that each filter accepts. The first entry stands for no filter. */
+const regionFilters = [undefined, ['eu'], ['us'], ['eu', 'us']] as const
 
 export interface PlanCombined extends FeatureNumbers {
   readonly groups: readonly CombinedGroup[]
 }
 
-export interface FeatureNumbers {
+const featureFields = {
   /** The number of partitions of each topic. */
-  readonly partitions: number
+  partitions: s.between(1, 10),
   /** Each client sends one record at this interval. */
-  readonly everyMs: number
+  everyMs: s.between(10, 60_000),
   /** The number of distinct keys. With one key, all traffic of a topic is in one partition. */
-  readonly keys: number
+  keys: s.between(1, 1_000),
   /** The time to live of a random half of the records. With 0, no record expires. */
-  readonly ttlMs: number
+  ttlMs: s.between(0, 60_000),
   /**
    * For every fifth record, the handler sends a new record with the same headers and this delay. With 0,
    * handlers send nothing.
    */
-  readonly relayDelayMs: number
+  relayDelayMs: s.between(0, 60_000),
   /**
    * The retention time of the topics, or 0 to delete nothing during the run. The plan's `unsettled` says
    * whether unsettled records are deleted too.
    */
-  readonly retentionMs: number
+  retentionMs: omittable(s.between(0, 600_000)),
   /** The time of the upgrade. Nodes that start earlier are limited to feature level 5. With 0, there is no upgrade. */
-  readonly upgradeAtMs: number
+  upgradeAtMs: s.between(0, 3_600_000),
 }
+
+export interface FeatureNumbers extends Shape<typeof featureFields> {}
 
 export interface CombinedGroup extends MemberNumbers {
   readonly orderBy: OrderBy
@@ -39,34 +50,44 @@ export interface CombinedGroup extends MemberNumbers {
   readonly versions: readonly Version[]
 }
 
-export interface MemberNumbers {
+const memberFields = {
   /** With 1, the group consumes the pattern `jobs.*`. With 0, it consumes only the first topic. */
-  readonly pattern: number
+  pattern: s.between(0, 1),
   /** With 1, each client starts with a different entry of `versions`, so the members ask for conflicting settings. */
-  readonly disagree: number
+  disagree: s.between(0, 1),
   /** The number of clients that consume with a `for await` loop. The others use a handler. */
-  readonly loops: number
+  loops: s.between(0, 100),
   /** The maximum time that a handler or loop body takes. */
-  readonly workMs: number
+  workMs: s.between(0, 5_000),
   /**
    * How many of every 1,000 attempts fail with an ordinary error. `terminalPerMille` and `leavePerMille` give
    * the rates of terminal errors and of leaving the `for await` loop.
    */
-  readonly failPerMille: number
-  readonly terminalPerMille: number
-  readonly leavePerMille: number
+  failPerMille: s.between(0, 1_000),
+  terminalPerMille: s.between(0, 1_000),
+  leavePerMille: s.between(0, 1_000),
+}
+
+export interface MemberNumbers extends Shape<typeof memberFields> {}
+
+const versionFields = {
+  /** The rate limit in deliveries per second, or 0 for no limit. */
+  rate: s.between(0, 20),
+  /** The group's filter, as an index into `regionFilters`. */
+  filter: s.between(0, regionFilters.length - 1),
+  attempts: s.between(1, 100),
 }
 
 /** The group settings that one version of a program asks for. */
-export interface Version {
-  /** The rate limit in deliveries per second, or 0 for no limit. */
-  readonly rate: number
-  /** The group's filter, as an index into `regionFilters`. */
-  readonly filter: number
-  readonly attempts: number
+export interface Version extends Shape<typeof versionFields> {}
+
+function nonEmptyList<Item>(fields: Fields<Item>): Schema<readonly Item[]> {
+  return s.refined(s.list(s.closed(s.object<Item>(fields)), groupsMax), { minItems: 1 })
 }
 
-type Ranges<Shape> = { readonly [Name in keyof Shape]: readonly [number, number] }
+const versions = nonEmptyList<Version>(versionFields)
+const groups = nonEmptyList<CombinedGroup>({ orderBy: orderBySchema, versions, ...memberFields })
+export const combinedSchema = s.closed(s.object<PlanCombined>({ ...featureFields, groups }))
 
 export const topicPattern = 'jobs.*'
 /**
@@ -77,37 +98,6 @@ export const jobTopics = ['jobs.a', 'jobs.b', 'jobs.c', 'jobs.d'] as const
 export const firstTopics = 2
 /** A degraded cluster refuses sends to this topic. */
 export const unimportantTopic: string = jobTopics[1]
-
-/** Every record has one of these values in its header `region`. */
-export const regions = ['eu', 'us', 'asia'] as const
-/** The regions that each filter accepts. The first entry stands for no filter. */
-const regionFilters = [undefined, ['eu'], ['us'], ['eu', 'us']] as const
-
-export const featureRanges: Ranges<FeatureNumbers> = {
-  partitions: [1, 10],
-  everyMs: [10, 60_000],
-  keys: [1, 1_000],
-  ttlMs: [0, 60_000],
-  relayDelayMs: [0, 60_000],
-  retentionMs: [0, 600_000],
-  upgradeAtMs: [0, 3_600_000],
-}
-
-export const memberRanges: Ranges<MemberNumbers> = {
-  pattern: [0, 1],
-  disagree: [0, 1],
-  loops: [0, 100],
-  workMs: [0, 5_000],
-  failPerMille: [0, 1_000],
-  terminalPerMille: [0, 1_000],
-  leavePerMille: [0, 1_000],
-}
-
-export const versionRanges: Ranges<Version> = {
-  rate: [0, 20],
-  filter: [0, regionFilters.length - 1],
-  attempts: [1, 100],
-}
 
 /** The simplest values of these settings. Shrinking a failing fault plan tries to replace its values with these. */
 export const tameFeatures: FeatureNumbers = {

@@ -1,58 +1,47 @@
 // The limits that a fault plan may make tiny, so that ordinary traffic fills queues and produces small
 // batches and short replies. One item always fits, so a cluster without faults makes progress even if all
 // limits are tiny. cluster.ts and the simulated clients use these limits in place of the defaults.
+import { type Shape, s } from '@quorate/protocol/private'
+
+const gibibyte = 1024 * 1024 * 1024
+
+export const limitFields = {
+  /**
+   * The maximum number of messages in the mailbox of one link to a peer. Its lowest value leaves room for one round
+   * of heartbeats of all shards.
+   */
+  linkMessagesMax: s.optional(s.between(32, 1_000_000)),
+  /** The maximum number of bytes queued for one link. An empty link accepts one item of any size. */
+  linkBytesMax: s.optional(s.between(4096, gibibyte)),
+  /** The maximum number of entry bytes in flight to one peer. A single entry may be larger. */
+  inflightBytesMax: s.optional(s.between(1, gibibyte)),
+  /** The size of one chunk of a snapshot. */
+  snapshotChunkBytes: s.optional(s.between(64, gibibyte)),
+  /** The maximum number of segment files that a node keeps open for reading. */
+  openFilesMax: s.optional(s.between(1, 10_000)),
+  /** The maximum number of concurrent background reads and writes. */
+  backgroundIoMax: s.optional(s.between(1, 64)),
+  /** The maximum payload of one WAL batch. A larger request is split. */
+  walBatchBytesMax: s.optional(s.between(4096, gibibyte)),
+  /** Writes are refused once this many bytes are waiting for the WAL. */
+  pendingBytesMax: s.optional(s.between(1, gibibyte)),
+  /** The maximum size of the batches in one fetch response. A single batch may be larger. */
+  fetchBytes: s.optional(s.between(1, gibibyte)),
+  /** The maximum size of a producer's batch. Defaults to 16 KiB. */
+  batchBytes: s.optional(s.between(512, 512 * 1024)),
+  /** The size of each reader's prefetch buffer. Defaults to 4 MiB. */
+  readerBufferBytes: s.optional(s.between(1, gibibyte)),
+}
 
 /**
  * The limits that a fault plan overrides. An omitted limit has quorate's default, unless its comment says
  * otherwise.
  */
-export interface PlanLimits {
-  /** The maximum number of messages in the mailbox of one link to a peer. */
-  readonly linkMessagesMax?: number
-  /** The maximum number of bytes queued for one link. An empty link accepts one item of any size. */
-  readonly linkBytesMax?: number
-  /** The maximum number of entry bytes in flight to one peer. A single entry may be larger. */
-  readonly inflightBytesMax?: number
-  /** The size of one chunk of a snapshot. */
-  readonly snapshotChunkBytes?: number
-  /** The maximum number of segment files that a node keeps open for reading. */
-  readonly openFilesMax?: number
-  /** The maximum number of concurrent background reads and writes. */
-  readonly backgroundIoMax?: number
-  /** The maximum payload of one WAL batch. A larger request is split. */
-  readonly walBatchBytesMax?: number
-  /** Writes are refused once this many bytes are waiting for the WAL. */
-  readonly pendingBytesMax?: number
-  /** The maximum size of the batches in one fetch response. A single batch may be larger. */
-  readonly fetchBytes?: number
-  /** The maximum size of a producer's batch. Defaults to 16 KiB. */
-  readonly batchBytes?: number
-  /** The size of each reader's prefetch buffer. Defaults to 4 MiB. */
-  readonly readerBufferBytes?: number
-}
+export interface PlanLimits extends Shape<typeof limitFields> {}
 
 export type PlanLimitName = keyof PlanLimits
 
-const gibibyte = 1024 * 1024 * 1024
-
-export const limitRanges: {
-  readonly [Name in PlanLimitName]-?: readonly [min: number, max: number]
-} = {
-  // The minimum leaves room for one round of heartbeats of all shards.
-  linkMessagesMax: [32, 1_000_000],
-  linkBytesMax: [4096, gibibyte],
-  inflightBytesMax: [1, gibibyte],
-  snapshotChunkBytes: [64, gibibyte],
-  openFilesMax: [1, 10_000],
-  backgroundIoMax: [1, 64],
-  walBatchBytesMax: [4096, gibibyte],
-  pendingBytesMax: [1, gibibyte],
-  fetchBytes: [1, gibibyte],
-  batchBytes: [512, 512 * 1024],
-  readerBufferBytes: [1, gibibyte],
-}
-
-export const limitNames = Object.keys(limitRanges) as readonly PlanLimitName[]
+export const limitNames = Object.keys(limitFields) as readonly PlanLimitName[]
 
 /** The value that a generated plan uses when it makes a limit tiny. */
 export const tinyLimits: Required<PlanLimits> = {

@@ -134,20 +134,12 @@ const knobs =
   (change: Partial<PlanSettings>) =>
   (plan: Plan): Plan => ({ ...plan, settings: { ...plan.settings, ...change } })
 
-function usualEnds(plan: Plan): Plan {
-  const { endsEveryMs: _, ...workload } = plan.workload
-  return { ...plan, workload }
-}
-
-function usualTopics(plan: Plan): Plan {
-  const { remadeTopics: _, ...workload } = plan.workload
-  return { ...plan, workload }
-}
-
-function lastingProducers(plan: Plan): Plan {
-  const { producerSends: _, ...workload } = plan.workload
-  return { ...plan, workload }
-}
+const withoutWork =
+  (name: 'endsEveryMs' | 'remadeTopics' | 'producerSends') =>
+  (plan: Plan): Plan => {
+    const { [name]: _, ...workload } = plan.workload
+    return { ...plan, workload }
+  }
 
 /** Restores the normal speed of the wall clock, and the default retention and segment age. */
 function usualWallClock(plan: Plan): Plan {
@@ -178,47 +170,29 @@ const onlyGroup =
   }
 
 const inGroups =
-  ([name, value]: readonly [string, number]) =>
+  ([name, value]: readonly [string, unknown]) =>
   (plan: Plan): Plan => {
     const groups = plan.groups?.map((group) => ({ ...group, [name]: value }))
     return groups === undefined ? plan : { ...plan, groups }
   }
 
-const inHeld =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.held === undefined ? plan : { ...plan, held: { ...plan.held, [name]: value } }
-
-const inUsers =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.users === undefined ? plan : { ...plan, users: { ...plan.users, [name]: value } }
-
-const inTimers =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.timers === undefined ? plan : { ...plan, timers: { ...plan.timers, [name]: value } }
-
-const inBackup =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.backup === undefined ? plan : { ...plan, backup: { ...plan.backup, [name]: value } }
-
-const inMistake =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.mistake === undefined ? plan : { ...plan, mistake: { ...plan.mistake, [name]: value } }
+/** Returns one function for each of the `tame` values, which sets it in that section if the plan has the section. */
+function inSection<Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric'>(
+  section: Name,
+  tame: Partial<NonNullable<Plan[Name]>>,
+): ((plan: Plan) => Plan)[] {
+  return Object.entries(tame).map(
+    ([name, value]) =>
+      (plan) =>
+        plan[section] ? { ...plan, [section]: { ...plan[section], [name]: value } } : plan,
+  )
+}
 
 /** Removes the traffic of the plan to which the timers were added. */
 function onlyTimers(plan: Plan): Plan {
   const { groups: _, held: __, combined: ___, ...rest } = plan
   return plan.timers === undefined ? plan : rest
 }
-
-const inFabric =
-  ([name, value]: readonly [string, number]) =>
-  (plan: Plan): Plan =>
-    plan.fabric === undefined ? plan : { ...plan, fabric: { ...plan.fabric, [name]: value } }
 
 const inCombined =
   (change: (combined: PlanCombined) => Partial<PlanCombined>) =>
@@ -244,17 +218,17 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 
 /** Each function resets one setting of a plan to its simplest value. */
 const tamings: readonly ((plan: Plan) => Plan)[] = [
-  ...Object.entries(tameBackup).map(inBackup),
-  ...Object.entries(tameMistake).map(inMistake),
-  ...Object.entries(tameHeld).map(inHeld),
+  ...inSection('backup', tameBackup),
+  ...inSection('mistake', tameMistake),
+  ...inSection('held', tameHeld),
   ({ provoke: _, ...plan }) => plan,
   ...provokeSites.map(without),
   ({ heal: _, ...plan }) => plan,
   (plan) => (plan.nodes === 5 ? { ...work({ replicas: 3 })(plan), nodes: 3 } : plan),
   work({ churnEveryMs: 0 }),
-  usualEnds,
-  usualTopics,
-  lastingProducers,
+  withoutWork('endsEveryMs'),
+  withoutWork('remadeTopics'),
+  withoutWork('producerSends'),
   usualWallClock,
   work({ partitions: 1 }),
   work({ producers: 1 }),
@@ -275,11 +249,11 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...combinedTamings,
   ({ unsettled: _, ...plan }) => plan,
   ({ users: _, ...plan }) => plan,
-  ...Object.entries(tameUsers).map(inUsers),
+  ...inSection('users', tameUsers),
   ({ fabric: _, ...plan }) => plan,
-  ...Object.entries(tameFabric).map(inFabric),
+  ...inSection('fabric', tameFabric),
   onlyTimers,
-  ...Object.entries(tameTimers).map(inTimers),
+  ...inSection('timers', tameTimers),
 ]
 
 /** The durations to which shrinking tries to shorten a run. Steps after the new end are dropped. */

@@ -1,12 +1,13 @@
 // The zones of a fault plan's cluster, as plain data. plan.ts validates it, and zone-plans.ts generates it.
+import { type Shape, s } from '@quorate/protocol/private'
 
-/** With zones, the cluster starts with `count` times `nodesEach` nodes, whatever the plan's `nodes` says. */
-export interface PlanZones {
-  readonly count: number
-  readonly nodesEach: number
+export const zoneFields = {
+  count: s.between(1, 5),
+  nodesEach: s.between(1, 3),
 }
 
-export const zoneRanges = { count: [1, 5], nodesEach: [1, 3] } as const
+/** With zones, the cluster starts with `count` times `nodesEach` nodes, whatever the plan's `nodes` says. */
+export interface PlanZones extends Shape<typeof zoneFields> {}
 
 /**
  * Returns the zone of the n-th node, counted from 0. Consecutive nodes share a zone, so that a placement that merely
