@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { levelsOf, risen, type Sample } from '../src/process/usage-levels.ts'
+import { levelsOf, risen, type UsageSample } from '../src/process/usage-levels.ts'
 
 const durationMs = 4000
-const samplesOf = (files: (atMs: number) => number): Sample[] =>
+const samplesOf = (files: (atMs: number) => number): UsageSample[] =>
   Array.from({ length: 40 }, (_unused, index) => ({
     node: 'n1',
     atMs: index * 100,

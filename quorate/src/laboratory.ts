@@ -133,7 +133,7 @@ export {
   type HistoryEvent,
   type HistoryHeader,
   type HistorySetting,
-  type ReadRecord,
+  type PolledRecord as ReadRecord,
 } from '@quorate/laboratory/simulator/history/event'
 export {
   type Interval,

@@ -12,7 +12,11 @@ import {
   nextSeed,
   sliceOf,
 } from '@quorate/laboratory/self-test/runs/slice'
-import { type Frequency, SeedTally, type Violation } from '@quorate/laboratory/self-test/runs/tally'
+import {
+  type Frequency,
+  SeedTally,
+  type SeedViolation,
+} from '@quorate/laboratory/self-test/runs/tally'
 import { counted, durationText } from '@quorate/node/text/units'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { isVerbose } from '../common/command.ts'
@@ -111,7 +115,7 @@ function firstSeedOf({ firstSeed, report }: SimOptions, kind: PlanKind): number 
 /** Shrinks the plan of a failing seed, and writes it to a file. */
 async function keepFailing(
   kind: PlanKind,
-  { seed }: Violation,
+  { seed }: SeedViolation,
   signal: AbortSignal,
 ): Promise<KeptPlan> {
   const file = `failing-plan-${kind}-${seed}.json`
@@ -151,7 +155,7 @@ interface SimReport {
   readonly faults: Readonly<Record<string, Frequency>>
   /** How many times the runs reached each probe, by probe name. A probe marks a rare code path or random choice. */
   readonly coverage: Readonly<Record<string, Frequency>>
-  readonly violations: readonly Violation[]
+  readonly violations: readonly SeedViolation[]
   /** The file that holds the first failing plan, after shrinking. */
   readonly plan?: string
   /** The hash of each run, in the order of the seeds. */

@@ -4,7 +4,7 @@
 import { parseArgs } from 'node:util'
 import { PlannedCluster } from 'quorate/laboratory'
 import { PostgresServer } from '../process/postgres-server.ts'
-import { ProcessReport } from '../process/process-report.ts'
+import { RoundsReport } from '../process/process-report.ts'
 import { wholeNumber } from '../process/whole-number.ts'
 import { type AccountsResult, AccountsRun } from './accounts-run.ts'
 
@@ -22,7 +22,7 @@ export async function accountsChaos(commandLine: readonly string[]): Promise<num
   await using server = await PostgresServer.start()
   const cluster = await PlannedCluster.start()
   try {
-    const report = new ProcessReport('accounts', seed)
+    const report = new RoundsReport('accounts', seed)
     for (const way of ['store', 'plain'] as const) {
       await using run = new AccountsRun(cluster, server, way)
       const result = await run.run(seconds, seed)

@@ -10,8 +10,8 @@ import type { Pool } from 'pg'
 import { disownProcess, type LocalCluster, ownProcess } from 'quorate/laboratory'
 import type { PostgresServer } from '../process/postgres-server.ts'
 import {
-  type Audit,
   audit,
+  type BooksAudit,
   type ClerkSettings,
   openBooks,
   receiptsOf,
@@ -20,7 +20,7 @@ import {
   type Way,
 } from './books.ts'
 
-export interface AccountsResult extends Audit {
+export interface AccountsResult extends BooksAudit {
   readonly way: Way
   readonly transfers: number
   readonly kills: { readonly clerks: number; readonly nodes: number }

@@ -22,7 +22,7 @@ interface Tally {
   readonly lost: number
 }
 
-export interface Audit {
+export interface BooksAudit {
   readonly bookings: Tally
   readonly receipts: Tally
   readonly wrongBalances: number
@@ -56,7 +56,7 @@ export async function receiptsOf(client: Client, way: Way): Promise<number[]> {
   return numbers
 }
 
-export async function audit(pool: Pool, receipts: number[], sent: number): Promise<Audit> {
+export async function audit(pool: Pool, receipts: number[], sent: number): Promise<BooksAudit> {
   const column = async (sql: string): Promise<number[]> =>
     (await pool.query(sql)).rows.flatMap(Object.values)
   const tally = (numbers: number[]): Tally => {

@@ -5,7 +5,7 @@
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import type { PlanKind } from 'quorate/laboratory'
 import { guardEntropy } from '../entropy/guard.ts'
-import type { Named, Replayed } from './replay.ts'
+import type { PlanSeed, Replayed } from './replay.ts'
 
 export interface DeterminismAnswer {
   readonly replayed: readonly Replayed[]
@@ -18,13 +18,13 @@ export interface DeterminismAnswer {
 const guard = isMainThread ? guardEntropy() : undefined
 const { replay } = await import('./replay.ts')
 
-function namedBy(text: string): Named {
+function namedBy(text: string): PlanSeed {
   const [kind, seed] = text.split(':')
   return { kind: kind as PlanKind, seed: Number(seed) }
 }
 
 /** The plans of one worker, one after the other. */
-function inWorker(runs: readonly Named[]): Promise<readonly Replayed[]> {
+function inWorker(runs: readonly PlanSeed[]): Promise<readonly Replayed[]> {
   return new Promise((resolve, reject) => {
     const worker = new Worker(new URL(import.meta.url), { workerData: runs })
     worker.once('message', resolve)
@@ -48,4 +48,4 @@ async function main([count, order, ...names]: readonly string[]): Promise<Determ
 }
 
 if (isMainThread) process.stdout.write(`${JSON.stringify(await main(process.argv.slice(2)))}\n`)
-else parentPort!.postMessage((workerData as readonly Named[]).map(replay))
+else parentPort!.postMessage((workerData as readonly PlanSeed[]).map(replay))

@@ -3,12 +3,12 @@
 import { createHash } from 'node:crypto'
 import { type PlanKind, planOfSeed, runPlan } from 'quorate/laboratory'
 
-export interface Named {
+export interface PlanSeed {
   readonly kind: PlanKind
   readonly seed: number
 }
 
-export interface Replayed extends Named {
+export interface Replayed extends PlanSeed {
   readonly hash: string
   readonly events: number
   readonly acked: number
@@ -16,7 +16,7 @@ export interface Replayed extends Named {
   readonly violations: readonly string[]
 }
 
-export function replay({ kind, seed }: Named): Replayed {
+export function replay({ kind, seed }: PlanSeed): Replayed {
   const { hash, events, acked, history, violations } = runPlan(planOfSeed(seed, kind))
   return { kind, seed, hash, events, acked, history: digestOf(history), violations }
 }

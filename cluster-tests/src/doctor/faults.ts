@@ -7,7 +7,7 @@ import type { Habits, Patient } from './patient.ts'
 
 type Cause = Exclude<BacklogVerdict, 'healthy'>
 
-export interface Fault {
+export interface DoctorFault {
   readonly verdict: Cause
   /** How the group behaves before the fault. */
   readonly habits?: Habits
@@ -19,22 +19,22 @@ export interface Fault {
 export interface Case {
   readonly name: string
   /** The faults, starting with the one that doctor must name. A healthy case has none. */
-  readonly faults: readonly Fault[]
+  readonly faults: readonly DoctorFault[]
   readonly habits: Habits
 }
 
-const burst = (rate: number): Fault => ({
+const burst = (rate: number): DoctorFault => ({
   verdict: 'producer-burst',
   strike: (patient) => Object.assign(patient, { rate }),
 })
 
-const slow = (ms: number): Fault => ({
+const slow = (ms: number): DoctorFault => ({
   verdict: 'slow-handler',
   strike: (patient) => Object.assign(patient, { taskOf: () => ({ ms }) }),
 })
 
 /** Sends a record with the key `whale` that fails or hangs, and `behind` more with that key. */
-const block = (does: 'fail' | 'hang', behind: number): Fault => ({
+const block = (does: 'fail' | 'hang', behind: number): DoctorFault => ({
   verdict: does === 'fail' ? 'poison-message' : 'stuck-handler',
   strike: (patient) =>
     patient.send(1 + behind, (at) => ({ key: 'whale', ms: 50, ...(at === 0 && { does }) })),
@@ -42,7 +42,7 @@ const block = (does: 'fail' | 'hang', behind: number): Fault => ({
 
 const [poison, stuck] = [block('fail', 20), block('hang', 20)]
 
-const computing: Fault = {
+const computing: DoctorFault = {
   verdict: 'event-loop-blocked',
   strike: (patient) =>
     Object.assign(patient, {
@@ -50,24 +50,24 @@ const computing: Fault = {
     }),
 }
 
-const memberLost: Fault = {
+const memberLost: DoctorFault = {
   verdict: 'too-few-members',
   habits: { rate: 60 },
   strike: (patient) => patient.endMember('SIGKILL'),
 }
 
-const hotKey: Fault = {
+const hotKey: DoctorFault = {
   verdict: 'hot-key',
   strike: (patient) => patient.send(1500, () => ({ key: 'whale', ms: 50 })),
 }
 
-const hotPartition: Fault = {
+const hotPartition: DoctorFault = {
   verdict: 'hot-partition',
   habits: { options: { orderBy: 'partition' } },
   strike: (patient) => patient.send(1500, (at) => ({ key: `i${at}`, ms: 50 }), { partition: 1 }),
 }
 
-const badImport: Fault = {
+const badImport: DoctorFault = {
   verdict: 'window-full',
   habits: { options: { retry: { attempts: 'unlimited', backoff: '10m' } } },
   strike: async (patient) => {
@@ -76,23 +76,23 @@ const badImport: Fault = {
   },
 }
 
-const paused: Fault = {
+const paused: DoctorFault = {
   verdict: 'paused',
   strike: ({ client, name }) => client.admin.pauseGroup(name),
 }
 
-const noMember: Fault = {
+const noMember: DoctorFault = {
   verdict: 'no-member',
   strike: (patient) => Promise.all([patient.endMember('SIGKILL'), patient.endMember('SIGKILL')]),
 }
 
-const held: Fault = {
+const held: DoctorFault = {
   verdict: 'retention-held',
   habits: { retention: '2s' },
   strike: (patient) => patient.send(1, () => ({ key: 'night', ms: 0, does: 'later' })),
 }
 
-const slowLinks: Fault = {
+const slowLinks: DoctorFault = {
   verdict: 'replication-slow',
   isOfCluster: true,
   strike: (_patient, cluster) => {
@@ -101,13 +101,13 @@ const slowLinks: Fault = {
   },
 }
 
-const slowDisk: Fault = {
+const slowDisk: DoctorFault = {
   verdict: 'disk-slow',
   isOfCluster: true,
   strike: (_patient, cluster) => writeFileSync(`${cluster.node('n2').data}.slow`, ''),
 }
 
-const scheduled: Fault = {
+const scheduled: DoctorFault = {
   verdict: 'scheduled-only',
   strike: (patient) =>
     Promise.all(
@@ -115,7 +115,7 @@ const scheduled: Fault = {
     ),
 }
 
-function caseOf(...faults: readonly Fault[]): Case {
+function caseOf(...faults: readonly DoctorFault[]): Case {
   return {
     name: faults.map(({ verdict }) => verdict).join('_'),
     faults,

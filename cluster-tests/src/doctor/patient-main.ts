@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type GroupOptions, type Message, RetryAfterError, topic } from '@quorate/client'
 
-export interface Task {
+export interface PatientTask {
   readonly key: string
   readonly ms: number
   readonly does?: 'fail' | 'fail-once' | 'hang' | 'compute' | 'later'
@@ -15,7 +15,7 @@ export interface PatientOrder {
   readonly options: GroupOptions
 }
 
-async function handle({ value: { ms, does }, attempt, step }: Message<Task>): Promise<void> {
+async function handle({ value: { ms, does }, attempt, step }: Message<PatientTask>): Promise<void> {
   if (does === 'fail' || (does === 'fail-once' && attempt === 1)) throw new Error('no such country')
   if (does === 'later') throw new RetryAfterError('the shop is closed', '1h')
   step('charge the card')
@@ -27,5 +27,5 @@ async function handle({ value: { ms, does }, attempt, step }: Message<Task>): Pr
 const { servers, options }: PatientOrder = JSON.parse(process.argv[2]!)
 const client = await connect(servers)
 process.once('SIGTERM', () => client.close())
-await client.consume(topic<Task>(options.group), { ...options, onError: () => {} }, handle)
+await client.consume(topic<PatientTask>(options.group), { ...options, onError: () => {} }, handle)
 process.stdout.write('ready\n')

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { type Client, type GroupOptions, type SendOptions, topic } from '@quorate/client'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
-import type { PatientOrder, Task } from './patient-main.ts'
+import type { PatientOrder, PatientTask } from './patient-main.ts'
 
 export interface Habits {
   /** Records per second. Four handlers that take 50 ms each can process 80. */
@@ -13,7 +13,7 @@ export interface Habits {
   readonly retention?: '2s'
   readonly options?: Omit<GroupOptions, 'group'>
   /** Returns the task for each record of the steady load, given its number. */
-  readonly taskOf?: (number: number) => Omit<Task, 'key'>
+  readonly taskOf?: (number: number) => Omit<PatientTask, 'key'>
 }
 
 const tickMs = 100
@@ -43,7 +43,7 @@ export class Patient implements AsyncDisposable {
     this.taskOf = habits.taskOf ?? (() => ({ ms: 50 }))
     this.#habits = habits
     this.#order = { servers, options: { group: name, concurrency: 2, retry, ...habits.options } }
-    this.#topic = topic<Task>(name, { key: ({ key }) => key })
+    this.#topic = topic<PatientTask>(name, { key: ({ key }) => key })
     this.#producer = client.producer()
   }
 
@@ -62,7 +62,7 @@ export class Patient implements AsyncDisposable {
 
   async send(
     count: number,
-    taskOf: (at: number) => Task,
+    taskOf: (at: number) => PatientTask,
     options: SendOptions = {},
   ): Promise<void> {
     const send = (_none: unknown, at: number) =>
@@ -70,7 +70,7 @@ export class Patient implements AsyncDisposable {
     await Promise.all(Array.from({ length: count }, send))
   }
 
-  async sendDelayed(task: Task): Promise<void> {
+  async sendDelayed(task: PatientTask): Promise<void> {
     await this.#producer.send(this.#topic, task, { delay: '1h' })
   }
 

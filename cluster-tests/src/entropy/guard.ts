@@ -3,7 +3,7 @@
 // so that a swallowed exception still counts.
 import { watchSources } from './sources.ts'
 
-export interface Guard {
+export interface EntropyGuard {
   /** Runs `call` with the guard on. Scheduling anything for later also counts as a leak. */
   during<Result>(call: () => Result): Result
   /** What was read and from where: the stack, one line per leak. */
@@ -13,7 +13,7 @@ export interface Guard {
 const framesShown = 4
 const leaksMax = 20
 
-export function guardEntropy(): Guard {
+export function guardEntropy(): EntropyGuard {
   const leaks: string[] = []
   let armed = false
   watchSources((name) => {

@@ -1,7 +1,7 @@
 // Lists the protocol rules that the group model can omit, each with the faults that make it
 // necessary and the harm of omitting it. mutants/group-mutants.ts has the same bugs for the real
 // code.
-import type { Bounds, Fault } from './world.ts'
+import type { Bounds, ModelFault } from './world.ts'
 
 export interface ClauseRow {
   readonly rule: string
@@ -26,7 +26,7 @@ export type Clause =
   | 'nothing-of-older-terms'
   | 'alone-after-an-attempt'
 
-function under(...kinds: readonly Fault[]): ClauseRow['bounds'] {
+function under(...kinds: readonly ModelFault[]): ClauseRow['bounds'] {
   return { records: 2, members: 2, attempts: 2, faults: kinds.length, kinds }
 }
 

@@ -3,10 +3,10 @@
 import type { Model } from '../model/search.ts'
 import { freeIfOver } from './leader.ts'
 import { stepsOf } from './steps.ts'
-import { type Bounds, copyOf, firstWorld, type World } from './world.ts'
+import { type Bounds, copyOf, firstWorld, type GroupWorld } from './world.ts'
 import { keyOf } from './world-key.ts'
 
-export function groupModel(bounds: Bounds): Model<World> {
+export function groupModel(bounds: Bounds): Model<GroupWorld> {
   return {
     first: firstWorld(bounds),
     copyOf,

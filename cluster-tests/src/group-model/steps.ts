@@ -1,6 +1,6 @@
 // All that can happen next in a state of the model: what leader, members and network do by themselves, and
 // faults while the bounds allow one more. Nothing has a time, so every order is tried.
-import type { Step } from '../model/search.ts'
+import type { ModelStep } from '../model/search.ts'
 import {
   commit,
   endSession,
@@ -21,18 +21,22 @@ import {
   say,
   start,
 } from './member.ts'
-import type { Bounds, Fault, Member, World } from './world.ts'
+import type { Bounds, GroupWorld, ModelFault, ModelMember } from './world.ts'
 
-type Add = (text: string, act: (world: World, member: Member) => void, fault?: Fault) => void
+type Add = (
+  text: string,
+  act: (world: GroupWorld, member: ModelMember) => void,
+  fault?: ModelFault,
+) => void
 
-export function stepsOf(now: World, bounds: Bounds): readonly Step<World>[] {
-  const steps: Step<World>[] = []
+export function stepsOf(now: GroupWorld, bounds: Bounds): readonly ModelStep<GroupWorld>[] {
+  const steps: ModelStep<GroupWorld>[] = []
   const allowed = now.faults < bounds.faults ? bounds.kinds : []
   const adder =
     (who: string, number: number): Add =>
     (text, act, fault) => {
       if (fault !== undefined && !allowed.includes(fault)) return
-      const counted = (world: World): void => {
+      const counted = (world: GroupWorld): void => {
         if (fault !== undefined) world.faults += 1
         act(world, world.members[number]!)
       }
@@ -58,18 +62,18 @@ export function stepsOf(now: World, bounds: Bounds): readonly Step<World>[] {
   return steps
 }
 
-function addOfLeader({ tail, run, token, committed }: World, bounds: Bounds, add: Add): void {
+function addOfLeader({ tail, run, token, committed }: GroupWorld, bounds: Bounds, add: Add): void {
   if (tail.length > 0) add('commits an entry', commit)
   add('is followed by another', failOver, 'fail-over')
   if (token > committed.resetAfter) add('resets', (world) => reset(world, bounds), 'reset')
   if (run?.ended !== false) return
-  const endRun = (world: World): void => {
+  const endRun = (world: GroupWorld): void => {
     world.run = { ...run, ended: true }
   }
   add('prefers another member', endRun, 'hand-over')
 }
 
-function addOfHandler({ hand }: Member, bounds: Bounds, add: Add): void {
+function addOfHandler({ hand }: ModelMember, bounds: Bounds, add: Add): void {
   for (const lease of hand) {
     add(`gives back ${lease.offset}`, (_, own) => say(own, lease, 'give-back'), 'give-back')
   }
@@ -83,7 +87,7 @@ function addOfHandler({ hand }: Member, bounds: Bounds, add: Add): void {
   add(`fails ${offset}`, (world, own) => say(own, start(world, bounds, own), 'fail'), 'failure')
 }
 
-function addOfNetwork({ answers, stale, said }: Member, bounds: Bounds, add: Add): void {
+function addOfNetwork({ answers, stale, said }: ModelMember, bounds: Bounds, add: Add): void {
   if (answers.length > 0) add('gets an answer', (_, own) => receiveNext(own, bounds))
   for (const [at, answer] of stale.entries()) {
     if (stale[at - 1]?.term === answer.term) continue
@@ -103,17 +107,17 @@ function addOfNetwork({ answers, stale, said }: Member, bounds: Bounds, add: Add
   }
 }
 
-function addOfSession({ session }: Member, number: number, bounds: Bounds, add: Add): void {
+function addOfSession({ session }: ModelMember, number: number, bounds: Bounds, add: Add): void {
   add('dies', (_, own) => die(own), 'crash')
   if (session === 'ended') {
     add('begins a new session', (world, own) => beginSession(world, bounds, own))
     return
   }
-  const leave = (world: World, own: Member): void => {
+  const leave = (world: GroupWorld, own: ModelMember): void => {
     endSession(world, bounds, number, true)
     beginSession(world, bounds, own)
   }
-  const reconnect = (world: World, own: Member): void => {
+  const reconnect = (world: GroupWorld, own: ModelMember): void => {
     if (bounds.without !== 'tell-on-new-connection') takeBack(world, number)
     own.answers = own.answers.filter(({ kind }) => kind === 'ended')
     own.ending = own.ending.filter(({ answers }) => answers < 0)

@@ -1,11 +1,11 @@
 // Encodes a state as a short key that is equal for equivalent states, so that the search visits
 // only one of them. Members are interchangeable, and only the order of tokens matters.
-import type { Bounds, Member, Settlement, World } from './world.ts'
+import type { Bounds, GroupWorld, ModelMember, ModelSettlement } from './world.ts'
 
 const kinds = { first: 0, ahead: 1, ended: 2, ack: 3, fail: 4, 'give-back': 5 }
 const sessions = { open: 0, orphaned: 1, ended: 2 }
 
-export function keyOf(world: World, bounds: Bounds): string {
+export function keyOf(world: GroupWorld, bounds: Bounds): string {
   const { run, members } = world
   const cursors = [world.committed, ...world.tail]
   const lists = members.map((member) => {
@@ -38,7 +38,7 @@ export function keyOf(world: World, bounds: Bounds): string {
 }
 
 /** Omits settlements of runs that no longer exist. With all clauses, they have no effect. */
-function stillOfEffect({ run }: World, member: Member): readonly Settlement[] {
+function stillOfEffect({ run }: GroupWorld, member: ModelMember): readonly ModelSettlement[] {
   return member.said.filter(({ token }) => {
     const isOfRun = (each: { readonly token: number }): boolean => each.token === token
     const { answers, stale, hand } = member

@@ -15,7 +15,7 @@ export const faults = [
   'goodbye',
   'reset',
 ] as const
-export type Fault = (typeof faults)[number]
+export type ModelFault = (typeof faults)[number]
 
 export interface Bounds {
   readonly records: number
@@ -23,14 +23,14 @@ export interface Bounds {
   readonly attempts: number
   /** The maximum number of faults. They may be of any of `kinds`, in any order. */
   readonly faults: number
-  readonly kinds: readonly Fault[]
+  readonly kinds: readonly ModelFault[]
   /** This record ends every process that starts it. */
   readonly killer?: number
   readonly without?: Clause
 }
 
 /** The state of the key after one log entry. */
-export interface Cursor {
+export interface ModelCursor {
   /** The first open record. All earlier ones are settled or are dead letters. */
   readonly first: number
   /** The attempts that `first` has used. */
@@ -41,23 +41,23 @@ export interface Cursor {
 }
 
 /** Tokens rise over all terms, as (term, token) does in the product. */
-export interface Lease {
+export interface ModelLease {
   readonly term: number
   readonly token: number
   readonly offset: number
 }
 
 /** An answer to a take: one record, or notice that all runs up to this token have ended. */
-export interface Answer extends Lease {
+export interface TakeAnswer extends ModelLease {
   /** Judge: `first` when all before it were committed as it was sent, else `ahead`. */
   readonly kind: 'first' | 'ahead' | 'ended'
 }
 
-export interface Settlement extends Lease {
+export interface ModelSettlement extends ModelLease {
   readonly kind: 'ack' | 'fail' | 'give-back'
 }
 
-export interface Run {
+export interface ModelRun {
   readonly token: number
   readonly member: number
   /** The member has the open records below it. */
@@ -65,16 +65,16 @@ export interface Run {
   readonly ended: boolean
 }
 
-export interface Member {
+export interface ModelMember {
   /** `orphaned`: its process is dead. `ended`: at the leader, and the member has not heard of it. */
   session: 'open' | 'orphaned' | 'ended'
   /** The answers that the member has not yet received, in order. */
-  answers: readonly Answer[]
+  answers: readonly TakeAnswer[]
   /** Answers from earlier leaders, which may arrive at any time. */
-  stale: readonly Answer[]
-  hand: readonly Answer[]
+  stale: readonly TakeAnswer[]
+  hand: readonly TakeAnswer[]
   /** The settlements that it has sent. Each may arrive at any time, any number of times. */
-  said: readonly Settlement[]
+  said: readonly ModelSettlement[]
   /** Runs it has ended, and how many answers may still hold records of each; -1 before it is told. */
   ending: readonly { readonly token: number; readonly answers: number }[]
   /** The highest term that the member has seen. */
@@ -83,20 +83,20 @@ export interface Member {
   heard: number
 }
 
-export interface World {
-  committed: Cursor
-  tail: readonly Cursor[]
+export interface GroupWorld {
+  committed: ModelCursor
+  tail: readonly ModelCursor[]
   term: number
   token: number
-  run: Run | undefined
-  readonly members: readonly Member[]
+  run: ModelRun | undefined
+  readonly members: readonly ModelMember[]
   faults: number
   /** Judge: handler starts of each record since the last reset; fail-overs and ended sessions. */
   starts: readonly number[]
   excuses: number
 }
 
-export function firstWorld(bounds: Bounds): World {
+export function firstWorld(bounds: Bounds): GroupWorld {
   const empty = { answers: [], stale: [], hand: [], said: [], ending: [], term: 1, heard: 0 }
   return {
     committed: { first: 0, attempts: 0, by: 0, resetAfter: 0 },
@@ -111,10 +111,10 @@ export function firstWorld(bounds: Bounds): World {
   }
 }
 
-export function copyOf(world: World): World {
+export function copyOf(world: GroupWorld): GroupWorld {
   return { ...world, members: world.members.map((member) => ({ ...member })) }
 }
 
-export function logEnd({ tail, committed }: World): Cursor {
+export function logEnd({ tail, committed }: GroupWorld): ModelCursor {
   return tail.at(-1) ?? committed
 }

@@ -1,6 +1,6 @@
 // The clauses of half messages that the model can leave out, each with a scenario in which it is needed and
 // what goes wrong without it. Bugs of these kinds in the real code: mutants/held-mutants.ts.
-import type { ClauseRow } from './scenarios.ts'
+import type { ScenarioClause } from './scenarios.ts'
 
 export type HalfClause =
   | 'held-when-committed'
@@ -20,7 +20,7 @@ export type HalfClause =
 
 const rolledBack = /has a row, and is rolled back/
 
-export const halfClauses: Readonly<Record<HalfClause, ClauseRow>> = {
+export const halfClauses: Readonly<Record<HalfClause, ScenarioClause>> = {
   'held-when-committed': ['a hold is answered when it is durable', 'store', /is lost/],
   'hold-before-deadline': ['no half message is held from its deadline on', 'store', /held again/],
   'kept-until-deadline': ['a decision is remembered at least until then', 'store', /held again/],

@@ -1,25 +1,25 @@
 // The model of half messages in one scenario, as model/search.ts takes it, with what it promises: the first
 // decision wins and is that of the database, nothing is delivered twice or out of order, and without any
 // client each message ends as decided or unanswered.
-import { type Model, Violation } from '../model/search.ts'
+import { type Model, ModelViolation } from '../model/search.ts'
 import { stepsOf } from './half-steps.ts'
 import {
   copyOf,
   firstWorld,
   type HalfScenario,
+  type HalfWorld,
   keyOf,
-  type Sender,
+  type ModelSender,
   type Stored,
-  type World,
 } from './half-world.ts'
 
-const decisions: Partial<Record<Stored['state'], Sender['first']>> = {
+const decisions: Partial<Record<Stored['state'], ModelSender['first']>> = {
   waiting: 'commit',
   released: 'commit',
   dropped: 'rollback',
 }
 
-export function halfModel(scenario: HalfScenario): Model<World> {
+export function halfModel(scenario: HalfScenario): Model<HalfWorld> {
   return {
     first: firstWorld(scenario),
     copyOf,
@@ -35,17 +35,17 @@ export function halfModel(scenario: HalfScenario): Model<World> {
   }
 }
 
-function conclude(world: World, scenario: HalfScenario): void {
+function conclude(world: HalfWorld, scenario: HalfScenario): void {
   for (const [number, sender] of world.senders.entries()) {
     const { state } = world.committed.stored[number]!
     if (sender.first === 'none') sender.first = decisions[state] ?? 'none'
     sender.wasUnanswered ||= state === 'unanswered' && number + 1 < scenario.messages
     const wrong = wrongWith(world, number, scenario)
-    if (wrong !== undefined) throw new Violation(`M${number} ${wrong}`)
+    if (wrong !== undefined) throw new ModelViolation(`M${number} ${wrong}`)
   }
 }
 
-function wrongWith(world: World, number: number, scenario: HalfScenario): string | undefined {
+function wrongWith(world: HalfWorld, number: number, scenario: HalfScenario): string | undefined {
   const { stored } = world.committed
   const { state, readable } = stored[number]!
   const { first, row, wasUnanswered } = world.senders[number]!

@@ -1,14 +1,20 @@
 // All that can happen next in the model of half messages. Only what the leader does by itself is certain:
 // senders may die, and nobody need answer a check. Each `without` is a clause of half-clauses.ts.
-import { type Step, Violation } from '../model/search.ts'
-import { type HalfScenario, logEnd, type Sender, type Stored, type World } from './half-world.ts'
+import { type ModelStep, ModelViolation } from '../model/search.ts'
+import {
+  type HalfScenario,
+  type HalfWorld,
+  logEnd,
+  type ModelSender,
+  type Stored,
+} from './half-world.ts'
 
-type Change = (text: string, change: Partial<Sender>) => void
+type Change = (text: string, change: Partial<ModelSender>) => void
 type Append = (text: string, change: Partial<Stored>, isCertain?: boolean) => void
 
-export function stepsOf(now: World, scenario: HalfScenario): readonly Step<World>[] {
-  const steps: Step<World>[] = []
-  const add = (text: string, change: Partial<World>, isCertain = false): void => {
+export function stepsOf(now: HalfWorld, scenario: HalfScenario): readonly ModelStep<HalfWorld>[] {
+  const steps: ModelStep<HalfWorld>[] = []
+  const add = (text: string, change: Partial<HalfWorld>, isCertain = false): void => {
     steps.push({ text, isCertain, act: (world) => Object.assign(world, change) })
   }
   const end = logEnd(now)
@@ -22,7 +28,7 @@ export function stepsOf(now: World, scenario: HalfScenario): readonly Step<World
     add('the deadline passes', { tail: [...now.tail, { ...end, isLate: true }] })
   for (const [number, sender] of now.senders.entries()) {
     const change: Change = (text, fields) => {
-      const act = (world: World): void => void Object.assign(world.senders[number]!, fields)
+      const act = (world: HalfWorld): void => void Object.assign(world.senders[number]!, fields)
       steps.push({ text: `M${number}: ${text}`, isCertain: false, act })
     }
     const append: Append = (text, fields, isCertain) => {
@@ -41,7 +47,7 @@ export function stepsOf(now: World, scenario: HalfScenario): readonly Step<World
   return steps
 }
 
-function addOfMembers(sender: Sender, scenario: HalfScenario, change: Change): void {
+function addOfMembers(sender: ModelSender, scenario: HalfScenario, change: Change): void {
   const { process, row, saidHeld, saidCheck } = sender
   if (row === 'none' && process !== 'dead') {
     // After this it does not matter whether the sender lives, as every checker reads the row.
@@ -57,7 +63,7 @@ function addOfMembers(sender: Sender, scenario: HalfScenario, change: Change): v
 }
 
 function addOfRequests(
-  now: World,
+  now: HalfWorld,
   number: number,
   { without }: HalfScenario,
   append: Append,
@@ -78,7 +84,7 @@ function addOfRequests(
   if (saidRollback && rollsBack) append('a rollback arrives', { state: 'dropped' })
 }
 
-function addOfLeader(now: World, number: number, scenario: HalfScenario, append: Append): void {
+function addOfLeader(now: HalfWorld, number: number, scenario: HalfScenario, append: Append): void {
   const { without } = scenario
   const { stored, isLate } = logEnd(now)
   const { state, checks, readable } = stored[number]!
@@ -104,15 +110,20 @@ function addOfLeader(now: World, number: number, scenario: HalfScenario, append:
 }
 
 /** A sender that is asked while it works answers "unknown", which changes nothing. */
-function checksOf(now: World, number: number, { without }: HalfScenario): readonly Step<World>[] {
+function checksOf(
+  now: HalfWorld,
+  number: number,
+  { without }: HalfScenario,
+): readonly ModelStep<HalfWorld>[] {
   const [committed, end] = [now.committed.stored[number]!, logEnd(now).stored[number]!]
   const { checks } = without === 'check-when-committed' ? end : committed
   if (checks === 0 || (end.state !== 'held' && without !== 'no-check-after-decision')) return []
-  const act = (world: World): void => {
+  const act = (world: HalfWorld): void => {
     const sender = world.senders[number]!
     if (checks > committed.checks)
-      throw new Violation(`M${number} gets a check that is not counted`)
-    if (sender.first !== 'none') throw new Violation(`M${number} gets a check after its decision`)
+      throw new ModelViolation(`M${number} gets a check that is not counted`)
+    if (sender.first !== 'none')
+      throw new ModelViolation(`M${number} gets a check after its decision`)
     if (sender.row === 'none')
       sender.saidCheck ||= sender.process !== 'alive' || without === 'only-the-sender'
   }

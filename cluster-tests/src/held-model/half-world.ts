@@ -26,13 +26,13 @@ export interface Stored {
 }
 
 /** The partition, after an entry of its log. */
-export interface Log {
+export interface HalfLog {
   readonly stored: readonly Stored[]
   /** True if the log's time has passed the deadlines. */
   readonly isLate: boolean
 }
 
-export interface Sender {
+export interface ModelSender {
   /** `silent` means that the sender keeps working after its session has ended. */
   process: 'alive' | 'silent' | 'dead'
   row: 'none' | 'committed' | 'rolled-back'
@@ -50,16 +50,16 @@ export interface Sender {
   wasUnanswered: boolean
 }
 
-export interface World {
-  committed: Log
-  tail: readonly Log[]
+export interface HalfWorld {
+  committed: HalfLog
+  tail: readonly HalfLog[]
   /** A sender begins when the row of the one before it is decided, as under a lock of their key. */
-  readonly senders: readonly Sender[]
+  readonly senders: readonly ModelSender[]
 }
 
-export function firstWorld({ messages: length }: HalfScenario): World {
+export function firstWorld({ messages: length }: HalfScenario): HalfWorld {
   const silent = { saidHeld: false, saidCheck: false, saidCommit: false, saidRollback: false }
-  const sender: Sender = {
+  const sender: ModelSender = {
     process: 'alive',
     row: 'none',
     first: 'none',
@@ -74,16 +74,16 @@ export function firstWorld({ messages: length }: HalfScenario): World {
   }
 }
 
-export function copyOf(world: World): World {
+export function copyOf(world: HalfWorld): HalfWorld {
   return { ...world, senders: world.senders.map((sender) => ({ ...sender })) }
 }
 
-export function logEnd({ tail, committed }: World): Log {
+export function logEnd({ tail, committed }: HalfWorld): HalfLog {
   return tail.at(-1) ?? committed
 }
 
 /** Encodes a state. The values of each field must differ in their first letter. */
-export function keyOf({ committed, tail, senders }: World): string {
+export function keyOf({ committed, tail, senders }: HalfWorld): string {
   const codes: number[] = []
   for (const each of senders) {
     codes.push(each.process.charCodeAt(0), each.row.charCodeAt(0), each.first.charCodeAt(0))

@@ -6,15 +6,15 @@ import { halfModel } from './half-model.ts'
 import type { HalfScenario } from './half-world.ts'
 import { type TransactionClause, transactionClauses } from './transaction-clauses.ts'
 import { transactionModel } from './transaction-model.ts'
-import type { Scenario, Shape } from './transaction-world.ts'
+import type { TransactionScenario, TransactionShape } from './transaction-world.ts'
 
-export type ClauseRow = readonly [rule: string, scenario: string, harm: RegExp]
-type Scenarios = Readonly<Record<string, Scenario | HalfScenario>>
+export type ScenarioClause = readonly [rule: string, scenario: string, harm: RegExp]
+type Scenarios = Readonly<Record<string, TransactionScenario | HalfScenario>>
 
-const over = (home: number, ...others: number[]): Shape => ({ home, others })
+const over = (home: number, ...others: number[]): TransactionShape => ({ home, others })
 
 const one = { partitions: 3, transactions: [over(0, 1, 2)] }
-const race: Scenario = {
+const race: TransactionScenario = {
   partitions: 2,
   transactions: [over(0, 1), over(0, 1)],
   consumes: true,
@@ -48,12 +48,12 @@ export const largeScenarios: Scenarios = {
   'long-ordered': { ...store, messages: 2 },
 }
 
-export const clauses: Readonly<Record<string, ClauseRow>> = {
+export const clauses: Readonly<Record<string, ScenarioClause>> = {
   ...transactionClauses,
   ...halfClauses,
 }
 
-export function searchScenario(scenario: Scenario | HalfScenario): Searched {
+export function searchScenario(scenario: TransactionScenario | HalfScenario): Searched {
   return 'messages' in scenario ? search(halfModel(scenario)) : search(transactionModel(scenario))
 }
 

@@ -1,6 +1,6 @@
 // The clauses of transactions that the model can leave out, each with a scenario in which it is needed and
 // what goes wrong without it. Bugs of these kinds in the real code: mutants/held-mutants.ts.
-import type { ClauseRow } from './scenarios.ts'
+import type { ScenarioClause } from './scenarios.ts'
 
 export type TransactionClause =
   | 'deadline-at-holder'
@@ -32,7 +32,7 @@ const lost = /committed, and lost/
 const untrue = /its client hears: aborted/
 const stuck = /held for ever/
 
-export const transactionClauses: Readonly<Record<TransactionClause, ClauseRow>> = {
+export const transactionClauses: Readonly<Record<TransactionClause, ScenarioClause>> = {
   'deadline-at-holder': ['no hold is accepted from the deadline on', 'one', twice],
   'part-known-by-id': ['a repeated hold is known by id and part', 'one', twice],
   'holder-remembers': ['a holder remembers a release until the deadline', 'one', twice],

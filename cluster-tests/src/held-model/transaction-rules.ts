@@ -2,15 +2,20 @@
 // a request, and what they forget. Each `has` refers to a clause of transaction-clauses.ts.
 // transaction-steps.ts decides when the rules apply.
 import type { TransactionClause } from './transaction-clauses.ts'
-import type { Holder, Scenario, Transaction, World } from './transaction-world.ts'
+import type {
+  Holder,
+  ModelTransaction,
+  TransactionScenario,
+  TransactionWorld,
+} from './transaction-world.ts'
 
 /** Enough to show that a batch is held twice. */
 const batchesMax = 2
 
 export class Rules {
-  readonly scenario: Scenario
+  readonly scenario: TransactionScenario
 
-  constructor(scenario: Scenario) {
+  constructor(scenario: TransactionScenario) {
     this.scenario = scenario
   }
 
@@ -18,7 +23,7 @@ export class Rules {
     return this.scenario.without !== clause
   }
 
-  hold(world: World, holder: Holder): void {
+  hold(world: TransactionWorld, holder: Holder): void {
     const { topic } = world.partitions[holder.partition]!
     if (topic !== 'open' || holder.isDecided) return
     if (holder.isLate && this.has('deadline-at-holder')) return
@@ -37,7 +42,7 @@ export class Rules {
     holder.batches = 0
   }
 
-  commit(world: World, own: Transaction): void {
+  commit(world: TransactionWorld, own: ModelTransaction): void {
     const { topic } = world.partitions[own.shape.home]!
     if (own.row !== 'none' || topic === 'gone') return
     if (own.deadline !== 'ahead' && this.has('deadline-at-home')) {
@@ -45,7 +50,7 @@ export class Rules {
     } else if (topic === 'open' || !this.has('closed-commits-nothing')) this.#decide(world, own)
   }
 
-  #decide(world: World, own: Transaction): void {
+  #decide(world: TransactionWorld, own: ModelTransaction): void {
     if (own.lease === 'lost' && this.has('lease-checked')) {
       if (this.has('refusal-logged')) own.row = 'refused'
       own.saidAborted = true
@@ -57,20 +62,20 @@ export class Rules {
   }
 
   /** Models a commit at a deposed leader that is unaware of it, so that its entry never commits. */
-  commitInVain(own: Transaction): void {
+  commitInVain(own: ModelTransaction): void {
     // The lease is of a later term.
     if (this.scenario.consumes) own.saidAborted ||= !this.has('refusal-logged')
     else own.saidRelease ||= !this.has('told-when-committed')
   }
 
-  mayFinish({ partitions }: World, { row, holders }: Transaction): boolean {
+  mayFinish({ partitions }: TransactionWorld, { row, holders }: ModelTransaction): boolean {
     const isDone = ({ partition, saidReleased }: Holder): boolean =>
       saidReleased || (partitions[partition]!.topic === 'gone' && this.has('gone-has-released'))
     return row === 'committed' && holders.every(isDone)
   }
 
   /** Whether the client's call may resolve. */
-  isResolved({ row }: Transaction): boolean {
+  isResolved({ row }: ModelTransaction): boolean {
     return row === 'finished' || (row === 'committed' && !this.has('resolved-when-released'))
   }
 
@@ -78,7 +83,7 @@ export class Rules {
    * Records what the coordinator can tell participants. Any replica may be asked and may lag, so an
    * answer that follows from one state of its log can arrive at any later time.
    */
-  speak(world: World, own: Transaction): void {
+  speak(world: TransactionWorld, own: ModelTransaction): void {
     const { topic } = world.partitions[own.shape.home]!
     const isOver = own.deadline !== 'ahead' || !this.has('aborted-by-log-time')
     if (own.row === 'committed') own.saidRelease = true
@@ -88,7 +93,7 @@ export class Rules {
     }
   }
 
-  forget({ partitions }: World, own: Transaction): void {
+  forget({ partitions }: TransactionWorld, own: ModelTransaction): void {
     const { shape, deadline } = own
     const { topic } = partitions[shape.home]!
     const isKept = {

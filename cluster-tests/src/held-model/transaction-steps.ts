@@ -1,23 +1,26 @@
 // Lists the possible next steps of the transaction model. Only what nodes retry is certain to
 // happen: a client may die at any step, and a deadline passes in a log only when something is
 // written. transaction-rules.ts defines what the steps do.
-import type { Step } from '../model/search.ts'
+import type { ModelStep } from '../model/search.ts'
 import type { Rules } from './transaction-rules.ts'
-import type { Partition, Transaction, World } from './transaction-world.ts'
+import type { ModelTransaction, Partition, TransactionWorld } from './transaction-world.ts'
 
-type Act = (world: World, own: Transaction) => void
+type Act = (world: TransactionWorld, own: ModelTransaction) => void
 type Add = (text: string, act: Act, isCertain?: boolean) => void
 
 const set =
-  (change: Partial<Transaction>): Act =>
+  (change: Partial<ModelTransaction>): Act =>
   (_, own) =>
     Object.assign(own, change)
 
-export function stepsOf(now: World, rules: Rules): readonly Step<World>[] {
+export function stepsOf(
+  now: TransactionWorld,
+  rules: Rules,
+): readonly ModelStep<TransactionWorld>[] {
   const steps = now.partitions.flatMap((_, number) => stepsOfPartition(now, number, rules))
   for (const [number, transaction] of now.transactions.entries()) {
     const add: Add = (text, act, isCertain = false) => {
-      const onCopy = (world: World): void => act(world, world.transactions[number]!)
+      const onCopy = (world: TransactionWorld): void => act(world, world.transactions[number]!)
       steps.push({ text: `T${number}: ${text}`, isCertain, act: onCopy })
     }
     if (rules.scenario.consumes && transaction.lease === 'none') {
@@ -35,7 +38,7 @@ export function stepsOf(now: World, rules: Rules): readonly Step<World>[] {
   return steps
 }
 
-function addOfClient(transaction: Transaction, rules: Rules, add: Add): void {
+function addOfClient(transaction: ModelTransaction, rules: Rules, add: Add): void {
   const { holders, lease, sentCommit, saidDrop, saidAborted } = transaction
   const areHeld = holders.every(({ saidHeld }) => saidHeld) || !rules.has('commit-after-holds')
   if (lease === 'held') add('its lease ends', set({ lease: 'lost' }))
@@ -51,7 +54,7 @@ function addOfClient(transaction: Transaction, rules: Rules, add: Add): void {
   }
 }
 
-function addOfDeadline({ deadline, holders }: Transaction, rules: Rules, add: Add): void {
+function addOfDeadline({ deadline, holders }: ModelTransaction, rules: Rules, add: Add): void {
   const isAsked = holders.some(({ batches }) => batches > 0) && rules.has('empty-entry')
   if (deadline === 'ahead')
     add('the deadline passes in the home', set({ deadline: 'past' }), isAsked)
@@ -66,7 +69,12 @@ function addOfDeadline({ deadline, holders }: Transaction, rules: Rules, add: Ad
   }
 }
 
-function addOfHolders(now: World, transaction: Transaction, rules: Rules, add: Add): void {
+function addOfHolders(
+  now: TransactionWorld,
+  transaction: ModelTransaction,
+  rules: Rules,
+  add: Add,
+): void {
   const { holders, row, saidRelease, saidDrop } = transaction
   for (const [at, { partition, batches }] of holders.entries()) {
     if (now.partitions[partition]!.topic === 'gone') continue
@@ -84,10 +92,15 @@ function addOfHolders(now: World, transaction: Transaction, rules: Rules, add: A
   }
 }
 
-function stepsOfPartition(now: World, number: number, rules: Rules): Step<World>[] {
-  const steps: Step<World>[] = []
+function stepsOfPartition(
+  now: TransactionWorld,
+  number: number,
+  rules: Rules,
+): ModelStep<TransactionWorld>[] {
+  const steps: ModelStep<TransactionWorld>[] = []
   const add = (text: string, change: Partial<Partition>, isCertain: boolean): void => {
-    const act = (world: World): void => void Object.assign(world.partitions[number]!, change)
+    const act = (world: TransactionWorld): void =>
+      void Object.assign(world.partitions[number]!, change)
     steps.push({ text: `P${number} ${text}`, isCertain, act })
   }
   const { topic } = now.partitions[number]!

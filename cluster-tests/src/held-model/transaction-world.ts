@@ -4,15 +4,15 @@
 // flag that stays set. Fields marked "Judge" serve only the checks; no protocol rule reads them.
 import type { TransactionClause } from './transaction-clauses.ts'
 
-export interface Shape {
+export interface TransactionShape {
   readonly home: number
   readonly others: readonly number[]
 }
 
-export interface Scenario {
+export interface TransactionScenario {
   /** The number of partitions. Each belongs to a separate topic. */
   readonly partitions: number
-  readonly transactions: readonly Shape[]
+  readonly transactions: readonly TransactionShape[]
   /** All transactions acknowledge the same message, which lies in their home. */
   readonly consumes?: true
   /** Partitions whose topic may be deleted at any time. */
@@ -38,8 +38,8 @@ export interface Holder {
   readable: number
 }
 
-export interface Transaction {
-  readonly shape: Shape
+export interface ModelTransaction {
+  readonly shape: TransactionShape
   readonly holders: readonly Holder[]
   /** The deadline at the coordinator. `long-past` means that a commit may be forgotten. */
   deadline: 'ahead' | 'past' | 'long-past'
@@ -56,14 +56,14 @@ export interface Transaction {
   commits: number
 }
 
-export interface World {
+export interface TransactionWorld {
   readonly partitions: readonly Partition[]
-  readonly transactions: readonly Transaction[]
+  readonly transactions: readonly ModelTransaction[]
   /** The message that the transactions acknowledge. */
   isSettled: boolean
 }
 
-export function firstWorld({ partitions, transactions }: Scenario): World {
+export function firstWorld({ partitions, transactions }: TransactionScenario): TransactionWorld {
   const holder = { batches: 0, isDecided: false, saidHeld: false, saidReleased: false, readable: 0 }
   const silent = { sentCommit: false, saidDrop: false, saidRelease: false, saidAborted: false }
   return {
@@ -84,7 +84,11 @@ export function firstWorld({ partitions, transactions }: Scenario): World {
   }
 }
 
-export function copyOf({ partitions, transactions, isSettled }: World): World {
+export function copyOf({
+  partitions,
+  transactions,
+  isSettled,
+}: TransactionWorld): TransactionWorld {
   return {
     partitions: partitions.map((partition) => ({ ...partition })),
     transactions: transactions.map((transaction) => ({
@@ -96,7 +100,7 @@ export function copyOf({ partitions, transactions, isSettled }: World): World {
 }
 
 /** Encodes a state. The values of each field must differ in their first letter. */
-export function keyOf({ partitions, transactions, isSettled }: World): string {
+export function keyOf({ partitions, transactions, isSettled }: TransactionWorld): string {
   const codes = [Number(isSettled)]
   for (const { topic } of partitions) codes.push(topic.charCodeAt(0))
   for (const each of transactions) {

@@ -4,26 +4,26 @@
 
 export interface Model<World> {
   readonly first: World
-  stepsOf(world: World): readonly Step<World>[]
+  stepsOf(world: World): readonly ModelStep<World>[]
   copyOf(world: World): World
   /** Returns a key that is equal for equivalent states. */
   keyOf(world: World): string
-  /** Applies the immediate consequences of any step. It may throw a Violation. */
+  /** Applies the immediate consequences of any step. It may throw a `ModelViolation`. */
   conclude(world: World): void
   /** Describes what is left undone in a state that will not change, if anything. */
   undone(world: World): string | undefined
 }
 
-export interface Step<World> {
+export interface ModelStep<World> {
   readonly text: string
   /** True if the step must eventually happen. Other steps may never happen. */
   readonly isCertain: boolean
-  /** Changes a copy of the state. Throws a Violation. */
+  /** Changes a copy of the state. Throws a `ModelViolation`. */
   act(world: World): void
 }
 
 /** Thrown when the model breaks a guarantee. */
-export class Violation extends Error {}
+export class ModelViolation extends Error {}
 
 export interface Searched {
   readonly states: number
@@ -48,7 +48,7 @@ export function search<World>(model: Model<World>): Searched {
     worlds[state] = undefined
     for (const [choice, step] of model.stepsOf(world).entries()) {
       const next = after(world, step, model)
-      if (next instanceof Violation) return found(next.message, state, choice)
+      if (next instanceof ModelViolation) return found(next.message, state, choice)
       const key = model.keyOf(next)
       const number = numbers.get(key) ?? worlds.length
       if (number === worlds.length) {
@@ -67,13 +67,17 @@ export function search<World>(model: Model<World>): Searched {
   return circling === undefined ? { states: numbers.size } : found('it never ends', circling)
 }
 
-function after<World>(world: World, step: Step<World>, model: Model<World>): World | Violation {
+function after<World>(
+  world: World,
+  step: ModelStep<World>,
+  model: Model<World>,
+): World | ModelViolation {
   const next = model.copyOf(world)
   try {
     step.act(next)
     model.conclude(next)
   } catch (error) {
-    if (error instanceof Violation) return error
+    if (error instanceof ModelViolation) return error
     throw error
   }
   return next
@@ -84,7 +88,7 @@ function traceOf<World>(path: readonly number[], model: Model<World>): readonly 
   return path.map((choice) => {
     const step = model.stepsOf(world)[choice]!
     const next = after(world, step, model)
-    if (!(next instanceof Violation)) world = next
+    if (!(next instanceof ModelViolation)) world = next
     return step.text
   })
 }

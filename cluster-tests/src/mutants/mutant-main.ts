@@ -9,7 +9,7 @@ import { patchSources } from './loader.ts'
 import type { Mutant } from './mutant.ts'
 import { mutants } from './table.ts'
 
-export interface Answer {
+export interface MutantResult {
   /** The violations of the plan that failed, or an empty list if none failed. */
   readonly violations: readonly string[]
   /** Plans that were run until then. */
@@ -42,7 +42,7 @@ function cpuSeconds(): number {
   return (user + system) / 1e6
 }
 
-async function main([name, mode, ...rest]: readonly string[]): Promise<Answer> {
+async function main([name, mode, ...rest]: readonly string[]): Promise<MutantResult> {
   const mutant = [...mutants, unloaded].find((each) => each.name === name)
   if (mutant === undefined) throw new Error(`no mutant ${String(name)}`)
   const patching = patchSources(mutant)
@@ -68,7 +68,7 @@ async function main([name, mode, ...rest]: readonly string[]): Promise<Answer> {
   const shrunk = shrinkPlan(plan, found.violations, violated, limitMs)
   return { ...answer, shrunk: { ...shrunk, cpuSeconds: cpuSeconds() - before } }
 
-  function firstFailure(count: number, run: (more: number) => readonly string[]): Answer {
+  function firstFailure(count: number, run: (more: number) => readonly string[]): MutantResult {
     for (let more = 0; more < count; more += 1) {
       const violations = run(more)
       if (violations.length === 0) continue

@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util'
 import { wholeNumber } from '../process/whole-number.ts'
 import { askMutant } from './ask.ts'
 import type { Mutant } from './mutant.ts'
-import type { Answer } from './mutant-main.ts'
+import type { MutantResult } from './mutant-main.ts'
 import { mutantOf, mutants } from './table.ts'
 
 export const mutantsUsage = `usage: npm run chaos -- mutants [NAME…] [--failures N] [--shrink-seconds N]
@@ -101,7 +101,7 @@ function rounded(seconds: number): number {
   return Math.round(seconds * 10) / 10
 }
 
-function keepSmallest(name: string, plan: NonNullable<Answer['shrunk']>['plan']): void {
+function keepSmallest(name: string, plan: NonNullable<MutantResult['shrunk']>['plan']): void {
   const path = keptPath(name)
   const kept = existsSync(path)
     ? (JSON.parse(readFileSync(path, 'utf8')) as typeof plan)

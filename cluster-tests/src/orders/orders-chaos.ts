@@ -4,7 +4,7 @@
 import { parseArgs } from 'node:util'
 import { PlannedCluster } from 'quorate/laboratory'
 import { PostgresServer } from '../process/postgres-server.ts'
-import { ProcessReport } from '../process/process-report.ts'
+import { RoundsReport } from '../process/process-report.ts'
 import { wholeNumber } from '../process/whole-number.ts'
 import { OrdersRun } from './orders-run.ts'
 
@@ -26,7 +26,7 @@ export async function ordersChaos(commandLine: readonly string[]): Promise<numbe
     const result = await run.run(seed)
     const rare = Object.entries(result.askedBack).filter(([, count]) => count < orders / 50)
     const problems = [...result.problems, ...rare.map(([way]) => `too few checks ended in ${way}`)]
-    const report = new ProcessReport('orders', seed)
+    const report = new RoundsReport('orders', seed)
     report.add(report.nextRound, { ...result, problems })
     process.stdout.write(`${JSON.stringify({ ...result, problems })}\n`)
     return problems.length === 0 ? 0 : 1

@@ -10,7 +10,7 @@ import type { Pool } from 'pg'
 import { disownProcess, type LocalCluster, ownProcess } from 'quorate/laboratory'
 import type { PostgresServer } from '../process/postgres-server.ts'
 
-export interface Order {
+export interface ShopOrder {
   readonly number: number
   /** Unique per transaction, so that a record from a rolled-back one can be recognised. */
   readonly attempt: string
@@ -104,7 +104,7 @@ export class OrdersRun implements AsyncDisposable {
     await this.#cluster
       .waitUntil('all are decided and released', isSettled, { ...patience, everyMs: 500 })
       .catch((error: unknown) => problems.push(String(error)))
-    const { rows } = await this.#pool.query<Order>('select * from orders')
+    const { rows } = await this.#pool.query<ShopOrder>('select * from orders')
     const records = await delivered(client)
     const missing = new Set(rows.map(nameOf))
     for (const name of records)
@@ -145,13 +145,13 @@ export class OrdersRun implements AsyncDisposable {
   }
 }
 
-function nameOf({ number, attempt }: Order): string {
+function nameOf({ number, attempt }: ShopOrder): string {
   return `order ${number} (${attempt})`
 }
 
 async function delivered(client: Client): Promise<string[]> {
   const names: string[] = []
-  const records = client.stream(topic<Order>('orders'), { from: 'earliest', until: 'end' })
+  const records = client.stream(topic<ShopOrder>('orders'), { from: 'earliest', until: 'end' })
   for await (const { value } of records) names.push(nameOf(value))
   return names
 }

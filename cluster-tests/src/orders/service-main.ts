@@ -7,7 +7,7 @@ import { appendFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connect, postgresStore, QuorateError, topic } from '@quorate/client'
 import { Pool, type PoolClient } from 'pg'
-import type { Order, ServiceSettings } from './orders-run.ts'
+import type { ServiceSettings, ShopOrder } from './orders-run.ts'
 
 const settings: ServiceSettings = JSON.parse(process.argv[2]!)
 const atOnce = 24
@@ -29,7 +29,7 @@ function slowAroundCommit(connection: PoolClient): void {
   Object.assign(connection, { query })
 }
 
-const orders = topic<Order>('orders', { key: ({ number }) => `customer-${number % 1000}` })
+const orders = topic<ShopOrder>('orders', { key: ({ number }) => `customer-${number % 1000}` })
 const client = await connect(settings.servers)
 const pool = new Pool({ max: atOnce + 2 }).on('connect', slowAroundCommit)
 const producer = client.producer({ store: postgresStore(pool) })

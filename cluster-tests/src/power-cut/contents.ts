@@ -7,7 +7,7 @@ import type { ContentChange } from './journal.ts'
 const pageBytes = 4096
 
 /** Chooses which of the changes that are not durable are lost. */
-export interface Choice {
+export interface LossChooser {
   /** A number from 0 to `bound` - 1; always 0 when everything not durable is lost. */
   integer(bound: number): number
 }
@@ -26,7 +26,7 @@ export function leftover(
   changes: readonly ContentChange[],
   sizeNow: number,
   read: (position: number, length: number) => Uint8Array,
-  choice: Choice,
+  choice: LossChooser,
 ): Leftover | undefined {
   const firstLosable = changes.findLastIndex(({ durable }) => durable) + 1
   if (changes.every(({ durable }) => durable)) return undefined
@@ -56,7 +56,7 @@ export function leftover(
 function eraOf(
   changes: readonly ContentChange[],
   firstLosable: number,
-  choice: Choice,
+  choice: LossChooser,
 ): { from: number; to: number } {
   const cuts = changes.flatMap((change, index) =>
     index >= firstLosable && shrinks(change) ? [index] : [],

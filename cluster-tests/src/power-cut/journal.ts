@@ -59,7 +59,7 @@ export interface NameChange extends Change {
   readonly mode: number
 }
 
-export interface Journal {
+export interface DiskJournal {
   /** In the order in which they happened. */
   readonly contents: readonly ContentChange[]
   readonly names: readonly NameChange[]
@@ -69,7 +69,7 @@ export interface Journal {
 const journalPrefix = 'journal-'
 export const savedPrefix = 'saved-'
 
-export function readJournal(folder: string): Journal {
+export function readJournal(folder: string): DiskJournal {
   const reader = new JournalReader()
   const names = existsSync(folder) ? readdirSync(folder).sort() : []
   for (const name of names) {
@@ -96,7 +96,7 @@ interface Header {
   readonly old: Uint8Array
 }
 
-class JournalReader implements Journal {
+class JournalReader implements DiskJournal {
   readonly contents: ContentChange[] = []
   readonly names: NameChange[] = []
   readonly #ids = new Map<number, FileId>()

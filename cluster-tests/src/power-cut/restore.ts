@@ -5,8 +5,8 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { keyedRandom } from '@quorate/actors'
-import { type Choice, leftover } from './contents.ts'
-import { type FileId, type Journal, readJournal, savedPrefix } from './journal.ts'
+import { type LossChooser, leftover } from './contents.ts'
+import { type DiskJournal, type FileId, readJournal, savedPrefix } from './journal.ts'
 import { keptChanges, type Tree, treeAfter, treeBefore } from './names.ts'
 
 export const powerCutModes = ['lose-all', 'keep-pages', 'keep-names'] as const
@@ -63,7 +63,7 @@ interface Found {
   readonly modes: Map<FileId, number>
 }
 
-function scan(root: string, journal: Journal): Found {
+function scan(root: string, journal: DiskJournal): Found {
   const found: Found = { tree: new Map(), files: new Map(), modes: new Map() }
   const visit = (folder: string): FileId => {
     const { ino, mode } = fs.lstatSync(folder)
@@ -87,7 +87,7 @@ function scan(root: string, journal: Journal): Found {
 }
 
 /** Adds the deleted files that the library saved in the journal folder. */
-function keepSaved(folder: string, journal: Journal, files: Map<FileId, string>): void {
+function keepSaved(folder: string, journal: DiskJournal, files: Map<FileId, string>): void {
   for (const name of fs.readdirSync(folder)) {
     if (!name.startsWith(savedPrefix)) continue
     const id = journal.idOf(Number(name.slice(savedPrefix.length)))
@@ -96,9 +96,9 @@ function keepSaved(folder: string, journal: Journal, files: Map<FileId, string>)
 }
 
 function restoreContents(
-  { contents }: Journal,
+  { contents }: DiskJournal,
   files: ReadonlyMap<FileId, string>,
-  choice: Choice,
+  choice: LossChooser,
 ): { files: number; pages: number; ends: number } {
   const lost = { files: 0, pages: 0, ends: 0 }
   const byFile = Map.groupBy(contents, ({ file }) => file)
@@ -130,7 +130,7 @@ function readAt(descriptor: number, position: number, length: number): Uint8Arra
 }
 
 /** The tree as folders and links to the files, in place of what stood at the root. */
-function build(root: string, tree: Tree, { files, modes }: Found, journal: Journal): void {
+function build(root: string, tree: Tree, { files, modes }: Found, journal: DiskJournal): void {
   const fresh = `${root}.cut`
   const make = (folder: FileId, path: string): void => {
     const made = journal.names.find(({ kind, file }) => kind === 'removeFolder' && file === folder)

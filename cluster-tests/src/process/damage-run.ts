@@ -25,12 +25,12 @@ export interface FileDamage {
   readonly which?: number
 }
 
-export interface NodeDamage {
+export interface DamageTarget {
   readonly node: string
   readonly files: readonly FileDamage[]
 }
 
-export interface DamageReport {
+export interface DamageRunReport {
   readonly node: string
   readonly ranges: readonly DamagedRange[]
   readonly outcome: 'ready' | 'ended'
@@ -84,7 +84,7 @@ export class DamageRun {
   }
 
   /** Kills these nodes at the same time, damages their files, and brings them back. */
-  async damage(damages: readonly NodeDamage[]): Promise<DamageReport[]> {
+  async damage(damages: readonly DamageTarget[]): Promise<DamageRunReport[]> {
     const nodes = damages.map(({ node }) => this.#cluster.node(node))
     for (const node of nodes) node.signal('SIGKILL')
     await Promise.all(nodes.map((node) => node.ended()))

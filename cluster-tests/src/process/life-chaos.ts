@@ -4,8 +4,8 @@
 // anything behind.
 import { parseArgs } from 'node:util'
 import { LifeRun, lasting } from './life-run.ts'
-import { ProcessReport } from './process-report.ts'
-import { type Allowance, levelsOf, risen } from './usage-levels.ts'
+import { RoundsReport } from './process-report.ts'
+import { type AllowedGrowth, levelsOf, risen } from './usage-levels.ts'
 import { wholeNumber } from './whole-number.ts'
 
 export const lifeUsage = `usage: npm run chaos -- life [--minutes M] [--seed S]
@@ -18,7 +18,7 @@ const judgedMinutesMin = 28
 /** These depend on process age, so they are compared only for the node that never restarts. */
 const ofProcess: ReadonlySet<string> = new Set(['residentBytes', 'heapUsed', 'external'])
 /** The allowed growth. Topics come and go, so two samples may differ by one topic. */
-const allowed: Readonly<Record<string, Allowance>> = {
+const allowed: Readonly<Record<string, AllowedGrowth>> = {
   residentBytes: { share: 0.1, step: 32 * mib },
   heapUsed: { share: 0.1, step: 2 * mib },
   external: { share: 0.1, step: 16 * mib },
@@ -34,7 +34,7 @@ export async function lifeChaos(commandLine: readonly string[]): Promise<number>
   })
   const minutes = wholeNumber('minutes', values.minutes, 30)
   const seed = wholeNumber('seed', values.seed, 1)
-  const report = new ProcessReport('life', seed)
+  const report = new RoundsReport('life', seed)
   const durationMs = minutes * 60_000
   const run = await LifeRun.start(seed)
   const problems: string[] = []

@@ -22,7 +22,7 @@ import {
   usageOf,
 } from './node-usage.ts'
 import { RemadeName } from './remade-name.ts'
-import type { Sample } from './usage-levels.ts'
+import type { UsageSample } from './usage-levels.ts'
 
 /** The events that happen to nodes. `move` is listed twice to make it twice as frequent. */
 const events = ['terminate', 'move', 'kill', 'move', 'replace', 'rebalance'] as const
@@ -50,7 +50,7 @@ const quietMs = 60_000
 
 export class LifeRun {
   readonly problems: string[] = []
-  readonly samples: Sample[] = []
+  readonly samples: UsageSample[] = []
   /** How often each thing happened. */
   readonly happened: Record<LifeEvent, number> = {
     terminate: 0,

@@ -5,8 +5,8 @@ import { parseArgs } from 'node:util'
 import { keyedRandom } from '@quorate/actors'
 import { powerCutProblem } from '../power-cut/library.ts'
 import { powerCutModes } from '../power-cut/restore.ts'
-import { MembershipRun, type MembershipStep, partitions } from './membership-run.ts'
-import { ProcessReport } from './process-report.ts'
+import { MembershipRun, type MembershipRunStep, partitions } from './membership-run.ts'
+import { RoundsReport } from './process-report.ts'
 import { wholeNumber } from './whole-number.ts'
 
 export const membershipUsage = `usage: npm run chaos -- membership [--rounds N] [--seed S]
@@ -25,7 +25,7 @@ export async function membershipChaos(commandLine: readonly string[]): Promise<n
   const seed = wholeNumber('seed', values.seed, 1)
   const problem = powerCutProblem()
   if (problem !== undefined) throw new Error(problem)
-  const report = new ProcessReport('membership', seed)
+  const report = new RoundsReport('membership', seed)
   const first = report.nextRound
   for (let number = first; number < first + rounds; number += 1) {
     if (await roundFails(report, stepsOf(seed, number), number)) return 1
@@ -34,10 +34,10 @@ export async function membershipChaos(commandLine: readonly string[]): Promise<n
 }
 
 /** In even rounds the nodes that were added leave again, in odd ones two of the first three. */
-function stepsOf(seed: number, number: number): MembershipStep[] {
+function stepsOf(seed: number, number: number): MembershipRunStep[] {
   const random = keyedRandom(`${seed}/${number}`)
   const aLeader = () => ({ partition: random.integer('partition', partitions) })
-  const kill = (): MembershipStep => ({ change: 'kill-leader', ...aLeader() })
+  const kill = (): MembershipRunStep => ({ change: 'kill-leader', ...aLeader() })
   const [leaving, staying] =
     number % 2 === 0
       ? [
@@ -48,7 +48,7 @@ function stepsOf(seed: number, number: number): MembershipStep[] {
           ['n1', 'n2'],
           ['n3', 'n4', 'n5'],
         ]
-  const changes: MembershipStep[] = [
+  const changes: MembershipRunStep[] = [
     { change: 'add', node: 'n4' },
     { change: 'add', node: 'n5' },
     { change: 'rebalance', ...aLeader() },
@@ -61,8 +61,8 @@ function stepsOf(seed: number, number: number): MembershipStep[] {
 }
 
 async function roundFails(
-  report: ProcessReport,
-  steps: readonly MembershipStep[],
+  report: RoundsReport,
+  steps: readonly MembershipRunStep[],
   number: number,
 ): Promise<boolean> {
   const run = await MembershipRun.start(true)

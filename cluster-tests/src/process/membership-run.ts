@@ -14,7 +14,7 @@ export interface Kill {
 }
 
 /** A change of the nodes, or a fault; `partition`: whose leader is killed. */
-export type MembershipStep =
+export type MembershipRunStep =
   | { readonly change: 'add' | 'remove' | 'replace'; readonly node: string }
   | { readonly change: 'kill-leader' | 'rebalance'; readonly partition: number }
   | { readonly change: 'cut-power'; readonly mode: PowerCutMode }
@@ -51,7 +51,7 @@ export class MembershipRun {
     }
   }
 
-  async carryOut(step: MembershipStep): Promise<void> {
+  async carryOut(step: MembershipRunStep): Promise<void> {
     const { cluster } = this
     if (step.change === 'add') await cluster.addNode(step.node)
     if (step.change === 'remove') await cluster.removeNode(step.node)

@@ -9,7 +9,7 @@ interface Line {
   readonly round: number
 }
 
-export class ProcessReport {
+export class RoundsReport {
   readonly path: string
   readonly #seed: number
 

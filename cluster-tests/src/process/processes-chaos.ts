@@ -2,7 +2,7 @@
 // report is added to ours.
 import { parseArgs } from 'node:util'
 import { quorate } from 'quorate/laboratory'
-import { ProcessReport } from './process-report.ts'
+import { RoundsReport } from './process-report.ts'
 import { wholeNumber } from './whole-number.ts'
 
 export const processesUsage = `usage: npm run chaos -- processes [--minutes M] [--rate N] [--seed S]
@@ -27,7 +27,7 @@ export async function processesChaos(commandLine: readonly string[]): Promise<nu
   })
   process.stderr.write(stderr)
   if (stdout === '') return exitCode ?? 1
-  const report = new ProcessReport('processes', seed)
+  const report = new RoundsReport('processes', seed)
   report.add(report.nextRound, JSON.parse(stdout))
   process.stdout.write(stdout)
   return exitCode ?? 1

@@ -4,7 +4,7 @@
 import { parseArgs } from 'node:util'
 import { powerCutProblem } from '../power-cut/library.ts'
 import { PowerCutRun, roundOf } from './power-cut-round.ts'
-import { ProcessReport } from './process-report.ts'
+import { RoundsReport } from './process-report.ts'
 import { wholeNumber } from './whole-number.ts'
 
 export const storageUsage = `usage: npm run chaos -- storage [--rounds N] [--seed S]
@@ -22,7 +22,7 @@ export async function storageChaos(commandLine: readonly string[]): Promise<numb
   const seed = wholeNumber('seed', values.seed, 1)
   const problem = powerCutProblem()
   if (problem !== undefined) throw new Error(problem)
-  const report = new ProcessReport('storage', seed)
+  const report = new RoundsReport('storage', seed)
   const first = report.nextRound
   const end = first + rounds
   for (let next = first; next < end; next += roundsOfCluster) {
@@ -35,7 +35,7 @@ export async function storageChaos(commandLine: readonly string[]): Promise<numb
 
 /** Runs rounds on one cluster. If one fails, it keeps the data and returns true. */
 async function runCluster(
-  report: ProcessReport,
+  report: RoundsReport,
   seed: number,
   from: number,
   end: number,

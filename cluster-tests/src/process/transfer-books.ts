@@ -2,15 +2,15 @@
 // once, together with its ack. Says what is wrong with them. Used by teller-main.ts and transfers.ts.
 import { type Client, type Consumer, type Topic, topic } from '@quorate/client'
 
-export interface Entry {
+export interface BookEntry {
   readonly transfer: string
   readonly account: string
   readonly cents: number
 }
 
-const key = ({ account }: Entry): string => account
-export const entries: Topic<Entry> = topic<Entry>('entries', { key })
-export const postings: Topic<Entry> = topic<Entry>('postings', { key })
+const key = ({ account }: BookEntry): string => account
+export const entries: Topic<BookEntry> = topic<BookEntry>('entries', { key })
+export const postings: Topic<BookEntry> = topic<BookEntry>('postings', { key })
 
 export function post(client: Client): Promise<Consumer> {
   const retry = { attempts: 'unlimited', backoff: 100 } as const
@@ -22,8 +22,8 @@ export function post(client: Client): Promise<Consumer> {
 /** Returns the problems in the books. `told` maps each transfer to the outcome its teller saw. */
 export function audit(
   told: ReadonlyMap<string, string>,
-  booked: readonly Entry[],
-  posted: readonly Entry[],
+  booked: readonly BookEntry[],
+  posted: readonly BookEntry[],
 ): string[] {
   const problems: string[] = []
   const transfers = Map.groupBy(booked, ({ transfer }) => transfer)

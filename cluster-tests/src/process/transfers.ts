@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { Client, Topic } from '@quorate/client'
 import { disownProcess, ownProcess, PlannedCluster } from 'quorate/laboratory'
-import { audit, type Entry, entries, post, postings } from './transfer-books.ts'
+import { audit, type BookEntry, entries, post, postings } from './transfer-books.ts'
 import { wholeNumber } from './whole-number.ts'
 import { untilSettled } from './workers.ts'
 
@@ -99,8 +99,8 @@ function appliedIn(file: string): number {
   return readFileSync(file, 'utf8').split(' applied\n').length - 1
 }
 
-async function read(client: Client, topic: Topic<Entry>): Promise<Entry[]> {
-  const all: Entry[] = []
+async function read(client: Client, topic: Topic<BookEntry>): Promise<BookEntry[]> {
+  const all: BookEntry[] = []
   for await (const { value } of client.stream(topic, { from: 'earliest', until: 'end' })) {
     all.push(value)
   }

@@ -1,14 +1,14 @@
 // Detects resource growth under a steady load. It compares a node's usage in the second quarter of
 // a run, when caches are full and code is compiled, with that in the last quarter.
 
-export interface Sample {
+export interface UsageSample {
   readonly node: string
   readonly atMs: number
   readonly values: Readonly<Record<string, number>>
 }
 
 /** The allowed growth: a fraction of the earlier level, plus a fixed step. */
-export interface Allowance {
+export interface AllowedGrowth {
   readonly share: number
   readonly step: number
 }
@@ -22,7 +22,7 @@ export interface Level {
   readonly worst: number
 }
 
-export function levelsOf(samples: readonly Sample[], durationMs: number): Level[] {
+export function levelsOf(samples: readonly UsageSample[], durationMs: number): Level[] {
   const nodes = [...new Set(samples.map(({ node }) => node))].toSorted()
   return nodes.flatMap((node) => {
     const own = samples.filter((sample) => sample.node === node)
@@ -41,7 +41,7 @@ export function levelsOf(samples: readonly Sample[], durationMs: number): Level[
 /** Describes each level that grew by more than allowed. A level without samples fails too. */
 export function risen(
   levels: readonly Level[],
-  allowed: Readonly<Record<string, Allowance>>,
+  allowed: Readonly<Record<string, AllowedGrowth>>,
 ): string[] {
   return levels.flatMap(({ node, name, before, after }) => {
     const { share, step } = allowed[name]!

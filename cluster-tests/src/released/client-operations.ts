@@ -3,7 +3,7 @@
 // or the code of this checkout would take part.
 import type { Client, Consumer, CreateTopicOptions } from '@quorate/client'
 import type { RecordedLoad } from 'quorate/laboratory'
-import { allWork, type WorkName } from './work/all-work.ts'
+import { allWork, type ReleaseWorkName } from './work/all-work.ts'
 import { type ClientLibrary, drain, readAll, type WorkContext, workContext } from './work/work.ts'
 
 export type Laboratory = typeof import('quorate/laboratory')
@@ -47,11 +47,11 @@ export class ClientOperations {
   }
 
   /** Runs the first half of a piece of work on the topic `name`, and returns its note. */
-  begin(work: WorkName, name: string): Promise<unknown> {
+  begin(work: ReleaseWorkName, name: string): Promise<unknown> {
     return allWork[work].begin(this.#context(name))
   }
 
-  finish(work: WorkName, name: string, note: unknown): Promise<void> {
+  finish(work: ReleaseWorkName, name: string, note: unknown): Promise<void> {
     return allWork[work].finish(this.#context(name), note)
   }
 

@@ -11,7 +11,7 @@ import {
   type Subscription,
   TimeoutError,
 } from '@nats-io/transport-node'
-import type { ClientEvent, ConnectionState, Requested, Step } from './step.ts'
+import type { ClientCommand, ClientEvent, ConnectionState, Requested } from './step.ts'
 
 interface Received {
   readonly handle: Subscription
@@ -29,7 +29,7 @@ const eventNames: Partial<Record<Status['type'], ClientEvent['event']>> = {
 
 createInterface({ input: process.stdin })
   .on('line', (line) => {
-    const told = JSON.parse(line) as Step
+    const told = JSON.parse(line) as ClientCommand
     play(told).then(
       (seen) => emit({ id: told.id, seen: seen ?? null }),
       (error: unknown) => emit({ id: told.id, error: nameOf(error) }),
@@ -41,7 +41,7 @@ function emit(object: object): void {
   process.stdout.write(`${JSON.stringify(object)}\n`)
 }
 
-async function play(told: Step): Promise<unknown> {
+async function play(told: ClientCommand): Promise<unknown> {
   if (told.do === 'connect') return await open(told)
   const connection = connections.get(told.as)!
   const subscription = subscriptions.get(told.subscription)
@@ -75,7 +75,7 @@ async function play(told: Step): Promise<unknown> {
 /** Whether each connection is currently connected to a server. */
 const connected = new Map<string, boolean>()
 
-async function open(told: Step): Promise<string> {
+async function open(told: ClientCommand): Promise<string> {
   const connection = await connect({
     servers: [...told.servers],
     name: told.as,
@@ -112,7 +112,7 @@ function stateOf(connection: NatsConnection, as: string): ConnectionState {
   }
 }
 
-async function subscribe(connection: NatsConnection, told: Step): Promise<void> {
+async function subscribe(connection: NatsConnection, told: ClientCommand): Promise<void> {
   const numbers: number[] = []
   const handle = connection.subscribe(told.subject, {
     ...(told.queue === '' ? {} : { queue: told.queue }),
@@ -127,7 +127,7 @@ async function subscribe(connection: NatsConnection, told: Step): Promise<void> 
   await connection.flush()
 }
 
-async function request(connection: NatsConnection, told: Step): Promise<Requested> {
+async function request(connection: NatsConnection, told: ClientCommand): Promise<Requested> {
   const numbers = numbersOf(told)
   const failed: Record<string, number> = {}
   let answered = 0
@@ -149,7 +149,7 @@ async function request(connection: NatsConnection, told: Step): Promise<Requeste
   return { answered, failed, last }
 }
 
-function* numbersOf({ from, count }: Step): Generator<number> {
+function* numbersOf({ from, count }: ClientCommand): Generator<number> {
   for (let number = from; number < from + count; number++) yield number
 }
 

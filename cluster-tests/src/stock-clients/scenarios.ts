@@ -6,9 +6,9 @@ import { waitUntil } from 'quorate/laboratory'
 import { StockClient } from './stock-client.ts'
 
 /** `host:port` of three servers of one cluster. */
-export type Servers = readonly [string, string, string]
+export type ServerAddresses = readonly [string, string, string]
 
-export interface Counted {
+export interface LossCount {
   readonly sent: number
   /** Messages that never came, or requests that failed. */
   readonly lost: number
@@ -19,7 +19,7 @@ const silentMs = 3_000
 
 /** One program with a connection to each server: `a`, `b` and `c`. */
 async function withClient<Result>(
-  servers: Servers,
+  servers: ServerAddresses,
   play: (client: StockClient) => Promise<Result>,
 ): Promise<Result> {
   const client = StockClient.start('javascript')
@@ -61,13 +61,13 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0)
 }
 
-export interface Burst extends Counted {
+export interface Burst extends LossCount {
   /** From the first message published to the last that came. */
   readonly durationMs: number
 }
 
 /** Publishes as fast as possible on one server to a subscriber on another. */
-export function burst(servers: Servers, count: number, bytes: number): Promise<Burst> {
+export function burst(servers: ServerAddresses, count: number, bytes: number): Promise<Burst> {
   return withClient(servers, async (subscriber) => {
     await subscriber.subscribe('b', 'burst', 'burst')
     return await withClient(servers, async (publisher) => {
@@ -80,7 +80,7 @@ export function burst(servers: Servers, count: number, bytes: number): Promise<B
 }
 
 /** Messages for each of three members of a queue group, one at each server. */
-export function shares(servers: Servers, count: number): Promise<readonly number[]> {
+export function shares(servers: ServerAddresses, count: number): Promise<readonly number[]> {
   return withClient(servers, async (client) => {
     for (const name of ['a', 'b', 'c']) {
       await client.subscribe(name, name, 'jobs', { queue: 'workers' })
@@ -91,24 +91,32 @@ export function shares(servers: Servers, count: number): Promise<readonly number
 }
 
 /** Workers at one server drain again and again while one at another stays. */
-export function drains(servers: Servers, rounds: number, perRound: number): Promise<Counted> {
+export function drains(
+  servers: ServerAddresses,
+  rounds: number,
+  perRound: number,
+): Promise<LossCount> {
   return leavingWorkers(servers, rounds, perRound, 0, (client, worker) =>
     client.drainSubscription(worker),
   )
 }
 
 /** Workers that ask for five messages each, in bursts of more. */
-export function fives(servers: Servers, rounds: number, perRound: number): Promise<Counted> {
+export function fives(
+  servers: ServerAddresses,
+  rounds: number,
+  perRound: number,
+): Promise<LossCount> {
   return leavingWorkers(servers, rounds, perRound, 5, async () => {})
 }
 
 function leavingWorkers(
-  servers: Servers,
+  servers: ServerAddresses,
   rounds: number,
   perRound: number,
   max: number,
   leave: (client: StockClient, worker: string) => Promise<void>,
-): Promise<Counted> {
+): Promise<LossCount> {
   return withClient(servers, async (client) => {
     const queue = 'workers'
     await client.subscribe('c', 'stays', 'jobs', { queue })
@@ -126,7 +134,7 @@ function leavingWorkers(
 }
 
 /** Repeatedly replaces a service under load, starting the new one before stopping the old. */
-export function replacements(servers: Servers, rounds: number): Promise<Counted> {
+export function replacements(servers: ServerAddresses, rounds: number): Promise<LossCount> {
   return withClient(servers, async (services) => {
     const options = { queue: 'service', respond: true }
     await services.subscribe('b', 'service-0', 'ask', options)
@@ -155,7 +163,7 @@ export function replacements(servers: Servers, rounds: number): Promise<Counted>
 }
 
 /** Requests at one server right after a responder at another was told that its subscription stands. */
-export async function fresh([first, second]: Servers, count: number): Promise<Counted> {
+export async function fresh([first, second]: ServerAddresses, count: number): Promise<LossCount> {
   const connections: NatsConnection[] = []
   try {
     for (const server of [first, second]) connections.push(await connect({ servers: server }))

@@ -3,7 +3,7 @@
 // cluster-tests/stock-clients.
 
 /** One command. All fields are required, because the Go and Python programs have no defaults. */
-export interface Step {
+export interface ClientCommand {
   readonly id: number
   readonly do: StepName
   /** Name of the connection; one program can have many. */

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { disownProcess, isRunning, ownProcess, signalProcess, waitUntil } from 'quorate/laboratory'
-import type { ClientEvent, ConnectionState, Requested, Step, StepName } from './step.ts'
+import type { ClientCommand, ClientEvent, ConnectionState, Requested, StepName } from './step.ts'
 
 export type Language = 'javascript' | 'go' | 'python'
 export const languages: readonly Language[] = ['javascript', 'go', 'python']
@@ -29,7 +29,7 @@ export function isInstalled(language: Language): boolean {
   return existsSync(neededFiles[language])
 }
 
-type Told = Partial<Omit<Step, 'id' | 'do' | 'as'>>
+type Told = Partial<Omit<ClientCommand, 'id' | 'do' | 'as'>>
 
 interface Waiting {
   readonly name: StepName
@@ -141,7 +141,7 @@ export class StockClient {
   #play(name: StepName, as: string, told: Told): Promise<unknown> {
     const id = this.#nextId
     this.#nextId += 1
-    const step: Step = { ...defaults, ...told, id, do: name, as }
+    const step: ClientCommand = { ...defaults, ...told, id, do: name, as }
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, { name, resolve, reject })
       this.#process.stdin!.write(`${JSON.stringify(step)}\n`)
@@ -168,7 +168,7 @@ export class StockClient {
   }
 }
 
-const defaults: Omit<Step, 'id' | 'do' | 'as'> = {
+const defaults: Omit<ClientCommand, 'id' | 'do' | 'as'> = {
   servers: [],
   pedantic: false,
   caFile: '',

@@ -2,7 +2,7 @@
 // code, lets the resulting promises settle, and continues. Virtual time does not advance while the test is
 // not waiting. With `time: 'real'`, events follow the real clock instead, whether or not the test waits.
 import type { Simulation } from '@quorate/actors/testing'
-import type { Turns } from './turns.io.ts'
+import type { EventLoopTurns } from './turns.io.ts'
 
 /**
  * How a test cluster's time passes: `'virtual'` skips ahead while the test waits, and `'real'` follows
@@ -33,7 +33,7 @@ export interface DriverListener {
 
 export class Driver {
   readonly #simulation: Simulation
-  readonly #turns: Turns
+  readonly #turns: EventLoopTurns
   readonly #mode: TimeMode
   readonly #listener: DriverListener
   readonly #startedRealMs: number
@@ -47,7 +47,12 @@ export class Driver {
   #touched = false
   #progressMs: number
 
-  constructor(simulation: Simulation, turns: Turns, mode: TimeMode, listener: DriverListener) {
+  constructor(
+    simulation: Simulation,
+    turns: EventLoopTurns,
+    mode: TimeMode,
+    listener: DriverListener,
+  ) {
     this.#simulation = simulation
     this.#turns = turns
     this.#mode = mode

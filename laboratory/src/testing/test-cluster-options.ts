@@ -1,6 +1,6 @@
 // The option and result types of a test cluster's methods. test-cluster.ts validates and uses them.
 import type { ConnectOptions, Duration } from '@quorate/client'
-import type { FileKind } from '../simulator/plan/fault-table.ts'
+import type { TargetFileKind } from '../simulator/plan/fault-table.ts'
 import type { TimeMode } from './driver.ts'
 
 /** Options of `testCluster`. */
@@ -79,7 +79,7 @@ export interface CorruptOptions {
    * The kind of file to corrupt, such as `'wal'` or `'segment'`. The error for an unknown kind lists
    * all kinds. Default: `'any'`.
    */
-  readonly file?: FileKind
+  readonly file?: TargetFileKind
 }
 
 /** Options of `fillDisk`. */

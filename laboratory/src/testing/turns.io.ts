@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomInt } from 'node:crypto'
 
-export interface Turns {
+export interface EventLoopTurns {
   /** Calls `run` once every promise that can settle without IO or timers has settled. */
   whenQuiet(run: () => void): void
   /** Calls `run` after `realMs` milliseconds of real time. */
@@ -19,7 +19,7 @@ const turn = setImmediate
 const timer = setTimeout
 const clockMs = performance.now.bind(performance)
 
-export const nodeTurns: Turns = {
+export const nodeTurns: EventLoopTurns = {
   // `setImmediate` fires only after all microtasks have run, including those that other microtasks add.
   whenQuiet: (run) => outside(() => turn(run)),
   after: (realMs, run) => outside(() => timer(run, realMs)),

@@ -12,7 +12,7 @@ import { Damages } from '../simulator/cluster/damage.ts'
 import { dataFolder, type SimulatedNode } from '../simulator/cluster/simulated-node.ts'
 import type { Machine } from '../simulator/cluster/struck.ts'
 import type { SimulatedNetwork } from '../simulator/devices/simulated-network.ts'
-import type { FileKind } from '../simulator/plan/fault-table.ts'
+import type { TargetFileKind } from '../simulator/plan/fault-table.ts'
 import type { Plan } from '../simulator/plan/plan.ts'
 import { deliveries, usualTiming } from '../simulator/plan/plan-menu.ts'
 import type { RunTimeline } from '../simulator/report/model.ts'
@@ -293,7 +293,7 @@ export class World {
    * Flips one bit in a file of the node. Returns the path, or undefined if it found no bit whose corruption
    * the cluster could survive.
    */
-  corrupt(name: string, kind: FileKind, purpose: string): string | undefined {
+  corrupt(name: string, kind: TargetFileKind, purpose: string): string | undefined {
     const node = this.node(name)
     for (let attempt = 0; attempt < damageAttemptsMax; attempt += 1) {
       if (!this.#damages.strike(node, 'flip', kind, `${purpose}/${attempt}`)) continue

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type Message, QuorateError, topic } from '@quorate/client'
-import type { ReadRecord } from '@quorate/laboratory/simulator/history/event'
+import type { PolledRecord } from '@quorate/laboratory/simulator/history/event'
 import type { DemoLoadState } from '@quorate/protocol/private'
 import { withTarget } from '../../common/connection.ts'
 import type { Target, TargetOptions } from '../../common/target.ts'
@@ -239,7 +239,7 @@ async function readLog(
   ])
   const starts = from.map((offset, at) => Math.min(Math.max(offset, firsts[at]!), ends[at]!))
   const offsets = new Map(starts.entries())
-  const records: ReadRecord[] = []
+  const records: PolledRecord[] = []
   const stream = client.stream(topic(demoTopic, { codec: 'bytes' }), {
     from: { offsets },
     until: 'end',

@@ -5,8 +5,8 @@
 import { checkHistory } from '@quorate/laboratory/simulator/checkers/check-history'
 import { type Anomaly, isFatal } from '@quorate/laboratory/simulator/history/anomaly'
 import type {
+  PolledRecord,
   ReadPosition,
-  ReadRecord,
   SentRecord,
 } from '@quorate/laboratory/simulator/history/event'
 import { HistoryRecorder } from '@quorate/laboratory/simulator/history/recorder'
@@ -15,7 +15,7 @@ import { HistoryRecorder } from '@quorate/laboratory/simulator/history/recorder'
 export interface LogRead {
   /** For each partition, the offset at which the read began. */
   readonly starts: readonly number[]
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly PolledRecord[]
 }
 
 /**

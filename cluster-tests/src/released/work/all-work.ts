@@ -6,7 +6,7 @@ import { delayedRecords, halfMessages, idempotencyKeys, transactions } from './p
 import { schedules, timers } from './timer-work.ts'
 import { administration, alteredTopic, records } from './topic-work.ts'
 import { rotatedUser } from './user-work.ts'
-import type { Work } from './work.ts'
+import type { ReleaseWork } from './work.ts'
 
 const table = {
   records,
@@ -25,11 +25,13 @@ const table = {
   schedules,
 }
 
-export type WorkName = keyof typeof table
+export type ReleaseWorkName = keyof typeof table
 
-export const allWork: Readonly<Record<WorkName, Work>> = table
+export const allWork: Readonly<Record<ReleaseWorkName, ReleaseWork>> = table
 
 /** Returns the pieces of work that a release can do. */
-export function workOf(release: Release): WorkName[] {
-  return (Object.keys(allWork) as WorkName[]).filter((name) => allWork[name].level <= release.level)
+export function workOf(release: Release): ReleaseWorkName[] {
+  return (Object.keys(allWork) as ReleaseWorkName[]).filter(
+    (name) => allWork[name].level <= release.level,
+  )
 }

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import type { DeadLetter, ManualMessage } from '@quorate/client'
 import { levelOf } from '../releases.ts'
-import { drain, readAll, readAtLeast, sendAll, type Work, workContext } from './work.ts'
+import { drain, type ReleaseWork, readAll, readAtLeast, sendAll, workContext } from './work.ts'
 
-export const cursor: Work<void> = {
+export const cursor: ReleaseWork<void> = {
   level: levelOf.groups,
   async begin(context) {
     const { client, topic, group } = context
@@ -38,7 +38,7 @@ export const cursor: Work<void> = {
   },
 }
 
-export const deadLetters: Work<readonly DeadLetter[]> = {
+export const deadLetters: ReleaseWork<readonly DeadLetter[]> = {
   level: levelOf.heldRecords,
   async begin(context) {
     const { library, client, group } = context
@@ -63,7 +63,7 @@ export const deadLetters: Work<readonly DeadLetter[]> = {
   },
 }
 
-export const parkedRecords: Work<void> = {
+export const parkedRecords: ReleaseWork<void> = {
   level: levelOf.backlogTools,
   async begin(context) {
     const { client, group } = context
@@ -87,7 +87,7 @@ export const parkedRecords: Work<void> = {
   },
 }
 
-export const unhandledRecords: Work<void> = {
+export const unhandledRecords: ReleaseWork<void> = {
   level: levelOf.unhandledCounts,
   async begin(context) {
     const { client, topic, group } = context

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import type { Decision } from '@quorate/client'
 import { levelOf } from '../releases.ts'
-import { readAll, readAtLeast, sendAll, type Work } from './work.ts'
+import { type ReleaseWork, readAll, readAtLeast, sendAll } from './work.ts'
 
-export const idempotencyKeys: Work<void> = {
+export const idempotencyKeys: ReleaseWork<void> = {
   level: levelOf.heldRecords,
   async begin(context) {
     await sendAll(context, ['plain'])
@@ -26,7 +26,7 @@ export const idempotencyKeys: Work<void> = {
  * One record is due soon and must be delivered. The other is due in an hour and must still be waiting,
  * which holds however long the test takes between the two halves.
  */
-export const delayedRecords: Work<{ readonly laterId: string; readonly dueAt: Date }> = {
+export const delayedRecords: ReleaseWork<{ readonly laterId: string; readonly dueAt: Date }> = {
   level: levelOf.heldRecords,
   beginsLast: true,
   async begin({ client, topic }) {
@@ -46,7 +46,7 @@ export const delayedRecords: Work<{ readonly laterId: string; readonly dueAt: Da
   },
 }
 
-export const halfMessages: Work<Readonly<Record<string, string>>> = {
+export const halfMessages: ReleaseWork<Readonly<Record<string, string>>> = {
   level: levelOf.heldRecords,
   async begin({ client, topic, group }) {
     const half = await client.halfMessages(topic, { producerGroup: group, check: () => 'unknown' })
@@ -86,7 +86,7 @@ export const halfMessages: Work<Readonly<Record<string, string>>> = {
   },
 }
 
-export const transactions: Work<void> = {
+export const transactions: ReleaseWork<void> = {
   level: levelOf.heldRecords,
   topicOptions: { partitions: 2 },
   async begin({ client, topic }) {

@@ -1,11 +1,11 @@
 // Work with named timers and schedules, which must still be known by name, and must keep ticking.
 import assert from 'node:assert/strict'
 import { levelOf } from '../releases.ts'
-import { readAll, readAtLeast, type Work } from './work.ts'
+import { type ReleaseWork, readAll, readAtLeast } from './work.ts'
 
 const inAnHour = (timer: string) => ({ delay: '1h', timer }) as const
 
-export const timers: Work<void> = {
+export const timers: ReleaseWork<void> = {
   level: levelOf.timers,
   async begin({ client, topic }) {
     const producer = client.producer()
@@ -24,7 +24,7 @@ export const timers: Work<void> = {
 
 const everySecond = { timer: 'poll', every: '1s' } as const
 
-export const schedules: Work<void> = {
+export const schedules: ReleaseWork<void> = {
   level: levelOf.timers,
   async begin({ client, topic }) {
     await client.producer().schedule(topic, 'tick', everySecond)

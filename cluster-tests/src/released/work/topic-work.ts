@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import type { TopicSummary } from '@quorate/client'
 import { levelOf } from '../releases.ts'
-import { readAll, sendAll, type Work } from './work.ts'
+import { type ReleaseWork, readAll, sendAll } from './work.ts'
 
 const timestamp = new Date('2026-01-02T03:04:05Z')
 /** The plain values alone fill more than two segments. */
 const values = Array.from({ length: 48 }, (_unused, at) => `${at}`.padEnd(2000, '.'))
 
-export const records: Work<void> = {
+export const records: ReleaseWork<void> = {
   level: levelOf.records,
   topicOptions: { segmentBytes: 16 * 1024 },
   async begin({ client, topic }) {
@@ -36,7 +36,7 @@ export const records: Work<void> = {
   },
 }
 
-export const administration: Work<TopicSummary> = {
+export const administration: ReleaseWork<TopicSummary> = {
   level: levelOf.records,
   topicOptions: { partitions: 2, retention: '3d', retentionBytes: 2 ** 30 },
   async begin({ client, topic }) {
@@ -60,7 +60,7 @@ export const administration: Work<TopicSummary> = {
   },
 }
 
-export const alteredTopic: Work<void> = {
+export const alteredTopic: ReleaseWork<void> = {
   level: levelOf.backlogTools,
   async begin(context) {
     await sendAll(context, ['a'])

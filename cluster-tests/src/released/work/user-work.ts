@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import type { callOperation } from '@quorate/protocol/private'
 import { levelOf } from '../releases.ts'
-import type { Work } from './work.ts'
+import type { ReleaseWork } from './work.ts'
 
 /** Sends an operation as the command line does, because `Admin` has no public methods for users. */
 const call: typeof callOperation = (admin, request) =>
@@ -12,7 +12,7 @@ const call: typeof callOperation = (admin, request) =>
 const token = (text: string) =>
   ({ kind: 'token', sha256: createHash('sha256').update(text).digest('hex') }) as const
 
-export const rotatedUser: Work<void> = {
+export const rotatedUser: ReleaseWork<void> = {
   level: levelOf.users,
   async begin({ client: { admin }, topic, group: name }) {
     const grant = [{ right: 'produce', on: topic.name }] as const

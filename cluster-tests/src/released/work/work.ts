@@ -19,7 +19,7 @@ export interface WorkContext {
   readonly isRestored?: boolean
 }
 
-export interface Work<Note = unknown> {
+export interface ReleaseWork<Note = unknown> {
   /** The feature level that it needs. */
   readonly level: number
   /** Options of its topic. The default is one partition with three replicas. */

@@ -1,12 +1,12 @@
 // The nodes of a cluster change under load and kills, by the commands of an operator; then power fails
 // for all who are there now. The long run is `npm run chaos -- membership`.
 import { expect, test } from 'vitest'
-import { MembershipRun, type MembershipStep } from '../../../src/process/membership-run.ts'
+import { MembershipRun, type MembershipRunStep } from '../../../src/process/membership-run.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
 
 /** n1 and n2 are gone in the end, and n3 has lost its folder. */
-const steps: readonly MembershipStep[] = [
+const steps: readonly MembershipRunStep[] = [
   { change: 'add', node: 'n4' },
   { change: 'add', node: 'n5' },
   { change: 'rebalance', partition: 0 },

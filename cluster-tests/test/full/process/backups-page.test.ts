@@ -10,7 +10,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { restore as rewindFiles } from '../../../src/power-cut/restore.ts'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { cuttable } from '../../../src/process/power-cuts.ts'
-import { audit, type Entry, entries, post, postings } from '../../../src/process/transfer-books.ts'
+import {
+  audit,
+  type BookEntry,
+  entries,
+  post,
+  postings,
+} from '../../../src/process/transfer-books.ts'
 import { describeWithLag } from '../../../src/process/workers.ts'
 import { needs } from '../../support/needs.ts'
 import { blocks } from '../../support/page-blocks.ts'
@@ -27,7 +33,7 @@ const ballast = topic('ballast', { codec: 'bytes' })
 const [refunds, receipts] = [topic<string>('refunds'), topic<string>('receipts')]
 const patiently = { timeoutMs: 60_000, everyMs: 100 }
 const leastOffsetAfterGap = 3_600_000_000
-const nameOf = ({ transfer, cents }: Entry): string => `${transfer} ${cents}`
+const nameOf = ({ transfer, cents }: BookEntry): string => `${transfer} ${cents}`
 
 /** Books transfers, each of which is a transaction with two entries, and remembers the outcomes. */
 class Teller {

@@ -9,16 +9,16 @@ import {
   fives,
   fresh,
   replacements,
-  type Servers,
+  type ServerAddresses,
   shares,
 } from '../../../src/stock-clients/scenarios.ts'
 
 let cluster: PlannedCluster
-let servers: Servers
+let servers: ServerAddresses
 
 beforeAll(async () => {
   cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
-  servers = cluster.nodes.map(({ address }) => address) as unknown as Servers
+  servers = cluster.nodes.map(({ address }) => address) as unknown as ServerAddresses
 })
 afterAll(() => cluster.stop())
 

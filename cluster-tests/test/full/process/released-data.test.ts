@@ -26,7 +26,7 @@ import {
   transactionTopic,
   type UnfinishedTransactions,
 } from '../../../src/released/unfinished-transactions.ts'
-import { allWork, type WorkName, workOf } from '../../../src/released/work/all-work.ts'
+import { allWork, type ReleaseWorkName, workOf } from '../../../src/released/work/all-work.ts'
 import { type WorkContext, workContext } from '../../../src/released/work/work.ts'
 import { needs } from '../../support/needs.ts'
 
@@ -39,7 +39,7 @@ const unreadable =
   /^(?:checkpoint\.unusable|storage\.damaged|wal\.batches-lost|replica\.(?:amnesiac|state-lost|tail-unknown)|\w+\.halted)$/
 
 interface Unfinished {
-  readonly notes: ReadonlyMap<WorkName, unknown>
+  readonly notes: ReadonlyMap<ReleaseWorkName, unknown>
   /** Undefined for a release without transactions. */
   readonly transactions: UnfinishedTransactions | undefined
 }
@@ -52,8 +52,9 @@ async function leaveWork(
   signal: 'SIGTERM' | 'SIGKILL',
 ): Promise<Unfinished> {
   const works = workOf(release)
-  const notes = new Map<WorkName, unknown>()
-  const begin = async (work: WorkName) => notes.set(work, await released.call('begin', work, work))
+  const notes = new Map<ReleaseWorkName, unknown>()
+  const begin = async (work: ReleaseWorkName) =>
+    notes.set(work, await released.call('begin', work, work))
   await Promise.all(
     works.map((work) => released.call('createTopic', work, allWork[work].topicOptions)),
   )

@@ -9,7 +9,7 @@ import {
   type LogAccount,
   placeOf,
   reachMs,
-  type Share,
+  type TrackedShare,
 } from '../../simulator/checkers/held-account.ts'
 
 export type Debt = readonly [text: string, withinMs: number]
@@ -61,7 +61,7 @@ export function* debtsOf(account: HeldAccount, conditions: DebtConditions): Gene
 
 function* ofShare(
   { commits }: HeldAccount,
-  share: Share,
+  share: TrackedShare,
   conditions: DebtConditions,
 ): Generator<Debt> {
   const { id, log, call, checks, producerGroup } = share

@@ -25,7 +25,7 @@ export interface Observed {
   readonly acked: string[]
 }
 
-export interface Restore {
+export interface ObservedRestore {
   /** The backup that was restored. */
   readonly before: BackupImage
   /** A backup of the new cluster, taken after it has finished all work. */
@@ -73,7 +73,7 @@ export function unfinishedWork(before: BackupImage, now: BackupImage): string[] 
   return open
 }
 
-export function checkRestore(restore: Restore): string[] {
+export function checkRestore(restore: ObservedRestore): string[] {
   const { before, after, observed } = restore
   const wrong = [...checkIds(restore), ...checkTransactions(restore)]
   for (const [key, was] of before.partitions) {
@@ -94,7 +94,7 @@ export function checkRestore(restore: Restore): string[] {
 }
 
 /** Returns the records of the new cluster that retention has deleted, as far as the topic's options allow that. */
-function expiredRecords({ after, committed }: Restore): ImageRecord[] {
+function expiredRecords({ after, committed }: ObservedRestore): ImageRecord[] {
   return committed.filter(({ shard, offset, appendTimeMs }) => {
     const partition = after.partitions.get(shard)
     if (partition === undefined || offset >= partition.shard.start.endOffset) return false
@@ -108,7 +108,7 @@ function expiredRecords({ after, committed }: Restore): ImageRecord[] {
  * Checks that no id names two things. A counter issues consecutive values, so its values in the new cluster must lie
  * above all that came before. A message id is an offset, and a mark is a message id within a group's mark scope.
  */
-function checkIds({ before, old, siblings, own }: Restore): string[] {
+function checkIds({ before, old, siblings, own }: ObservedRestore): string[] {
   const wrong: string[] = []
   for (const [counter, { first }] of own.issued) {
     // Terms never leave their cluster except together with a topic id or an offset, so two restores may share them.
@@ -139,7 +139,7 @@ function hasShard({ backup }: BackupImage, key: ShardKey): boolean {
 }
 
 /** Returns all steps of transactions in a restored partition, since the partition was created in the old cluster. */
-function stepsOf({ before, after, old, own }: Restore, key: ShardKey): TransactionStep[] {
+function stepsOf({ before, after, old, own }: ObservedRestore, key: ShardKey): TransactionStep[] {
   const was = before.partitions.get(key)!
   const retired = [...(old.logs.get(key)?.values() ?? [])].filter(
     ({ index }) => index <= was.shard.start.index,
@@ -152,7 +152,7 @@ function stepsOf({ before, after, old, own }: Restore, key: ShardKey): Transacti
 }
 
 /** Checks that each transaction is whole or absent, unless the report of a salvaged backup lists it. */
-function checkTransactions(restore: Restore): string[] {
+function checkTransactions(restore: ObservedRestore): string[] {
   const { before, after, count } = restore
   const keys = [...before.partitions.keys()].filter((key) => after.partitions.has(key))
   const steps = new Map(keys.map((key) => [key, stepsOf(restore, key)]))
@@ -191,7 +191,7 @@ function checkTransactions(restore: Restore): string[] {
 
 /** Checks that a reader receives exactly the restored records and the new ones, in spite of the gap between them. */
 function checkRecords(
-  { observed, count }: Restore,
+  { observed, count }: ObservedRestore,
   key: ShardKey,
   was: PartitionImage,
   is: PartitionImage,
@@ -211,7 +211,7 @@ function checkRecords(
 
 /** Checks that retention by age has deleted only what it would have deleted if no time had passed since the cut. */
 function checkExpiry(
-  { before, elapsedMs }: Restore,
+  { before, elapsedMs }: ObservedRestore,
   was: PartitionImage,
   is: PartitionImage,
 ): string[] {
@@ -227,7 +227,7 @@ function checkExpiry(
 
 /** Checks that a group receives the records that it had not settled at the cut and the new ones, and no others. */
 function checkGroup(
-  { observed, after, count }: Restore,
+  { observed, after, count }: ObservedRestore,
   group: GroupRecord,
   was: PartitionImage,
   is: PartitionImage,

@@ -7,9 +7,9 @@ import type { Plan, PlanSettings, Step } from '../../simulator/plan/plan.ts'
 import { briskTiming, sizes, stepMs } from '../../simulator/plan/plan-menu.ts'
 import { planArbitrary } from './basic-plans.ts'
 
-export type Shape = (plan: Plan) => Plan
+export type PlanTransform = (plan: Plan) => Plan
 
-export const asDrawn: fc.Arbitrary<Shape> = fc.constant((plan) => plan)
+export const asDrawn: fc.Arbitrary<PlanTransform> = fc.constant((plan) => plan)
 
 /** The maximum number of a plan's original steps that are kept when a shape adds many steps of its own. */
 const keptMax = 6
@@ -30,7 +30,7 @@ const absence = fc.record({
  * run. One replica is down meanwhile, and the entries that it needs are deleted before it returns. Leaders
  * check retention every 5 s.
  */
-export const retiring: fc.Arbitrary<Shape> = fc
+export const retiring: fc.Arbitrary<PlanTransform> = fc
   .array(absence, { minLength: 1, maxLength: 2 })
   .map((absences) => (plan) => {
     // The batch size limit is removed, because the large values would not fit into a tiny batch.
@@ -56,7 +56,7 @@ const departure = fc.record({
 })
 
 /** Changes a plan so that it removes or replaces leading nodes, and injects faults in the middle of those changes. */
-export const leaving: fc.Arbitrary<Shape> = fc
+export const leaving: fc.Arbitrary<PlanTransform> = fc
   .array(departure, { minLength: 1, maxLength: 2 })
   .map((departures) => (plan) => {
     const joins: Step[] = departures.map((_, number) => {
@@ -89,7 +89,7 @@ const newcomer = fc.record({
  * Changes a plan so that producers start, or begin a new epoch, while requests are lost and old requests
  * arrive again. The producers send a second batch before the first is answered.
  */
-export const beginning: fc.Arbitrary<Shape> = fc
+export const beginning: fc.Arbitrary<PlanTransform> = fc
   .array(newcomer, { minLength: 3, maxLength: 6, size: 'max' })
   .map((newcomers) => (plan) => {
     const steps = newcomers.flatMap(({ client, atMs, fault, lostMs }): Step[] => [
@@ -135,7 +135,7 @@ const overtaking = fc.record({
  * elected, the third replica goes away, and the old leader must overwrite those entries. If it mistook the
  * completion of the old write for that of the new one, entries would be committed with only one copy on disk.
  */
-export const overtaken: fc.Arbitrary<Shape> = overtaking.map(
+export const overtaken: fc.Arbitrary<PlanTransform> = overtaking.map(
   ({ atMs, everyMs, stallsAfterMs, awayMs, stalledMs, absent, lateMs }) =>
     (plan) => {
       const settings = { ...plan.settings, ...trickle }

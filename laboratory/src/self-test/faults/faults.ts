@@ -14,7 +14,7 @@ import {
   awaited,
   type PlanTarget,
   parseTarget,
-  type ShardName,
+  type TargetShard,
 } from '../../simulator/plan/target-grammar.ts'
 import { type CombinedTraffic, combinedStrikes } from '../workloads/combined-traffic.ts'
 import { type GroupTraffic, isGroupStrike } from '../workloads/group-traffic.ts'
@@ -24,14 +24,14 @@ import { ClientStrikes, isClientStrike } from './client-strikes.ts'
 import { isFabricStrike, strikeFabric } from './fabric-strikes.ts'
 import type { Bridge } from './healing.ts'
 import { isMachineStrike, MachineStrikes } from './machine-strikes.ts'
-import { isChange, type Membership } from './membership.ts'
+import { isChange, type MembershipFaults } from './membership.ts'
 import { type NetworkStrike, NetworkStrikes } from './network-strikes.ts'
 import { isStorageStrike, StorageStrikes } from './storage-strikes.ts'
 
 interface Waiting {
   readonly step: Step
   readonly target: PlanTarget
-  readonly group: ShardName
+  readonly group: TargetShard
   readonly lateMs: number
 }
 
@@ -44,7 +44,7 @@ export class Faults {
   readonly #machines: MachineStrikes
   readonly #clients: ClientStrikes
   readonly #storage: StorageStrikes
-  readonly #membership: Membership
+  readonly #membership: MembershipFaults
   readonly #workload: Workload
   readonly #groups: GroupTraffic
   readonly #sideTopic: SideTopic | undefined
@@ -56,7 +56,7 @@ export class Faults {
   constructor(
     cluster: SimulatedCluster,
     damages: Damages,
-    membership: Membership,
+    membership: MembershipFaults,
     workload: Workload,
     groups: GroupTraffic,
     sideTopic?: SideTopic,

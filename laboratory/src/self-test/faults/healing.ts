@@ -7,7 +7,7 @@ import type { ClusterStatus } from '@quorate/protocol'
 import type { FaultAtlas } from '../../simulator/cluster/atlas.ts'
 import type { ShardWait } from '../../simulator/cluster/cluster.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
-import type { Membership } from './membership.ts'
+import type { MembershipFaults } from './membership.ts'
 
 export interface Healing {
   readonly nodes: readonly string[]
@@ -84,7 +84,7 @@ export function shardsWaiting(
 export interface Expected {
   readonly nodes: readonly string[]
   readonly away: ReadonlySet<string>
-  readonly membership: Pick<Membership, 'leaving' | 'unfinished'>
+  readonly membership: Pick<MembershipFaults, 'leaving' | 'unfinished'>
 }
 
 /** Lists what is wrong in the cluster's status. It must become empty once the faults are over. */

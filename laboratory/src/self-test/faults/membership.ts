@@ -52,7 +52,7 @@ const diskErrors: ReadonlySet<string> = new Set(['QUORATE_DISK_FULL', 'QUORATE_S
 const nodesMin = 3
 const nodesMax = 7
 
-export class Membership {
+export class MembershipFaults {
   /** How many changes of each kind the cluster has accepted. */
   readonly agreed: Record<Request, number> = {
     'add-node': 0,

@@ -13,7 +13,7 @@ import type { ClusterStatus } from '@quorate/protocol'
 import type { FaultAtlas } from '../../simulator/cluster/atlas.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
-import type { Membership } from './membership.ts'
+import type { MembershipFaults } from './membership.ts'
 
 const tickMs = 1_000
 const statusOptions = { deadlineMs: 5_000, repeatable: true }
@@ -21,13 +21,13 @@ const statusOptions = { deadlineMs: 5_000, repeatable: true }
 export class Operator {
   readonly #cluster: SimulatedCluster
   readonly #atlas: FaultAtlas
-  readonly #membership: Membership
+  readonly #membership: MembershipFaults
   #isTickDue = false
   #client: SimulatedClient | undefined
   /** The node to which `#client` is connected. */
   #asked: string | undefined
 
-  constructor(cluster: SimulatedCluster, atlas: FaultAtlas, membership: Membership) {
+  constructor(cluster: SimulatedCluster, atlas: FaultAtlas, membership: MembershipFaults) {
     this.#cluster = cluster
     this.#atlas = atlas
     this.#membership = membership

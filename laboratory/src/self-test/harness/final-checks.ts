@@ -10,7 +10,7 @@ import { isFatal } from '../../simulator/history/anomaly.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import { checkSurvivingCopies } from '../checkers/surviving-copies.ts'
 import { healthProblems } from '../faults/healing.ts'
-import type { Membership } from '../faults/membership.ts'
+import type { MembershipFaults } from '../faults/membership.ts'
 import type { TopicChurn } from '../workloads/topic-churn.ts'
 import { noteStarts, type TopicUnderTest } from '../workloads/topic-under-test.ts'
 import type { Workload } from '../workloads/workload.ts'
@@ -117,7 +117,7 @@ export class FinalChecks {
    * Waits until all membership changes are done, every node is up, and no replica is missing or lagging.
    * Nodes that stay down or have been removed are ignored.
    */
-  becomeHealthy(membership: Membership): boolean {
+  becomeHealthy(membership: MembershipFaults): boolean {
     const { reader } = this.#workload
     const nodes = this.#cluster.nodes.map(({ name }) => name)
     let problems: readonly string[] = ['no status']

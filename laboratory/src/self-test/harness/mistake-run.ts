@@ -22,7 +22,7 @@ import { topicName } from '../../simulator/plan/plan.ts'
 import { mistakes, type PlanMistake } from '../../simulator/plan/plan-mistake.ts'
 import { recordsOn } from '../checkers/surviving-copies.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
-import { type Send, takeRecords } from '../workloads/workload.ts'
+import { type TrackedSend, takeRecords } from '../workloads/workload.ts'
 
 /** The time within which a cluster that can serve must do so. */
 const serveMs = 60_000
@@ -64,7 +64,7 @@ export class MistakeRun {
   }
 
   /** Returns the violations. `sends` are those of the workload. */
-  run(sends: readonly Send[]): string[] {
+  run(sends: readonly TrackedSend[]): string[] {
     const { awayMs, powerCut } = this.#plan
     const others = [...this.#victims, ...this.#laggards]
     for (const { outcome, value } of sends)

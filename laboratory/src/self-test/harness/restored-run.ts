@@ -3,15 +3,16 @@
 import { simulatedEpochMs } from '@quorate/actors/testing'
 import { restoreNode } from '@quorate/backup/restore/restore-node'
 import { planRestore } from '@quorate/backup/restore/restore-plan'
-import { type Origin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { type ClusterOrigin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder } from '../../simulator/cluster/simulated-node.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.ts'
-import { checkRestore, type Restore, unfinishedWork } from '../checkers/restore-rules.ts'
+import { checkRestore, type ObservedRestore, unfinishedWork } from '../checkers/restore-rules.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
 import { RestoredTraffic } from '../workloads/restored-traffic.ts'
 
-export interface RestoreOrder extends Pick<Restore, 'before' | 'old' | 'siblings' | 'count'> {
+export interface RestoreOrder
+  extends Pick<ObservedRestore, 'before' | 'old' | 'siblings' | 'count'> {
   /** The wall clock at which the new cluster is planned and started. */
   readonly timeMs: number
 }
@@ -40,7 +41,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   const machine = new BackupMachine(cluster, () => {})
   const traffic = new RestoredTraffic(cluster, before)
   const own = cluster.backups.history
-  const committed: Restore['committed'][number][] = []
+  const committed: ObservedRestore['committed'][number][] = []
   own.onCommitted = (shard, entry) => {
     for (const record of recordsIn(entry)) committed.push({ ...record, shard })
   }
@@ -86,7 +87,7 @@ function restoredPlan(
   }
 }
 
-function originOf({ before: { backup }, timeMs }: RestoreOrder): Origin {
+function originOf({ before: { backup }, timeMs }: RestoreOrder): ClusterOrigin {
   const request = { backupFolder: backup.folder, backupId: backup.manifest.id, nowMs: timeMs }
   return {
     startMs: timeMs - simulatedEpochMs,

@@ -10,7 +10,7 @@ import { Damages } from '../../simulator/cluster/damage.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { Faults } from '../faults/faults.ts'
 import { type Bridge, bridgeOf, shardsWaiting, staysAway } from '../faults/healing.ts'
-import { isChange, Membership } from '../faults/membership.ts'
+import { isChange, MembershipFaults } from '../faults/membership.ts'
 import { Operator } from '../faults/operator.ts'
 import { CombinedTraffic } from '../workloads/combined-traffic.ts'
 import { CoreTraffic } from '../workloads/core-traffic.ts'
@@ -66,7 +66,7 @@ class Run {
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
   readonly #core: CoreTraffic
-  readonly #membership: Membership
+  readonly #membership: MembershipFaults
   readonly #operator: Operator
   readonly #topic: TopicUnderTest
   readonly #violations: string[] = []
@@ -80,7 +80,7 @@ class Run {
     this.#damages = new Damages(this.#cluster, plan.damage ?? 'within')
     this.#workload = new Workload(this.#cluster)
     this.#topic = new TopicUnderTest(this.#cluster, this.#workload.reader)
-    this.#membership = new Membership(this.#cluster, this.#damages, this.#workload.reader)
+    this.#membership = new MembershipFaults(this.#cluster, this.#damages, this.#workload.reader)
     this.#operator = new Operator(this.#cluster, this.#damages.atlas, this.#membership)
     this.#groups = new GroupTraffic(this.#cluster, this.#workload)
     this.#held = plan.held && new HeldTraffic(this.#cluster, this.#workload)

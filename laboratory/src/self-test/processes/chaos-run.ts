@@ -13,7 +13,7 @@ import type { ChaosFabric } from './chaos-fabric.ts'
 import { ChaosLoad } from './chaos-load.ts'
 import { type ChaosRunProgress, type ChaosRunReport, chaosReport } from './chaos-report.ts'
 import { complete, differences, mustBeComplete, stillDamaged } from './cluster-checks.ts'
-import { ClusterView } from './cluster-view.ts'
+import { ObservedCluster } from './cluster-view.ts'
 import { DiskFaults, SmallDisk } from './disk-faults.ts'
 import { type DamageableCluster, FileFaults } from './file-faults.ts'
 import { LinkFaults } from './link-faults.ts'
@@ -179,7 +179,7 @@ export class ChaosRun {
     const disks = new DiskFaults(this.#disks, random)
     const keeper = new NodeKeeper(this.#processesOf(cluster), disks)
     this.#keeper = keeper
-    const view = new ClusterView(cluster, client, topic)
+    const view = new ObservedCluster(cluster, client, topic)
     const damageable: DamageableCluster = {
       node: (id) => cluster.node(id),
       mustBeWhole: () => mustBeComplete(cluster, client, [topic]),

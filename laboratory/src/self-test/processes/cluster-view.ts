@@ -3,21 +3,21 @@
 // unchanged while no node answers.
 import type { Client } from '@quorate/client'
 import type { Aim } from '../../simulator/cluster/targets.ts'
-import type { ShardName } from '../../simulator/plan/target-grammar.ts'
+import type { TargetShard } from '../../simulator/plan/target-grammar.ts'
 import { readyTimeoutMs } from './local-cluster.ts'
 import type { PlannedCluster } from './planned-cluster.ts'
 
 const pollEveryMs = 300
 const pollTimeoutMs = 4_000
 
-export class ClusterView implements Aim {
+export class ObservedCluster implements Aim {
   /** This is empty because the proxies cannot single out the connection of one client. */
   readonly clientNames: readonly string[] = []
   readonly #cluster: PlannedCluster
   readonly #client: Client
   readonly #topic: string
-  readonly #leaders = new Map<ShardName, string>()
-  readonly #members = new Map<ShardName, readonly string[]>()
+  readonly #leaders = new Map<TargetShard, string>()
+  readonly #members = new Map<TargetShard, readonly string[]>()
   #stopped = false
   #polling: Promise<void> = Promise.resolve()
 
@@ -31,11 +31,11 @@ export class ClusterView implements Aim {
     return this.#cluster.nodes.map(({ id }) => id)
   }
 
-  leaderOf(shard: ShardName): string | undefined {
+  leaderOf(shard: TargetShard): string | undefined {
     return this.#leaders.get(shard)
   }
 
-  membersOf(shard: ShardName): readonly string[] {
+  membersOf(shard: TargetShard): readonly string[] {
     return this.#members.get(shard) ?? []
   }
 

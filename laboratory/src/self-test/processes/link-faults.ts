@@ -28,7 +28,7 @@ export interface Links extends Pick<PlannedCluster, 'linkOf' | 'doorOf'> {
 }
 
 /** Chooses the proxies of a fault in a cluster whose nodes have no direct links. */
-export interface FabricLinks {
+export interface FabricProxies {
   proxiesOf(fault: LinkFault, hit: Hit): TcpProxy[]
 }
 
@@ -40,10 +40,10 @@ interface Spoiled {
 export class LinkFaults {
   readonly #cluster: Links
   readonly #random: Random
-  readonly #fabric: FabricLinks | undefined
+  readonly #fabric: FabricProxies | undefined
   #spoiled: Spoiled[] = []
 
-  constructor(cluster: Links, random: Random, fabric?: FabricLinks) {
+  constructor(cluster: Links, random: Random, fabric?: FabricProxies) {
     this.#fabric = fabric
     this.#cluster = cluster
     this.#random = random

@@ -9,14 +9,14 @@ import type { Step } from '../../simulator/plan/plan.ts'
 import { awaited, parseTarget } from '../../simulator/plan/target-grammar.ts'
 import { isProcessFault, isServerFault, type ProcessFault, whyNot } from './applicable-faults.ts'
 import type { ChaosFabric } from './chaos-fabric.ts'
-import type { ClusterView } from './cluster-view.ts'
+import type { ObservedCluster } from './cluster-view.ts'
 import type { DiskFaults } from './disk-faults.ts'
 import { type FileFault, type FileFaults, fileFaultNames } from './file-faults.ts'
 import { type LinkFault, type LinkFaults, linkFaultNames } from './link-faults.ts'
 import type { NodeKeeper } from './node-keeper.ts'
 
 export interface FaultParts {
-  readonly view: ClusterView
+  readonly view: ObservedCluster
   readonly keeper: NodeKeeper
   readonly links: LinkFaults
   readonly files: FileFaults

@@ -11,11 +11,11 @@ import {
 } from '@quorate/client'
 import { checkHistory } from '../../simulator/checkers/check-history.ts'
 import { isFatal } from '../../simulator/history/anomaly.ts'
-import type { ReadRecord } from '../../simulator/history/event.ts'
+import type { PolledRecord } from '../../simulator/history/event.ts'
 import { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { makeValue, valueMark } from '../../simulator/history/values.ts'
 
-export interface LoadOptions {
+export interface RecordedLoadOptions {
   readonly topic: string
   readonly partitions: number
   /** The number of producers. Defaults to 2. */
@@ -36,7 +36,7 @@ const pollRecordsMax = 1000
 export class RecordedLoad {
   readonly history: HistoryRecorder
   readonly #client: Client
-  readonly #options: Required<LoadOptions>
+  readonly #options: Required<RecordedLoadOptions>
   readonly #producers: readonly Producer[]
   #timer: NodeJS.Timeout | undefined
   #sequence = 0
@@ -46,7 +46,7 @@ export class RecordedLoad {
   /** For each partition, the times of its acknowledgements in ascending order. */
   readonly #acks: readonly number[][]
 
-  constructor(client: Client, options: LoadOptions) {
+  constructor(client: Client, options: RecordedLoadOptions) {
     this.#client = client
     const defaults = { producers: 2, everyMs: 10, valueBytes: 40, inFlightMax: 5000 }
     this.#options = { ...defaults, retention: false, ...options }
@@ -133,7 +133,7 @@ export class RecordedLoad {
 
   async #read(reader: string, offsets: ReadonlyMap<number, number>): Promise<void> {
     const { topic: name, valueBytes } = this.#options
-    let records: ReadRecord[] = []
+    let records: PolledRecord[] = []
     const deliver = (): void => {
       if (records.length > 0) this.history.delivered(reader, performance.now(), { records })
       records = []

@@ -2,7 +2,7 @@
 // resumes from its position after every error, or reads everything once at the end of a run.
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type StreamRecord, topic } from '@quorate/client'
-import type { HistoryTopic, ReadRecord } from '../../simulator/history/event.ts'
+import type { HistoryTopic, PolledRecord } from '../../simulator/history/event.ts'
 import type { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { valueMark } from '../../simulator/history/values.ts'
 import type { LiveLog } from './live-log.ts'
@@ -22,7 +22,7 @@ export class RecordedReader {
   readonly #process: string
   /** The next offset to read in each partition. */
   readonly #next: Map<number, number>
-  #batch: ReadRecord[] = []
+  #batch: PolledRecord[] = []
 
   constructor(
     client: Client,

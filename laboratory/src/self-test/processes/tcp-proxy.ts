@@ -152,7 +152,7 @@ export class TcpProxy {
   }
 }
 
-export interface Link {
+export interface LinkCondition {
   passes(): boolean
   /** Returns the delay for the chunk that has just arrived. */
   delayMs(): number
@@ -171,12 +171,12 @@ interface Piece {
 class ProxyDirection {
   readonly #from: net.Socket
   readonly #to: net.Socket
-  readonly #link: Link
+  readonly #link: LinkCondition
   #kept: Piece[] = []
   #timer: NodeJS.Timeout | undefined
   #full = false
 
-  constructor(from: net.Socket, to: net.Socket, link: Link) {
+  constructor(from: net.Socket, to: net.Socket, link: LinkCondition) {
     this.#from = from
     this.#to = to
     this.#link = link

@@ -12,7 +12,7 @@ export interface Frequency {
   readonly times: number
 }
 
-export interface Violation {
+export interface SeedViolation {
   readonly seed: number
   readonly texts: readonly string[]
 }
@@ -33,7 +33,7 @@ export class SeedTally {
   acked = 0
   unknown = 0
   notApplied = 0
-  readonly violations: Violation[] = []
+  readonly violations: SeedViolation[] = []
   /** The 16-digit hash of each run, in seed order. */
   readonly hashes: string[] = []
   readonly #faults = new Map<string, Frequency>()

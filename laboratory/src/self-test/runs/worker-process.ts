@@ -12,13 +12,13 @@ import type { RunSummary } from '../harness/run-result.ts'
 import type { SimulationReport } from './simulation-report.ts'
 import { simulatorFlags } from './simulator-flags.ts'
 
-export type Task =
+export type WorkerTask =
   | { readonly task: 'run'; readonly kind: PlanKind; readonly seed: number }
   /** After `limitMs` of real time, the worker answers with the smallest plan so far. */
   | { readonly task: 'shrink'; readonly plan: Plan; readonly limitMs: number }
   | { readonly task: 'report'; readonly plan: Plan }
 
-export type Answer = RunAnswer | ShrinkAnswer | SimulationReport
+export type WorkerReply = RunAnswer | ShrinkAnswer | SimulationReport
 
 export interface RunAnswer {
   /** True if the run was long enough, had enough acks, and had a fault take effect (run-result.ts). */
@@ -38,7 +38,7 @@ export interface ShrinkAnswer {
 export type WorkerMessage =
   /** Reports the smallest failing plan so far, starting with the given plan. */
   | { readonly told: 'smaller'; readonly answer: ShrinkAnswer }
-  | { readonly told: 'answer'; readonly answer: Answer }
+  | { readonly told: 'answer'; readonly answer: WorkerReply }
   /** Reports an exception in the laboratory's own code. */
   | { readonly told: 'error'; readonly text: string }
 
@@ -98,7 +98,11 @@ export class WorkerProcess {
     this.#kill('stopped')
   }
 
-  #ask(task: Task, limitMs: number, smaller?: (answer: ShrinkAnswer) => void): Promise<Answer> {
+  #ask(
+    task: WorkerTask,
+    limitMs: number,
+    smaller?: (answer: ShrinkAnswer) => void,
+  ): Promise<WorkerReply> {
     const child = this.#start()
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => this.#kill(`no answer after ${limitMs / 1000} s`), limitMs)

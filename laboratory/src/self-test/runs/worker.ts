@@ -9,21 +9,27 @@ import { runPlan } from '../harness/run-plan.ts'
 import type { RunSummary } from '../harness/run-result.ts'
 import { counts } from '../harness/run-result.ts'
 import { runForReport } from './simulation-report.ts'
-import type { Answer, RunAnswer, ShrinkAnswer, Task, WorkerMessage } from './worker-process.ts'
+import type {
+  RunAnswer,
+  ShrinkAnswer,
+  WorkerMessage,
+  WorkerReply,
+  WorkerTask,
+} from './worker-process.ts'
 
-function carryOut(task: Task): Answer {
+function carryOut(task: WorkerTask): WorkerReply {
   if (task.task === 'report') return runForReport(task.plan).report
   return task.task === 'run' ? runSeed(task) : shrink(task)
 }
 
-function runSeed({ kind, seed }: Task & { task: 'run' }): RunAnswer {
+function runSeed({ kind, seed }: WorkerTask & { task: 'run' }): RunAnswer {
   const startMs = performance.now()
   const { history: _, ...summary } = runPlan(planOfSeed(seed, kind))
   const realMs = performance.now() - startMs
   return { counted: counts(summary satisfies RunSummary), realMs, summary }
 }
 
-function shrink({ plan, limitMs }: Task & { task: 'shrink' }): ShrinkAnswer {
+function shrink({ plan, limitMs }: WorkerTask & { task: 'shrink' }): ShrinkAnswer {
   const violated = (candidate: Plan) => runPlan(candidate).violations
   const violations = violated(plan)
   // `tries` is one more than `runs`, because the original plan was run once before shrinking began.
@@ -46,7 +52,7 @@ function tell(told: WorkerMessage): void {
 process.on('SIGINT', () => {})
 process.on('SIGTERM', () => {})
 process.on('disconnect', () => process.exit(0))
-process.on('message', (task: Task) => {
+process.on('message', (task: WorkerTask) => {
   try {
     tell({ told: 'answer', answer: carryOut(task) })
   } catch (error) {

@@ -9,8 +9,8 @@ import {
   type LinkOpener,
 } from '@quorate/client/testing'
 import { apiSubject, headerNames, nextHeaders } from '@quorate/protocol'
-import type { HandlerEnd, Lease } from '../../simulator/checkers/group-account.ts'
-import type { Handlers } from '../../simulator/checkers/group-rules.ts'
+import type { HandlerEnd, TrackedLease } from '../../simulator/checkers/group-account.ts'
+import type { ConsumerHandlers } from '../../simulator/checkers/group-rules.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { plainLeaseName, plainWords } from '../../simulator/cluster/lease-watch.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
@@ -73,7 +73,7 @@ export class GroupWork {
 type Core = ReturnType<ClientCore['consumer']>
 type Call = NonNullable<ReturnType<Core['start']>>
 
-interface Consumer extends Handlers {
+interface Consumer extends ConsumerHandlers {
   readonly core: Core
 }
 
@@ -208,19 +208,19 @@ export class SimulatedMember {
     })
   }
 
-  #finished(lease: Lease, consumer: Consumer, how: HandlerEnd): void {
+  #finished(lease: TrackedLease, consumer: Consumer, how: HandlerEnd): void {
     this.#note(how, lease)
     this.#cluster.groups.ledger.finished(lease, consumer, how)
   }
 
-  #leaseOf({ partition, term, token, offset }: Call['leases'][number]): Lease {
+  #leaseOf({ partition, term, token, offset }: Call['leases'][number]): TrackedLease {
     const name = { groupId: this.#work.groupId!, partition, term, token, offset }
     const lease = this.#cluster.groups.ledger.leaseOf(name)
     if (lease === undefined) throw new Error(`no leader has sent ${JSON.stringify(name)}`)
     return lease
   }
 
-  #note(what: string, { account, offset, term, token }: Lease): void {
+  #note(what: string, { account, offset, term, token }: TrackedLease): void {
     const [client, record] = [this.client.name, account.nameOf(offset)]
     this.#cluster.simulation.note(`${client} ${record} ${what}`)
     this.#cluster.trace('call.handler', { client, what, record, term, token })

@@ -204,7 +204,7 @@ const answerMsMax = 200
  * database that all processes share. Whoever writes that row first decides the outcome: the sender, or the
  * producer that answers a check.
  */
-export class HalfSender {
+export class SimulatedHalfSender {
   readonly #sender: SenderProcess
   /** The simulated database. It maps each half message's key to the call that sent the message. */
   readonly #database: Map<string, Call>

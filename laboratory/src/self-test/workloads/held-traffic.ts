@@ -10,8 +10,8 @@ import type { SimulatedClient } from '../clients/simulated-client.ts'
 import {
   consumeAndSend,
   DelaySender,
-  HalfSender,
   SenderProcess,
+  SimulatedHalfSender,
   sendTransaction,
 } from './held-senders.ts'
 import { SideTopic } from './side-topic.ts'
@@ -92,7 +92,7 @@ export class HeldTraffic {
     sender.every(keyEveryMs, () => sends.sendKeyed())
     if (outputEvery > 0) consumeAndSend(sender)
     if (halfEveryMs === 0) return
-    const halves = new HalfSender(sender, this.#database)
+    const halves = new SimulatedHalfSender(sender, this.#database)
     sender.every(halfEveryMs, () => halves.send())
   }
 

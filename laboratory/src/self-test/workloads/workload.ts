@@ -5,7 +5,7 @@
 
 import { decodeBatch, type OffsetsReply, type QuorateError } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
-import type { ReadPosition, ReadRecord } from '../../simulator/history/event.ts'
+import type { PolledRecord, ReadPosition } from '../../simulator/history/event.ts'
 import { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { makeValue, valueMark } from '../../simulator/history/values.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
@@ -29,7 +29,7 @@ const unwanted = { key: filterHeader, value: encoder.encode('no') }
 type Producer = ReturnType<SimulatedClient['core']['producer']>
 
 /** The state of one send. The history has the remaining details. */
-export interface Send {
+export interface TrackedSend {
   /** The index of the send's invocation in the history. */
   readonly index: number
   readonly value: string
@@ -47,7 +47,7 @@ interface Wanted {
   readonly positions: readonly ReadPosition[]
   /** Whether this is the final read, which stops at the current end of each partition. */
   readonly final?: boolean
-  readonly got?: (records: readonly ReadRecord[]) => void
+  readonly got?: (records: readonly PolledRecord[]) => void
 }
 
 /** Called when a read ends. `failure` is undefined if the read reached the end of the log. */
@@ -55,14 +55,14 @@ type ReadingDone = (failure: string | undefined, code?: string) => void
 
 export class Workload {
   readonly history: HistoryRecorder
-  readonly sends: Send[] = []
+  readonly sends: TrackedSend[] = []
   /** The final start offset of each partition after retention. The default is 0. */
   readonly starts = new Map<number, number>()
   readonly clients: readonly SimulatedClient[]
   /** The client that reads during the faults, and reads everything back at the end. */
   readonly reader: SimulatedClient
   /** Called at the moment when a record is acknowledged. */
-  acked: ((send: Send) => void) | undefined
+  acked: ((send: TrackedSend) => void) | undefined
   /** The listeners that are called when a client has a new process. */
   readonly restartListeners: ((client: SimulatedClient) => void)[] = []
   /** Called when the process of a client has died. */
@@ -70,7 +70,7 @@ export class Workload {
   readonly #cluster: SimulatedCluster
   readonly #producers: Producer[]
   /** For each producer, `#open` has its pending sends and `#sent` counts all of its sends. */
-  readonly #open: Set<Send>[]
+  readonly #open: Set<TrackedSend>[]
   readonly #sent: number[]
   /** For each producer, the value of `#sent` at which it is closed and replaced. */
   readonly #endsAt: number[]
@@ -201,9 +201,9 @@ export class Workload {
   /** Starts to read a partition at an offset. The returned `Reading` fills as records arrive. */
   readFrom(partition: number, offset: number): Reading {
     const reader = this.#readerName(`partition-${partition}-from-${offset}`)
-    const reading = { reader, records: [] as ReadRecord[] }
+    const reading = { reader, records: [] as PolledRecord[] }
     const positions = [{ topic: topicName, partition, offset }]
-    const got = (records: readonly ReadRecord[]) => void reading.records.push(...records)
+    const got = (records: readonly PolledRecord[]) => void reading.records.push(...records)
     this.#collect({ reader, positions, got }, () => {})
     return reading
   }
@@ -251,7 +251,7 @@ export class Workload {
       ...(key === undefined ? {} : { key }),
       ...asked,
     })
-    const send: Send = { index, value, outcome: 'pending', partition: -1, offset: -1 }
+    const send: TrackedSend = { index, value, outcome: 'pending', partition: -1, offset: -1 }
     this.sends.push(send)
     this.#unsettled += 1
     const open = this.#open[producer]!
@@ -273,7 +273,12 @@ export class Workload {
     })
   }
 
-  #settle(send: Send, error: QuorateError | undefined, partition: number, offset: number): void {
+  #settle(
+    send: TrackedSend,
+    error: QuorateError | undefined,
+    partition: number,
+    offset: number,
+  ): void {
     this.#unsettled -= 1
     const { nowMs } = this.#cluster.simulation
     send.partition = partition
@@ -290,7 +295,12 @@ export class Workload {
     if (error === undefined) this.acked?.(send)
   }
 
-  #trace(event: string, producer: number, send: Send, error: QuorateError | undefined): void {
+  #trace(
+    event: string,
+    producer: number,
+    send: TrackedSend,
+    error: QuorateError | undefined,
+  ): void {
     if (!this.#cluster.traced) return
     const { partition, offset } = send
     const [client, value] = [this.clients[producer]!.name, valueMark(send.value)]
@@ -390,8 +400,8 @@ const decoder = new TextDecoder()
 export function takeRecords(
   reader: ReturnType<SimulatedClient['core']['reader']>,
   topic: string,
-): ReadRecord[] {
-  const records: ReadRecord[] = []
+): PolledRecord[] {
+  const records: PolledRecord[] = []
   for (let batch = reader.take(); batch !== undefined; batch = reader.take()) {
     const { partition, fromOffset, endOffset } = batch
     for (const { offset, key, value } of decodeBatch(batch.bytes)) {

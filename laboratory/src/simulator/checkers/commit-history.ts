@@ -34,13 +34,13 @@ export interface Issued {
 }
 
 /** A topic or a group, with the id by which clients and their databases know it. */
-export interface Named {
+export interface NamedResource {
   readonly id: number
   readonly publicId: string
 }
 
 /** A point in the order of all events that the history has seen. */
-export interface Moment {
+export interface HistoryPoint {
   readonly number: number
   /** The highest metadata index that any node had applied. */
   readonly metadataIndex: number
@@ -52,7 +52,7 @@ export class CommitHistory {
   /** The values of each counter, by a name such as `offsets of 4-0`. */
   readonly issued = new Map<string, Issued>()
   /** The topics and groups that have existed, by a description that is unique across all histories. */
-  readonly named = new Map<string, Named>()
+  readonly named = new Map<string, NamedResource>()
   /** The highest metadata index that any node has applied. */
   metadataIndex = 0
   /** The latest append time of any entry. A wrong clock may have put it ahead of the true time. */
@@ -60,10 +60,10 @@ export class CommitHistory {
   /** If set, it is called once for each committed entry of a partition. */
   onCommitted: ((shard: ShardKey, entry: LogEntry) => void) | undefined
   /** For each partition, the rising indexes that its leaders have applied. */
-  readonly #effects = new Map<ShardKey, { readonly index: number; readonly at: Moment }[]>()
+  readonly #effects = new Map<ShardKey, { readonly index: number; readonly at: HistoryPoint }[]>()
   #moments = 0
 
-  now(): Moment {
+  now(): HistoryPoint {
     this.#moments += 1
     return { number: this.#moments, metadataIndex: this.metadataIndex }
   }
@@ -98,10 +98,10 @@ export class CommitHistory {
   }
 
   /** Checks that a consistent backup shows the cluster as it was at one instant after `started`. */
-  checkCut({ id, shards }: BackupManifest, started: Moment): string[] {
+  checkCut({ id, shards }: BackupManifest, started: HistoryPoint): string[] {
     const wrong: string[] = []
     let latest = { at: started, what: 'the backup began' }
-    let firstLeftOut: { readonly at: Moment; readonly what: string } | undefined
+    let firstLeftOut: { readonly at: HistoryPoint; readonly what: string } | undefined
     for (const log of shards.filter(({ shard }) => shardKey(shard) !== metadataKey)) {
       const { index } = log.end
       const effects = this.#effects.get(shardKey(log.shard)) ?? []

@@ -33,10 +33,10 @@ export interface PlannedGroup {
  * The state of a record in a group. `displaced` means that the cluster parked the record because it matches
  * only a recently replaced filter of the group, whose records must still be kept.
  */
-export type RecordState = 'open' | 'parked' | 'displaced' | 'dead' | 'ended'
+export type TrackedRecordState = 'open' | 'parked' | 'displaced' | 'dead' | 'ended'
 
 export interface RecordEntry {
-  state: RecordState
+  state: TrackedRecordState
   /** Whether an operator has replayed the record. If so, it must not be filtered out or expire. */
   isReplayed: boolean
   /** The Raft terms of the leases under which a member has acknowledged the record. */
@@ -87,7 +87,7 @@ export class EndAccount {
     return entry
   }
 
-  offsetsIn(...states: readonly RecordState[]): number[] {
+  offsetsIn(...states: readonly TrackedRecordState[]): number[] {
     return [...this.log.keys()].filter((offset) => states.includes(this.at(offset).state))
   }
 

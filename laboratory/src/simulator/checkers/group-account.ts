@@ -40,7 +40,7 @@ export type LeaseEnd = 'given-back' | 'failed' | 'goodbye' | 'session-ended' | '
  */
 export type HandlerEnd = 'returned' | 'threw' | 'aborted' | 'behind-a-failure'
 
-export interface Lease extends LeaseName {
+export interface TrackedLease extends LeaseName {
   readonly account: GroupAccount
   readonly attempt: number
   readonly isolated: boolean
@@ -48,7 +48,7 @@ export interface Lease extends LeaseName {
    * The previous lease in the same run. A run is a sequence of records with one key that are leased to one
    * member under one token.
    */
-  readonly follows: Lease | undefined
+  readonly follows: TrackedLease | undefined
   /** The kinds of settlement, such as `ack` or `fail`, that the node has received for this lease. */
   readonly said: Set<SettlementKind>
   ended?: LeaseEnd
@@ -69,7 +69,7 @@ export interface RecordAccount {
   attempts: number
   crashes: number
   notBeforeMs: number
-  readonly leases: Lease[]
+  readonly leases: TrackedLease[]
 }
 
 export class GroupAccount {
@@ -122,7 +122,7 @@ export class GroupAccount {
   }
 
   /** Returns the record's latest lease from the leader of `term`. */
-  leaseOf(offset: number, term: number): Lease | undefined {
+  leaseOf(offset: number, term: number): TrackedLease | undefined {
     return this.at(offset).leases.findLast((lease) => lease.term === term)
   }
 

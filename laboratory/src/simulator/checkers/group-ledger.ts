@@ -9,13 +9,13 @@ import {
   GroupAccount,
   type GroupRules,
   type HandlerEnd,
-  type Lease,
   type LeaseName,
   type StoredRecord,
+  type TrackedLease,
 } from './group-account.ts'
 import {
+  type ConsumerHandlers,
   DeadLetterJudge,
-  type Handlers,
   isNeeded,
   judgeLogStart,
   judgeOvertake,
@@ -72,7 +72,7 @@ export class GroupLedger {
   readonly #deadLetterIndexes = new Map<number, Partition>()
   readonly #deadLetters = new DeadLetterJudge()
   /** The leases that were granted together under one token, by group, partition, term and token. */
-  readonly #runs = new Map<string, Lease[]>()
+  readonly #runs = new Map<string, TrackedLease[]>()
 
   /** Records a committed entry. The caller must pass each entry of a partition once, in order. */
   committed(partition: number, { term, records = [], changes = [], logStart }: GroupEntry): void {
@@ -140,9 +140,9 @@ export class GroupLedger {
    * if clocks may be wrong.
    */
   sent(
-    sending: LeaseName & Pick<Lease, 'attempt' | 'isolated'>,
+    sending: LeaseName & Pick<TrackedLease, 'attempt' | 'isolated'>,
     nowMs?: number,
-  ): Lease | undefined {
+  ): TrackedLease | undefined {
     const { groupId, partition, term, offset } = sending
     const own =
       partition === replayPartition
@@ -156,7 +156,7 @@ export class GroupLedger {
       return undefined
     }
     const run = this.#runs.get(runOf(sending)) ?? []
-    const lease: Lease = { ...sending, account, follows: run.at(-1), said: new Set() }
+    const lease: TrackedLease = { ...sending, account, follows: run.at(-1), said: new Set() }
     this.#tell(lease, judgeSending(lease, term < own!.term, nowMs))
     if (term < (own!.hastyTerm ?? 0))
       this.#tell(lease, "is sent although the leader's successor already delivers")
@@ -168,18 +168,18 @@ export class GroupLedger {
     return lease
   }
 
-  leaseOf(name: LeaseName): Lease | undefined {
+  leaseOf(name: LeaseName): TrackedLease | undefined {
     return this.#runs.get(runOf(name))?.findLast(({ offset }) => offset === name.offset)
   }
 
   /** Records that a settlement has reached a node. */
-  said(lease: Lease, kind: SettlementKind): void {
+  said(lease: TrackedLease, kind: SettlementKind): void {
     lease.said.add(kind)
     if (kind === 'give-back') lease.ended ??= 'given-back'
   }
 
   /** Checks that a settlement was committed before the node confirmed it. */
-  confirmed(lease: Lease, kind: SettlementKind): void {
+  confirmed(lease: TrackedLease, kind: SettlementKind): void {
     const { closed, attempts } = lease.account.at(lease.offset)
     const isInLog = kind === 'ack' ? closed?.as === 'settled' : attempts >= lease.attempt
     if (kind !== 'give-back' && !isInLog)
@@ -187,7 +187,7 @@ export class GroupLedger {
   }
 
   /** Records one call of a handler, with the leases that it receives. */
-  started(call: readonly Lease[], of: Handlers): void {
+  started(call: readonly TrackedLease[], of: ConsumerHandlers): void {
     for (const lease of call) {
       if (lease.handler !== undefined) this.#tell(lease, 'starts twice under one lease')
       lease.handler = 'running'
@@ -204,14 +204,14 @@ export class GroupLedger {
    * Records that the lease holder's process has started a newer session. Reports a violation if the lease's
    * handler is still running.
    */
-  disowned(lease: Lease): void {
+  disowned(lease: TrackedLease): void {
     lease.disowned = true
     if (lease.handler !== 'running') return
     this.#tell(lease, 'is not aborted, and its process has begun a new session')
   }
 
   /** Records how a handler ended. Only the first report for a lease counts. */
-  finished(lease: Lease, of: Handlers, how: HandlerEnd): void {
+  finished(lease: TrackedLease, of: ConsumerHandlers, how: HandlerEnd): void {
     if (of.running.delete(lease)) lease.handler = how
   }
 
@@ -252,7 +252,10 @@ export class GroupLedger {
     return [...left, ...this.#deadLetters.missing()]
   }
 
-  #tell({ account, offset }: Pick<Lease, 'account' | 'offset'>, wrong: string | undefined): void {
+  #tell(
+    { account, offset }: Pick<TrackedLease, 'account' | 'offset'>,
+    wrong: string | undefined,
+  ): void {
     if (wrong !== undefined) this.violations.push(`${account.nameOf(offset)} ${wrong}`)
   }
 }

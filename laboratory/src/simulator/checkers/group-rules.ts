@@ -11,7 +11,13 @@ import type { CursorProgress } from '@quorate/node/partition/cursors/cursor'
 import type { Failure } from '@quorate/node/partition/cursors/failures'
 import { offsetsOf, type Ranges } from '@quorate/node/partition/cursors/offset-set'
 import type { GroupPartition } from '@quorate/protocol'
-import type { GroupAccount, Lease, LeaseEnd, RecordAccount, StoredRecord } from './group-account.ts'
+import type {
+  GroupAccount,
+  LeaseEnd,
+  RecordAccount,
+  StoredRecord,
+  TrackedLease,
+} from './group-account.ts'
 
 export function judgeProgress(
   account: GroupAccount,
@@ -124,9 +130,9 @@ export function judgeStates(account: GroupAccount, term: number, state: GroupPar
 }
 
 /** The handlers of one consumer, in one incarnation of its process. */
-export interface Handlers {
+export interface ConsumerHandlers {
   /** The leases whose handler is running and has not been aborted. */
-  readonly running: Set<Lease>
+  readonly running: Set<TrackedLease>
   /** For each partition, the highest term in which the consumer has started a handler. */
   readonly terms: Map<number, number>
 }
@@ -137,7 +143,7 @@ export interface Handlers {
  * undefined if wall clocks may be wrong.
  */
 export function judgeSending(
-  lease: Lease,
+  lease: TrackedLease,
   isDeposed: boolean,
   nowMs: number | undefined,
 ): string | undefined {
@@ -168,8 +174,8 @@ export function judgeSending(
 }
 
 /** Whether the lease has ended. It also ends when an earlier lease with the same token does. */
-function isOver(lease: Lease): boolean {
-  for (let each: Lease | undefined = lease; each !== undefined; each = each.follows) {
+function isOver(lease: TrackedLease): boolean {
+  for (let each: TrackedLease | undefined = lease; each !== undefined; each = each.follows) {
     if (each.ended !== undefined) return true
   }
   return false
@@ -179,7 +185,11 @@ function isOver(lease: Lease): boolean {
  * Checks that a handler may start for `lease`. `call` holds the leases of all records that this call of the
  * handler receives, and they are already marked as running.
  */
-export function judgeStart(lease: Lease, call: readonly Lease[], of: Handlers): string | undefined {
+export function judgeStart(
+  lease: TrackedLease,
+  call: readonly TrackedLease[],
+  of: ConsumerHandlers,
+): string | undefined {
   const { account, offset, partition, term, follows } = lease
   if (lease.disowned) return 'starts after its process has begun a new session'
   if (term < (of.terms.get(partition) ?? 0)) return 'starts after a record of a later term'
@@ -208,7 +218,7 @@ const excuses: readonly (LeaseEnd | undefined)[] = ['goodbye', 'session-ended', 
  * retention deleting unsettled records, which ends all leases of the group in the partition, and a failed
  * batch, which counts as an attempt for only one record of each key.
  */
-function startsTooOften({ account, offset }: Lease): string | undefined {
+function startsTooOften({ account, offset }: TrackedLease): string | undefined {
   const { leases, attempts } = account.at(offset)
   const started = leases.filter(({ handler }) => handler !== undefined)
   const failOvers = new Set(started.map(({ term }) => term)).size - 1

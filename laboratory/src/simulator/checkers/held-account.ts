@@ -34,7 +34,7 @@ export interface Call {
    */
   row?: 'commit' | 'rollback'
   isOverruled?: true
-  delayed?: DelayedRecord
+  delayed?: TrackedDelay
 }
 
 export interface HeldSend {
@@ -44,7 +44,7 @@ export interface HeldSend {
   readonly partition: number
   readonly key: string
   /** The set of held records to which this record last belonged. It is absent if the record was never held. */
-  share?: Share
+  share?: TrackedShare
   readable?: Readable
 }
 
@@ -68,7 +68,7 @@ export interface HeldCommit {
 }
 
 /** One partition's part of a transaction or half message: the records that it holds under that id. */
-export interface Share {
+export interface TrackedShare {
   readonly id: string
   readonly log: LogAccount
   readonly call: Call
@@ -79,7 +79,7 @@ export interface Share {
   wasUnanswered: boolean
 }
 
-export interface DelayedRecord {
+export interface TrackedDelay {
   readonly sent: HeldSend
   readonly number: number
   readonly dueMs: number
@@ -108,12 +108,12 @@ export interface LogAccount {
   /** The readable records, by offset. */
   readonly records: Readable[]
   /** The held records of each transaction or half message, by its id, in the order of arrival. */
-  readonly shares: Map<string, Share>
+  readonly shares: Map<string, TrackedShare>
   /** The first decision to commit or abort each transaction or half message, with the term of its entry. */
   readonly decisions: Map<string, { readonly commits: boolean; readonly term: number }>
   readonly refusals: Set<string>
   /** The delayed records, by the number that the partition assigned to each. */
-  readonly delayed: Map<number, DelayedRecord>
+  readonly delayed: Map<number, TrackedDelay>
   /** The offset at which the group starts, or undefined if no group reads this partition. */
   consumedFrom?: number
   /** The offset after the last record that any reader has received. */
@@ -156,7 +156,7 @@ export function lateMsOf({ latestMs, hasJumped }: LogAccount, id: string): numbe
 }
 
 /** Whether the partition still holds these records: they were not aborted, and some are not yet readable. */
-export function isHeld({ id, log, records }: Share): boolean {
+export function isHeld({ id, log, records }: TrackedShare): boolean {
   return log.decisions.get(id)?.commits !== false && records.some(({ readable }) => !readable)
 }
 
@@ -172,7 +172,7 @@ export function missingOf({ terms }: HeldAccount, call: Call): HeldSend | undefi
  * still held and has a key in common with `share`. A half message that was marked as unanswered blocks
  * nothing.
  */
-export function awaitedBy(share: Share): Share | undefined {
+export function awaitedBy(share: TrackedShare): TrackedShare | undefined {
   const keys = new Set(share.records.map(({ key }) => key))
   for (const earlier of share.log.shares.values()) {
     if (earlier === share) break

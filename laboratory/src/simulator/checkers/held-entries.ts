@@ -13,7 +13,6 @@ import { valueMark } from '../history/values.ts'
 import {
   awaitedBy,
   type Call,
-  type DelayedRecord,
   type HeldAccount,
   type HeldCommit,
   type HeldSend,
@@ -21,7 +20,8 @@ import {
   placeOf,
   type Readable,
   reachMs,
-  type Share,
+  type TrackedDelay,
+  type TrackedShare,
 } from './held-account.ts'
 
 type Change<Kind extends HeldChange['kind']> = HeldChange & { readonly kind: Kind }
@@ -122,7 +122,7 @@ export class EntryJudge {
     const { call } = records[0]!
     const producerGroup = 'producerGroup' in owner ? owner.producerGroup : undefined
     const fresh = { parts: new Set<number>(), records: [], checks: 0, wasUnanswered: false }
-    const share: Share = log.shares.get(id) ?? { id, log, call, producerGroup, ...fresh }
+    const share: TrackedShare = log.shares.get(id) ?? { id, log, call, producerGroup, ...fresh }
     if (log.decisions.has(id) || share.parts.has(number))
       return `${call.name} is held again in ${log.key}`
     log.shares.set(id, share)
@@ -245,7 +245,7 @@ function judgeStored({ keyed }: HeldAccount, call: Call): string | undefined {
 
 function judgeDue(
   { terms }: HeldAccount,
-  delayed: DelayedRecord,
+  delayed: TrackedDelay,
   { log }: Readable,
 ): string | undefined {
   const { dueMs, sent, isCancelled } = delayed

@@ -11,7 +11,7 @@ import {
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
 import type { QuorateError, Receipt, TransactOperation, Verdict } from '@quorate/protocol'
-import type { ReadRecord } from '../history/event.ts'
+import type { PolledRecord } from '../history/event.ts'
 import { valueMark } from '../history/values.ts'
 import {
   type Call,
@@ -130,7 +130,7 @@ export class HeldLedger {
    * Returns a function that checks that one reader receives records in log order. The function returns the
    * records that this ledger does not track, so that the history checkers can check those.
    */
-  reading(topicId: number): (records: readonly ReadRecord[]) => ReadRecord[] {
+  reading(topicId: number): (records: readonly PolledRecord[]) => PolledRecord[] {
     const next = new Map<number, number>()
     return (records) => {
       for (const { partition, offset, value } of records) {

@@ -1,7 +1,7 @@
 // Checks what a history says about reads: readers and groups receive only records that were sent, in the
 // order of the log, and the end of a partition never moves back. check-history.ts calls these checkers.
 import type { Findings } from '../history/anomaly.ts'
-import type { ReadRecord } from '../history/event.ts'
+import type { PolledRecord } from '../history/event.ts'
 import type { HistoryFacts } from '../history/facts.ts'
 import type { PartitionLog, SendFacts } from '../history/log.ts'
 import type { AckOperation, EndQuery, Poll } from '../history/operations.ts'
@@ -39,13 +39,13 @@ export function checkReads(facts: HistoryFacts, findings: Findings): void {
   }
 }
 
-function sendOf(facts: HistoryFacts, record: ReadRecord): SendFacts | undefined {
+function sendOf(facts: HistoryFacts, record: PolledRecord): SendFacts | undefined {
   const place = facts.place(record)
   if (place.told.value === record.value) return place.send
   return facts.operations.byValue.get(record.value)
 }
 
-function changeOf({ sent, partition }: SendFacts, record: ReadRecord): string | undefined {
+function changeOf({ sent, partition }: SendFacts, record: PolledRecord): string | undefined {
   const { key, topic } = record
   if (key !== sent.key) return `key ${String(key)}, but it was sent with ${String(sent.key)}`
   if (topic !== sent.topic) return `topic ${topic}, but it was sent to ${sent.topic}`

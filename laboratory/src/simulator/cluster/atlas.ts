@@ -70,7 +70,7 @@ export class FaultAtlas {
   }
 
   /** Predicts whether the cluster must survive damage that leaves the node's disk in the state `after`. */
-  judge(node: string, after: IntactCopies): Verdict {
+  judge(node: string, after: IntactCopies): DamagePrediction {
     const before = this.#images.get(node)
     if (before === undefined) return { kind: 'unnoticeable', why: `${node} was never looked at` }
     const old = this.#olderThanPromised(node, after)
@@ -80,7 +80,7 @@ export class FaultAtlas {
     const emptied = isOut(after)
       ? new Set([...this.#emptied.keys(), node])
       : new Set(this.#emptied.keys())
-    let beyond: Verdict | undefined
+    let beyond: DamagePrediction | undefined
     for (const [key, shard] of this.#shards) {
       if (!mayConcern(shard, node, isOut(after))) continue
       const verdict = judgeShard(key, shard, { images, lost, emptied })
@@ -267,8 +267,8 @@ interface Disks {
   readonly emptied: ReadonlySet<string>
 }
 
-function judgeShard(key: string, shard: Shard, { images, lost, emptied }: Disks): Verdict {
-  let worst: Verdict = { kind: 'within' }
+function judgeShard(key: string, shard: Shard, { images, lost, emptied }: Disks): DamagePrediction {
+  let worst: DamagePrediction = { kind: 'within' }
   for (const voters of halves(shard.configuration)) {
     const taken = new Set(voters.map((voter) => shard.nodes.get(voter)))
     // A voter's replica may not exist yet, and no disk says which node will get it. Assume the worst: a node
@@ -334,7 +334,7 @@ function lossesBetween(before: IntactCopies, after: IntactCopies): Losses {
 }
 
 /** The predicted effect of one damage fault. */
-export type Verdict =
+export type DamagePrediction =
   | { readonly kind: 'within' }
   /** The damage is more than a cluster must survive. `why` names the shard and the entry. */
   | { readonly kind: 'beyond'; readonly why: string }
@@ -369,13 +369,13 @@ function shortcomingOf(
   key: string,
   committed: ReadonlyMap<number, string>,
   places: readonly VoterHoldings[],
-): Verdict {
+): DamagePrediction {
   const quorum = quorumOf(places.length)
   const spare = places.length - quorum
-  const beyond = (why: string): Verdict => ({ kind: 'beyond', why: `${key}: ${why}` })
+  const beyond = (why: string): DamagePrediction => ({ kind: 'beyond', why: `${key}: ${why}` })
   const abstaining = places.filter(({ abstains }) => abstains).length
   const start = Math.max(0, ...places.map((place) => place.start))
-  let verdict: Verdict = { kind: 'within' }
+  let verdict: DamagePrediction = { kind: 'within' }
   if (abstaining > spare) verdict = beyond(`${abstaining} voters have lost term or extent`)
   const stateless = places.filter(({ abstains, startState }) => !abstains && !startState).length
   if (stateless + abstaining > spare) verdict = beyond(`${stateless} lack the state at ${start}`)

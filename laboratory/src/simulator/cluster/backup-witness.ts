@@ -4,7 +4,7 @@ import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { markScopeOf } from '@quorate/node/handlers/consumers/join'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
-import { CommitHistory, type Moment } from '../checkers/commit-history.ts'
+import { CommitHistory, type HistoryPoint } from '../checkers/commit-history.ts'
 import type { SimulatedCluster } from './cluster.ts'
 
 export class BackupWitness {
@@ -34,7 +34,7 @@ export class BackupWitness {
   }
 
   /** Brings the history up to date with the metadata of all nodes, and returns the current moment. */
-  now(): Moment {
+  now(): HistoryPoint {
     this.#readMetadata()
     return this.history.now()
   }

@@ -23,7 +23,7 @@ import { SimulatedNetwork } from '../devices/simulated-network.ts'
 import { nodeCountOf, type Plan, type PlanSettings } from '../plan/plan.ts'
 import { limitsOf, type PlanLimitName, type PlanLimits } from '../plan/plan-limits.ts'
 import { zoneOfNode } from '../plan/plan-zones.ts'
-import type { ShardName } from '../plan/target-grammar.ts'
+import type { TargetShard } from '../plan/target-grammar.ts'
 import { BackupWitness } from './backup-witness.ts'
 import { CombinedWitness } from './combined-witness.ts'
 import { ClusterFabric } from './fabric.ts'
@@ -54,7 +54,7 @@ export interface ShardWait {
 }
 
 /** How a cluster comes to exist. */
-export interface Origin {
+export interface ClusterOrigin {
   /** The simulated time at which it is formatted. */
   readonly startMs: number
   /** Completes the plan of an empty cluster. */
@@ -62,7 +62,7 @@ export interface Origin {
   format(disk: Disk, plan: ClusterPlan, node: string): void
 }
 
-const emptyOrigin: Origin = {
+const emptyOrigin: ClusterOrigin = {
   startMs: 0,
   plan: (empty) => empty,
   format: (disk, plan, node) => formatNode(disk, plan, node, dataFolder),
@@ -157,7 +157,7 @@ export class SimulatedCluster implements Aim {
   readonly clusterPlan: ClusterPlan
   readonly #trace: Trace | undefined
 
-  constructor(plan: Plan, trace?: Trace, origin: Origin = emptyOrigin) {
+  constructor(plan: Plan, trace?: Trace, origin: ClusterOrigin = emptyOrigin) {
     this.plan = plan
     this.#trace = trace
     this.held = new HeldWitness(this)
@@ -296,19 +296,19 @@ export class SimulatedCluster implements Aim {
 
   // ── Aim ────────────────────────────────────────────────────────────────────────────────────
 
-  keyOf(shard: ShardName): string | undefined {
+  keyOf(shard: TargetShard): string | undefined {
     if (shard === 'metadata') return metadataKey
     if (this.topic === undefined) return undefined
     const partition = shard % this.topic.members.length
     return shardKey({ topicId: this.topic.id, partition })
   }
 
-  leaderOf(shard: ShardName): string | undefined {
+  leaderOf(shard: TargetShard): string | undefined {
     const key = this.keyOf(shard)
     return key === undefined ? undefined : this.roles.leaderOf(key)
   }
 
-  membersOf(shard: ShardName): readonly string[] {
+  membersOf(shard: TargetShard): readonly string[] {
     if (shard === 'metadata') return this.nodeNames
     const members = this.topic?.members ?? []
     return members[shard % members.length] ?? []

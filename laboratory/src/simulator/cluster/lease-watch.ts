@@ -16,7 +16,7 @@ import {
   type SettlementKind,
   SettleRequestReader,
 } from '@quorate/protocol'
-import type { Lease, LeaseName } from '../checkers/group-account.ts'
+import type { LeaseName, TrackedLease } from '../checkers/group-account.ts'
 import type { GroupLedger } from '../checkers/group-ledger.ts'
 
 export interface WatchedNode {
@@ -35,7 +35,11 @@ interface Session {
   caller: Caller
   /** The group id of each member. */
   readonly groupIds: Map<number, number>
-  readonly sent: { readonly lease: Lease; readonly member: number; readonly answer: number }[]
+  readonly sent: {
+    readonly lease: TrackedLease
+    readonly member: number
+    readonly answer: number
+  }[]
 }
 
 /** Receives the reply to a request, unless the reply is an error. */
@@ -116,7 +120,7 @@ export class SessionWatch {
   #settle(request: SettleRequestReader): Answered {
     const { ledger } = this.#node
     const session = this.#living.get(request.head.session)
-    const all: (readonly [Lease | undefined, SettlementKind])[] = []
+    const all: (readonly [TrackedLease | undefined, SettlementKind])[] = []
     while (request.next()) {
       const { member, partition, term, token, offset, kind } = request
       const name = { groupId: session?.groupIds.get(member) ?? 0, partition, term, token, offset }
@@ -157,9 +161,9 @@ export class PlainWatch {
   readonly #node: WatchedNode
   readonly #context: NodeContext
   /** The leases, by the subject on which they are acknowledged. */
-  readonly #leases = new Map<string, Lease>()
+  readonly #leases = new Map<string, TrackedLease>()
   /** The time at which each lease may expire, with the earliest first. */
-  readonly #ends = new Map<Lease, number>()
+  readonly #ends = new Map<TrackedLease, number>()
 
   constructor(node: WatchedNode, context: NodeContext) {
     this.#node = node

@@ -1,15 +1,15 @@
 // Resolves the target of a fault to nodes or a client, at the moment when the fault happens. If no
 // node has the role, or the shard does not exist, the result is empty and the fault does nothing.
-import type { OneTarget, PlanTarget, ShardName } from '../plan/target-grammar.ts'
+import type { OneTarget, PlanTarget, TargetShard } from '../plan/target-grammar.ts'
 
 /** What `aim` needs to know about the cluster. */
 export interface Aim {
   /** The names of the nodes, in the order of their numbers. */
   readonly nodeNames: readonly string[]
   readonly clientNames: readonly string[]
-  leaderOf(shard: ShardName): string | undefined
+  leaderOf(shard: TargetShard): string | undefined
   /** Returns the nodes that have a replica of the shard. */
-  membersOf(shard: ShardName): readonly string[]
+  membersOf(shard: TargetShard): readonly string[]
   /** Returns the nodes of the n-th zone. A cluster without zones need not have this method. */
   nodesInZone?(number: number): readonly string[]
 }

@@ -29,7 +29,7 @@ export interface HistoryHeader extends HistorySetting {
   readonly history: 1
 }
 
-export interface PartitionName {
+export interface HistoryPartition {
   readonly topic: string
   readonly partition: number
 }
@@ -52,7 +52,7 @@ export interface SendAnswer {
   readonly offset?: number
 }
 
-export interface ReadRecord extends PartitionName {
+export interface PolledRecord extends HistoryPartition {
   readonly offset: number
   readonly value: string
   readonly key?: string
@@ -60,19 +60,19 @@ export interface ReadRecord extends PartitionName {
 
 export interface PollAnswer {
   /** The records, in the order in which the client received them. */
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly PolledRecord[]
   /** The consumer group for which the process polls. */
   readonly group?: string
 }
 
 /** Says that the process has acknowledged a record on behalf of its group. */
-export interface Acknowledgement extends PartitionName {
+export interface Acknowledgement extends HistoryPartition {
   readonly group: string
   readonly offset: number
 }
 
 /** Sends that take effect together or not at all. */
-export interface Transaction {
+export interface HistoryTransaction {
   readonly sends: readonly SentRecord[]
 }
 
@@ -80,14 +80,14 @@ export interface TransactionAnswer {
   /** The answer to each send, in the order of the sends. */
   readonly sends: readonly SendAnswer[]
   /** The records that were polled inside the transaction. */
-  readonly records?: readonly ReadRecord[]
+  readonly records?: readonly PolledRecord[]
 }
 
 /**
  * Where a reader resumes in a partition: at the first record at or after `offset`. Null means that the
  * position is unknown.
  */
-export interface ReadPosition extends PartitionName {
+export interface ReadPosition extends HistoryPartition {
   readonly offset: number | null
 }
 
@@ -129,7 +129,7 @@ export interface RegisterAnswer {
  * must survive.
  */
 export interface Excuse {
-  readonly partitions: readonly PartitionName[]
+  readonly partitions: readonly HistoryPartition[]
   readonly why: string
 }
 
@@ -145,10 +145,10 @@ export interface Invocations {
   readonly send: SentRecord
   readonly poll: Nothing
   readonly assign: ReadAssignment
-  readonly end: PartitionName
+  readonly end: HistoryPartition
   readonly register: RegisterCall
   readonly ack: Acknowledgement
-  readonly transaction: Transaction
+  readonly transaction: HistoryTransaction
   readonly excuse: Excuse
 }
 

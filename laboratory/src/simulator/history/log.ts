@@ -2,7 +2,7 @@
 // operations.ts creates a `SendFacts` for each send, and facts.ts fills in the positions.
 import type { SentRecord } from './event.ts'
 
-export interface Operation {
+export interface HistoryOperation {
   readonly process: string
   /** The index of the invocation. */
   readonly index: number
@@ -15,7 +15,7 @@ export interface Operation {
 export type SendOutcome = 'acked' | 'failed' | 'unknown'
 
 /** A send, with its outcome and the positions at which its value was found. */
-export interface SendFacts extends Operation {
+export interface SendFacts extends HistoryOperation {
   readonly sent: SentRecord
   outcome: SendOutcome
   /** The partition that the ack reported, or else the one that was requested, or -1 if unknown. */

@@ -9,15 +9,15 @@ import {
   type HistoryEvent,
   type HistoryFunction,
   type HistoryHeader,
-  type PartitionName,
+  type HistoryPartition,
+  type PolledRecord,
   type ReadAssignment,
-  type ReadRecord,
   type RegisterCall,
   type RegisterValue,
   type SendAnswer,
   type SentRecord,
 } from './event.ts'
-import type { Operation, SendFacts, SendOutcome } from './log.ts'
+import type { HistoryOperation, SendFacts, SendOutcome } from './log.ts'
 
 export interface Poll {
   readonly kind: 'poll'
@@ -26,35 +26,35 @@ export interface Poll {
   /** The index of the invocation, or -1 if the records were pushed to the client. */
   readonly invokeIndex: number
   readonly invokedMs: number
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly PolledRecord[]
   readonly group: string | undefined
 }
 
-export interface AckOperation extends Operation {
+export interface AckOperation extends HistoryOperation {
   readonly ack: Acknowledgement
   outcome: SendOutcome
 }
 
 /** A transaction. Its sends are also listed in `Operations.sends`, with the transaction's index. */
-export interface TransactionOperation extends Operation {
+export interface TransactionOperation extends HistoryOperation {
   readonly sends: readonly SendFacts[]
   /** The records that were polled inside the transaction. */
   polled: Poll | undefined
 }
 
-export interface AssignOperation extends Operation {
+export interface AssignOperation extends HistoryOperation {
   readonly kind: 'assign'
   readonly assignment: ReadAssignment
   done: boolean
 }
 
-export interface EndQuery extends Operation {
-  readonly of: PartitionName
+export interface EndQuery extends HistoryOperation {
+  readonly of: HistoryPartition
   /** The end offset that was reported, or -1 if there was no answer. */
   offset: number
 }
 
-export interface RegisterOperation extends Operation {
+export interface RegisterOperation extends HistoryOperation {
   readonly call: RegisterCall
   outcome: SendOutcome
   value: RegisterValue | undefined
@@ -62,7 +62,7 @@ export interface RegisterOperation extends Operation {
 
 type Pending =
   | { readonly f: 'send'; readonly operation: SendFacts }
-  | { readonly f: 'poll'; readonly operation: Operation }
+  | { readonly f: 'poll'; readonly operation: HistoryOperation }
   | { readonly f: 'assign'; readonly operation: AssignOperation }
   | { readonly f: 'end'; readonly operation: EndQuery }
   | { readonly f: 'register'; readonly operation: RegisterOperation }
@@ -162,7 +162,7 @@ export class Operations {
     }
   }
 
-  #send(event: HistoryEvent, begun: Operation, sent: SentRecord): SendFacts {
+  #send(event: HistoryEvent, begun: HistoryOperation, sent: SentRecord): SendFacts {
     const { topic, value, partition } = sent
     this.#mustExist(event, { topic, partition: partition ?? 0 })
     const operation: SendFacts = {
@@ -282,7 +282,7 @@ export class Operations {
     else steps.push(step)
   }
 
-  #mustExist(event: HistoryEvent, { topic, partition }: PartitionName): void {
+  #mustExist(event: HistoryEvent, { topic, partition }: HistoryPartition): void {
     const partitions = this.#partitions.get(topic)
     if (partitions === undefined)
       refuse(event, `refers to topic ${topic}, which the header does not list`)

@@ -15,7 +15,7 @@ export interface FaultRow {
 
 /** The kinds of file that a fault can target. `any` picks one at random. */
 export const fileKinds = ['any', ...damageableKinds] as const
-export type FileKind = (typeof fileKinds)[number]
+export type TargetFileKind = (typeof fileKinds)[number]
 
 /** The kinds of message between nodes that a fault can target. */
 const messageNames = Object.keys(messageKinds) as readonly MessageKind[]

@@ -3,7 +3,7 @@
 // values, such as one entry per append or no cache, bring seldom-used code paths into ordinary
 // runs.
 import type { MessageKind } from '../devices/message-faults.ts'
-import { type FaultName, type FileKind, fileKinds } from './fault-table.ts'
+import { type FaultName, fileKinds, type TargetFileKind } from './fault-table.ts'
 import type { PlanSettings, WorkloadSettings } from './plan.ts'
 
 export const durationsMs = [10_000, 11_000, 12_000] as const
@@ -115,7 +115,7 @@ export const messageMenu: readonly MessageKind[] = [
 ]
 
 /** The file kinds that faults target. Files that hold the log are listed more often than the others. */
-export const fileMenu: readonly FileKind[] = [
+export const fileMenu: readonly TargetFileKind[] = [
   ...(['wal', 'wal', 'wal', 'segment', 'segment'] as const),
   ...fileKinds.filter((kind) => kind !== 'secret'),
 ]

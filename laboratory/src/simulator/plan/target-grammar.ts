@@ -13,14 +13,14 @@
 //   client   = "client:" NUMBER
 //   shard    = "metadata" | NUMBER               a partition of the topic
 
-export type ShardName = 'metadata' | number
+export type TargetShard = 'metadata' | number
 
 export type OneTarget =
   | { readonly kind: 'one'; readonly role: 'node'; readonly number: number }
   | {
       readonly kind: 'one'
       readonly role: 'leader' | 'follower'
-      readonly group: ShardName
+      readonly group: TargetShard
       readonly number: number
       /** If true, the step waits for the shard's next election. */
       readonly fresh: boolean
@@ -84,7 +84,7 @@ function parseOne(text: string): OneTarget | undefined {
 /** Returns the election that a step with this target waits for, if any. */
 export function awaited(
   target: PlanTarget,
-): { readonly group: ShardName; readonly lateMs: number } | undefined {
+): { readonly group: TargetShard; readonly lateMs: number } | undefined {
   const ones = target.kind === 'pair' ? [target.first, target.second] : [target]
   for (const one of ones) {
     if (one.kind === 'one' && one.role !== 'node' && one.fresh) return one

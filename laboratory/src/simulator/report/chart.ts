@@ -3,11 +3,11 @@
 import { type Content, html, type Markup, numberText, timeText } from './markup.ts'
 import {
   type Bucket,
-  type Lane,
   type LaneEvent,
   type OutcomeKind,
   outcomeKinds,
   type RunTimeline,
+  type TimelineLane,
 } from './model.ts'
 import { mergedBuckets } from './recorder.ts'
 import { type PlacedEvent, rowsOf } from './rows.ts'
@@ -134,7 +134,7 @@ class LaneDrawing {
   /** The top of the next free row. */
   #y = paddingPixels
 
-  constructor(scale: Scale, lane: Lane, events: readonly LaneEvent[]) {
+  constructor(scale: Scale, lane: TimelineLane, events: readonly LaneEvent[]) {
     this.#scale = scale
     const shown = events.filter(({ atMs, untilMs = atMs }) => scale.shows(atMs, untilMs))
     for (const kinds of eventGroups)

@@ -34,7 +34,7 @@ export interface ReportedViolation {
 
 export interface RunTimeline {
   readonly endMs: number
-  readonly lanes: readonly Lane[]
+  readonly lanes: readonly TimelineLane[]
   /** The events, ordered by their start. */
   readonly events: readonly LaneEvent[]
   /** The number of events that were left out to keep the report small. */
@@ -46,7 +46,7 @@ export interface RunTimeline {
 /** The roles of lanes, in the order in which they are drawn. */
 export const laneRoles = ['run', 'node', 'process', 'client'] as const
 
-export interface Lane {
+export interface TimelineLane {
   readonly name: string
   /** A lane with the role `run` holds the events that belong to no single machine. */
   readonly role: (typeof laneRoles)[number]

@@ -5,12 +5,12 @@ import { metadataKey, parseShardKey } from '@quorate/node/storage/log/log-entry'
 import {
   type Bucket,
   type EventKind,
-  type Lane,
   type LaneEvent,
   laneRoles,
   type OutcomeKind,
   outcomeKinds,
   type RunTimeline,
+  type TimelineLane,
 } from './model.ts'
 
 /** The lane for events that belong to no single machine. A machine's name cannot contain a space. */
@@ -40,7 +40,7 @@ const warnings: ReadonlyMap<string, string> = new Map([
 ])
 
 export class TimelineRecorder {
-  readonly #roles = new Map<string, Lane['role']>()
+  readonly #roles = new Map<string, TimelineLane['role']>()
   readonly #events = new Map<EventKind, Recorded[]>()
   /** The events that `begin` has started and `end` has not ended, by their key. */
   readonly #open = new Map<unknown, readonly Recorded[]>()
@@ -52,7 +52,7 @@ export class TimelineRecorder {
   #omitted = 0
 
   /** Declares a lane. A lane that is used without being declared belongs to a client. */
-  lane(name: string, role: Lane['role']): void {
+  lane(name: string, role: TimelineLane['role']): void {
     if (!this.#roles.has(name)) this.#roles.set(name, name === runLane ? 'run' : role)
   }
 

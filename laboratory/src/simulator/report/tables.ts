@@ -1,17 +1,17 @@
 // The tables of a report. They hold the same data as its charts, for searching and for screen readers.
 import { lanesMax } from './chart.ts'
 import { html, lengthText, type Markup, numberText, shortened, timeText } from './markup.ts'
-import { type Lane, type OutcomeKind, outcomeKinds, type RunReport } from './model.ts'
+import { type OutcomeKind, outcomeKinds, type RunReport, type TimelineLane } from './model.ts'
 import { eventText, icon, symbolTable } from './symbols.ts'
 
 /** A table with more rows than this starts collapsed. */
 const openRowsMax = 40
 
-export function outcomeCount(lanes: readonly Lane[], kind: OutcomeKind): number {
+export function outcomeCount(lanes: readonly TimelineLane[], kind: OutcomeKind): number {
   return lanes.flatMap(({ buckets }) => buckets).reduce((sum, bucket) => sum + bucket[kind], 0)
 }
 
-export function outcomeTable(lanes: readonly Lane[]): Markup | false {
+export function outcomeTable(lanes: readonly TimelineLane[]): Markup | false {
   const active = lanes.slice(0, lanesMax).filter(({ buckets }) => buckets.length > 0)
   if (active.length === 0) return false
   const heads = outcomeKinds.map(
