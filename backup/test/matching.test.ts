@@ -5,7 +5,7 @@ import { reportLines } from '@quorate/cli/backup/report-text'
 import { latestLevel } from '@quorate/node/limits/level'
 import { CompoundDraft } from '@quorate/node/partition/held/compound-draft'
 import { tellTime } from '@quorate/node/partition/held/transaction-rules'
-import { Admission } from '@quorate/node/partition/machine/admission'
+import { BatchAdmission } from '@quorate/node/partition/machine/admission'
 import { PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { changeBatch } from '@quorate/node/partition/parts/change-codec'
 import type { HeldChange } from '@quorate/node/partition/parts/held-change'
@@ -79,7 +79,7 @@ class History {
   #log(partition: number, ...changes: HeldChange[]): number {
     const machine = this.#machines[partition]!
     const run = new EntryRun(machine.applied, 1, this.#nowMs)
-    const draft = new CompoundDraft(run, new Admission(machine, [], { has: () => true }))
+    const draft = new CompoundDraft(run, new BatchAdmission(machine, [], { has: () => true }))
     draft.reserve(0)
     tellTime(draft, this.#nowMs)
     for (const change of changes) draft.add(change)

@@ -4,13 +4,13 @@ import { createServer, type RequestListener, request, type Server } from 'node:h
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Playground } from '../src/dev/console/playground-routes.ts'
-import type { NodeState } from '../src/dev/console/routing.ts'
+import type { PlaygroundNodeState } from '../src/dev/console/routing.ts'
 import { openConsoleServer } from '../src/dev/console/server.ts'
 import { unusedLoad } from '../src/dev/demo/names.ts'
 
 class FakeNode {
   readonly id: string
-  state: NodeState = 'running'
+  state: PlaygroundNodeState = 'running'
   http = ''
   readonly requests: string[] = []
   answer: RequestListener = (_, response) => response.end(this.id)
@@ -55,7 +55,7 @@ async function start({ isLocked = false, port = 0 } = {}) {
   const get = (path: string): Promise<Response> => fetch(server.url + path)
   const post = (path: string, headers = {}): Promise<Response> =>
     fetch(server.url + path, { method: 'POST', headers: { ...json, ...headers }, body: '{}' })
-  const set = (...states: NodeState[]): void => {
+  const set = (...states: PlaygroundNodeState[]): void => {
     for (const [at, state] of states.entries()) nodes[at]!.state = state
     server.refresh()
   }
@@ -69,7 +69,7 @@ async function errorOf(answer: Promise<Response>): Promise<object> {
 
 test('the console address keeps its node while no other is better, and uses an isolated one last', async () => {
   const { get, set } = await start()
-  const nodeWhen = async (...states: NodeState[]): Promise<string> => {
+  const nodeWhen = async (...states: PlaygroundNodeState[]): Promise<string> => {
     set(...states)
     return (await get('/api/v1/topics')).text()
   }

@@ -8,7 +8,7 @@ export interface CertificateTimes {
   readonly chainValidFromMs?: number | undefined
 }
 
-export interface Expiry {
+export interface CertificateExpiry {
   /** The time until the certificate expires. It is negative afterwards. */
   readonly leftMs: number
   /** True if it is an issuer's certificate, so that a renewal of the node's own would not help. */
@@ -23,8 +23,12 @@ const warnShare = 1 / 4
  * Returns the earliest expiry that is less than a quarter of its certificate's lifetime away, and at most 30 days.
  * Older nodes do not report the start of the lifetime, so only the 30 days apply to them.
  */
-export function nearExpiry(times: CertificateTimes, nowMs: number): Expiry | undefined {
-  const near = (isIssuer: boolean, expiresMs?: number, validFromMs = -Infinity): Expiry[] => {
+export function nearExpiry(times: CertificateTimes, nowMs: number): CertificateExpiry | undefined {
+  const near = (
+    isIssuer: boolean,
+    expiresMs?: number,
+    validFromMs = -Infinity,
+  ): CertificateExpiry[] => {
     if (expiresMs === undefined) return []
     const leftMs = expiresMs - nowMs
     const aheadMs = Math.min(warnAheadMaxMs, (expiresMs - validFromMs) * warnShare)

@@ -300,8 +300,8 @@ export const nodeAddReply = object<NodeAddReply>(nodeAddFields, 'NodeAddReply')
 
 const membersFields = { clusterId: text, members: nodeAddFields.members }
 /** Lists the cluster's nodes, with the details from which a lost cluster plan is rebuilt. */
-export interface MembersReply extends Shape<typeof membersFields> {}
-export const membersReply = object<MembersReply>(membersFields, 'MembersReply')
+export interface ClusterMembersReply extends Shape<typeof membersFields> {}
+export const membersReply = object<ClusterMembersReply>(membersFields, 'MembersReply')
 
 const giveUpRequestFields = {
   node: text,

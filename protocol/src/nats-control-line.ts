@@ -7,7 +7,7 @@ const tab = 0x09
 const space = 0x20
 const maxArguments = 5
 
-export type Operation =
+export type NatsOperation =
   | 'connect'
   | 'error'
   | 'hmsg'
@@ -22,7 +22,7 @@ export type Operation =
   | 'unsub'
 
 /** Maps the last four bytes of an operation's name, in lower case and packed into an integer, to the operation. */
-const operations: ReadonlyMap<number, readonly [word: string, operation: Operation]> = new Map(
+const operations: ReadonlyMap<number, readonly [word: string, operation: NatsOperation]> = new Map(
   (
     [
       ['connect', 'connect'],
@@ -62,7 +62,7 @@ export class ControlLine {
   malformed = false
 
   /** Parses the line [start, end), without its line ending. Returns its operation, if that is known. */
-  parse(bytes: Uint8Array, start: number, end: number): Operation | undefined {
+  parse(bytes: Uint8Array, start: number, end: number): NatsOperation | undefined {
     let position = start
     let packed = 0
     for (; position < end; position++) {

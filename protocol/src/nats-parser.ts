@@ -15,7 +15,7 @@
 
 import type { Chunks } from './chunks.ts'
 import { joinChunks, sliceChunks } from './chunks.ts'
-import type { Operation } from './nats-control-line.ts'
+import type { NatsOperation } from './nats-control-line.ts'
 import { ControlLine } from './nats-control-line.ts'
 import { PieceGatherer } from './piece-gatherer.ts'
 
@@ -188,7 +188,7 @@ export class NatsParser {
   }
 
   /** Handles an operation from a client. Returns false if clients are not allowed to send it. */
-  #serverOperation(operation: Operation | undefined, events: NatsServerEvents): boolean {
+  #serverOperation(operation: NatsOperation | undefined, events: NatsServerEvents): boolean {
     switch (operation) {
       case 'pub':
         this.#beginMessage(false, false)
@@ -222,7 +222,7 @@ export class NatsParser {
   }
 
   /** Handles an operation from a server. Returns false if servers are not allowed to send it. */
-  #clientOperation(operation: Operation | undefined, events: NatsClientEvents): boolean {
+  #clientOperation(operation: NatsOperation | undefined, events: NatsClientEvents): boolean {
     switch (operation) {
       case 'msg':
         this.#beginMessage(false, true)

@@ -16,7 +16,7 @@ import type {
   VoteReply,
 } from './types.ts'
 
-export type Reply = VoteReply | AppendReply | HeartbeatReply | SnapshotReply | HoleReply
+export type RaftReply = VoteReply | AppendReply | HeartbeatReply | SnapshotReply | HoleReply
 
 /**
  * The `persist` effect of the current step. It is added to the effects when it is created, and the
@@ -44,7 +44,7 @@ interface Outstanding {
 interface Held {
   readonly id: number
   readonly to: ReplicaId
-  readonly reply: Reply
+  readonly reply: RaftReply
 }
 
 export class Persists<Entry extends RaftEntry> {
@@ -140,7 +140,7 @@ export function persistSnapshot<Entry extends RaftEntry>(
 function sendOrHold<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   to: ReplicaId,
-  reply: Reply,
+  reply: RaftReply,
   id: number,
 ): void {
   if (id === 0) {
@@ -158,7 +158,7 @@ function sendOrHold<Entry extends RaftEntry>(
   }
 }
 
-function isSameKind(one: Reply, other: Reply): boolean {
+function isSameKind(one: RaftReply, other: RaftReply): boolean {
   if (one.type === 'vote-reply') return other.type === 'vote-reply' && one.pre === other.pre
   if (one.type === 'hole-reply') return other.type === 'hole-reply' && one.pre === other.pre
   if (one.type === 'append-reply') {
@@ -171,7 +171,7 @@ function isSameKind(one: Reply, other: Reply): boolean {
  * Returns a rank that decides which of two waiting replies of the same kind is kept. The higher
  * rank wins, or the newer reply on a tie.
  */
-function contentOf(reply: Reply): number {
+function contentOf(reply: RaftReply): number {
   if (reply.type === 'heartbeat-reply') return reply.read
   if (reply.type === 'vote-reply') return reply.granted ? 1 : 0
   return reply.type === 'append-reply' && reply.success ? reply.reached : 0
@@ -181,7 +181,7 @@ function contentOf(reply: Reply): number {
 export function sendReply<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   to: ReplicaId,
-  reply: Reply,
+  reply: RaftReply,
 ): void {
   sendOrHold(raft, to, reply, raft.persists.hardStateId)
 }
@@ -190,7 +190,7 @@ export function sendReply<Entry extends RaftEntry>(
 export function sendReplyWhenAllStored<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   to: ReplicaId,
-  reply: Reply,
+  reply: RaftReply,
 ): void {
   sendOrHold(raft, to, reply, raft.persists.outstanding.at(-1)?.id ?? 0)
 }
@@ -215,7 +215,7 @@ export function capHeldAcks<Entry extends RaftEntry>(
 export function sendReplyWhenStored<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   to: ReplicaId,
-  reply: Reply,
+  reply: RaftReply,
   match: number,
 ): void {
   const { persists, log } = raft

@@ -2,21 +2,21 @@
 // decision needs a majority of both halves.
 import type { Configuration, ReplicaId } from './types.ts'
 
-export type Tally = 'won' | 'lost' | 'open'
+export type VoteResult = 'won' | 'lost' | 'open'
 
 /**
  * One set of voters, split into the local replica and its peers. A joint configuration has two such
  * sets, the incoming and the outgoing half.
  */
-export interface Half<Peer> {
+export interface VoterSet<Peer> {
   readonly peers: readonly Peer[]
   readonly hasSelf: boolean
 }
 
 export interface Quorums<Peer> {
-  readonly incoming: Half<Peer>
+  readonly incoming: VoterSet<Peer>
   /** The voters of the previous configuration. It is set only in a joint configuration. */
-  readonly outgoing: Half<Peer> | undefined
+  readonly outgoing: VoterSet<Peer> | undefined
 }
 
 export function majority(voters: number): number {
@@ -39,7 +39,7 @@ export function quorumValue(values: number[]): number {
 }
 
 function reachedBy<Peer>(
-  half: Half<Peer>,
+  half: VoterSet<Peer>,
   own: number,
   pick: (peer: Peer) => number,
   scratch: number[],
@@ -67,14 +67,14 @@ export function quorumsOf<Peer extends { readonly id: ReplicaId }>(
   self: ReplicaId,
   peers: readonly Peer[],
 ): Quorums<Peer> {
-  const half = (ids: readonly ReplicaId[]): Half<Peer> => ({
+  const half = (ids: readonly ReplicaId[]): VoterSet<Peer> => ({
     peers: peers.filter(({ id }) => ids.includes(id)),
     hasSelf: ids.includes(self),
   })
   return { incoming: half(voters), outgoing: outgoing && half(outgoing) }
 }
 
-function tallyOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boolean>): Tally {
+function tallyOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
   let granted = 0
   let possible = 0
   for (const voter of voters) {
@@ -90,7 +90,7 @@ function tallyOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boo
 export function tally(
   { voters, outgoing }: Configuration,
   votes: ReadonlyMap<ReplicaId, boolean>,
-): Tally {
+): VoteResult {
   const incoming = tallyOf(voters, votes)
   if (outgoing === undefined || incoming === 'lost') return incoming
   const other = tallyOf(outgoing, votes)

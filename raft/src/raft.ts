@@ -34,7 +34,7 @@ export interface Candidacy {
   readonly votes: Map<ReplicaId, boolean>
 }
 
-export interface Transfer {
+export interface LeadershipTransfer {
   readonly to: ReplicaId
   readonly deadlineMs: number
 }
@@ -66,7 +66,7 @@ export interface Leadership {
    * cover everything that earlier leaders committed, so that it may answer reads.
    */
   serving: boolean
-  transfer: Transfer | undefined
+  transfer: LeadershipTransfer | undefined
   /**
    * The time at which the leader gives up leadership unless its unreadable entries have been
    * repaired. It is Infinity while the log is intact.

@@ -21,7 +21,7 @@ import { namesIn, presentIds, readBackup } from './reader.ts'
 import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 
 /** Receives a stored file that continues the shard's log at `before`. For a state file, `file.last` equals `before`. */
-export type FoundFile = (shard: ShardId, before: LogMark, file: EntryFile) => void
+export type FileVisitor = (shard: ShardId, before: LogMark, file: EntryFile) => void
 
 /** The names that a directory may contain and still count as empty. A first run that fails can leave `catalog.tmp`. */
 const bystanders: ReadonlySet<string> = new Set(['lost+found', '.DS_Store', `${catalogName}.tmp`])
@@ -30,7 +30,7 @@ const bystanders: ReadonlySet<string> = new Set(['lost+found', '.DS_Store', `${c
  * Passes every stored file to `found`, and returns true if the catalog is intact. Throws QUORATE_BACKUP_FOREIGN for
  * the directory of another cluster or program, and QUORATE_FORMAT_VERSION if a newer version has written to it.
  */
-export function takeInventory(from: BackupFolder, clusterId: string, found: FoundFile): boolean {
+export function takeInventory(from: BackupFolder, clusterId: string, found: FileVisitor): boolean {
   const checkOwner = (owner: string): void => {
     if (owner === clusterId) return
     const detail = `${from.folder} holds backups of cluster ${owner}, but this is cluster ${clusterId}`
@@ -72,7 +72,7 @@ function checkEmpty(from: BackupFolder, catalogError: DamagedFileError): void {
   throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
 }
 
-function forEachFile({ shards }: BackupManifest, found: FoundFile): void {
+function forEachFile({ shards }: BackupManifest, found: FileVisitor): void {
   for (const { shard, start, state, files } of shards) {
     if (state !== undefined) found(shard, start, { ...state, last: start })
     for (const [position, file] of files.entries()) {

@@ -1,7 +1,7 @@
 // Asks the cluster for a cut until it gets a valid one. handlers/backup/cut.ts takes the cut and decides whether it is
 // valid.
 
-import type { Outcome } from '@quorate/node/api/request'
+import type { CallResult } from '@quorate/node/api/request'
 import type { Task } from '@quorate/node/api/task'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
@@ -40,7 +40,7 @@ export interface CutOptions {
 }
 
 export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task<Cut> {
-  function* attempt(waitedMs: number): Task<Outcome<BackupCutReply>> {
+  function* attempt(waitedMs: number): Task<CallResult<BackupCutReply>> {
     const body = {
       ...(partial && waitedMs >= electionMs && { partial }),
       ...(pauseMs !== undefined && { pauseMs }),

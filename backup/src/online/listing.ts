@@ -1,7 +1,7 @@
 // Asks every node which logs it stores. The backup learns from this where each log can be read, without the rights to
 // describe topics, and also while replicas are moving.
 
-import type { Outcome } from '@quorate/node/api/request'
+import type { CallResult } from '@quorate/node/api/request'
 import { all, type Task } from '@quorate/node/api/task'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import type { QuorateError } from '@quorate/protocol'
@@ -54,7 +54,7 @@ function* listNode(
   run: BackupRun,
   address: string,
   pages: BackupLogsReply[],
-): Task<Outcome<BackupLogsReply[]>> {
+): Task<CallResult<BackupLogsReply[]>> {
   for (;;) {
     const after = pages.at(-1)?.next
     if (pages.length > 0 && after === undefined) return { value: pages }

@@ -2,7 +2,7 @@
 // the stored files that the cluster's hash chain confirms, and reads only the entries after them. Committed entries are
 // the same on every replica, so each piece may come from another one.
 
-import type { Outcome } from '@quorate/node/api/request'
+import type { CallResult } from '@quorate/node/api/request'
 import type { Task } from '@quorate/node/api/task'
 import type { BackupPiece } from '@quorate/node/replication/backup-piece'
 import { decodeEntries } from '@quorate/node/replication/repair-codec'
@@ -193,7 +193,7 @@ export class LogCopy {
   #read(
     replica: ListedReplica,
     wanted: Omit<BackupReadRequest, keyof ShardId>,
-  ): Task<Outcome<BackupPiece>> {
+  ): Task<CallResult<BackupPiece>> {
     return this.#dependencies.sources.read(replica, { ...this.shard, ...wanted })
   }
 }

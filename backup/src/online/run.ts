@@ -1,7 +1,7 @@
 // What the parts of one online backup share: requests to nodes, timers, and the end of the run. No reply or timer
 // reaches a task after the run has ended, so nothing touches the directory from then on.
 import type { Host, TimerHandle } from '@quorate/actors'
-import type { Outcome } from '@quorate/node/api/request'
+import type { CallResult } from '@quorate/node/api/request'
 import { sleep, type Task, type TaskHost, waitFor } from '@quorate/node/api/task'
 import { type Chunks, type ErrorCode, joinChunks, QuorateError } from '@quorate/protocol'
 import {
@@ -69,8 +69,8 @@ export class BackupRun implements TaskHost {
   }
 
   /** Sends a request once. It returns an error that another attempt may avoid, and throws any other. */
-  *send(target: Target): Task<Outcome<Chunks>> {
-    const outcome = yield* waitFor<Outcome<Chunks>>((resume) =>
+  *send(target: Target): Task<CallResult<Chunks>> {
+    const outcome = yield* waitFor<CallResult<Chunks>>((resume) =>
       this.#options.request({ ...target, timeoutMs: requestTimeoutMs }, (error, reply) => {
         if (!this.#hasEnded) resume(error === undefined ? { value: reply! } : { error })
       }),
@@ -87,7 +87,7 @@ export class BackupRun implements TaskHost {
   /** Works like `send` for an operation with a JSON reply, which it validates. */
   *call<Each extends 'backup-logs' | 'backup-cut'>(
     target: Target & { readonly verb: Each },
-  ): Task<Outcome<ReplyOf<Each>>> {
+  ): Task<CallResult<ReplyOf<Each>>> {
     const { verb } = target
     const outcome = yield* this.send(target)
     if ('error' in outcome) return outcome
@@ -101,7 +101,7 @@ export class BackupRun implements TaskHost {
    */
   *retry<Value>(
     failure: string,
-    attempt: (waitedMs: number) => Task<Outcome<Value>>,
+    attempt: (waitedMs: number) => Task<CallResult<Value>>,
     delayMs: number = retryMs,
   ): Task<Value> {
     const sinceMs = this.monotonicMs()

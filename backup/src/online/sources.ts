@@ -1,7 +1,7 @@
 // Chooses the replica for each read of a backup, and keeps the reads from each node within the rate limit. Followers
 // come first, because a leader also serves producers and consumers.
 
-import type { Outcome } from '@quorate/node/api/request'
+import type { CallResult } from '@quorate/node/api/request'
 import { sleep, type Task, waitFor } from '@quorate/node/api/task'
 import { type BackupPiece, decodeBackupPiece } from '@quorate/node/replication/backup-piece'
 import { type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -78,7 +78,7 @@ export class Sources {
   }
 
   /** Reads one piece. After QUORATE_OVERLOADED the caller may ask again at once, because the next read will wait. */
-  *read(replica: ListedReplica, body: BackupReadRequest): Task<Outcome<BackupPiece>> {
+  *read(replica: ListedReplica, body: BackupReadRequest): Task<CallResult<BackupPiece>> {
     const reads = this.#readsOf(replica.node)
     yield* waitFor((resume) => {
       reads.waiting.push(resume)
@@ -121,7 +121,7 @@ export class Sources {
     }
   }
 
-  *#send({ node, address }: ListedReplica, body: object): Task<Outcome<BackupPiece>> {
+  *#send({ node, address }: ListedReplica, body: object): Task<CallResult<BackupPiece>> {
     // A read that was waiting for its turn need not also wait for the timeout of a node that has just failed.
     const known = this.#unreachable.get(node)
     if (known !== undefined) {

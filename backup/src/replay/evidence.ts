@@ -37,7 +37,7 @@ interface Origin {
 }
 
 /** A coordinator has committed a transaction. */
-export interface Commit extends Trace, Origin {
+export interface CommitEvidence extends Trace, Origin {
   readonly kind: 'commit'
   readonly others: readonly ShardKey[]
   /** True if every participant has confirmed that it has released its records. */
@@ -45,7 +45,7 @@ export interface Commit extends Trace, Origin {
 }
 
 /** A participant's share of a transaction or of a half message. */
-export interface Share extends Trace, Origin {
+export interface ShareEvidence extends Trace, Origin {
   readonly kind: 'share'
   /** The coordinator of a transaction, or the producer group of a half message. */
   readonly owner: ShardKey | Pick<HalfOwner, 'producerGroup'>
@@ -62,7 +62,7 @@ export interface Released extends Trace {
   readonly count: number
 }
 
-export type Evidence = Commit | Share | Released
+export type TransactionEvidence = CommitEvidence | ShareEvidence | Released
 
 /** The transactions of one partition, as they stood at the start of its log. */
 export class LogStartView {
@@ -107,7 +107,7 @@ export class LogStartView {
   }
 
   /** Reads the log, and passes each piece of evidence to `take`. Returns the last cluster time in the log. */
-  read(source: ReplaySource, take: (evidence: Evidence) => void): number {
+  read(source: ReplaySource, take: (evidence: TransactionEvidence) => void): number {
     const { shard } = this.partition
     const { restore } = source.manifest.plan
     const isOldTerm = (term: number): boolean =>
@@ -136,11 +136,11 @@ export class LogStartView {
 /** Follows the changes of one log, and reports each commit and each share once, when its last state is known. */
 class EvidenceReader {
   readonly #at: ShardKey
-  readonly #take: (evidence: Evidence) => void
-  readonly #shares = new Map<string, Share>()
-  readonly #commits = new Map<string, Commit>()
+  readonly #take: (evidence: TransactionEvidence) => void
+  readonly #shares = new Map<string, ShareEvidence>()
+  readonly #commits = new Map<string, CommitEvidence>()
 
-  constructor(at: ShardKey, take: (evidence: Evidence) => void) {
+  constructor(at: ShardKey, take: (evidence: TransactionEvidence) => void) {
     this.#at = at
     this.#take = take
   }

@@ -12,7 +12,7 @@ import { commits } from '@quorate/node/partition/parts/commits'
 import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { deadlineOf } from '@quorate/protocol'
 import { sizeOf } from '../files/manifest.ts'
-import { type Evidence, LogStartView, type Share } from './evidence.ts'
+import { LogStartView, type ShareEvidence, type TransactionEvidence } from './evidence.ts'
 import {
   isCommitGone,
   isShareGone,
@@ -111,7 +111,7 @@ class Matcher implements Partitions {
     this.#counts = new Uint32Array(buckets)
     this.#halfDeadlines = new Float64Array(buckets)
     const unfinished = new Set<string>()
-    const open: [Share, ShardKey][] = []
+    const open: [ShareEvidence, ShardKey][] = []
     for (const view of views.filter(({ key }) => !idle.has(key))) {
       const lastMs = view.read(source, (evidence) => {
         this.#involved.add(view)
@@ -161,7 +161,7 @@ class Matcher implements Partitions {
 
   /** Reads the logs again, and judges every transaction in these buckets. */
   judge(buckets: ReadonlySet<number>): Mismatch[] {
-    const byId = new Map<string, Evidence[]>()
+    const byId = new Map<string, TransactionEvidence[]>()
     for (const view of this.#involved) {
       view.read(this.#source, (evidence) => {
         if (!buckets.has(this.#bucketOf(evidence.id))) return
@@ -171,7 +171,7 @@ class Matcher implements Partitions {
     return [...byId].flatMap(([id, evidence]) => mismatchOf(id, evidence, this) ?? [])
   }
 
-  #count(evidence: Evidence): void {
+  #count(evidence: TransactionEvidence): void {
     const bucket = this.#bucketOf(evidence.id)
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1
     if (evidence.kind === 'released' || evidence.isInherited) return
@@ -183,12 +183,15 @@ class Matcher implements Partitions {
     else if (evidence.outcome === 'committed') this.#countShare(evidence, evidence.owner)
   }
 
-  #countShare({ id, at, absentParts }: Share, coordinator: ShardKey): void {
+  #countShare({ id, at, absentParts }: ShareEvidence, coordinator: ShardKey): void {
     if (absentParts > 0) this.#doubted.add(this.#bucketOf(id))
     else if (!isCommitGone(this, coordinator, id)) this.#add(id, coordinator, at, -1)
   }
 
-  #countHalf({ id, at, outcome }: Share, { producerGroup }: { producerGroup: string }): void {
+  #countHalf(
+    { id, at, outcome }: ShareEvidence,
+    { producerGroup }: { producerGroup: string },
+  ): void {
     const topics = this.#topicsOfGroup.get(producerGroup) ?? new Set()
     this.#topicsOfGroup.set(producerGroup, topics.add(parseShardKey(at).topicId))
     // An open half message may have been committed elsewhere, however old it is.

@@ -4,13 +4,19 @@
 
 import { parseShardKey, type ShardKey } from '@quorate/node/storage/log/log-entry'
 import { deadlineOf } from '@quorate/protocol'
-import type { Commit, Evidence, LogStartView, Released, Share } from './evidence.ts'
-import type { Problem } from './report.ts'
+import type {
+  CommitEvidence,
+  LogStartView,
+  Released,
+  ShareEvidence,
+  TransactionEvidence,
+} from './evidence.ts'
+import type { TransactionProblem } from './report.ts'
 
 export interface Mismatch {
   readonly id: string
   readonly isHalf: boolean
-  readonly problem: Problem
+  readonly problem: TransactionProblem
   /** The partitions that lack their part, or may lack it. */
   readonly lacking: readonly ShardKey[]
   /** The partitions that have their part. */
@@ -49,7 +55,7 @@ function isDeleted({ metadataIndex }: Partitions, key: ShardKey): boolean {
 /** Returns what is wrong with a transaction or a half message, if anything. `evidence` must come from all logs. */
 export function mismatchOf(
   id: string,
-  evidence: readonly Evidence[],
+  evidence: readonly TransactionEvidence[],
   partitions: Partitions,
 ): Mismatch | undefined {
   if (evidence.some((each) => 'isInherited' in each && each.isInherited)) return undefined
@@ -74,8 +80,8 @@ type Verdict = Pick<Mismatch, 'problem' | 'lacking'> & { readonly isOfCut?: bool
 function judgeTransaction(
   id: string,
   coordinator: ShardKey,
-  commit: Commit | undefined,
-  shares: readonly Share[],
+  commit: CommitEvidence | undefined,
+  shares: readonly ShareEvidence[],
   partitions: Partitions,
 ): Verdict | undefined {
   const retired = partitions.starts.get(coordinator)?.retiredCommit(id)
@@ -104,7 +110,7 @@ function judgeTransaction(
 function judgeHalf(
   id: string,
   producerGroup: string,
-  shares: readonly Share[],
+  shares: readonly ShareEvidence[],
   partitions: Partitions,
 ): Verdict | undefined {
   const isCommitted = shares.some(({ outcome }) => outcome === 'committed')
@@ -120,10 +126,10 @@ function judgeHalf(
   return lacking.length > 0 ? { problem: 'unconfirmed', lacking } : undefined
 }
 
-function isBroken({ outcome, absentParts }: Share): boolean {
+function isBroken({ outcome, absentParts }: ShareEvidence): boolean {
   return outcome === 'aborted' || absentParts > 0
 }
 
-function placesOf(shares: readonly Share[]): ShardKey[] {
+function placesOf(shares: readonly ShareEvidence[]): ShardKey[] {
   return shares.map(({ at }) => at)
 }

@@ -2,7 +2,11 @@
 // Entries are read in blocks and not kept, so a replay needs only the memory of one machine.
 
 import { initialMetadata } from '@quorate/node/metadata/initial'
-import { MetadataMachine, type MetadataResult, type Topic } from '@quorate/node/metadata/machine'
+import {
+  MetadataMachine,
+  type MetadataResult,
+  type TopicMetadata,
+} from '@quorate/node/metadata/machine'
 import { type ApplyResult, PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
@@ -32,7 +36,7 @@ export interface ReplayVisitor<Machine, Result> {
 }
 
 export interface BackupPartition {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly shard: BackupShard
 }
 

@@ -43,13 +43,13 @@ export interface ReportedPartition extends ReportedPlace, ReportedLog {
  *   check. An ordinary transaction is completed by the restore, so the report counts it in `released` instead.
  * - `unconfirmed`: it may be torn, but the logs cannot show whether it is.
  */
-export type Problem = 'torn' | 'repeated' | 'undecided' | 'unconfirmed'
+export type TransactionProblem = 'torn' | 'repeated' | 'undecided' | 'unconfirmed'
 
 export interface ReportedTransaction {
   readonly id: string
   /** A `transaction` is one of a producer, a `message.send` with its acknowledgement, or a forward. */
   readonly kind: 'transaction' | 'dead-letter-move' | 'half-message'
-  readonly problem: Problem
+  readonly problem: TransactionProblem
   /** The transaction was begun shortly before this time. */
   readonly deadlineMs: number
   /** The partitions that lack their part, or may lack it. */

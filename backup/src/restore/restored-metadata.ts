@@ -13,7 +13,7 @@ import { MetadataMachine } from '@quorate/node/metadata/machine'
 import { encodeMetadata } from '@quorate/node/metadata/machine-codec'
 import { placeReplicas } from '@quorate/node/metadata/placement'
 import type { SettingsHistory } from '@quorate/node/metadata/settings-history'
-import { MetadataState, type Topic, wantedReplicas } from '@quorate/node/metadata/state'
+import { MetadataState, type TopicMetadata, wantedReplicas } from '@quorate/node/metadata/state'
 import { Topology } from '@quorate/node/metadata/topology'
 import { loadByNode } from '@quorate/node/metadata/views'
 import { beforeFirst, type LogProgressState } from '@quorate/node/replication/log-progress'
@@ -73,7 +73,7 @@ export function restoredMetadata(
 }
 
 /** Adds a topic as `create-topic` would. If the cluster has too few nodes, it gets fewer replicas and remembers that. */
-function placeAfresh(state: MetadataState, old: Topic): void {
+function placeAfresh(state: MetadataState, old: TopicMetadata): void {
   const { replicasBeforeRestore = wantedReplicas(old), ...topic } = old
   const replicas = Math.min(replicasBeforeRestore, state.nodes.size)
   // A plan of an earlier feature level was written by a version that did not store this, and must give the same bytes.

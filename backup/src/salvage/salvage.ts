@@ -2,7 +2,7 @@
 // log is the more up-to-date of the node's replica and the latest backup, so a run on each survivor merges them all.
 // The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
 
-import type { MetadataMachine, Topic } from '@quorate/node/metadata/machine'
+import type { MetadataMachine, TopicMetadata } from '@quorate/node/metadata/machine'
 import { quorateErrorOf } from '@quorate/node/storage/disk/disk'
 import {
   metadataKey,
@@ -61,7 +61,7 @@ export class IncompleteSalvageError extends QuorateError {
 
 /** A partition in the metadata. */
 interface Wanted {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly shard: ShardId
 }
 
@@ -199,7 +199,7 @@ class Salvage {
 
   #bestLog(
     shard: ShardId,
-    topic: Topic | undefined,
+    topic: TopicMetadata | undefined,
     replicas: readonly SurvivingReplica[],
   ): FoundLog | undefined {
     return bestLog({

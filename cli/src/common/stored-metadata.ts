@@ -2,7 +2,7 @@
 // the metadata's state machine, so commands import it only when they run.
 
 import { initialMetadata } from '@quorate/node/metadata/initial'
-import { MetadataMachine, type Topic } from '@quorate/node/metadata/machine'
+import { MetadataMachine, type TopicMetadata } from '@quorate/node/metadata/machine'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import { metadataShard } from '@quorate/node/storage/log/log-entry'
 import type { DumpedShard } from '@quorate/node/storage/offline/dump'
@@ -15,7 +15,7 @@ import { QuorateError } from '@quorate/protocol'
 export function storedMetadata(
   shards: readonly DumpedShard[],
   plan: PublicPlan,
-  seeTopic: (topic: Topic) => void = () => {},
+  seeTopic: (topic: TopicMetadata) => void = () => {},
 ): MetadataMachine {
   const log = shards.find(({ group: shard }) => shard.topicId === metadataShard.topicId)
   if (log === undefined)

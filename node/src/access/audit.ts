@@ -3,7 +3,7 @@
 // never summed.
 
 import type { Host } from '@quorate/actors'
-import type { Actor } from '../api/caller.ts'
+import type { AuditActor } from '../api/caller.ts'
 import type { EventLog } from '../observe/log.ts'
 
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
@@ -35,18 +35,18 @@ export class Audit {
     this.#host = host
   }
 
-  login(actor: Actor): void {
+  login(actor: AuditActor): void {
     this.#sum('audit.login', { ...fieldsOf(actor), outcome: 'accepted' })
   }
 
   /** `user` must be the name of an existing user. An unknown name may be a mistyped password, and is never logged. */
-  loginFailed(actor: Actor, user: string | undefined, outcome: string): void {
+  loginFailed(actor: AuditActor, user: string | undefined, outcome: string): void {
     this.lastRefusalMs = this.#host.monotonicMs()
     this.#sum('audit.login-failed', { ...fieldsOf(actor), user, outcome })
   }
 
   /** Records a missing right. `isEnforced` is false if the request is served anyway, because the cluster is open. */
-  refused(actor: Actor, verb: string, resource: string, isEnforced: boolean): void {
+  refused(actor: AuditActor, verb: string, resource: string, isEnforced: boolean): void {
     this.lastRefusalMs = this.#host.monotonicMs()
     const outcome = isEnforced ? 'refused' : 'would-be-refused'
     const shortened = resource.slice(0, resourceLengthMax)
@@ -54,7 +54,7 @@ export class Audit {
   }
 
   /** `outcome` is `done`, or the code of the error. */
-  change(actor: Actor, verb: string, resource: string, outcome: string): void {
+  change(actor: AuditActor, verb: string, resource: string, outcome: string): void {
     const shortened = resource.slice(0, changeLengthMax)
     this.#log.info('audit.change', { ...fieldsOf(actor), verb, resource: shortened, outcome })
   }
@@ -86,6 +86,6 @@ export class Audit {
 }
 
 /** The port is left out, because it differs for each connection of the same program. */
-function fieldsOf({ login, peer, door }: Actor): Fields {
+function fieldsOf({ login, peer, door }: AuditActor): Fields {
   return { user: login?.user, address: peer.replace(/:\d+$/, ''), door }
 }

@@ -15,7 +15,7 @@ export interface Login {
 }
 
 /** Says who has asked for something, as the audit log shows it. */
-export type Actor = Pick<Caller, 'door' | 'peer'> & {
+export type AuditActor = Pick<Caller, 'door' | 'peer'> & {
   readonly login: Pick<Login, 'user'> | undefined
 }
 

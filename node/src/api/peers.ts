@@ -3,7 +3,7 @@
 
 import type { QuorateError, Verb } from '@quorate/protocol'
 import type { Invocation, ReplyOf, RequestOf, SchemaWithin } from '@quorate/protocol/private'
-import type { Actor } from './caller.ts'
+import type { AuditActor } from './caller.ts'
 import type { Respond } from './request.ts'
 
 /**
@@ -37,7 +37,7 @@ export type PeerOutcome<Reply> =
 export type PeerInvocation<Each extends Verb> = Invocation<RequestOf<Each>> & {
   readonly verb: Each
   /** Names the client to the leader, in an operation that only leaders serve. See `ApiCall.onBehalfOf`. */
-  readonly onBehalfOf?: Actor | undefined
+  readonly onBehalfOf?: AuditActor | undefined
 }
 
 export interface Peers {

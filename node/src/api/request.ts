@@ -3,10 +3,10 @@
 
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { Invocation, ReplyOf, RequestOf } from '@quorate/protocol/private'
-import type { Actor, Caller } from './caller.ts'
+import type { AuditActor, Caller } from './caller.ts'
 
-export type Outcome<Value> = { readonly value: Value } | { readonly error: QuorateError }
-export type Respond<Value> = (outcome: Outcome<Value>) => void
+export type CallResult<Value> = { readonly value: Value } | { readonly error: QuorateError }
+export type Respond<Value> = (outcome: CallResult<Value>) => void
 
 export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> {
   readonly verb: Each
@@ -20,7 +20,7 @@ export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> 
    * The client for which a peer makes this request, if the peer has named it. It is only recorded, and never decides a
    * right, because the peer has authorized the request.
    */
-  readonly onBehalfOf?: Actor | undefined
+  readonly onBehalfOf?: AuditActor | undefined
   /** The caller's deadline as a monotonic time, if it gave one. After that time, nobody is waiting for the reply. */
   readonly deadlineMs: number | undefined
   /** True if the caller has given no deadline but is likely to time out soon, as standard NATS clients do. */

@@ -9,7 +9,7 @@
 // Unlike a promise, a task continues synchronously inside the callback that it has waited for, which keeps a simulation
 // deterministic. That callback runs in whichever actor produced the result, so no exception of a task ever reaches it.
 
-import type { Outcome, Respond } from './request.ts'
+import type { CallResult, Respond } from './request.ts'
 
 /** Work that may wait. It does nothing until it is run, usually with `yield*`. */
 export type Task<Result = void> = Generator<Wait<unknown>, Result, unknown>
@@ -82,7 +82,7 @@ export function* resultOf<Value>(start: (done: Respond<Value>) => void): Task<Va
 }
 
 /** Returns the value of an outcome, or throws its error. */
-export function unwrap<Value>(outcome: Outcome<Value> | { readonly error: unknown }): Value {
+export function unwrap<Value>(outcome: CallResult<Value> | { readonly error: unknown }): Value {
   if ('error' in outcome) throw outcome.error
   return outcome.value
 }

@@ -4,7 +4,7 @@
 import { isLetterTopic } from '@quorate/protocol'
 import type { ClusterChange } from '@quorate/protocol/private'
 import { ChangeLog } from '../observe/change-log.ts'
-import type { LeaderHint } from '../replication/leader-table.ts'
+import type { KnownLeader } from '../replication/leader-table.ts'
 import type { NodeParts } from './node-parts.ts'
 
 type ChangeSources = Pick<NodeParts, 'nodeId' | 'environment' | 'machine' | 'health' | 'leadership'>
@@ -22,7 +22,7 @@ export class NodeChanges {
     this.log = new ChangeLog(`${sources.nodeId}-${sources.environment.session}`)
   }
 
-  partitionLeader({ topicId, partition, term }: LeaderHint, node: string): void {
+  partitionLeader({ topicId, partition, term }: KnownLeader, node: string): void {
     const topic = this.#topics.get(topicId)
     if (topic !== undefined) this.#addNews({ kind: 'leader', node, topic, partition, term })
   }

@@ -9,7 +9,7 @@ import type { Clock } from '@quorate/actors'
 import { type Chunks, leaderEventSubject } from '@quorate/protocol'
 import { ClockWatch } from '../replication/clock-watch.ts'
 import { decodeGossip, encodeGossip, type ResourcePressure } from '../replication/leader-gossip.ts'
-import { type LeaderHint, LeaderTable } from '../replication/leader-table.ts'
+import { type KnownLeader, LeaderTable } from '../replication/leader-table.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { NodeParts } from './node-parts.ts'
 
@@ -43,12 +43,12 @@ export class NodeLeadership {
   readonly #clock: Clock
   /** Provides the cluster time, on which the nodes agree. */
   readonly clocks: ClockWatch
-  readonly #leading = new Map<ShardKey, LeaderHint>()
+  readonly #leading = new Map<ShardKey, KnownLeader>()
   /**
    * The leaderships that this node has won but not yet announced to its peers. They are batched, because there may
    * be many.
    */
-  #news: LeaderHint[] = []
+  #news: KnownLeader[] = []
   /** The monotonic time from which the latest announcement was allowed. */
   #announceAtMs = Number.NEGATIVE_INFINITY
   /** The position in `peersUp` of the first peer that gets the next reminder. */
@@ -79,13 +79,13 @@ export class NodeLeadership {
   }
 
   /** The partitions that this node leads and that have another replica that could take over. */
-  get handable(): LeaderHint[] {
+  get handable(): KnownLeader[] {
     const machine = this.#parts.machine
     return [...this.#leading.values()].filter((hint) => (machine.membersOf(hint)?.length ?? 0) > 1)
   }
 
   /** Records a change of leader that a local replica has reported. */
-  observe(hint: LeaderHint): void {
+  observe(hint: KnownLeader): void {
     const key = shardKey(hint)
     const isHere = hint.node === this.#parts.nodeId
     if (isHere) this.#leading.set(key, hint)
@@ -93,7 +93,7 @@ export class NodeLeadership {
     if (this.#learn(hint) && isHere) this.#tellSoon(hint)
   }
 
-  #tellSoon(hint: LeaderHint): void {
+  #tellSoon(hint: KnownLeader): void {
     this.#news.push(hint)
     if (this.#news.length > 1) return
     const { environment, background, later } = this.#parts
@@ -160,7 +160,7 @@ export class NodeLeadership {
     const reminded = new Set([...peers.slice(first), ...peers.slice(0, first)].slice(0, fewPeers))
     this.#nextReminded = peers.length > fewPeers ? (first + fewPeers) % peers.length : 0
     for (const peer of peers) {
-      const lacksReplica = (hint: LeaderHint): boolean =>
+      const lacksReplica = (hint: KnownLeader): boolean =>
         machine.membersOf(hint)?.every(({ nodeId }) => nodeId !== peer) ?? false
       const reminders = reminded.has(peer) ? [...this.#leading.values()].filter(lacksReplica) : []
       this.#tell([peer], [...this.#news, ...reminders])
@@ -188,7 +188,7 @@ export class NodeLeadership {
    * Records a shard's leader in the table and notifies subscribed clients. Returns true if the hint is new and
    * names a leader.
    */
-  #learn(hint: LeaderHint): boolean {
+  #learn(hint: KnownLeader): boolean {
     if (!this.table.observe(hint) || hint.node === undefined) return false
     this.#parts.changes.partitionLeader(hint, hint.node)
     const address = this.#parts.addressOf(hint.node)
@@ -198,7 +198,7 @@ export class NodeLeadership {
     return true
   }
 
-  #tell(peers: Iterable<string>, hints: readonly LeaderHint[]): void {
+  #tell(peers: Iterable<string>, hints: readonly KnownLeader[]): void {
     const accessIndex = this.#parts.access.announcedIndex
     const bytes = encodeGossip({
       hints,

@@ -9,7 +9,7 @@ import type { PartitionMessage } from '../partition/partition-message.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 
-export interface Leadership {
+export interface ShardTerm {
   readonly shard: ShardKey | 'metadata'
   readonly term: number
 }
@@ -27,7 +27,7 @@ export interface StoppedNode {
   monotonicMs(): number
   partitions(): readonly ActorRef<PartitionMessage>[]
   /** Returns the leaderships of this node that another node could take over. */
-  leaderships(): readonly Leadership[]
+  leaderships(): readonly ShardTerm[]
   /**
    * Returns true while consumers are still handling records that the next leader would deliver again. It returns false
    * after a timeout of its own, so the shutdown can safely wait for it.
@@ -50,7 +50,7 @@ export function stopNode(node: StoppedNode): void {
 function handOver(
   node: StoppedNode,
   untilMs: number,
-  firstTerms: Map<Leadership['shard'], number>,
+  firstTerms: Map<ShardTerm['shard'], number>,
 ): void {
   const awaited = node.leaderships().filter(({ shard, term }) => {
     const firstTerm = firstTerms.get(shard) ?? term

@@ -40,7 +40,7 @@ import { registerNodeMetrics } from './node-metrics.ts'
 import { NodeParts } from './node-parts.ts'
 import { Registrar } from './node-registration.ts'
 import { spawnMetadata, spawnSupervisor } from './node-replicas.ts'
-import { type Leadership, stopNode } from './node-stop.ts'
+import { type ShardTerm, stopNode } from './node-stop.ts'
 import { NodeWatch, type Watched } from './node-watch.ts'
 import type { SupervisorMessage } from './partition-supervisor.ts'
 
@@ -222,7 +222,7 @@ export class BrokerNode {
   }
 
   /** Returns the shards that this node leads and that a peer could lead instead. */
-  #leaderships(): Leadership[] {
+  #leaderships(): ShardTerm[] {
     const { leadership, health } = this.#parts
     if (leadership.peersUp.size === 0) return []
     const { node, term } = health.metadataLeader

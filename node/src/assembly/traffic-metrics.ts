@@ -2,7 +2,7 @@
 // fsyncs. Topics are read from the metadata at each scrape, so the series of a deleted topic end with it.
 
 import { longPolls } from '../handlers/request-times.ts'
-import type { Topic } from '../metadata/state.ts'
+import type { TopicMetadata } from '../metadata/state.ts'
 import type { Metrics, ReadSamples } from '../observe/metrics.ts'
 import type { NodeParts } from './node-parts.ts'
 
@@ -14,7 +14,7 @@ export type TrafficSources = Pick<
 export function registerTopicMetrics(metrics: Metrics, sources: TrafficSources): void {
   const { traffic } = sources.shared
   const byTopic =
-    (read: (topic: Topic) => number | undefined): ReadSamples =>
+    (read: (topic: TopicMetadata) => number | undefined): ReadSamples =>
     () =>
       [...sources.machine.topics()].flatMap((topic) => {
         const value = read(topic)
@@ -38,7 +38,10 @@ export function registerTopicMetrics(metrics: Metrics, sources: TrafficSources):
 }
 
 /** Returns undefined if this node leads no partition of the topic. */
-function ledSizeBytes({ directory, nodeId }: TrafficSources, topic: Topic): number | undefined {
+function ledSizeBytes(
+  { directory, nodeId }: TrafficSources,
+  topic: TopicMetadata,
+): number | undefined {
   let sizeBytes: number | undefined
   for (const { partition } of topic.partitions) {
     const host = directory.get({ topicId: topic.id, partition })?.host

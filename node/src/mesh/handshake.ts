@@ -137,7 +137,7 @@ export interface MeshAnswer extends MeshLevels, LinkClaims {
 }
 
 /** How an established link was authenticated. */
-export interface LinkSecurity {
+export interface PeerLinkSecurity {
   /** The secret that both ends have proven. */
   readonly secret: string
   readonly isEncrypted: boolean

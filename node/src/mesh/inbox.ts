@@ -16,12 +16,12 @@ import { decodeFrame, type MeshItem } from './frame-codec.ts'
 import {
   isQuestion,
   judgeHello,
-  type LinkSecurity,
   type MeshChannel,
   type MeshHello,
   type MeshSelf,
   makeAnswer,
   meshChannels,
+  type PeerLinkSecurity,
   readHello,
   refusalField,
   secretOf,
@@ -84,7 +84,7 @@ export interface InboxOptions {
 interface Incoming {
   readonly hello: MeshHello
   readonly caller: ConnectedCaller
-  readonly security: LinkSecurity
+  readonly security: PeerLinkSecurity
   readonly close: () => void
 }
 

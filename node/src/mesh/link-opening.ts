@@ -5,7 +5,6 @@ import { isErrorCode, NatsParser, natsWriter, QuorateError } from '@quorate/prot
 import {
   doorNonceOf,
   judgeAnswer,
-  type LinkSecurity,
   type MeshAnswer,
   type MeshChannel,
   type MeshHello,
@@ -13,6 +12,7 @@ import {
   makeHello,
   meshVersion,
   offersTls,
+  type PeerLinkSecurity,
   refusalField,
   secretOf,
   takesCore,
@@ -44,7 +44,7 @@ export interface OpeningEvents {
   secured(session: TlsSession): void
   /** Reports that `prove` may be called. */
   ready(): void
-  proven(answer: MeshAnswer, door: PeerDoor, security: LinkSecurity): void
+  proven(answer: MeshAnswer, door: PeerDoor, security: PeerLinkSecurity): void
   /** Reports that the handshake or the connection has failed, so the link must be closed. */
   failed(error: QuorateError): void
 }

@@ -28,8 +28,8 @@ import type { Network } from './network.ts'
 import { type MeshPeer, PeerState } from './peer-book.ts'
 import type { LinkConnection } from './peer-link.ts'
 import {
+  type MeshRequestDone,
   type RequestCounters,
-  type RequestDone,
   RequestTable,
   type RequestTableMessage,
 } from './request-table.ts'
@@ -126,7 +126,7 @@ export class Mesh {
     headers: Iterable<readonly [name: string, value: string]> | undefined,
     payload: Chunks,
     timeoutMs: number,
-    done: RequestDone,
+    done: MeshRequestDone,
   ): void {
     const command = { toNode, subject, headers: headers ?? [], payload, timeoutMs, done }
     // `reply` bypasses the mailbox's capacity, because the request table enforces its own limit.

@@ -16,7 +16,7 @@ import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type PreparedItem, prepareReply } from './call-codec.ts'
 import type { MeshLogRecord } from './events.ts'
-import type { LinkSecurity, MeshAnswer, MeshChannel, MeshSelf } from './handshake.ts'
+import type { MeshAnswer, MeshChannel, MeshSelf, PeerLinkSecurity } from './handshake.ts'
 import { ItemKind } from './item-kind.ts'
 import { type ChannelLimits, limitsOfChannel, type MeshLimits } from './limits.ts'
 import { LinkOpening, type PeerDoor } from './link-opening.ts'
@@ -73,7 +73,7 @@ interface Attempt {
   link?: ByteLink
   opening?: LinkOpening
   /** How the connection was authenticated. It is absent until the handshake has succeeded. */
-  security?: LinkSecurity
+  security?: PeerLinkSecurity
 }
 
 /** A second connection that is to replace the one that is up. */
@@ -85,7 +85,7 @@ interface Renewal {
   oldEnd?: readonly [DialEnd, Error | undefined]
 }
 
-export interface LinkConnection extends LinkSecurity {
+export interface LinkConnection extends PeerLinkSecurity {
   /** The `host:port` that was dialled. On a fabric, it is only a name. */
   readonly address: string
   readonly isOverFabric: boolean

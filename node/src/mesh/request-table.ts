@@ -6,7 +6,10 @@ import { type Chunks, QuorateError } from '@quorate/protocol'
 import { type MeshReply, prepareRequest, type ReplyItem } from './call-codec.ts'
 import type { PeerLinkMessage } from './peer-link.ts'
 
-export type RequestDone = (error: QuorateError | undefined, reply: MeshReply | undefined) => void
+export type MeshRequestDone = (
+  error: QuorateError | undefined,
+  reply: MeshReply | undefined,
+) => void
 
 export interface RequestCommand {
   readonly type: 'request'
@@ -15,7 +18,7 @@ export interface RequestCommand {
   readonly headers: Iterable<readonly [name: string, value: string]>
   readonly payload: Chunks
   readonly timeoutMs: number
-  readonly done: RequestDone
+  readonly done: MeshRequestDone
 }
 
 export type RequestTableMessage =
@@ -44,7 +47,7 @@ export interface RequestCounters {
 
 interface Outstanding {
   readonly node: string
-  readonly done: RequestDone
+  readonly done: MeshRequestDone
 }
 
 /**

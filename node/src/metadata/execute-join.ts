@@ -31,7 +31,7 @@ import {
   setIdOf,
   withoutSuperseded,
 } from './settings-history.ts'
-import type { MetadataState, Topic } from './state.ts'
+import type { MetadataState, TopicMetadata } from './state.ts'
 
 export type JoinWish = Omit<JoinGroup, 'kind' | 'requestId'>
 
@@ -204,7 +204,10 @@ function recordsToSet(state: MetadataState, { name, pattern, topicId }: JoinWish
   return record === undefined ? [] : [record]
 }
 
-function topicToRegister(state: MetadataState, { name, topicId }: JoinWish): Topic | undefined {
+function topicToRegister(
+  state: MetadataState,
+  { name, topicId }: JoinWish,
+): TopicMetadata | undefined {
   const isNew = topicId !== undefined && state.groups.recordOf(name, topicId) === undefined
   return isNew ? state.topics.get(topicId) : undefined
 }
@@ -233,7 +236,7 @@ function consuming(group: Group, pattern: string, { index }: CommandPosition): G
 
 function registered(
   group: Group,
-  topic: Topic,
+  topic: TopicMetadata,
   wish: JoinWish,
   entry: CommandPosition,
 ): GroupRecord {
@@ -254,7 +257,7 @@ function registered(
   }
 }
 
-function mismatch(known: GroupRecord, topic: Topic, { orderBy }: GroupSettings): Execution {
+function mismatch(known: GroupRecord, topic: TopicMetadata, { orderBy }: GroupSettings): Execution {
   return refused(
     'QUORATE_GROUP_CONFIG_MISMATCH',
     `${known.name} has orderBy '${known.orderBy}' at ${topic.name}, this member '${orderBy}'; ` +

@@ -13,7 +13,7 @@ import type {
   SetZone,
 } from './commands.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
-import type { MetadataState, NodeRecord, Topic } from './state.ts'
+import type { MetadataState, NodeRecord, TopicMetadata } from './state.ts'
 
 export function registerNode(state: MetadataState, command: RegisterNode): Execution {
   const { nodeId, incarnation, address, httpAddress } = command
@@ -158,7 +158,7 @@ export function replaceMetadataPlace(
 
 function replacePlacesOf(
   state: MetadataState,
-  topic: Topic,
+  topic: TopicMetadata,
   nodeId: string,
   fresh: () => ReplicaPlace,
   { index }: CommandPosition,

@@ -22,7 +22,7 @@ import type {
 } from './commands.ts'
 import { metadataPlaceOf, replaceMetadataPlace } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
-import { isAlive, type MetadataState, type Topic, wantedReplicas } from './state.ts'
+import { isAlive, type MetadataState, type TopicMetadata, wantedReplicas } from './state.ts'
 
 /**
  * Returns the partition's replica on a node, if any. A replica that is being removed is returned too, so that a move
@@ -66,7 +66,7 @@ export function changeReplicas(
  */
 export function changeProblem(
   state: MetadataState,
-  topic: Topic,
+  topic: TopicMetadata,
   { kind, partition }: Pick<ChangeReplicas, 'kind' | 'partition'>,
   nodeIds: readonly string[],
 ): Execution | undefined {
@@ -270,7 +270,7 @@ function samePlaces(
 
 function putPlaces(
   state: MetadataState,
-  topic: Topic,
+  topic: TopicMetadata,
   partition: number,
   places: PartitionPlaces,
 ): Execution {

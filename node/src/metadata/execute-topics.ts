@@ -7,7 +7,13 @@ import type { AlterTopic, CreateTopic, DeleteTopic } from './commands.ts'
 import { stayingNodes } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, inRange, refused, unchanged } from './execution.ts'
 import { inheritedReduction, reductionAfter } from './reduced-topics.ts'
-import { isAlive, type MetadataState, type Tombstone, type Topic, wantedReplicas } from './state.ts'
+import {
+  isAlive,
+  type MetadataState,
+  type Tombstone,
+  type TopicMetadata,
+  wantedReplicas,
+} from './state.ts'
 import { topicConfigProblem } from './topic-config.ts'
 
 export function createTopic(
@@ -26,7 +32,7 @@ export function createTopic(
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) return refused('QUORATE_NOT_ENOUGH_NODES', shortage)
   const nextReplicaId = checkPlacement(state, command, entry.index)
-  const topic: Topic = {
+  const topic: TopicMetadata = {
     id: entry.index,
     name,
     createdAtMs: entry.appendTimeMs,
@@ -93,7 +99,12 @@ export function alterTopic(
     command.replicas === undefined
       ? replicasBeforeRestore !== undefined && { replicasBeforeRestore }
       : reductionAfter(state, before, replicas)
-  const topic: Topic = { ...fixed, config, ...reduction, altered: { index, replicas, firstConfig } }
+  const topic: TopicMetadata = {
+    ...fixed,
+    config,
+    ...reduction,
+    altered: { index, replicas, firstConfig },
+  }
   state.topics.set(topicId, topic)
   return { reply: { topicId }, change: { kind: 'topic-altered', topic } }
 }
@@ -134,12 +145,15 @@ export function deleteTopic(
   return remove(state, topic, entry)
 }
 
-export function topicToDelete(state: MetadataState, command: DeleteTopic): Topic | undefined {
+export function topicToDelete(
+  state: MetadataState,
+  command: DeleteTopic,
+): TopicMetadata | undefined {
   const topic = state.topics.get(state.topicIds.get(command.name) ?? 0)
   return command.topicId === 0 || command.topicId === topic?.id ? topic : undefined
 }
 
-function remove(state: MetadataState, topic: Topic, entry: CommandPosition): Execution {
+function remove(state: MetadataState, topic: TopicMetadata, entry: CommandPosition): Execution {
   if (state.tombstones.size >= limits.tombstonesMax) {
     return refused(
       'QUORATE_INVALID_ARGUMENT',

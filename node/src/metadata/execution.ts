@@ -1,14 +1,14 @@
 // Defines the result of applying one metadata command: the reply, and a description of what changed.
 import type { ErrorCode } from '@quorate/protocol'
 import type { GroupRecord } from './group-record.ts'
-import type { CommandReply, NodeRecord, Tombstone, Topic } from './state.ts'
+import type { CommandReply, NodeRecord, Tombstone, TopicMetadata } from './state.ts'
 
 /** Describes what a command changed, for the code that has to react to it. */
 export type MetadataChange =
-  | { readonly kind: 'topic-created'; readonly topic: Topic }
-  | { readonly kind: 'topic-altered'; readonly topic: Topic }
-  | { readonly kind: 'topic-closing'; readonly topic: Topic }
-  | { readonly kind: 'topic-deleted'; readonly topic: Topic; readonly tombstone: Tombstone }
+  | { readonly kind: 'topic-created'; readonly topic: TopicMetadata }
+  | { readonly kind: 'topic-altered'; readonly topic: TopicMetadata }
+  | { readonly kind: 'topic-closing'; readonly topic: TopicMetadata }
+  | { readonly kind: 'topic-deleted'; readonly topic: TopicMetadata; readonly tombstone: Tombstone }
   /** The addresses or the zone of the node have changed. */
   | { readonly kind: 'node-changed'; readonly node: NodeRecord }
   | { readonly kind: 'node-added'; readonly node: NodeRecord }

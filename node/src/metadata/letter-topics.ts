@@ -3,7 +3,7 @@
 import { letterTopicName, QuorateError } from '@quorate/protocol'
 import type { TopicOptionValues } from '@quorate/protocol/private'
 import { stayingNodes } from './execute-nodes.ts'
-import { type MetadataState, type Topic, wantedReplicas } from './state.ts'
+import { type MetadataState, type TopicMetadata, wantedReplicas } from './state.ts'
 
 interface LetterTopicShape {
   readonly name: string
@@ -15,7 +15,7 @@ interface LetterTopicShape {
 const retentionMs = 30 * 86_400_000
 
 /** Returns a group's dead-letter topic. A closing topic is ignored, because its group was removed. */
-export function letterTopicOf(state: MetadataState, group: string): Topic | undefined {
+export function letterTopicOf(state: MetadataState, group: string): TopicMetadata | undefined {
   const id = state.topicIds.get(letterTopicName(group))
   return id === undefined || state.closingTopics.has(id) ? undefined : state.topics.get(id)
 }

@@ -15,7 +15,13 @@ import { execute } from './execute.ts'
 import type { MetadataChange } from './execution.ts'
 import type { GroupRecord } from './group-record.ts'
 import { decodeMetadata, encodeMetadata } from './machine-codec.ts'
-import type { CommandReply, MetadataState, NodeRecord, RememberedRequest, Topic } from './state.ts'
+import type {
+  CommandReply,
+  MetadataState,
+  NodeRecord,
+  RememberedRequest,
+  TopicMetadata,
+} from './state.ts'
 import {
   type Assignment,
   assignmentOf,
@@ -30,7 +36,7 @@ import {
 } from './views.ts'
 
 export type { MetadataChange } from './execution.ts'
-export type { CommandReply, NodeRecord, Tombstone, Topic, TopicPartition } from './state.ts'
+export type { CommandReply, NodeRecord, Tombstone, TopicMetadata, TopicPartition } from './state.ts'
 export type { Assignment, DropOrder } from './views.ts'
 
 export interface MetadataResult {
@@ -113,14 +119,14 @@ export class MetadataMachine {
     return this.state.clusterId
   }
   /** Returns all topics, sorted by name. */
-  topics(): Topic[] {
+  topics(): TopicMetadata[] {
     return sortedTopics(this.state)
   }
-  topicByName(name: string): Topic | undefined {
+  topicByName(name: string): TopicMetadata | undefined {
     const topicId = this.state.topicIds.get(name)
     return topicId === undefined ? undefined : this.state.topics.get(topicId)
   }
-  topicById(topicId: number): Topic | undefined {
+  topicById(topicId: number): TopicMetadata | undefined {
     return this.state.topics.get(topicId)
   }
   groupById(groupId: number): GroupRecord | undefined {

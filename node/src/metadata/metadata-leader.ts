@@ -7,7 +7,7 @@
 // outlast its cause, while the leader works for callers that have left and every new caller times out.
 
 import { chunksOf, QuorateError } from '@quorate/protocol'
-import type { Outcome, Respond } from '../api/request.ts'
+import type { CallResult, Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { ReplicasNow } from '../replication/places.ts'
@@ -152,7 +152,7 @@ export class MetadataLeader {
     }
   }
 
-  #answer({ request, attempts }: Queued, outcome: Outcome<ProposalResult>): void {
+  #answer({ request, attempts }: Queued, outcome: CallResult<ProposalResult>): void {
     this.#queue.delete(request.requestId)
     for (const respond of attempts) respond(outcome)
   }

@@ -4,7 +4,7 @@
 // the nodes are then balanced only as far as that spread allows. The function is pure and deterministic. planner.ts and
 // the dry run of `cluster rebalance` use it.
 import { isInFlight } from '../replication/places.ts'
-import type { MetadataState, Topic } from './state.ts'
+import type { MetadataState, TopicMetadata } from './state.ts'
 import { SwapGraph } from './swap-graph.ts'
 import { type Swap, Topology } from './topology.ts'
 
@@ -25,7 +25,7 @@ export interface Rebalance {
 }
 
 interface Layout {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly partition: number
   readonly before: readonly string[]
   nodes: readonly string[]

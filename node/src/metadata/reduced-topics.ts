@@ -2,10 +2,10 @@
 // `cluster status` names them, and a rebalance gives them their replicas back once nodes have been added.
 import { letterTopicName } from '@quorate/protocol'
 import { stayingNodes } from './execute-nodes.ts'
-import { type MetadataState, type Topic, wantedReplicas } from './state.ts'
+import { type MetadataState, type TopicMetadata, wantedReplicas } from './state.ts'
 
 export interface ReducedTopic {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly replicasBeforeRestore: number
   /** The number of replicas that the present nodes allow, up to `replicasBeforeRestore`. */
   readonly possibleReplicas: number
@@ -45,9 +45,9 @@ export function growableTopics(
  */
 export function reductionAfter(
   state: MetadataState,
-  { replicasBeforeRestore = 0 }: Topic,
+  { replicasBeforeRestore = 0 }: TopicMetadata,
   replicas: number,
-): Pick<Topic, 'replicasBeforeRestore'> {
+): Pick<TopicMetadata, 'replicasBeforeRestore'> {
   const isLimited = replicas < replicasBeforeRestore && replicas >= stayingNodes(state).length
   return isLimited ? { replicasBeforeRestore } : {}
 }
@@ -60,7 +60,7 @@ export function inheritedReduction(
   state: MetadataState,
   name: string,
   replicas: number,
-): Pick<Topic, 'replicasBeforeRestore'> {
+): Pick<TopicMetadata, 'replicasBeforeRestore'> {
   const replicasBeforeRestore = [...state.groups.records.values()]
     .filter((record) => letterTopicName(record.name) === name)
     .map(({ topicId }) => state.topics.get(topicId)?.replicasBeforeRestore ?? 0)

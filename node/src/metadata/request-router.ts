@@ -4,7 +4,7 @@
 // id.
 
 import { QuorateError } from '@quorate/protocol'
-import type { Outcome, Respond } from '../api/request.ts'
+import type { CallResult, Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import type { ProposalResult } from './metadata-message.ts'
 import { encodeMetadataRequest, type MetadataRequest } from './metadata-request.ts'
@@ -139,7 +139,7 @@ export class RequestRouter {
       if (this.#attempts >= attemptsMax) return
       this.#attempts += 1
       pending.attempted = true
-      const settle = (outcome: Outcome<ProposalResult>) => this.#settleProposal(pending, outcome)
+      const settle = (outcome: CallResult<ProposalResult>) => this.#settleProposal(pending, outcome)
       const { request, deadlineMs } = pending
       if (leader === node) proposeHere(request, deadlineMs, settle)
       else {
@@ -148,7 +148,7 @@ export class RequestRouter {
       }
     } else {
       pending.attempted = true
-      const settle = (outcome: Outcome<number>) => this.#confirmRead(pending, outcome)
+      const settle = (outcome: CallResult<number>) => this.#confirmRead(pending, outcome)
       if (leader === node) readHere(settle)
       else forwarder.read(leader, this.#inTurn(settle))
     }
@@ -158,7 +158,7 @@ export class RequestRouter {
     return (outcome) => this.#dependencies.inTurn(() => settle(outcome))
   }
 
-  #settleProposal(pending: PendingProposal, outcome: Outcome<ProposalResult>): void {
+  #settleProposal(pending: PendingProposal, outcome: CallResult<ProposalResult>): void {
     this.#attempts -= 1
     pending.attempted = false
     if ('error' in outcome) {
@@ -170,7 +170,7 @@ export class RequestRouter {
     } else if (this.#pending.delete(pending)) pending.respond(outcome)
   }
 
-  #confirmRead(pending: PendingRead, outcome: Outcome<number>): void {
+  #confirmRead(pending: PendingRead, outcome: CallResult<number>): void {
     if ('error' in outcome) {
       pending.attempted = false
       return

@@ -32,7 +32,7 @@ export interface TopicPartition extends PartitionPlaces {
   readonly partition: number
 }
 
-export interface Topic {
+export interface TopicMetadata {
   /** The index of the metadata entry that created the topic. It is never reused. */
   readonly id: number
   readonly name: string
@@ -57,7 +57,7 @@ export interface Topic {
   }
 }
 
-export function wantedReplicas({ altered, partitions }: Topic): number {
+export function wantedReplicas({ altered, partitions }: TopicMetadata): number {
   return altered?.replicas ?? partitions[0]?.replicas.length ?? 0
 }
 
@@ -126,7 +126,7 @@ export class MetadataState {
   /** The replicas of the metadata shard. Invariant: every node that is not leaving has one. */
   metadataPlaces: MetadataPlaces
   readonly nodes: Map<string, NodeRecord>
-  readonly topics: Map<number, Topic>
+  readonly topics: Map<number, TopicMetadata>
   /** Maps topic names to ids. Invariant: it has exactly one entry for each of `topics`. */
   readonly topicIds: Map<string, number>
   readonly tombstones: Map<number, Tombstone>
@@ -226,7 +226,7 @@ export interface MetadataFields {
   readonly clusterId: string
   readonly metadataPlaces: MetadataPlaces
   readonly nodes: readonly NodeRecord[]
-  readonly topics: readonly Topic[]
+  readonly topics: readonly TopicMetadata[]
   readonly tombstones: readonly Tombstone[]
   readonly replicaTombstones: readonly ReplicaTombstone[]
   readonly requests: readonly {

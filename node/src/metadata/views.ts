@@ -8,7 +8,7 @@ import {
   isAlive,
   type MetadataState,
   type NodeRecord,
-  type Topic,
+  type TopicMetadata,
   type TopicPartition,
 } from './state.ts'
 import type { TopicConfig } from './topic-config.ts'
@@ -61,13 +61,13 @@ export function assignmentsOf(state: MetadataState, nodeId: string): Assignment[
  * changes a topic or a node replaces its object. One entry is enough, because a node nearly always asks about itself.
  */
 const lastAssignments = new WeakMap<
-  Topic,
+  TopicMetadata,
   { readonly node: NodeRecord; readonly assignments: readonly Assignment[] }
 >()
 
 function assignmentsIn(
   state: MetadataState,
-  topic: Topic,
+  topic: TopicMetadata,
   node: NodeRecord,
 ): readonly Assignment[] {
   const last = lastAssignments.get(topic)
@@ -98,7 +98,7 @@ export function assignmentOf(
  */
 function assignedIn(
   state: MetadataState,
-  topic: Topic,
+  topic: TopicMetadata,
   { partition, replicas, removing, first = replicas }: TopicPartition,
   nodeId: string,
 ): Assignment | undefined {
@@ -188,11 +188,11 @@ function configurationOf(members: readonly ReplicaPlace[]): Configuration {
   return { voters: members.map(({ replicaId }) => replicaId) }
 }
 
-export function sortedTopics(state: MetadataState): Topic[] {
+export function sortedTopics(state: MetadataState): TopicMetadata[] {
   return [...state.topics.values()].sort(byName)
 }
 
-function byName(one: Topic, other: Topic): number {
+function byName(one: TopicMetadata, other: TopicMetadata): number {
   return one.name < other.name ? -1 : 1
 }
 

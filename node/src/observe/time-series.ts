@@ -12,7 +12,7 @@ const fineCells = fineStepsShown + stepsAheadMax
 const coarseCells = (hourSteps + stepsAheadMax) / coarseSteps + 1
 
 /** The time that one sample covers. */
-export interface Interval {
+export interface SampleInterval {
   readonly lastStep: number
   /** The length of the interval, which is 1 or `coarseSteps`. */
   readonly steps: number
@@ -23,9 +23,9 @@ export function stepAt(wallMs: number): number {
 }
 
 /** Returns the intervals that end in the steps from `firstStep` to `lastStep`, for at most an hour, oldest first. */
-export function intervalsOf(firstStep: number, lastStep: number): Interval[] {
+export function intervalsOf(firstStep: number, lastStep: number): SampleInterval[] {
   const firstFine = Math.ceil((lastStep + 1 - fineStepsShown) / coarseSteps) * coarseSteps
-  const intervals: Interval[] = []
+  const intervals: SampleInterval[] = []
   for (let step = Math.max(0, firstStep, lastStep + 1 - hourSteps); step <= lastStep; step += 1) {
     if (step >= firstFine) intervals.push({ lastStep: step, steps: 1 })
     else if ((step + 1) % coarseSteps === 0) intervals.push({ lastStep: step, steps: coarseSteps })
@@ -60,7 +60,7 @@ export class TimeSeries {
     if (coarse !== -1 && (step + 1) % coarseSteps === 0) this.#cells[coarse] = value
   }
 
-  in({ lastStep, steps }: Interval): number {
+  in({ lastStep, steps }: SampleInterval): number {
     const cell = steps === 1 ? this.#fineCell(lastStep) : this.#coarseCell(lastStep)
     return cell === -1 ? 0 : this.#cells[cell]!
   }

@@ -7,19 +7,19 @@ import { gapText } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { batchesOf, readableOf } from '../storage/log/compound-entry.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
-import type { LeaderAddress, LeaderService, Leadership } from './leader/leader-service.ts'
+import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { readFailure } from './leader/log-reads.ts'
 import { type FetchCommand, refusedFetch } from './partition-message.ts'
 
 export class FetchService implements LeaderService {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #queue = new FetchQueue((fetch) => this.#abandoned(fetch))
   /** Fetches that arrived before this leader was ready to serve. */
   #early: FetchCommand[] = []
   #closed = false
   #next: LeaderAddress | undefined
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 

@@ -23,7 +23,7 @@ import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
 import { type PartitionMessage, refuse, type ServedCommand } from './partition-message.ts'
 import { awaitsResize, type PartitionActorOptions, unlessOutdated } from './partition-options.ts'
-import { describeReplica, type ReplicaDescription } from './replica-description.ts'
+import { describeReplica, type ShardReplicaState } from './replica-description.ts'
 
 type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'health' | 'retire' }>
 
@@ -401,7 +401,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#options.events.retentionHeld(this.#key, reason)
   }
 
-  #describe(): ReplicaDescription {
+  #describe(): ShardReplicaState {
     return describeReplica({
       shard: this.#options.shard,
       node: this.#options.node,

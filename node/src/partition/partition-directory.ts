@@ -13,14 +13,14 @@ type RaftArrival = Extract<PartitionMessage, { type: 'raft' }>
  * `dropping` while its files are removed, because its topic was deleted or it has left its shard,
  * and then `gone`. An `amnesiac` replica should exist, but its files are missing.
  */
-export type ReplicaState = 'creating' | 'running' | 'dropping' | 'gone' | 'amnesiac'
+export type ReplicaPhase = 'creating' | 'running' | 'dropping' | 'gone' | 'amnesiac'
 
 export interface HostedReplica {
   readonly shard: ShardId
   readonly replicaId: number
   /** The index of the metadata entry that created the replica, or 0 if only its removal is known. */
   readonly createdIndex: number
-  state: ReplicaState
+  state: ReplicaPhase
   /** The replica's actor, while it is running. */
   ref: ActorRef<PartitionMessage> | undefined
   /** The Raft host, while the replica is running and its log has been recovered. */
@@ -87,7 +87,7 @@ export class PartitionDirectory {
     return refs
   }
 
-  count(state: ReplicaState): number {
+  count(state: ReplicaPhase): number {
     let count = 0
     for (const replica of this.all()) if (replica.state === state) count += 1
     return count

@@ -19,9 +19,9 @@ import { DeliveryService } from './delivery/delivery-service.ts'
 import { FetchService } from './fetch-service.ts'
 import { HeldService } from './held/held-service.ts'
 import { intakeRefusal } from './intake/intake-refusal.ts'
-import type { LeaderAddress, LeaderService, Leadership } from './leader/leader-service.ts'
+import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { LogBrowser } from './leader/log-browser.ts'
-import { Admission } from './machine/admission.ts'
+import { BatchAdmission } from './machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from './machine/machine.ts'
 import type { ServedCommand } from './partition-message.ts'
 import type { KnownTopic } from './partition-options.ts'
@@ -44,7 +44,7 @@ export interface LeaderDependencies {
   readonly clock: Clock
   readonly level: ClusterLevel
   readonly shared: SharedServices
-  readonly config: Leadership['config']
+  readonly config: LeaderContext['config']
   readonly event: TellEvent
   /** Queues a `propose` message after the messages that are already in the actor's mailbox. */
   proposeSoon(): void
@@ -53,15 +53,15 @@ export interface LeaderDependencies {
   wakeAt(monotonicMs: number): void
 }
 
-export class PartitionLeader implements Leadership {
+export class PartitionLeader implements LeaderContext {
   readonly host: RaftHost
   readonly machine: PartitionMachine
-  readonly storage: Leadership['storage'] = { writable: () => this.#writable() }
-  readonly decoder: Leadership['decoder']
+  readonly storage: LeaderContext['storage'] = { writable: () => this.#writable() }
+  readonly decoder: LeaderContext['decoder']
   readonly probe: NodeProbe
   readonly clock: Clock
   readonly runLater: (run: () => void) => void
-  readonly config: Leadership['config']
+  readonly config: LeaderContext['config']
   readonly clusterTimeMs: () => number
   readonly earliestTimeMs: () => number
   readonly commitTimes = new RecentTimes()
@@ -73,7 +73,7 @@ export class PartitionLeader implements Leadership {
   readonly #positions: PositionService
   /** The services receive each event in this order. */
   readonly #services: readonly LeaderService[]
-  #admission: Admission | undefined
+  #admission: BatchAdmission | undefined
   #proposeAsked = false
   /** The index of the log entry whose commit latency is being measured for `commitTimes`. */
   #timedIndex = 0
@@ -120,7 +120,7 @@ export class PartitionLeader implements Leadership {
     ]
   }
 
-  get admission(): Admission | undefined {
+  get admission(): BatchAdmission | undefined {
     return this.#admission
   }
 
@@ -209,7 +209,7 @@ export class PartitionLeader implements Leadership {
    * with an entry that moves the state machine's timestamps forward by the same amount, so that nothing
    * expires early.
    */
-  #draft(admission: Admission): EntryRun {
+  #draft(admission: BatchAdmission): EntryRun {
     const calendarJumpMs = this.host.calendarJumpMs()
     const run = this.host.draft()
     if (calendarJumpMs === 0 || !this.#dependencies.level.has(tellsOfJumps)) return run
@@ -276,7 +276,7 @@ export class PartitionLeader implements Leadership {
     const last = entries.at(-1)!
     if (this.#admission === undefined && last.term === this.host.term) {
       const suffix = this.host.log.entriesFrom(this.host.applied + 1)
-      this.#admission = new Admission(this.machine, suffix, this.#dependencies.level)
+      this.#admission = new BatchAdmission(this.machine, suffix, this.#dependencies.level)
       for (const service of this.#services) service.begun?.()
     }
     this.#admission?.committed(last.index)

@@ -18,7 +18,7 @@ import type { ScheduleAuthor } from './held/schedule-changes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import type { LogBrowser } from './leader/log-browser.ts'
 import type { OffsetPosition, OffsetsAnswer } from './leader/log-reads.ts'
-import type { ReplicaDescription } from './replica-description.ts'
+import type { ShardReplicaState } from './replica-description.ts'
 
 export interface WriteCommand {
   readonly type: 'write'
@@ -58,7 +58,7 @@ export type ServedCommand = WriteCommand | FetchCommand | OffsetsCommand | Brows
 export type PartitionMessage =
   | ServedCommand
   | HealthMessage
-  | { readonly type: 'describe'; respond(description: ReplicaDescription): void }
+  | { readonly type: 'describe'; respond(description: ShardReplicaState): void }
   | ReplicaMessage
   | RecoveredMessage
   /** Continues work of this actor that was waiting, usually for a read. */

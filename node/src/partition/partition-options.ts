@@ -3,9 +3,9 @@
 
 import type { ReplicaId } from '@quorate/raft'
 import type { ClusterLevel } from '../limits/level.ts'
-import type { Topic } from '../metadata/state.ts'
+import type { TopicMetadata } from '../metadata/state.ts'
 import type { TopicConfig } from '../metadata/topic-config.ts'
-import type { LeaderHint } from '../replication/leader-table.ts'
+import type { KnownLeader } from '../replication/leader-table.ts'
 import { type DesiredConfiguration, isInFlight, type ReplicasNow } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import type { ShellOptions } from '../replication/shell-owner.ts'
@@ -16,7 +16,7 @@ import type { SharedServices } from './shared-services.ts'
 interface PartitionEvents {
   /** Called when the replica has recovered from disk or has halted. */
   settled(shard: ShardId): void
-  leaderChanged(hint: LeaderHint): void
+  leaderChanged(hint: KnownLeader): void
   /** Reports why retention is blocked at this leader, or undefined once it no longer is. */
   retentionHeld(shard: ShardKey, reason: string | undefined): void
   /** Called when the replica has halted. */
@@ -71,7 +71,7 @@ export type PartitionDependencies = Omit<
  * partition may have a leader before the metadata has caught up. Check them with `unlessOutdated` first, or
  * the partition could delete records or replicas that the current settings keep.
  */
-export type KnownTopic = Pick<Topic, 'config' | 'altered'>
+export type KnownTopic = Pick<TopicMetadata, 'config' | 'altered'>
 
 /** Returns `topic`, or undefined if the partition's log already has newer settings for it. */
 export function unlessOutdated(

@@ -1,7 +1,7 @@
 // Answers queries for a partition's first offset, its end, or the offset at a time. The answers are
 // linearizable: each waits until Raft has confirmed the read and its index is applied.
 import { limits } from '../limits/limits.ts'
-import type { LeaderService, Leadership } from './leader/leader-service.ts'
+import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { findPosition } from './leader/log-reads.ts'
 import type { OffsetsCommand } from './partition-message.ts'
 
@@ -12,11 +12,11 @@ interface PendingPosition {
 }
 
 export class PositionService implements LeaderService {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #pending = new Map<number, PendingPosition>()
   #readIds = 0
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 

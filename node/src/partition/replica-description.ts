@@ -7,7 +7,7 @@ import type { ShardId } from '../storage/log/log-entry.ts'
 import type { PartitionMachine } from './machine/machine.ts'
 
 /** The state as the API shows it, with the shard it belongs to. */
-export type ReplicaDescription = ReplicaState & ShardId
+export type ShardReplicaState = ReplicaState & ShardId
 
 export interface DescribedReplica {
   readonly shard: ShardId
@@ -20,7 +20,7 @@ export interface DescribedReplica {
   readonly nodes: ShardNodes
 }
 
-export function describeReplica(replica: DescribedReplica): ReplicaDescription {
+export function describeReplica(replica: DescribedReplica): ShardReplicaState {
   const { shard, node, host, machine, halted, heldBy, nodes } = replica
   const point = host?.log.pointAt(host.commit)
   return {

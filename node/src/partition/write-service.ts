@@ -15,8 +15,8 @@ import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
 import { overdueSchedulesOf } from './held/schedule-rules.ts'
 import type { Senders } from './inspection/senders.ts'
-import type { LeaderAddress, LeaderService, Leadership } from './leader/leader-service.ts'
-import type { Admission, Admitted } from './machine/admission.ts'
+import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
+import type { Admitted, BatchAdmission } from './machine/admission.ts'
 import type { ApplyResult } from './machine/machine.ts'
 import type { WriteCommand } from './partition-message.ts'
 import { producers } from './parts/producers.ts'
@@ -39,13 +39,13 @@ const uncommittedItemsMax = 1024
 const itemsOf = ({ bundle }: WriteCommand): number => bundle?.records.length ?? 1
 
 export class WriteService implements LeaderService {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #queue: WriteQueue
   readonly #pins: RetentionPins
   readonly #senders: Senders
   readonly #event: TellEvent
 
-  constructor(leadership: Leadership, pins: RetentionPins, senders: Senders, event: TellEvent) {
+  constructor(leadership: LeaderContext, pins: RetentionPins, senders: Senders, event: TellEvent) {
     this.#event = event
     this.#pins = pins
     this.#senders = senders
@@ -75,7 +75,7 @@ export class WriteService implements LeaderService {
     this.#leadership.proposeSoon()
   }
 
-  propose(run: EntryRun, admission: Admission): void {
+  propose(run: EntryRun, admission: BatchAdmission): void {
     const gathered = this.#queue.takeGathered(uncommittedItemsMax)
     let admitted = 0
     try {
@@ -102,7 +102,7 @@ export class WriteService implements LeaderService {
     this.#senders.note({ shard, term, producerId }, from, to, caller)
   }
 
-  #admit(write: WriteCommand, admission: Admission, run: EntryRun): void {
+  #admit(write: WriteCommand, admission: BatchAdmission, run: EntryRun): void {
     const { host, probe } = this.#leadership
     const { header, batch } = write
     const decision = admission.admit(header, run.appendTimeMs)

@@ -3,7 +3,7 @@
 // itself to every peer, and a peer whose link comes up receives all leaderships of this node. Gossip is only a hint,
 // so a lost message is harmless: the next one replaces it, or the client asks for the leader itself.
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
-import type { LeaderHint } from './leader-table.ts'
+import type { KnownLeader } from './leader-table.ts'
 
 /** Reports that a node is short of a resource, which can make the cluster shed load. */
 export interface ResourcePressure {
@@ -13,7 +13,7 @@ export interface ResourcePressure {
 }
 
 export interface Gossip {
-  readonly hints: readonly LeaderHint[]
+  readonly hints: readonly KnownLeader[]
   /** The sender's wall clock. */
   readonly wallMs: number
   /** The time that the sender knows the cluster to have reached. It is present only while clocks disagree. */
@@ -63,7 +63,7 @@ function isPressure(value: unknown): value is ResourcePressure {
   return typeof severe === 'boolean' && typeof cause === 'string'
 }
 
-function isHintOf(value: unknown, node: string): value is LeaderHint {
+function isHintOf(value: unknown, node: string): value is KnownLeader {
   if (typeof value !== 'object' || value === null) return false
   const hint = value as Record<string, unknown>
   return (

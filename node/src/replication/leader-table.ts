@@ -4,7 +4,7 @@
 // in the metadata log, because that would add a quorum write to every election.
 import type { ShardId } from '../storage/log/log-entry.ts'
 
-export interface LeaderHint {
+export interface KnownLeader {
   readonly topicId: number
   readonly partition: number
   /** The leader's node. Absent while the shard is known to have no leader in this term. */
@@ -14,12 +14,12 @@ export interface LeaderHint {
 
 export class LeaderTable {
   /** The hints, keyed by topic id and then by partition. */
-  readonly #topics = new Map<number, Map<number, LeaderHint>>()
+  readonly #topics = new Map<number, Map<number, KnownLeader>>()
 
   /**
    * Stores a leader hint and returns true, unless the table already has one for the shard that is at least as recent.
    */
-  observe(hint: LeaderHint): boolean {
+  observe(hint: KnownLeader): boolean {
     const known = this.get(hint)
     if (known !== undefined) {
       if (hint.term < known.term) return false
@@ -33,7 +33,7 @@ export class LeaderTable {
     return true
   }
 
-  get({ topicId, partition }: ShardId): LeaderHint | undefined {
+  get({ topicId, partition }: ShardId): KnownLeader | undefined {
     return this.#topics.get(topicId)?.get(partition)
   }
 

@@ -2,7 +2,7 @@ import { chunksOf, QuorateError } from '@quorate/protocol'
 import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { PeerMethod } from '../../src/api/peers.ts'
-import type { Outcome } from '../../src/api/request.ts'
+import type { CallResult } from '../../src/api/request.ts'
 import { proposeMethod, readMethod } from '../../src/assembly/metadata-forwarder.ts'
 import { clusterMembersMethod } from '../../src/assembly/node-members.ts'
 import { MeshPeers } from '../../src/doors/nats/peers.ts'
@@ -42,7 +42,7 @@ function peersOf(reply = jsonBytes({})) {
 const serve = (method: string, body: object = {}) => node.servePeer(method, body, peersOf())
 
 function read(method: PeerMethod<unknown, unknown, never>, payload: ReturnType<typeof jsonBytes>) {
-  let result: Outcome<unknown> | undefined
+  let result: CallResult<unknown> | undefined
   peersOf(payload).call('n2', method, {}, (outcome) => {
     result = outcome
   })

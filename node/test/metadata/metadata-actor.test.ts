@@ -2,7 +2,7 @@ import { type ActorRef, ActorSystem, noProbe } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
 import type { RaftMessage } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
-import type { Outcome } from '../../src/api/request.ts'
+import type { CallResult } from '../../src/api/request.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
 import type { MetadataMachine } from '../../src/metadata/machine.ts'
@@ -104,9 +104,9 @@ class Rig {
     return this
   }
 
-  propose(request: Omit<MetadataRequest, 'requestId'>): Outcome<ProposalResult>[] {
+  propose(request: Omit<MetadataRequest, 'requestId'>): CallResult<ProposalResult>[] {
     this.#requests += 1
-    const answers: Outcome<ProposalResult>[] = []
+    const answers: CallResult<ProposalResult>[] = []
     this.ref.send({
       type: 'propose',
       request: { ...request, requestId: `n1/${this.#requests}` } as MetadataRequest,
@@ -117,7 +117,7 @@ class Rig {
     return answers
   }
 
-  create(name: string): Outcome<ProposalResult>[] {
+  create(name: string): CallResult<ProposalResult>[] {
     const shape = { partitions: 1, replicas: 1, config: {} }
     return this.propose({ kind: 'create-topic', name, ...shape } as Omit<
       MetadataRequest,
@@ -126,8 +126,8 @@ class Rig {
   }
 
   /** Creates a topic as another node does. All attempts for one name have the same request id. */
-  forward(name: string, withinMs: number): Outcome<ProposalResult>[] {
-    const answers: Outcome<ProposalResult>[] = []
+  forward(name: string, withinMs: number): CallResult<ProposalResult>[] {
+    const answers: CallResult<ProposalResult>[] = []
     const shape = { partitions: 1, replicas: 1, config: {} }
     const request = { kind: 'create-topic', requestId: `n2/${name}`, name, ...shape } as const
     this.ref.send({
@@ -337,7 +337,7 @@ describe('metadata actor', () => {
     rig.follow([2, 3, idOn('n4'), idOn('n5')])
     const joint = rig.fake.log.entries.findLast((entry) => entry.configuration !== undefined)
     expect(joint?.configuration?.outgoing).toEqual([1, 2, 3])
-    const answers: Outcome<number>[] = []
+    const answers: CallResult<number>[] = []
     const deadlineMs = rig.host.monotonicMs() + 10_000
     rig.ref.send({ type: 'read', deadlineMs, respond: (outcome) => answers.push(outcome) })
     rig.pass(100)

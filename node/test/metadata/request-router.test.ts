@@ -1,13 +1,13 @@
 import { QuorateError } from '@quorate/protocol'
 import { beforeEach, describe, expect, test } from 'vitest'
-import type { Outcome, Respond } from '../../src/api/request.ts'
+import type { CallResult, Respond } from '../../src/api/request.ts'
 import { limits } from '../../src/limits/limits.ts'
 import type { ProposalResult } from '../../src/metadata/metadata-message.ts'
 import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
 import { RequestRouter } from '../../src/metadata/request-router.ts'
 
 const request: MetadataRequest = { kind: 'delete-topic', requestId: 'n1/1', name: 't' }
-const done: Outcome<ProposalResult> = { value: { index: 7, reply: { topicId: 3 } } }
+const done: CallResult<ProposalResult> = { value: { index: 7, reply: { topicId: 3 } } }
 
 describe('requests to the metadata shard', () => {
   let requests: RequestRouter
@@ -21,7 +21,7 @@ describe('requests to the metadata shard', () => {
     readonly answer: Respond<ProposalResult>
   }[]
   let reads: { readonly to: string; readonly answer: Respond<number> }[]
-  let answers: (Outcome<ProposalResult> | Outcome<number>)[]
+  let answers: (CallResult<ProposalResult> | CallResult<number>)[]
 
   beforeEach(() => {
     leader = undefined

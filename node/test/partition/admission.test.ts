@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { type ClusterLevel, firstLevel, latestLevel } from '../../src/limits/level.ts'
-import { Admission } from '../../src/partition/machine/admission.ts'
+import { BatchAdmission } from '../../src/partition/machine/admission.ts'
 import { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import { producersWithin } from '../../src/partition/parts/producers.ts'
 import { atLevel } from '../at-level.ts'
@@ -18,18 +18,18 @@ class Leader {
   readonly log = new LogBuilder()
   readonly machine = new PartitionMachine(rule, [producersWithin(tableLimits)])
   readonly #level: ClusterLevel
-  admission: Admission
+  admission: BatchAdmission
 
   constructor(level = latestLevel) {
     this.#level = atLevel(level)
-    this.admission = new Admission(this.machine, [], this.#level)
+    this.admission = new BatchAdmission(this.machine, [], this.#level)
   }
 
   get appended(): number {
     return this.log.entries.length
   }
 
-  send(shape: BatchShape): ReturnType<Admission['admit']> {
+  send(shape: BatchShape): ReturnType<BatchAdmission['admit']> {
     const admitted = this.admission.admit(headerOf(shape), this.log.timeMs)
     if (admitted.kind === 'append') {
       this.admission.appended(this.log.records(shape, admitted.baseOffset))
@@ -47,7 +47,7 @@ class Leader {
   /** Another election: the view is built anew from what is applied and what is in the log. */
   reelect(): void {
     const suffix = this.log.entries.slice(this.machine.applied.index)
-    this.admission = new Admission(this.machine, suffix, this.#level)
+    this.admission = new BatchAdmission(this.machine, suffix, this.#level)
     this.log.term += 1
     this.admission.appended(this.log.termStart())
   }
@@ -133,7 +133,7 @@ describe('admission', () => {
     for (let sequence = 0; sequence < 4; sequence++) leader.send(batch(sequence))
     leader.commit(2)
     const kept = leader.log.entries.slice(leader.machine.applied.index, 3)
-    const rebuilt = new Admission(leader.machine, kept, atLevel())
+    const rebuilt = new BatchAdmission(leader.machine, kept, atLevel())
     expect(rebuilt.admit(headerOf(batch(3)), leader.log.timeMs)).toEqual({
       kind: 'append',
       baseOffset: 3,

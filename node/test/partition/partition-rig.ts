@@ -12,9 +12,9 @@ import type { OffsetsAnswer } from '../../src/partition/leader/log-reads.ts'
 import { PartitionActor } from '../../src/partition/partition-actor.ts'
 import type { PartitionMessage } from '../../src/partition/partition-message.ts'
 import type { PartitionActorOptions } from '../../src/partition/partition-options.ts'
-import type { ReplicaDescription } from '../../src/partition/replica-description.ts'
+import type { ShardReplicaState } from '../../src/partition/replica-description.ts'
 import { ApplyHistory } from '../../src/replication/apply-history.ts'
-import type { LeaderHint } from '../../src/replication/leader-table.ts'
+import type { KnownLeader } from '../../src/replication/leader-table.ts'
 import type { DesiredConfiguration } from '../../src/replication/places.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { atLevel } from '../at-level.ts'
@@ -40,7 +40,7 @@ export class Rig {
     },
   })
   readonly fake: FakeStorage
-  readonly hints: LeaderHint[] = []
+  readonly hints: KnownLeader[] = []
   readonly events: string[] = []
   readonly held: (string | undefined)[] = []
   readonly sent: { readonly to: string; readonly message: RaftMessage<LogEntry> }[] = []
@@ -157,8 +157,8 @@ export class Rig {
     return answers
   }
 
-  describe(): ReplicaDescription {
-    const found: ReplicaDescription[] = []
+  describe(): ShardReplicaState {
+    const found: ShardReplicaState[] = []
     this.ref.send({ type: 'describe', respond: (description) => found.push(description) })
     this.turn()
     return found[0]!

@@ -9,7 +9,7 @@ import { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import { changesOf } from '../../src/partition/parts/change-codec.ts'
 import { delays } from '../../src/partition/parts/delays.ts'
 import type { HeldChange } from '../../src/partition/parts/held-change.ts'
-import { type Timers, timers } from '../../src/partition/parts/timers.ts'
+import { type NamedTimers, timers } from '../../src/partition/parts/timers.ts'
 import { EntryType } from '../../src/storage/log/log-entry.ts'
 import { batchWith, commit, HeldRig } from './held-rig.ts'
 import { restore, stateOf } from './states.ts'
@@ -181,7 +181,7 @@ describe('the rows of names', () => {
   const named = (number: number, hash = hashOf(number)) =>
     ({ kind: 'timer', hash, number }) as const
 
-  function copyRows(from: Timers, into: Timers, count?: number): Timers {
+  function copyRows(from: NamedTimers, into: NamedTimers, count?: number): NamedTimers {
     const section = from.freeze()
     for (const row of [...section.rows].slice(0, count)) {
       const writer = new FieldWriter(1)
@@ -193,7 +193,7 @@ describe('the rows of names', () => {
     return into
   }
 
-  function after(...changes: HeldChange[]): Timers {
+  function after(...changes: HeldChange[]): NamedTimers {
     const part = timers.create()
     for (const change of changes) expect(part.change(change, step)).toBeUndefined()
     return part
@@ -222,7 +222,7 @@ describe('the rows of names', () => {
   })
 
   test('notice when they contradict each other', () => {
-    const check = (part: Timers) => () => part.checkInvariants()
+    const check = (part: NamedTimers) => () => part.checkInvariants()
     const one = after(named(1))
     expect(check(copyRows(one, after(named(1), cancel(1))))).toThrow(
       'a cancelled name has no timer',

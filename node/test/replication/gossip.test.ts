@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { ClockWatch } from '../../src/replication/clock-watch.ts'
 import { decodeGossip, encodeGossip } from '../../src/replication/leader-gossip.ts'
-import { type LeaderHint, LeaderTable } from '../../src/replication/leader-table.ts'
+import { type KnownLeader, LeaderTable } from '../../src/replication/leader-table.ts'
 import { LogClock } from '../../src/replication/log-clock.ts'
 
 const place = { topicId: 5, partition: 1 }
@@ -40,7 +40,7 @@ describe('leader table', () => {
         fc.infiniteStream(fc.nat()),
         (hints, order) => {
           // A term has one leader.
-          const told: LeaderHint[] = hints.map(({ term, named }) =>
+          const told: KnownLeader[] = hints.map(({ term, named }) =>
             named ? { ...place, term, node: `n${term}` } : { ...place, term },
           )
           const table = new LeaderTable()
@@ -86,7 +86,7 @@ describe('gossip', () => {
       null,
       'hint',
     ]
-    const bytes = encodeGossip({ hints: hints as LeaderHint[], wallMs: 1 })
+    const bytes = encodeGossip({ hints: hints as KnownLeader[], wallMs: 1 })
     expect(decodeGossip(bytes, 'n2')).toEqual({ hints: [hint], wallMs: 1 })
   })
 

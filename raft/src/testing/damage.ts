@@ -4,11 +4,11 @@
 import type { RaftRestore } from '../types.ts'
 import { missingEntry, type TestEntry } from './entry.ts'
 
-export type Evidence = 'synced' | 'begun'
+export type WriteEvidence = 'synced' | 'begun'
 
 export class TestDamage {
   tailKnown = true
-  private readonly unreadable = new Map<number, Evidence>()
+  private readonly unreadable = new Map<number, WriteEvidence>()
 
   get isNone(): boolean {
     return this.tailKnown && this.unreadable.size === 0
@@ -32,7 +32,7 @@ export class TestDamage {
     return this.unreadable.has(index)
   }
 
-  add(index: number, evidence: Evidence): void {
+  add(index: number, evidence: WriteEvidence): void {
     if (!this.unreadable.has(index)) this.unreadable.set(index, evidence)
   }
 

@@ -7,10 +7,10 @@ import type { Configuration, HardState, LogPoint, RaftEffect, RaftRestore } from
 import { TestDamage } from './damage.ts'
 import { chainAfter, origin, type TestEntry } from './entry.ts'
 
-export type PersistRequest = Extract<RaftEffect<TestEntry>, { type: 'persist' }>
+export type PersistEffect = Extract<RaftEffect<TestEntry>, { type: 'persist' }>
 
 export interface PendingWrite {
-  readonly request: PersistRequest
+  readonly request: PersistEffect
   readonly dueMs: number
 }
 
@@ -43,7 +43,7 @@ export class TestDisk {
   }
 
   /** Queues a `persist` request as a pending write that is due to complete at `dueMs`. */
-  write(request: PersistRequest, dueMs: number): void {
+  write(request: PersistEffect, dueMs: number): void {
     this.pending.push({ request, dueMs })
   }
 

@@ -2,17 +2,17 @@
 // better state, so that the page does not jump between the slightly different views of the nodes.
 import type { PlaygroundState } from '@quorate/protocol/private'
 
-export type NodeState = PlaygroundState['nodes'][number]['state']
+export type PlaygroundNodeState = PlaygroundState['nodes'][number]['state']
 
 export interface ConsoleNode {
   readonly id: string
-  readonly state: NodeState
+  readonly state: PlaygroundNodeState
   /** The address of the node's HTTP listener, as `host:port`. */
   readonly http: string
 }
 
 /** The states in which a node can answer, from the best to the worst. */
-const usableStates: readonly NodeState[] = ['running', 'isolated', 'starting']
+const usableStates: readonly PlaygroundNodeState[] = ['running', 'isolated', 'starting']
 /**
  * How old the known states may be, and how often they are read while requests are open. No event tells that a process
  * was frozen by a plain signal.

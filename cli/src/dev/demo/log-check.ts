@@ -22,7 +22,7 @@ export interface LogRead {
  * Reads each partition from the given offset. It may start later only if retention has deleted records, and earlier
  * only if the partition ends before that offset.
  */
-export type LogReader = (from: readonly number[]) => Promise<LogRead>
+export type TopicReader = (from: readonly number[]) => Promise<LogRead>
 
 /** What one check has found. No record is counted by two checks. */
 export interface CheckResult {
@@ -33,14 +33,14 @@ export interface CheckResult {
   readonly problems: readonly string[]
 }
 
-export type SendOutcome =
+export type DemoSendOutcome =
   | { readonly partition: number; readonly offset: number }
   | { readonly error: unknown }
 
 interface Send {
   readonly record: SentRecord
   readonly sentAt: number
-  settled?: { readonly at: number; readonly outcome: SendOutcome }
+  settled?: { readonly at: number; readonly outcome: DemoSendOutcome }
   /** Where the acknowledgement or a read has placed the record. */
   place?: { readonly partition: number; readonly offset: number }
   /** True once a check has covered the send's outcome. */
@@ -78,7 +78,7 @@ export class LogCheck {
   }
 
   /** Records a send, whose value must be unique. Returns the function that records its outcome. */
-  sending(key: string, value: string): (outcome: SendOutcome) => void {
+  sending(key: string, value: string): (outcome: DemoSendOutcome) => void {
     const record = { topic: this.#topic, key, value }
     const send: Send = { record, sentAt: this.#tick(), isChecked: false }
     this.#window.set(value, send)
@@ -92,7 +92,7 @@ export class LogCheck {
    * Reads the window back and checks it. It awaits `confirm` before it counts a violation. If `read` or `confirm`
    * rejects, nothing changes. Checks must not overlap.
    */
-  async check(read: LogReader, confirm?: () => Promise<void>): Promise<CheckResult> {
+  async check(read: TopicReader, confirm?: () => Promise<void>): Promise<CheckResult> {
     const beganAt = this.#tick()
     const from = this.#from()
     const { starts, records } = await read(from)

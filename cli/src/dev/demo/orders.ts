@@ -1,7 +1,7 @@
 // The records of the demo load, which are orders of an imaginary shop, and the handler that bills them. Some attempts
 // fail on purpose, so that the console has failures and dead letters to show.
 
-export interface Order {
+export interface DemoOrder {
   /** The number of the order, counted from 1 in each run of `quorate dev`. */
   readonly order: number
   readonly customer: string
@@ -20,7 +20,7 @@ const items = [
   { item: 'hand grinder', cents: 5400 },
 ] as const
 
-export function newOrder(order: number): Order {
+export function newOrder(order: number): DemoOrder {
   const { item, cents } = items[order % items.length]!
   const quantity = 1 + (order % 3)
   const customer = `customer-${1 + ((order * 31) % customers)}`
@@ -45,7 +45,7 @@ export class Billing {
   readonly #deadLetters = new Set<number>()
 
   /** Throws if the attempt fails. A dead letter succeeds when it is replayed. */
-  bill({ order, customer }: Order, attempt: number): void {
+  bill({ order, customer }: DemoOrder, attempt: number): void {
     if (this.#handled.has(order)) {
       this.redelivered += 1
       return
@@ -61,7 +61,7 @@ export class Billing {
   }
 
   /** Notes that the last attempt for an order has failed. */
-  giveUp({ order }: Order): void {
+  giveUp({ order }: DemoOrder): void {
     if (this.#deadLetters.has(order) || this.#handled.has(order)) return
     this.deadLettered += 1
     remember(this.#deadLetters, order)

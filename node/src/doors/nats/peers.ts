@@ -11,7 +11,7 @@ import {
   type Peers,
   together,
 } from '../../api/peers.ts'
-import { invalidRequest, type Outcome, type Respond } from '../../api/request.ts'
+import { type CallResult, invalidRequest, type Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { PeerRequest } from '../../mesh/events.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
@@ -72,7 +72,7 @@ export class MeshPeers<Context> implements Peers {
     body: Body,
     done: (replies: Reply[], failures: QuorateError[]) => void,
   ): void {
-    together<string, Outcome<Reply>>(
+    together<string, CallResult<Reply>>(
       this.#options.nodesUp(),
       (node, answered) => this.call(node, method, body, answered),
       (outcomes) =>

@@ -2,7 +2,7 @@
 // waits only briefly, and not at all for a node that is known to be down.
 
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { AnyRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, CallResult } from '../../api/request.ts'
 import { stepAt } from '../../observe/time-series.ts'
 import type { Needs } from '../common/context.ts'
 
@@ -23,7 +23,7 @@ export function askNodes<Body, Reply>(
   done: (answers: ReadonlyMap<string, Reply>, older: ReadonlySet<string>) => void,
 ): void {
   const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
-  together<string, Outcome<Reply>>(
+  together<string, CallResult<Reply>>(
     nodes,
     (node, answered) => peers.call(node, method, body, answered),
     request.guard((outcomes) => {

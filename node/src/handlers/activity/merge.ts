@@ -3,7 +3,7 @@
 // and the sections are summed.
 
 import { type JsonSchema, type Schema, s } from '@quorate/protocol/private'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { latencyBoundsSeconds } from '../../observe/histogram.ts'
 import type { ValuesByNodes } from '../../partition/activity/node-history.ts'
 import { nodesKey } from '../../partition/activity/section.ts'
@@ -22,7 +22,7 @@ export const seriesSchema: Schema<SeriesValues> = s.dictionary(
 export const sectionsSchema = s.dictionary(seriesSchema)
 
 /** Returns the keys of the sections that these topics have now. */
-export function sectionKeys(topics: readonly Topic[]): string[] {
+export function sectionKeys(topics: readonly TopicMetadata[]): string[] {
   const keys = topics.flatMap(({ partitions }) => partitions.map((at) => nodesKey(at.replicas)))
   return [...new Set(keys)]
 }

@@ -5,7 +5,7 @@ import { validTopicName } from '@quorate/protocol'
 import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic, TopicPartition } from '../../metadata/machine.ts'
+import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
 import { firstWithin, shownName } from '../common/page.ts'
@@ -83,7 +83,7 @@ function summaryOf(
   { cluster }: Context,
   rows: Rows,
   older: ReadonlySet<string>,
-  topic: Topic,
+  topic: TopicMetadata,
   places: TopicPartition,
 ): PartitionSummary {
   const { partition } = places

@@ -6,8 +6,8 @@ import { type RatesReply, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
-import type { Topic } from '../../metadata/machine.ts'
-import { type Interval, intervalsOf, stepAt, stepMs } from '../../observe/time-series.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
+import { intervalsOf, type SampleInterval, stepAt, stepMs } from '../../observe/time-series.ts'
 import type { SeriesName } from '../../partition/activity/series-set.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { atTopic, groupAtTopic } from '../common/group-lookup.ts'
@@ -59,7 +59,7 @@ const historyMethod: PeerMethod<Wanted, Answer, Context> = {
 
 /** What a request is about, and the topics whose partitions it covers. The list is empty for the whole cluster. */
 interface Subject extends Pick<Wanted, 'topicId' | 'groups'> {
-  readonly topics: readonly Topic[]
+  readonly topics: readonly TopicMetadata[]
 }
 
 function handleRates(context: Context, request: ApiRequest<'rates'>): void {
@@ -103,7 +103,7 @@ function subjectOf(context: Context, request: ApiRequest<'rates'>): Subject {
 
 function seriesOf(
   { topics, topicId, groups }: Subject,
-  intervals: readonly Interval[],
+  intervals: readonly SampleInterval[],
   answers: readonly Answer[],
 ): Omit<RatesReply, 'timesMs' | 'missing'> {
   const merged = new MergedHistory(answers, sectionKeys(topics))

@@ -6,7 +6,7 @@ import { groupBy, s, type TopicUsage, type ValueOf } from '@quorate/protocol/pri
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { intervalsOf, stepMs } from '../../observe/time-series.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import { delays } from '../../partition/parts/delays.ts'
@@ -93,7 +93,7 @@ function handleUsage(context: Context, request: ApiRequest<'usage'>): void {
 }
 
 /** Sums the most advanced replica of each partition. `at` is the topic's position in the answers. */
-function sizeOf(topic: Topic, answers: readonly Answer[], at: number): Partial<TopicUsage> {
+function sizeOf(topic: TopicMetadata, answers: readonly Answer[], at: number): Partial<TopicUsage> {
   const latest = new Map<number, ReplicaUsage>()
   for (const replica of answers.flatMap(({ topics }) => topics[at]?.replicas ?? [])) {
     const known = latest.get(replica.partition)
@@ -106,7 +106,11 @@ function sizeOf(topic: Topic, answers: readonly Answer[], at: number): Partial<T
   return { records: sum('records'), sizeBytes: sum('sizeBytes'), delayed: sum('delayed') }
 }
 
-function ratesOf(topic: Topic, answers: readonly Answer[], at: number): Partial<TopicUsage> {
+function ratesOf(
+  topic: TopicMetadata,
+  answers: readonly Answer[],
+  at: number,
+): Partial<TopicUsage> {
   const merged = new MergedHistory(
     answers.map(({ measured, topics }) => ({ measured, sections: topics[at]?.sections ?? {} })),
     sectionKeys([topic]),

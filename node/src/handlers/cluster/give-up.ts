@@ -6,7 +6,7 @@
 import { type GiveUpReply, QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { type GivenUpNode, givenUpFields } from '../../storage/folder/given-up-file.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 
@@ -80,7 +80,7 @@ function askAll(
   step: GiveUpStep,
   done: (error: QuorateError | undefined) => void,
 ): void {
-  together<string, Outcome<true>>(
+  together<string, CallResult<true>>(
     peers,
     (peer, answered) => context.peers.call(peer, giveUpMethod, step, answered),
     (outcomes) => done(outcomes.find((outcome) => 'error' in outcome)?.error),

@@ -3,7 +3,7 @@
 
 import { s, type ValueOf } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { Outcome } from '../../api/request.ts'
+import type { CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import {
   hasVoter,
@@ -87,7 +87,7 @@ export function gatherShards(
 ): void {
   const [without = '', ...others] = stopped
   const request = others.length === 0 ? { without } : { without, others }
-  together<string, Outcome<ShardsAnswer>>(
+  together<string, CallResult<ShardsAnswer>>(
     context.cluster.nodeIds(),
     (node, answered) => callUnlessSilent(context, node, shardsMethod, request, answered),
     (outcomes) => {

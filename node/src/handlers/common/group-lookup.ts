@@ -5,7 +5,7 @@
 import { QuorateError } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from './context.ts'
 import { synchronized } from './metadata.ts'
@@ -18,7 +18,7 @@ import { seesTopic } from './visibility.ts'
  */
 export interface GroupAtTopic {
   readonly record: GroupRecord
-  readonly topic: Topic
+  readonly topic: TopicMetadata
 }
 
 export function groupAtTopic(context: Needs<'metadata'>, record: GroupRecord): GroupAtTopic {

@@ -12,7 +12,7 @@ import {
 } from '@quorate/protocol'
 import { operationOf, type ReplyOf } from '@quorate/protocol/private'
 import type { PeerOutcome } from '../../api/peers.ts'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
@@ -24,7 +24,7 @@ type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'replicas'>
  * The result of serving a request on this node. `retry` means that nothing was done and the request should be
  * routed again, because the leader may have changed.
  */
-export type LocalOutcome<Reply> = Outcome<Reply> | { readonly retry: ErrorCode }
+export type LocalOutcome<Reply> = CallResult<Reply> | { readonly retry: ErrorCode }
 
 /** Serves a request at the replica on this node. */
 type ServeHere<Reply> = (

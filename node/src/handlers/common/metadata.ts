@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { CommandReply } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
@@ -26,7 +26,7 @@ export function synchronized(
   request: AnyRequest,
   then: () => void,
 ): void {
-  const done = (outcome: Outcome<number>): void => {
+  const done = (outcome: CallResult<number>): void => {
     if ('error' in outcome) throw outcome.error
     then()
   }
@@ -56,7 +56,7 @@ export function commitChange(
   explained: (error: QuorateError) => QuorateError = (error) => error,
 ): void {
   const deadlineMs = adminDeadlineMs(context, request)
-  const done = request.guard((outcome: Outcome<ProposalResult>) => {
+  const done = request.guard((outcome: CallResult<ProposalResult>) => {
     if ('error' in outcome) throw explained(outcome.error)
     const { reply } = outcome.value
     if (reply.error !== undefined) {
@@ -90,7 +90,7 @@ export function auditProposal(
   { guard }: Needs<'guard'>,
   { caller, verb }: AnyRequest,
   resource: string,
-  outcome: Outcome<ProposalResult>,
+  outcome: CallResult<ProposalResult>,
 ): void {
   if (!guard.auditsRights(caller)) return
   const error = 'error' in outcome ? outcome.error : outcome.value.reply.error

@@ -3,7 +3,7 @@
 
 import type { Verb } from '@quorate/protocol'
 import { delayedId, operationOf } from '@quorate/protocol/private'
-import type { Actor } from '../../api/caller.ts'
+import type { AuditActor } from '../../api/caller.ts'
 import type { ScheduleAuthor, ScheduleChange } from '../../partition/held/schedule-changes.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from './context.ts'
@@ -24,12 +24,12 @@ const scheduleUsersLevel = operationOf('schedule-list').level as number
 export class ScheduleAudit implements ScheduleAuthor {
   readonly user: string | undefined
   readonly #context: Context
-  readonly #actor: Actor
+  readonly #actor: AuditActor
   readonly #shard: ShardId
   readonly #topic: string
   readonly #changes: ScheduleChange[] = []
 
-  constructor(context: Context, actor: Actor, shard: ShardId) {
+  constructor(context: Context, actor: AuditActor, shard: ShardId) {
     this.#context = context
     this.#actor = actor
     this.#shard = shard

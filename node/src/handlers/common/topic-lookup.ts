@@ -5,7 +5,7 @@
 import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Needs } from './context.ts'
 import { adminDeadlineMs, auditProposal, synchronized, withRequestId } from './metadata.ts'
 
@@ -28,7 +28,7 @@ export function resolveTopic(
   request: AnyRequest,
   name: string,
   options: ResolveOptions,
-  then: (topic: Topic) => void,
+  then: (topic: TopicMetadata) => void,
 ): void {
   const machine = context.metadata()
   const known = machine.topicByName(name)
@@ -60,7 +60,7 @@ export function unknownTopic(name: string): QuorateError {
   return new QuorateError('QUORATE_UNKNOWN_TOPIC', `${name}; ${advice}`)
 }
 
-export function checkPartition({ name, partitions }: Topic, partition: number): void {
+export function checkPartition({ name, partitions }: TopicMetadata, partition: number): void {
   if (partition < partitions.length) return
   const detail = `topic ${name} has no partition ${partition}; its highest partition is ${partitions.length - 1}`
   throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
@@ -86,7 +86,7 @@ function createOnProduce(
   context: Context,
   request: AnyRequest & { readonly deadlineMs: number },
   name: string,
-  then: (topic: Topic) => void,
+  then: (topic: TopicMetadata) => void,
 ): void {
   const { deadlineMs } = request
   const command = withRequestId(context, {

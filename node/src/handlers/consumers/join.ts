@@ -15,7 +15,7 @@ import {
 } from '@quorate/protocol'
 import { hasWildcard, type JoinBody, s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { groupSettingsLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { type JoinWish, joinWithoutChange } from '../../metadata/execute-join.ts'
@@ -26,7 +26,7 @@ import {
   sameSettings,
   settingsOf,
 } from '../../metadata/group-settings.ts'
-import type { CommandReply, Topic, TopicPartition } from '../../metadata/machine.ts'
+import type { CommandReply, TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import { covers, recordsMatching, storedSettings } from '../../metadata/pattern-settings.ts'
 import { currentSet, type JoinContext, setIdOf } from '../../metadata/settings-history.ts'
@@ -51,7 +51,11 @@ interface OwnSettings {
 }
 
 /** Called when a join has finished, with the group's metadata records. `topics[i]` is the topic of `records[i]`. */
-type Joined = (records: readonly GroupRecord[], topics: readonly Topic[], own?: OwnSettings) => void
+type Joined = (
+  records: readonly GroupRecord[],
+  topics: readonly TopicMetadata[],
+  own?: OwnSettings,
+) => void
 
 /** The size of a JoinedTopic in JSON, without its name and settings. */
 const joinedTopicBytes = 100
@@ -260,7 +264,7 @@ class Joining {
     else this.#awaitStart(topics)
   }
 
-  #topics(): Topic[] {
+  #topics(): TopicMetadata[] {
     const machine = this.#context.metadata()
     const { name, pattern, settings, keepSettings } = this.#wish
     if (validTopicName(pattern) || isLetterTopic(pattern)) {
@@ -298,7 +302,7 @@ class Joining {
     const change = context.guard.auditsRights(this.#request.caller)
       ? changeOf(context, wish)
       : undefined
-    const done = (outcome: Outcome<ProposalResult>): void => {
+    const done = (outcome: CallResult<ProposalResult>): void => {
       if (change !== undefined) auditProposal(context, this.#request, change, outcome)
       if ('error' in outcome) throw outcome.error
       const { error } = outcome.value.reply
@@ -325,7 +329,7 @@ class Joining {
     groupsFull(this.#context, this.#request, detail)
   }
 
-  #awaitStart(topics: readonly Topic[]): void {
+  #awaitStart(topics: readonly TopicMetadata[]): void {
     const context = this.#context
     const records = topics.map(({ id }) => context.metadata().groupOf(this.#wish.name, id)!)
     const isNew = ({ record }: GroupAtTopic): boolean =>

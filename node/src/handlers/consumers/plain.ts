@@ -6,11 +6,11 @@
 import { chunksOf, emptyChunks, originalOf, QuorateError } from '@quorate/protocol'
 import type { PlainAck, PlainAckReply, PlainLease, PlainMessage } from '@quorate/protocol/private'
 import type { PeerOutcome } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, Outcome, Respond } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
-import type { PlainRecord } from '../../partition/delivery/local-groups.ts'
+import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
 import { groupOfLease } from '../../partition/delivery/plain-consumers.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { joinGroup } from './join.ts'
@@ -72,7 +72,7 @@ function nextHere(
   )
 }
 
-function messageOf({ cluster }: Context, topic: string, taken: PlainRecord): PlainMessage {
+function messageOf({ cluster }: Context, topic: string, taken: PlainDelivery): PlainMessage {
   const { partition, record } = originalOf(topic, taken.partition, taken.record)
   const { offset, timestampMs, key, headers } = record
   const value = record.value === null ? emptyChunks : chunksOf(record.value)
@@ -183,7 +183,7 @@ class Search {
     )
   }
 
-  #answered(outcome: Outcome<PlainMessage | undefined>): void {
+  #answered(outcome: CallResult<PlainMessage | undefined>): void {
     this.#heard = true
     if ('error' in outcome) this.#request.fail(outcome.error)
     else if (outcome.value === undefined) return
@@ -201,7 +201,7 @@ class Search {
 function handleAck(context: Context, request: ApiRequest<'ack'>): void {
   const { cluster, groups } = context
   const { lease, ...settlement } = request.body
-  const answer = (outcome: Outcome<PlainAckReply>): void =>
+  const answer = (outcome: CallResult<PlainAckReply>): void =>
     'value' in outcome ? request.respond(outcome.value) : request.fail(outcome.error)
   if (lease.node !== cluster.self) {
     if (request.isForwarded || !cluster.nodeIds().includes(lease.node)) answer(outcomeOf('lost'))
@@ -261,7 +261,9 @@ export function giveBack({ cluster, groups, peers }: Context, lease: PlainLease)
     )
 }
 
-function outcomeOf(result: 'done' | 'lost' | 'retry' | 'unknown'): Outcome<{ readonly ok: true }> {
+function outcomeOf(
+  result: 'done' | 'lost' | 'retry' | 'unknown',
+): CallResult<{ readonly ok: true }> {
   if (result === 'done') return { value: { ok: true } }
   if (result === 'unknown') return { error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') }
   if (result === 'retry')

@@ -13,7 +13,7 @@ import {
 import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
-import type { PlainRecord } from '../../partition/delivery/local-groups.ts'
+import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
 import { shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
@@ -69,7 +69,7 @@ export const leaseMethod: PeerMethod<ValueOf<typeof wantedSchema>, Leased, Conte
 function withinReply(
   { cluster, groups }: Context,
   topic: string,
-  taken: readonly PlainRecord[],
+  taken: readonly PlainDelivery[],
 ): Leased['messages'] {
   let roomBytes = recordsBytesMax
   return taken.flatMap((each) => {
@@ -85,7 +85,7 @@ function withinReply(
 function messageOf(
   node: string,
   topic: string,
-  taken: PlainRecord,
+  taken: PlainDelivery,
 ): { readonly bytes: number; readonly message: ReceivedMessage } {
   const { partition, record } = originalOf(topic, taken.partition, taken.record)
   const fields = {

@@ -4,7 +4,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { parseLease } from '@quorate/protocol/private'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Authorizing } from '../common/authorize.ts'
@@ -163,7 +163,7 @@ class Batch {
     const { cluster, peers } = this.#context
     const asker = { id: this.#id, node: cluster.self, groupId: this.#group.id, topic }
     const room = { max: this.#roomRecords, bytesMax: this.#roomBytes }
-    const answered = (outcome: Outcome<Leased>): void => {
+    const answered = (outcome: CallResult<Leased>): void => {
       this.#asked.delete(node)
       if ('value' in outcome) this.#add(outcome.value)
       then()

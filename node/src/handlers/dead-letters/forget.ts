@@ -5,7 +5,7 @@
 import { type GroupReset, QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { PartitionReset } from '../../partition/delivery/local-groups.ts'
@@ -82,7 +82,7 @@ export function forgetDeadLetters(
     from: number,
     untilMs = context.host.monotonicMs() + limits.groupStartWaitMs,
   ): void => {
-    const answered = (outcome: Outcome<Forgotten>): void => {
+    const answered = (outcome: CallResult<Forgotten>): void => {
       if ('value' in outcome) {
         const { skipped, next } = outcome.value
         for (const [at, count] of skipped.entries()) partitions[at]!.skipped += count

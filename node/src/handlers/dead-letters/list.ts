@@ -16,7 +16,7 @@ import {
 } from '@quorate/protocol'
 import { deadLetter, type Shape, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { ApiRequest, Outcome, Respond } from '../../api/request.ts'
+import type { ApiRequest, CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
@@ -294,7 +294,7 @@ function handleDeadLetters(context: Context, request: ApiRequest<'dlq-list'>): v
     const answered = (answers: FoundInCursors[], failures: QuorateError[]): void => {
       checkCovered(context, request, groups, answers, failures)
       const given = answers.flatMap((answer) => answer.given ?? [])
-      const found = request.guard((moved: Outcome<Found>) => {
+      const found = request.guard((moved: CallResult<Found>) => {
         if ('error' in moved) throw moved.error
         request.respond(pageOf([...answers, moved.value], filter.limit))
       })

@@ -8,7 +8,7 @@
 import { type DeadLettersTaken, decodeLetterCopy, QuorateError } from '@quorate/protocol'
 import { compactRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { ApiRequest, Outcome, Respond } from '../../api/request.ts'
+import type { ApiRequest, CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import { BatchReader, type ReadyBatch } from '../../partition/leader/log-reads.ts'
@@ -204,7 +204,7 @@ function begin(
 }
 
 function goOn(context: Context, request: TakeRequest, sweep: Sweep): void {
-  const swept = (outcome: Outcome<Swept>): void => {
+  const swept = (outcome: CallResult<Swept>): void => {
     if ('error' in outcome) throw outcome.error
     const { count, next } = outcome.value
     const reply: DeadLettersTaken = { count, ...(next && { next: next.join('-') }) }

@@ -9,10 +9,10 @@ import {
   isLetterTopic,
   QuorateError,
 } from '@quorate/protocol'
-import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
@@ -26,7 +26,7 @@ import { finding } from './verdicts.ts'
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
 
 interface Subject {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly group: GroupRecord | undefined
 }
 
@@ -42,7 +42,7 @@ function handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): void
   const body = request.body
   const after = pageStart(body, 2) ?? [0, 0]
 
-  const goOn = (read: Outcome<number>): void => {
+  const goOn = (read: CallResult<number>): void => {
     const left = subjectsOf(context, request, read).filter(
       (each) => compareRanks(rankOf(each), after) > 0,
     )
@@ -79,7 +79,7 @@ function roundOf(context: Context, unanswered: number): Round {
 function subjectsOf(
   context: Context,
   request: ApiRequest<'diagnose'>,
-  read: Outcome<number>,
+  read: CallResult<number>,
 ): Subject[] {
   const metadata = context.metadata()
   const { name } = request.body

@@ -10,7 +10,7 @@ import {
   replayPartition,
 } from '@quorate/protocol'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerMsOf } from '../../partition/delivery/scale.ts'
 import { latestOf } from '../groups/members.ts'
 import type { FactsHere, NodeFacts } from './node-facts.ts'
@@ -32,7 +32,7 @@ export interface Round {
 }
 
 export interface Facts extends Round, Summary, Omit<FactsHere, 'led' | 'summary' | 'letters'> {
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly group: GroupRecord | undefined
   readonly progress: Progress
   readonly pooledRate: number
@@ -52,7 +52,7 @@ interface Answer extends Omit<NodeFacts, 'facts'> {
 const membersShown = 50
 
 export function factsOf(
-  topic: Topic,
+  topic: TopicMetadata,
   group: GroupRecord | undefined,
   answers: readonly Answer[],
   round: Round,

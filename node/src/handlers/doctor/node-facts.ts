@@ -11,7 +11,7 @@ import { delayedId, groupBy, memberDescription, s, type ValueOf } from '@quorate
 import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
-import type { Leadership } from '../../partition/leader/leader-service.ts'
+import type { LeaderContext } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
@@ -111,7 +111,7 @@ export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts
 }
 
 function ofTopic(
-  leaders: readonly Leadership[],
+  leaders: readonly LeaderContext[],
   nowMs: number,
 ): Pick<FactsHere, 'led' | 'delayed' | 'restoredHalves' | 'refusal' | 'slowest'> {
   const times = leaders.flatMap(({ host, commitTimes }) => {
@@ -134,7 +134,7 @@ function ofTopic(
 function aheadOf(
   context: Context,
   topicId: number,
-  leaders: readonly Leadership[],
+  leaders: readonly LeaderContext[],
 ): FactsHere['ahead'] {
   const nowMs = context.held.clusterTimeMs()
   const all = leaders.flatMap(({ host, machine }) =>

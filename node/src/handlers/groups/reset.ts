@@ -7,11 +7,11 @@
 import { type GroupReset, type GroupResetRequest, QuorateError } from '@quorate/protocol'
 import { keptMarksLevel, s, type ValueOf } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { errorCodeSchema } from '../../metadata/machine-codec.ts'
 import type { LedGroup, PartitionReset } from '../../partition/delivery/local-groups.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -78,7 +78,7 @@ const resetMethod: PeerMethod<ValueOf<typeof wantedSchema>, readonly Result[], C
     const ofMembers = usesStore === undefined ? {} : { usesStore }
     const wanted = new Map(targets.map(({ partition, to }) => [partition, to]))
     const reset = (led: LedGroup, ended: (result: Result) => void): void => {
-      const report = (outcome: Outcome<PartitionReset>): void => {
+      const report = (outcome: CallResult<PartitionReset>): void => {
         if ('value' in outcome) ended({ ...outcome.value, ...ofMembers })
         else {
           const { code, detail = '' } = outcome.error
@@ -201,7 +201,7 @@ function resetGroup(context: Context, request: ApiRequest<'group-reset'>): void 
 }
 
 function targetsOf(
-  { name, partitions }: Topic,
+  { name, partitions }: TopicMetadata,
   to: NonNullable<GroupResetRequest['to']>,
 ): PartitionTarget[] {
   if (typeof to === 'string' || 'timeMs' in to) {

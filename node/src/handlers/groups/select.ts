@@ -6,8 +6,8 @@ import { isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
-import type { Topic } from '../../metadata/machine.ts'
-import type { Action, Order, Target } from '../../partition/selections/order.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
+import type { Action, ForwardTarget, Order } from '../../partition/selections/order.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
 import { atLeader } from '../common/leaders.ts'
@@ -60,7 +60,7 @@ function handleSelection(
   })
 }
 
-function targetOf(context: Context, from: Topic, name: string): Target {
+function targetOf(context: Context, from: TopicMetadata, name: string): ForwardTarget {
   if (!validTopicName(name)) {
     const detail = isLetterTopic(name)
       ? `${name} is a dead-letter queue, which only the nodes can write to`

@@ -6,7 +6,7 @@ import { readRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { Outcome, Respond } from '../../api/request.ts'
+import type { CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
 import { inGap } from '../../partition/leader/log-reads.ts'
@@ -61,7 +61,7 @@ export const pageMethod: PeerMethod<PageWanted, NodePage, Context> = {
   request: pageSchema,
   reply: nodePageSchema,
   serve: (context, wanted, done) =>
-    together<number, Outcome<Opened>>(
+    together<number, CallResult<Opened>>(
       wanted.partitions.map((_, at) => at),
       (at, opened) => open(context, wanted, at, opened),
       (outcomes) => {

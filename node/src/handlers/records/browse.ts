@@ -5,8 +5,8 @@
 import { type ErrorCode, partitionForKey, QuorateError } from '@quorate/protocol'
 import type { ReadRecord, RequestOf } from '@quorate/protocol/private'
 import { together } from '../../api/peers.ts'
-import { type ApiRequest, invalidRequest, type Outcome } from '../../api/request.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import { type ApiRequest, type CallResult, invalidRequest } from '../../api/request.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -50,7 +50,7 @@ function handleRead(context: Context, request: ApiRequest<'read'>): void {
   )
 }
 
-function partitionsOf(topic: Topic, { partition, key }: RequestOf<'read'>): number[] {
+function partitionsOf(topic: TopicMetadata, { partition, key }: RequestOf<'read'>): number[] {
   if (partition !== undefined) {
     checkPartition(topic, partition)
     return [partition]
@@ -74,7 +74,7 @@ type Share = readonly [node: string, partitions: readonly number[]]
 class Reading {
   readonly #context: Context
   readonly #request: ApiRequest<'read'>
-  readonly #topic: Topic
+  readonly #topic: TopicMetadata
   readonly #scope: CursorScope
   readonly #waitUntilMs: number
   /** Where the next page starts. A list has one position for each partition of the scope. */
@@ -83,7 +83,7 @@ class Reading {
   #hasWaited = false
   #failingSinceMs: number | undefined
 
-  constructor(context: Context, request: ApiRequest<'read'>, topic: Topic) {
+  constructor(context: Context, request: ApiRequest<'read'>, topic: TopicMetadata) {
     const { body, deadlineMs = Number.POSITIVE_INFINITY } = request
     this.#context = context
     this.#request = request
@@ -107,13 +107,13 @@ class Reading {
     const { key, limit = defaultLimit, maxValueBytes } = this.#request.body
     const { id: topicId, name: topic } = this.#topic
     const wanted = { topicId, topic, backwards: this.#scope.backwards, key, limit, maxValueBytes }
-    const answered = (outcomes: Outcome<NodePage>[]): void => {
+    const answered = (outcomes: CallResult<NodePage>[]): void => {
       const failed = outcomes.find((outcome) => 'error' in outcome)
       const pages = outcomes.flatMap((outcome) => ('value' in outcome ? [outcome.value] : []))
       if (failed !== undefined) this.#retry(failed.error)
       else this.#answer(shares, pages, merged(pages, limit))
     }
-    together<Share, Outcome<NodePage>>(
+    together<Share, CallResult<NodePage>>(
       shares,
       ([node, partitions], done) => {
         const start = Array.isArray(this.#start) ? this.#pick(this.#start, partitions) : this.#start

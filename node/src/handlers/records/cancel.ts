@@ -5,8 +5,8 @@
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
 import { delayedId, invalid, shown, timerName } from '@quorate/protocol/private'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { type TransactContext, transactAt } from '../transactions/transact.ts'
@@ -18,7 +18,7 @@ type Context = TransactContext
 
 interface Cancellation {
   readonly request: ApiRequest<'cancel'>
-  readonly topic: Topic
+  readonly topic: TopicMetadata
   readonly retries: Retries
 }
 
@@ -64,7 +64,7 @@ function cancelTimer(context: Context, cancellation: Cancellation, timer: string
     if (retries.again(attempt)) return
     throw new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`, notApplied)
   }
-  const answered = request.guard((outcome: Outcome<TimerState>) => {
+  const answered = request.guard((outcome: CallResult<TimerState>) => {
     if ('error' in outcome) failed(outcome.error)
     else if (outcome.value.state === 'pending') found(outcome.value.number)
     else if (outcome.value.state !== 'undecided')

@@ -3,7 +3,7 @@
 
 import { invalid, parseDelayedId, shown } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Needs } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 
@@ -14,7 +14,10 @@ export function resolveDelayedId(
   context: Context,
   request: AnyRequest,
   id: string,
-  then: (topic: Topic, found?: { readonly partition: number; readonly number: number }) => void,
+  then: (
+    topic: TopicMetadata,
+    found?: { readonly partition: number; readonly number: number },
+  ) => void,
 ): void {
   const name = parseDelayedId(id)
   if (name.topic !== request.topic)

@@ -5,9 +5,9 @@
 import { QuorateError } from '@quorate/protocol'
 import { invalid, type ReplyOf, timerName } from '@quorate/protocol/private'
 import { together } from '../../api/peers.ts'
-import type { ApiRequest, Outcome } from '../../api/request.ts'
+import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { compareRanks, firstWithin, pageStart, some } from '../common/page.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
@@ -30,7 +30,7 @@ function handleDelayed(context: Context, request: ApiRequest<'delayed'>): void {
   const after = pageStart(request.body, 3)
   const showsUsers = seesAll(context, request)
   const list = (
-    topic: Topic,
+    topic: TopicMetadata,
     partitions: number[],
     only: Pick<Search, 'number' | 'hash'> = {},
   ): void => {
@@ -84,7 +84,7 @@ function askLeaders(
     request.fail(new QuorateError('QUORATE_TIMEOUT', `a leader of ${search.topic} did not answer`)),
   )
   const asked = [...byNode]
-  together<(typeof asked)[number], Outcome<Found>>(
+  together<(typeof asked)[number], CallResult<Found>>(
     asked,
     ([node, partitions], done) =>
       context.peers.call(node!, delayedMethod, { ...search, partitions }, done),

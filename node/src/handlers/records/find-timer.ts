@@ -4,7 +4,7 @@
 import { partitionForKey, QuorateError, type TransactResult } from '@quorate/protocol'
 import { s, timerHash, timerKey, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 
@@ -22,7 +22,7 @@ export type TimerPlace = ValueOf<typeof placeSchema>
 export type TimerState = ValueOf<typeof stateSchema>
 
 /** Returns where a topic keeps the timer with this name. Throws QUORATE_INVALID_ARGUMENT if the name is invalid. */
-export function placeOfTimer({ id, partitions }: Topic, name: string): TimerPlace {
+export function placeOfTimer({ id, partitions }: TopicMetadata, name: string): TimerPlace {
   const partition = partitionForKey(timerKey(name, {}), partitions.length)
   return { topicId: id, partition, hash: timerHash(name) }
 }

@@ -11,7 +11,7 @@ import {
 } from '@quorate/protocol'
 import type { RequestOf } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { atLeader } from '../common/leaders.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
@@ -56,7 +56,7 @@ function handleProduce(context: Context, request: ApiRequest<'produce'>): void {
 function choosePartition(
   context: Context,
   { key, partition }: RequestOf<'produce'>,
-  topic: Topic,
+  topic: TopicMetadata,
 ): number {
   const count = topic.partitions.length
   if (partition === undefined) {

@@ -7,7 +7,7 @@ import { delayedId, listedSchedule, type ReplyOf, s, type ValueOf } from '@quora
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import type { Schedule } from '../../partition/parts/held-change.ts'
@@ -61,7 +61,7 @@ const schedulesMethod: PeerMethod<Search, Found, Context> = {
 function handleScheduleList(context: Context, request: ApiRequest<'schedule-list'>): void {
   const { topic, setBy } = request.body
   const after = pageStart(request.body, 3)
-  const list = (topics: readonly Topic[]): void => {
+  const list = (topics: readonly TopicMetadata[]): void => {
     const topicIds = topics.map(({ id }) => id).sort((one, other) => one - other)
     const search = { topicIds, setBy, showsUsers: seesAll(context, request), after }
     // A read on this node never ends if its partition loses the leadership meanwhile.
@@ -90,7 +90,7 @@ function handleScheduleList(context: Context, request: ApiRequest<'schedule-list
 function checkCovered(
   context: Context,
   request: ApiRequest<'schedule-list'>,
-  topics: readonly Topic[],
+  topics: readonly TopicMetadata[],
   answers: readonly Found[],
 ): void {
   const led = new Set(answers.flatMap((answer) => answer.led))

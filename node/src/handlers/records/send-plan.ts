@@ -34,7 +34,7 @@ import {
   timerKey,
   ttlMsOf,
 } from '@quorate/protocol/private'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Steps } from '../../text/steps.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 
@@ -128,7 +128,7 @@ function delayOf(delay: string | number): SendTerms['delay'] {
  */
 export function byPartition(
   records: readonly CheckedRecord[],
-  topic: Topic,
+  topic: TopicMetadata,
   draw: (partitions: number) => number,
 ): Map<number, CheckedRecord[]> {
   const count = topic.partitions.length

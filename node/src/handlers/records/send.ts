@@ -23,7 +23,7 @@ import {
 import { together } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -70,12 +70,12 @@ function* checkAndStore(context: Context, request: ApiRequest<'send'>): Steps {
 class Send {
   readonly #context: Context
   readonly #request: ApiRequest<'send'>
-  readonly #topic: Topic
+  readonly #topic: TopicMetadata
   readonly #retries: Retries
   /** The result of each record, by its position in the request. */
   readonly #results: Result[] = []
 
-  constructor(context: Context, request: ApiRequest<'send'>, topic: Topic) {
+  constructor(context: Context, request: ApiRequest<'send'>, topic: TopicMetadata) {
     this.#context = context
     this.#request = request
     this.#topic = topic

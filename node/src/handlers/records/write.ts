@@ -11,12 +11,12 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
-import type { Actor, Caller } from '../../api/caller.ts'
+import type { AuditActor, Caller } from '../../api/caller.ts'
 import {
   type AnyRequest,
   type ApiRequest,
+  type CallResult,
   invalidRequest,
-  type Outcome,
 } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -98,7 +98,7 @@ function* writeSteps(
   item: WriteItem,
   caller: Caller,
   respond: (result: WriteResult) => void,
-  actor: Actor = caller,
+  actor: AuditActor = caller,
 ): Steps {
   const partition = context.replicas.get(item)
   if (partition === undefined) {
@@ -126,7 +126,7 @@ function* writeSteps(
 function audited(
   context: WriteContext,
   item: WriteItem,
-  actor: Actor,
+  actor: AuditActor,
   command: WriteCommand,
 ): WriteCommand {
   if (!command.bundle?.records.some(({ timer }) => timer !== undefined)) return command
@@ -248,7 +248,7 @@ class ProducerIds {
 }
 
 function blockOf(
-  outcome: Outcome<ProposalResult>,
+  outcome: CallResult<ProposalResult>,
 ): QuorateError | { firstId: number; count: number } {
   if ('error' in outcome) return outcome.error
   const { error, firstId, count } = outcome.value.reply

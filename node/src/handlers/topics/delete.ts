@@ -7,11 +7,11 @@
 // anyway at that point.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
-import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import type { DeleteTopicRequest } from '../../metadata/metadata-request.ts'
-import type { Topic } from '../../metadata/state.ts'
+import type { TopicMetadata } from '../../metadata/state.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { adminDeadlineMs, afterChange, isDeleted } from '../common/metadata.ts'
 import { missingTopic } from '../common/topic-lookup.ts'
@@ -52,7 +52,7 @@ function whenGone(
   // At most half of the remaining time is spent waiting, so that a forced deletion still has time.
   const untilMs = nowMs + Math.min((deadlineMs - nowMs) / 2, limits.closingWaitMs)
   let closing: TopicClosing | undefined
-  const forced = request.guard((outcome: Outcome<ProposalResult>) => {
+  const forced = request.guard((outcome: CallResult<ProposalResult>) => {
     const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
     if (error !== undefined && error.code !== 'QUORATE_UNKNOWN_TOPIC') {
       throw new QuorateError(error.code, error.detail, { outcome: 'unknown' })
@@ -84,7 +84,7 @@ const namedMax = 5
 
 class TopicClosing {
   readonly #context: Context
-  readonly #topic: Topic
+  readonly #topic: TopicMetadata
   /** The partitions that have not closed yet, each with its last answer. */
   readonly #open: Map<number, TransactResult | undefined>
   /** The partitions that are still to be asked in this round, in reverse order. */
@@ -92,7 +92,7 @@ class TopicClosing {
   readonly #asked = new Set<number>()
   #deleting = false
 
-  constructor(context: Context, topic: Topic) {
+  constructor(context: Context, topic: TopicMetadata) {
     this.#context = context
     this.#topic = topic
     this.#open = new Map(topic.partitions.map(({ partition }) => [partition, undefined]))

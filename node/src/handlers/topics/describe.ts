@@ -7,7 +7,7 @@ import { type JsonSchema, s } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic, TopicPartition } from '../../metadata/machine.ts'
+import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
@@ -68,7 +68,7 @@ const describeMethod: PeerMethod<
 
 function descriptionOf(
   context: Context,
-  topic: Topic,
+  topic: TopicMetadata,
   known: readonly ReplicaReport[],
 ): TopicDescription {
   return {
@@ -109,7 +109,7 @@ function handleRoute(context: Context, request: ApiRequest<'route'>): void {
   )
 }
 
-function routeOf(context: Context, topic: Topic): Route {
+function routeOf(context: Context, topic: TopicMetadata): Route {
   return {
     topic: topic.name,
     topicId: context.cluster.topicIds.toClient(topic.id),

@@ -11,7 +11,7 @@ import {
 import { topicOptionList } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { reportedOptions } from '../../metadata/topic-config.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -78,7 +78,7 @@ function handleList(context: Context, request: ApiRequest<'list'>): void {
 
 export function summaryOf(
   context: Context,
-  topic: Topic,
+  topic: TopicMetadata,
   options = reportedOptions(topic.config, context.metadata().state.level),
 ): TopicSummary {
   const { closingTopics } = context.metadata().state

@@ -20,7 +20,7 @@ import type { AnyRequest, ApiRequest, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { unhandledReasons } from '../../partition/cursors/endings.ts'
 import {
   endOfDeadLetter,
@@ -310,7 +310,7 @@ function handleTrace(context: Context, request: ApiRequest<'trace'>): void {
 function complete(
   context: Context,
   request: ApiRequest<'trace'>,
-  { name: topic }: Topic,
+  { name: topic }: TopicMetadata,
   place: RecordPlace,
   { record: stored, storedTerm, states }: StoredHere,
 ): void {
@@ -433,7 +433,11 @@ function handleFindKey(context: Context, request: ApiRequest<'find-key'>): void 
 }
 
 /** Finds the topic after a linearizable read, so that groups that were registered through other nodes are known. */
-function withNamedTopic(context: Context, request: AnyRequest, then: (topic: Topic) => void): void {
+function withNamedTopic(
+  context: Context,
+  request: AnyRequest,
+  then: (topic: TopicMetadata) => void,
+): void {
   synchronized(context, request, () => {
     const topic = context.metadata().topicByName(request.topic)
     if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', request.topic)

@@ -5,7 +5,7 @@
 import { QuorateError, type TransactResult } from '@quorate/protocol'
 import { type Need, s, type ValueOf } from '@quorate/protocol/private'
 import { type PeerMethod, together } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, Outcome } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import type { LedChecks } from '../../partition/checks/node-checks.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
@@ -39,7 +39,7 @@ function handleTransactionDecide(
 ): void {
   const { id, decision: wanted } = request.body
   const tell = (places: Participant[], decision: Final, then: (counted: Final[]) => void): void => {
-    together<Participant, Outcome<Final>>(
+    together<Participant, CallResult<Final>>(
       places,
       ({ node, shard }, done) =>
         context.peers.call(node, decideMethod, { shard, id, decision }, done),
@@ -101,7 +101,7 @@ function withPlaces(
  * Returns a partition's decision, or throws its error. The error's outcome is `unknown`, because other partitions
  * may already have been decided.
  */
-function finalOf(outcome: Outcome<Final>): Final {
+function finalOf(outcome: CallResult<Final>): Final {
   if ('value' in outcome) return outcome.value
   throw new QuorateError(outcome.error.code, outcome.error.detail, { outcome: 'unknown' })
 }
@@ -201,7 +201,7 @@ const decideMethod: PeerMethod<ValueOf<typeof orderSchema>, Final, TransactConte
   },
 }
 
-function outcomeOf(result: TransactResult): Outcome<Final> {
+function outcomeOf(result: TransactResult): CallResult<Final> {
   if (result === 'committed' || result === 'releasing') return { value: 'commit' }
   if (result === 'aborted') return { value: 'rollback' }
   if (typeof result === 'object') return { error: new QuorateError(result.error, result.detail) }

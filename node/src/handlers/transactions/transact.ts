@@ -16,7 +16,7 @@ import {
   validateBatch,
 } from '@quorate/protocol'
 import { onTopic, timerName, timersLevel, transactNeeds } from '@quorate/protocol/private'
-import type { Actor } from '../../api/caller.ts'
+import type { AuditActor } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -96,7 +96,7 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
 /** Works like `transactHere`, and audits the schedules that the operations end. */
 function transactFor(
   context: TransactContext,
-  actor: Actor,
+  actor: AuditActor,
   shard: ShardId,
   operations: readonly HeldOperation[],
   done: Transacted,
@@ -276,7 +276,7 @@ export function transactAt(
   shard: ShardId,
   operations: readonly TransactOperation[],
   done: Transacted,
-  onBehalfOf?: Actor,
+  onBehalfOf?: AuditActor,
 ): void {
   const leader = context.cluster.leaders.get(shard)?.node ?? context.cluster.self
   if (leader === context.cluster.self || isDeleted(context, shard.topicId)) {

@@ -5,11 +5,11 @@ import { groupBy } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { Histogram } from '../../observe/histogram.ts'
-import { coarseSteps, type Interval, stepAt, TimeSeries } from '../../observe/time-series.ts'
+import { coarseSteps, type SampleInterval, stepAt, TimeSeries } from '../../observe/time-series.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { type Lag, type MeteredReplica, ReplicaMeter } from './replica-meter.ts'
-import { nodesKey, Section } from './section.ts'
+import { ActivitySection, nodesKey } from './section.ts'
 import { type SeriesBudget, type SeriesName, SeriesSet, type SeriesValues } from './series-set.ts'
 
 export interface HistoryDependencies {
@@ -48,10 +48,10 @@ export class NodeHistory {
   readonly #unlimited: SeriesBudget = { left: Number.POSITIVE_INFINITY }
   readonly #meters = new Set<ReplicaMeter>()
   /** The sections by topic id, and then by `nodesKey`. */
-  readonly #sections = new Map<number, Map<string, Section>>()
+  readonly #sections = new Map<number, Map<string, ActivitySection>>()
   /** Caches the section for each list of replicas in the metadata. Those lists are never modified. */
-  readonly #byPlaces = new WeakMap<object, Section>()
-  readonly #sampled = new WeakMap<Section, SampledLags>()
+  readonly #byPlaces = new WeakMap<object, ActivitySection>()
+  readonly #sampled = new WeakMap<ActivitySection, SampledLags>()
   readonly #totals = new Map<string, SeriesSet>()
   readonly #commits = new SeriesSet(this.#unlimited)
   #commitCounts: readonly number[] = []
@@ -100,11 +100,11 @@ export class NodeHistory {
   }
 
   /** Returns for each interval whether this node's values are valid. */
-  measuredIn(intervals: readonly Interval[]): boolean[] {
+  measuredIn(intervals: readonly SampleInterval[]): boolean[] {
     return intervals.map((interval) => this.#measured.in(interval) > 0)
   }
 
-  ofCluster(intervals: readonly Interval[]): ValuesByNodes {
+  ofCluster(intervals: readonly SampleInterval[]): ValuesByNodes {
     const values: ValuesByNodes = {}
     for (const [nodes, total] of this.#totals) {
       total.readInto(valuesOf(values, nodes), totalNames, intervals)
@@ -113,14 +113,14 @@ export class NodeHistory {
   }
 
   /** Returns the bucket counts of the commit latency at the leaders on this node. */
-  commitsIn(intervals: readonly Interval[]): SeriesValues {
+  commitsIn(intervals: readonly SampleInterval[]): SeriesValues {
     const values: SeriesValues = {}
     const names = this.#commitCounts.map((_, bucket) => `commit${bucket}` as const)
     this.#commits.readInto(values, names, intervals)
     return values
   }
 
-  ofTopic(topicId: number, intervals: readonly Interval[]): ValuesByNodes {
+  ofTopic(topicId: number, intervals: readonly SampleInterval[]): ValuesByNodes {
     const values: ValuesByNodes = {}
     for (const { nodes, topic } of this.#sections.get(topicId)?.values() ?? []) {
       topic.readInto(valuesOf(values, nodes), topicNames, intervals)
@@ -131,7 +131,7 @@ export class NodeHistory {
   /** Returns the sums over some groups, each in the given topic. */
   ofGroups(
     groups: readonly { readonly groupId: number; readonly topicId: number }[],
-    intervals: readonly Interval[],
+    intervals: readonly SampleInterval[],
   ): ValuesByNodes {
     const values: ValuesByNodes = {}
     for (const { groupId, topicId } of groups) {
@@ -143,15 +143,15 @@ export class NodeHistory {
     return values
   }
 
-  #sectionOf(shard: ShardId): Section | undefined {
+  #sectionOf(shard: ShardId): ActivitySection | undefined {
     const places = this.#dependencies.metadata().membersOf(shard)
     if (places === undefined) return undefined
     const cached = this.#byPlaces.get(places)
     if (cached !== undefined) return cached
     const nodes = nodesKey(places)
-    const ofTopic = this.#sections.get(shard.topicId) ?? new Map<string, Section>()
+    const ofTopic = this.#sections.get(shard.topicId) ?? new Map<string, ActivitySection>()
     const total = this.#totals.get(nodes) ?? new SeriesSet(this.#unlimited)
-    const section = ofTopic.get(nodes) ?? new Section(nodes, total, this.#budget)
+    const section = ofTopic.get(nodes) ?? new ActivitySection(nodes, total, this.#budget)
     this.#totals.set(nodes, total)
     this.#sections.set(shard.topicId, ofTopic.set(nodes, section))
     this.#byPlaces.set(places, section)
@@ -181,7 +181,7 @@ export class NodeHistory {
 
   /** Returns the lag of each group in a section. The cursors of an idle section are not read again and again. */
   #lagsOf(
-    section: Section,
+    section: ActivitySection,
     meters: readonly ReplicaMeter[],
     machines: readonly (PartitionMachine | undefined)[],
     nowMs: number,

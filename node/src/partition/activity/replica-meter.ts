@@ -10,7 +10,7 @@ import { type CursorProgress, firstOpen, isOfReplays, openBelow } from '../curso
 import { countIn } from '../cursors/offset-set.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
-import type { Section } from './section.ts'
+import type { ActivitySection } from './section.ts'
 
 export interface MeteredReplica {
   /** The host and the machine are undefined while the replica is recovering from disk. */
@@ -22,7 +22,7 @@ export interface MeteredReplica {
 export interface MeterDependencies {
   clusterTimeMs(): number
   /** Returns the section of a partition, or undefined if this node should have no replica of it. */
-  sectionOf(shard: ShardId): Section | undefined
+  sectionOf(shard: ShardId): ActivitySection | undefined
 }
 
 /** The lag of one group in some partitions. */
@@ -55,7 +55,7 @@ export class ReplicaMeter {
   /** The machine whose cursors report to this meter. */
   #machine: PartitionMachine | undefined
   /** The section and the step in which the current entry is counted. Without a section, it is not counted. */
-  #section: Section | undefined
+  #section: ActivitySection | undefined
   #step = 0
   /** True if the replica has applied a late entry since the last sample. */
   #isCatchingUp = false

@@ -4,7 +4,7 @@
 
 import { type SeriesBudget, SeriesSet } from './series-set.ts'
 
-export class Section {
+export class ActivitySection {
   /** The sorted ids of the nodes, as `nodesKey` joins them. */
   readonly nodes: string
   readonly topic: SeriesSet

@@ -1,7 +1,7 @@
 // The time series of one topic or group, by name. A series is allocated when it first gets a value other than 0, so
 // idle topics cost no memory. All sets of a node share one limit on the number of series.
 
-import { type Interval, TimeSeries } from '../../observe/time-series.ts'
+import { type SampleInterval, TimeSeries } from '../../observe/time-series.ts'
 
 export type SeriesName =
   /** Counts of a topic. */
@@ -46,7 +46,11 @@ export class SeriesSet {
   }
 
   /** Adds this set's values to `sums`. The age of a lag is not summed: the highest one is kept. */
-  readInto(sums: SeriesValues, names: readonly SeriesName[], intervals: readonly Interval[]): void {
+  readInto(
+    sums: SeriesValues,
+    names: readonly SeriesName[],
+    intervals: readonly SampleInterval[],
+  ): void {
     for (const name of names) {
       const series = this.#series.get(name)
       if (series === undefined && this.#droppedStep === Number.NEGATIVE_INFINITY) continue

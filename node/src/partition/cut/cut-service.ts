@@ -4,7 +4,7 @@
 // the pause, unless another replica has become the leader, which `confirm` rules out.
 
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { LeaderService, Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
 
 /** Where a leader stood when it was paused. */
 export interface PausedAt {
@@ -20,13 +20,13 @@ type ReadIndex = (done: (isConfirmed: boolean) => void) => void
 
 export class CutService implements LeaderService {
   readonly shard: ShardId
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #leaders: Set<CutService>
   readonly #readIndex: ReadIndex
   #isClosed = false
 
   /** The service is in `leaders` for as long as its leadership lasts. */
-  constructor(leadership: Leadership, leaders: Set<CutService>, readIndex: ReadIndex) {
+  constructor(leadership: LeaderContext, leaders: Set<CutService>, readIndex: ReadIndex) {
     this.shard = leadership.host.shard
     this.#leadership = leadership
     this.#leaders = leaders

@@ -12,7 +12,7 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import { isOfReplays } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type Leadership } from '../leader/leader-service.ts'
+import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import type { DiscardReason } from '../parts/cursor-entry.ts'
 import { cursors } from '../parts/cursors.ts'
 import { type IndexedDeadLetter, pageNumberOf } from '../parts/dead-letter-rows.ts'
@@ -22,7 +22,7 @@ import { type DeadLetters, deadLetters } from '../parts/dead-letters.ts'
 type Replayed = (groupId: number, offset: number) => void
 
 export class DeadLetterIndex {
-  readonly leadership: Leadership
+  readonly leadership: LeaderContext
   readonly #writer: CursorWriter
   readonly #level: Pick<ClusterLevel, 'has'>
   readonly #replayed: Replayed
@@ -36,7 +36,7 @@ export class DeadLetterIndex {
   #closed = false
 
   constructor(
-    leadership: Leadership,
+    leadership: LeaderContext,
     writer: CursorWriter,
     level: Pick<ClusterLevel, 'has'>,
     replayed: Replayed,

@@ -37,7 +37,7 @@ import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type Leadership } from '../leader/leader-service.ts'
+import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { BatchReader, type ReadyBatch } from '../leader/log-reads.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
 import { sessionEnded } from '../leases/leases.ts'
@@ -194,7 +194,12 @@ const readBytesMax = 16 * 1024 * 1024
  * copy. If a record cannot be decoded or is too large, the copy's value is the record's whole stored batch. If
  * that is too large as well, the copy has no value.
  */
-function readCopies(leadership: Leadership, source: Source, way: Way, done: Respond<Copies>): void {
+function readCopies(
+  leadership: LeaderContext,
+  source: Source,
+  way: Way,
+  done: Respond<Copies>,
+): void {
   const dead = source.cursor.failures.dead.slice(0, deadLettersMax)
   const reader = new BatchReader(leadership)
   const copies: RecordInput[] = []

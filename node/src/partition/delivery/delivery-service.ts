@@ -16,10 +16,10 @@ import { DeadLetterIndex, type DeadLetterIndexes } from '../dead-letters/dead-le
 import { type MoveDependencies, Mover } from '../dead-letters/mover.ts'
 import type { AttemptLog } from '../inspection/attempt-log.ts'
 import { CursorWriter } from '../leader/cursor-writer.ts'
-import type { LeaderService, Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
 import type { LedPartition, NodeCounts, Sleeper } from '../leases/group-context.ts'
 import { PartitionBatches } from '../leases/partition-batches.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { cursors } from '../parts/cursors.ts'
 import type { NodeRates } from '../rate/node-rates.ts'
 import { findStart, GroupDelivery } from './group-delivery.ts'
@@ -48,7 +48,7 @@ export interface DeliveryDependencies {
 }
 
 export class DeliveryService implements LeaderService, LedPartition {
-  readonly leadership: Leadership
+  readonly leadership: LeaderContext
   readonly writer: CursorWriter
   readonly batches: PartitionBatches
   readonly appendTimes: AppendTimes
@@ -86,7 +86,7 @@ export class DeliveryService implements LeaderService, LedPartition {
   #drainUntilMs: number | undefined
   #closed = false
 
-  constructor(leadership: Leadership, dependencies: DeliveryDependencies, event: TellEvent) {
+  constructor(leadership: LeaderContext, dependencies: DeliveryDependencies, event: TellEvent) {
     const { groups: node, moves } = dependencies
     this.leadership = leadership
     this.#node = node
@@ -157,7 +157,7 @@ export class DeliveryService implements LeaderService, LedPartition {
     for (const group of this.#groups.values()) group.wake()
   }
 
-  propose(run: EntryRun, admission: Admission): void {
+  propose(run: EntryRun, admission: BatchAdmission): void {
     // Propose nothing during a leadership transfer: the successor needs the whole log to win the election.
     if (this.leadership.handingOver) return
     for (const groupId of this.writer.fullGroups()) this.#groups.get(groupId)?.wake()
@@ -363,7 +363,7 @@ export class DeliveryService implements LeaderService, LedPartition {
    * Prepares for retention to delete the log below `offset`, by writing which groups lose records. Returns
    * false if a group still pins that part of the log, for example after a reset that is not applied yet.
    */
-  releaseBelow(offset: number, run: EntryRun, admission: Admission): boolean {
+  releaseBelow(offset: number, run: EntryRun, admission: BatchAdmission): boolean {
     this.writer.flush(run, admission)
     const { shard } = this.leadership.host
     const behind = admission

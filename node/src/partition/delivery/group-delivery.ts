@@ -14,7 +14,7 @@ import {
   type Settlement,
   type SettlementResult,
 } from '@quorate/protocol'
-import type { Outcome, Respond } from '../../api/request.ts'
+import type { CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { type InvariantChecker, required } from '../../observe/invariants.ts'
@@ -32,7 +32,7 @@ import {
 import type { Failure } from '../cursors/failures.ts'
 import { Inspection } from '../inspection/inspection.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type Leadership } from '../leader/leader-service.ts'
+import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { findPosition, inGap, readRecord } from '../leader/log-reads.ts'
 import { Flow } from '../leases/flow.ts'
 import type { GroupContext, NodeCounts } from '../leases/group-context.ts'
@@ -437,7 +437,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   reset(
     to: ResetTarget,
     way: ResetWay,
-    done: (outcome: Outcome<PartitionReset>) => void,
+    done: (outcome: CallResult<PartitionReset>) => void,
     keepsMarks = false,
   ): void {
     planReset(this.#led.leadership, this, to, (planned) => {
@@ -455,7 +455,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     })
   }
 
-  #withMoved(reset: PartitionReset): Outcome<PartitionReset> {
+  #withMoved(reset: PartitionReset): CallResult<PartitionReset> {
     return { value: this.moved === 0 ? reset : { ...reset, moved: this.moved } }
   }
 
@@ -475,9 +475,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
  * committed yet.
  */
 export function findStart(
-  leadership: Leadership,
+  leadership: LeaderContext,
   at: GroupStart,
-  done: (outcome: Outcome<number>) => void,
+  done: (outcome: CallResult<number>) => void,
 ): void {
   findPosition(leadership, at, (answer) => {
     if ('error' in answer) done({ error: new QuorateError(answer.error) })
@@ -487,10 +487,10 @@ export function findStart(
 
 /** Works out where a reset would move the group, and what it would repeat and skip. It changes nothing. */
 function planReset(
-  leadership: Leadership,
+  leadership: LeaderContext,
   group: GroupContext,
   target: ResetTarget,
-  done: (outcome: Outcome<PartitionReset>) => void,
+  done: (outcome: CallResult<PartitionReset>) => void,
 ): void {
   if (typeof target === 'string' || !('offset' in target)) {
     findStart(leadership, target, (found) => {
@@ -512,7 +512,10 @@ function planReset(
 }
 
 /** Refuses a reset that must keep marks, if a store might not find the marks of some records that it repeats. */
-function ifMarksAreKnown({ cursor }: GroupContext, reset: PartitionReset): Outcome<PartitionReset> {
+function ifMarksAreKnown(
+  { cursor }: GroupContext,
+  reset: PartitionReset,
+): CallResult<PartitionReset> {
   const knownFrom = Math.min(marksKnownFrom(cursor), passedEnd(cursor))
   if (cursor.gaps.recordsBetween(reset.to, knownFrom) <= 0) return { value: reset }
   const detail = `a reset that keeps marks cannot go back before offset ${knownFrom}, because an earlier reset did not keep them; choose that offset or a later one, or reset without keeping marks`

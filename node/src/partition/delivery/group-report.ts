@@ -5,7 +5,7 @@
 import type { GroupPartition } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { firstOpen, openBelow, parkedCount } from '../cursors/cursor.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { readEntries, readRecord } from '../leader/log-reads.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import type { HandOut } from '../leases/hand-out.ts'
@@ -208,11 +208,11 @@ interface TimeRequest {
  * groups of a partition, because most of them need the same few batches.
  */
 export class AppendTimes {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   /** The unanswered requests. The read in progress is for the first one. */
   #open: TimeRequest[] = []
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 

@@ -13,7 +13,7 @@ import type {
   Settlement,
   SettlementResult,
 } from '@quorate/protocol'
-import type { Outcome, Respond } from '../../api/request.ts'
+import type { CallResult, Respond } from '../../api/request.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Inspection } from '../inspection/inspection.ts'
 import type { NodeCounts } from '../leases/group-context.ts'
@@ -85,7 +85,7 @@ export interface LedGroup {
   reset(
     to: ResetTarget,
     way: ResetWay,
-    done: (outcome: Outcome<PartitionReset>) => void,
+    done: (outcome: CallResult<PartitionReset>) => void,
     keepsMarks?: boolean,
   ): void
   inspect(): Inspection
@@ -126,7 +126,7 @@ export interface FailedRecord {
 /** Serves consumers that have no session. Each record gets its own lease, which ends after a timeout. */
 export interface PlainConsumers {
   /** Leases one record from a partition that this node leads. `done` gets undefined if none came in `waitMs`. */
-  next(groupId: number, waitMs: number, done: (taken: PlainRecord | undefined) => void): void
+  next(groupId: number, waitMs: number, done: (taken: PlainDelivery | undefined) => void): void
   /**
    * Leases the records that are ready, each of a different key, or waits for the first. The request also gets records
    * from partitions that this node begins to lead while it waits. `done` is called later. Returns a function that ends
@@ -135,10 +135,10 @@ export interface PlainConsumers {
   take(
     group: GroupRecord,
     wanted: PlainWanted,
-    done: (taken: readonly PlainRecord[]) => void,
+    done: (taken: readonly PlainDelivery[]) => void,
   ): () => void
   /** Reads a leased record again. The outcome is `lost` if its lease has ended. */
-  read(lease: string, done: (outcome: Outcome<PlainRecord> | 'lost') => void): void
+  read(lease: string, done: (outcome: CallResult<PlainDelivery> | 'lost') => void): void
   /**
    * Settles a leased record, and calls `done` after the commit. `unknown` means that leadership ended first,
    * and that the next leader may still commit the settlement.
@@ -165,7 +165,7 @@ export interface PlainWanted {
 
 export type PlainSettlement = Pick<Settlement, 'kind' | 'afterMs' | 'error'>
 
-export interface PlainRecord {
+export interface PlainDelivery {
   /** The id of the lease. It consists of digits and `-`, and is never reused. */
   readonly lease: string
   readonly partition: number

@@ -10,7 +10,7 @@ import {
   type SettlementResult,
   type WalkedBatch,
 } from '@quorate/protocol'
-import type { Outcome } from '../../api/request.ts'
+import type { CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { required } from '../../observe/invariants.ts'
@@ -19,7 +19,7 @@ import type { Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
-import type { PlainConsumers, PlainRecord, PlainSettlement, PlainWanted } from './local-groups.ts'
+import type { PlainConsumers, PlainDelivery, PlainSettlement, PlainWanted } from './local-groups.ts'
 
 interface Lease {
   readonly run: Run
@@ -58,7 +58,7 @@ export class PlainLeases implements PlainConsumers {
     this.#dispatcher = dispatcher
   }
 
-  next(groupId: number, waitMs: number, done: (taken: PlainRecord | undefined) => void): void {
+  next(groupId: number, waitMs: number, done: (taken: PlainDelivery | undefined) => void): void {
     const [led] = this.#dispatcher.rosters.get(groupId)?.led.values() ?? []
     if (led === undefined) this.#dispatcher.after(waitMs, () => done(undefined))
     else this.take(led.group, { max: 1, bytesMax: 0, waitMs }, ([taken]) => done(taken))
@@ -67,11 +67,11 @@ export class PlainLeases implements PlainConsumers {
   take(
     group: GroupRecord,
     wanted: PlainWanted,
-    done: (taken: readonly PlainRecord[]) => void,
+    done: (taken: readonly PlainDelivery[]) => void,
   ): () => void {
     const dispatcher = this.#dispatcher
     const roster = dispatcher.rosterOf(group.id)
-    const all: PlainRecord[] = []
+    const all: PlainDelivery[] = []
     const end = (): void => {
       if (!roster.members.delete(member)) return
       request.close()
@@ -101,7 +101,7 @@ export class PlainLeases implements PlainConsumers {
     return end
   }
 
-  read(name: string, done: (outcome: Outcome<PlainRecord> | 'lost') => void): void {
+  read(name: string, done: (outcome: CallResult<PlainDelivery> | 'lost') => void): void {
     const lease = this.#leases.get(name)
     const delivery = this.#deliveryOf(lease)
     if (lease === undefined || delivery === undefined || lease.run.leased === 0) {
@@ -212,7 +212,7 @@ class PlainRequest implements Recipient {
    * Receives each leased record. It is cleared when the request ends, so that a lease does not keep the client's
    * request in memory.
    */
-  #taken: ((lease: Lease, taken: PlainRecord) => void) | undefined
+  #taken: ((lease: Lease, taken: PlainDelivery) => void) | undefined
   #roomRecords: number
   #roomBytes: number
   #isEmpty = true
@@ -221,7 +221,7 @@ class PlainRequest implements Recipient {
     group: GroupRecord,
     { max, bytesMax, member: name = unnamed, isConnected }: PlainWanted,
     nowMs: number,
-    taken: (lease: Lease, taken: PlainRecord) => void,
+    taken: (lease: Lease, taken: PlainDelivery) => void,
   ) {
     const { id: groupId, topicId, revision, orderBy } = group
     this.askedMs = nowMs

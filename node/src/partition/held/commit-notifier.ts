@@ -5,7 +5,7 @@
 import { heldLimits, type TransactResult } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import type { Commit } from '../parts/commits.ts'
 import type { OtherPartitions } from './node-holds.ts'
 
@@ -20,7 +20,7 @@ interface Participant {
 const [pauseMsMin, pauseMsMax] = [20, 500]
 
 export class CommitNotifier {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #others: OtherPartitions
   readonly #released: (ids: readonly string[]) => void
   /** For each committed transaction, the number of participants that have not made its records readable yet. */
@@ -29,7 +29,7 @@ export class CommitNotifier {
   readonly #participants = new Map<ShardKey, Participant>()
 
   constructor(
-    leadership: Leadership,
+    leadership: LeaderContext,
     others: OtherPartitions,
     released: (ids: readonly string[]) => void,
   ) {

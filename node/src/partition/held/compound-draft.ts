@@ -12,7 +12,7 @@ import {
 } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { isReadable, writeChange } from '../parts/change-codec.ts'
 import type { ChangeBatch, HeldChange } from '../parts/held-change.ts'
 import type { Part, PartKind } from '../parts/part.ts'
@@ -28,7 +28,7 @@ export class CompoundDraft {
   /** Called just before `seal` finishes an entry. Changes that the callback adds are still part of that entry. */
   beforeSeal: (() => void) | undefined
   readonly #run: EntryRun
-  readonly #admission: Admission
+  readonly #admission: BatchAdmission
   /** The encoded changes of the open entry, or undefined if no entry is open. */
   #fields: FieldWriter | undefined
   #readable: ChangeBatch[] = []
@@ -36,7 +36,7 @@ export class CompoundDraft {
   #batchBytes = 0
   #changes = 0
 
-  constructor(run: EntryRun, admission: Admission) {
+  constructor(run: EntryRun, admission: BatchAdmission) {
     this.#run = run
     this.#admission = admission
   }

@@ -9,8 +9,8 @@ import type { LogStart } from '../../replication/log-start.ts'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
-import type { Leadership } from '../leader/leader-service.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import type { BatchPlace, HeldName } from '../parts/held-change.ts'
@@ -36,7 +36,7 @@ interface Round {
 }
 
 export class CopyQueue {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #kind: 'release' | 'carry'
   readonly #uncommittedBytesMax: number
   readonly #allowance: DiskAllowance
@@ -48,7 +48,7 @@ export class CopyQueue {
   #pausedUntilMs = 0
 
   constructor(
-    leadership: Leadership,
+    leadership: LeaderContext,
     kind: 'release' | 'carry',
     uncommittedBatches: number,
     fullDiskBytes = 0,
@@ -162,11 +162,11 @@ function placeIn(
 /** Appends held batches again before retention reaches them, so that the log can shrink. */
 export class Carrier {
   readonly copies: CopyQueue
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   /** The log start that retention wanted when batches were last queued for copying. */
   #prepared: LogStart | undefined
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
     this.copies = new CopyQueue(leadership, 'carry', backgroundBatches)
   }
@@ -177,7 +177,7 @@ export class Carrier {
    * whose batches have been copied by now. Otherwise retention might never catch up under load, when `wanted`
    * advances with every call.
    */
-  allowed(wanted: LogStart, end: Admission): LogStart | undefined {
+  allowed(wanted: LogStart, end: BatchAdmission): LogStart | undefined {
     if (this.copies.size > 0) return undefined
     const names = end
       .part(delays)
@@ -237,7 +237,7 @@ const [nearEntries, readBytes] = [16, 256 * 1024]
  * batches are undefined.
  */
 export function readHeld(
-  { host, runLater }: Pick<Leadership, 'host' | 'runLater'>,
+  { host, runLater }: Pick<LeaderContext, 'host' | 'runLater'>,
   places: readonly BatchPlace[],
   done: (batches: readonly (Chunks | undefined)[]) => void,
 ): void {

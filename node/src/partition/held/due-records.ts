@@ -4,7 +4,7 @@
 
 import { required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { type Delays, delays } from '../parts/delays.ts'
 import { schedules } from '../parts/schedules.ts'
 import type { CompoundDraft } from './compound-draft.ts'
@@ -26,8 +26,8 @@ const doubtedMs = 250
 const backlogBatches = 32 * roundBatches
 
 export class DueRecords {
-  readonly #leadership: Leadership
-  readonly #backlogged: Set<Leadership>
+  readonly #leadership: LeaderContext
+  readonly #backlogged: Set<LeaderContext>
   readonly #copies: CopyQueue
   readonly #ticks: Ticks
   /** The delayed records by due time. Cancelled ones stay until they are the majority, and then the heap is rebuilt. */
@@ -35,7 +35,7 @@ export class DueRecords {
   /** The first record number that has not been added to the heap, or 0 before the first tick. */
   #nextNumber = 0
 
-  constructor(leadership: Leadership, backlogged: Set<Leadership>, event: TellEvent) {
+  constructor(leadership: LeaderContext, backlogged: Set<LeaderContext>, event: TellEvent) {
     this.#backlogged = backlogged
     this.#leadership = leadership
     this.#copies = new CopyQueue(leadership, 'release', backgroundBatches)

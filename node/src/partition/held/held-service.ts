@@ -10,8 +10,8 @@ import type { EntryRun } from '../../replication/entry-run.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
-import type { LeaderService, Leadership } from '../leader/leader-service.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { type Commit, commits } from '../parts/commits.ts'
 import { delays } from '../parts/delays.ts'
 import type { BatchPlace, Hold } from '../parts/held-change.ts'
@@ -60,7 +60,7 @@ const forgetful: readonly PartKind<TabledPart>[] = [
 const worthSweepingBytes = 64 * 1024
 
 export class HeldService implements LeaderService, LedHolds {
-  readonly leadership: Leadership
+  readonly leadership: LeaderContext
   readonly carrier: Carrier
   readonly #node: NodeHolds
   readonly #cursors: CursorWriter
@@ -85,7 +85,7 @@ export class HeldService implements LeaderService, LedHolds {
   #tidies = false
   #closed = false
 
-  constructor(leadership: Leadership, node: NodeHolds, cursors: CursorWriter, event: TellEvent) {
+  constructor(leadership: LeaderContext, node: NodeHolds, cursors: CursorWriter, event: TellEvent) {
     this.leadership = leadership
     this.#node = node
     this.#cursors = cursors
@@ -202,7 +202,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.leadership.wakeAt(nextMs)
   }
 
-  propose(run: EntryRun, admission: Admission): void {
+  propose(run: EntryRun, admission: BatchAdmission): void {
     if (this.leadership.handingOver) return
     const draft = new CompoundDraft(run, admission)
     const requests = this.#queue.takeGathered()

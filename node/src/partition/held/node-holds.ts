@@ -10,7 +10,7 @@ import type {
   TransactResult,
 } from '@quorate/protocol'
 import type { ShardId, ShardKey } from '../../storage/log/log-entry.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import type { BatchPlace, Checks, Hold } from '../parts/held-change.ts'
 
 /** The state that all partitions of a node share for held records (delayed records and open transactions). */
@@ -18,7 +18,7 @@ export interface NodeHolds {
   /** The `HeldService` of each partition that this node leads and is ready to serve. */
   readonly led: Map<ShardKey, LedHolds>
   /** The leaders that have a backlog of due delayed records, that is more than `roundBatches`. */
-  readonly backlogged: Set<Leadership>
+  readonly backlogged: Set<LeaderContext>
   readonly others: OtherPartitions
   /** Returns the wall-clock time that the nodes agree on. */
   clusterTimeMs(): number
@@ -61,7 +61,7 @@ export type HeldOperation =
 export type Transacted = (results: readonly TransactResult[]) => void
 
 export interface LedHolds {
-  readonly leadership: Leadership
+  readonly leadership: LeaderContext
   /** Queues the operations. It may be called from outside the partition actor. */
   transact(operations: readonly HeldOperation[], done: Transacted): void
   /** Returns the hold at the end of the log, which includes uncommitted decisions. */

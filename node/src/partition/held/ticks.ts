@@ -8,7 +8,7 @@
 import type { Chunks, RecordInput } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import type { BatchPlace, Schedule } from '../parts/held-change.ts'
@@ -57,7 +57,7 @@ interface Proposal {
 }
 
 export class Ticks {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #event: TellEvent
   /** The schedules that were added and not yet returned by `takeFinished`. */
   readonly #taken = new Set<number>()
@@ -69,7 +69,7 @@ export class Ticks {
   #finished: number[] = []
   #pausedUntilMs = 0
 
-  constructor(leadership: Leadership, event: TellEvent) {
+  constructor(leadership: LeaderContext, event: TellEvent) {
     this.#leadership = leadership
     this.#event = event
   }

@@ -10,7 +10,7 @@ export interface RecordOfGroup {
   readonly offset: number
 }
 
-export interface Attempts {
+export interface AttemptHistory {
   /** The monotonic time at which the record's first attempt began, if this node saw it. */
   readonly firstMs: number | undefined
   readonly failures: readonly FailedAttempt[]
@@ -36,7 +36,7 @@ export interface AttemptTimes {
 const ofRecordMax = 10
 
 export class AttemptLog {
-  readonly #byRecord = new Map<string, Attempts>()
+  readonly #byRecord = new Map<string, AttemptHistory>()
   #size = 0
 
   add(record: RecordOfGroup, failure: FailedAttempt, times: AttemptTimes): void {
@@ -58,7 +58,7 @@ export class AttemptLog {
     while (this.#size > limits.failedAttemptsMax) this.#delete(this.#byRecord.keys().next().value!)
   }
 
-  of(record: RecordOfGroup): Attempts | undefined {
+  of(record: RecordOfGroup): AttemptHistory | undefined {
     return this.#byRecord.get(keyOf(record))
   }
 

@@ -6,7 +6,7 @@ import { topicOption } from '@quorate/protocol/private'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { counted } from '../../text/units.ts'
 import { openBelow } from '../cursors/cursor.ts'
-import { admissionOf, type Leadership } from '../leader/leader-service.ts'
+import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { cursors } from '../parts/cursors.ts'
 import { type Degrading, isBelow } from './degrading.ts'
 
@@ -20,7 +20,7 @@ export interface IntakeDependencies {
  * lists the ids of the other topics that the same transaction writes to.
  */
 export function intakeRefusal(
-  leadership: Leadership,
+  leadership: LeaderContext,
   { degrading, metadata }: IntakeDependencies,
   others: readonly number[],
 ): string | undefined {
@@ -52,7 +52,7 @@ export function redactedRefusal(detail: string, isShown: (group: string) => bool
  * Returns the error detail if a group's backlog has reached the limit. Below the limit, a batch of any size
  * is accepted.
  */
-function backlogRefusal(leadership: Leadership, metadata: MetadataMachine): string | undefined {
+function backlogRefusal(leadership: LeaderContext, metadata: MetadataMachine): string | undefined {
   const { host, machine } = leadership
   const topic = metadata.topicById(host.shard.topicId)
   if (topic === undefined || (topic.config.maxBacklog ?? -1) === -1) return undefined

@@ -8,7 +8,7 @@ import { EntryType } from '../../storage/log/log-entry.ts'
 import type { Cut, Ended, EndKind } from '../cursors/cursor.ts'
 import { type ErrorText, errorText, type Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { type CursorChange, encodeCursorChange } from '../parts/cursor-entry.ts'
 
 /** `isCommitted` is false if leadership ended before the commit, in which case the outcome is unknown. */
@@ -74,12 +74,12 @@ export class CursorWriter {
     else last.waiting.push(done)
   }
 
-  propose(run: EntryRun, admission: Admission): void {
+  propose(run: EntryRun, admission: BatchAdmission): void {
     if (this.#outstanding.length === 0) this.flush(run, admission)
   }
 
   /** Proposes the gathered changes without waiting for earlier entries to commit. */
-  flush(run: EntryRun, admission: Admission): void {
+  flush(run: EntryRun, admission: BatchAdmission): void {
     this.flushInto((payload) => {
       const entry = run.add(EntryType.cursor, chunksOf(payload))
       admission.appended(entry)

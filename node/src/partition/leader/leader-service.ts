@@ -11,7 +11,7 @@ import type { EntryRun } from '../../replication/entry-run.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
-import type { Admission } from '../machine/admission.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from '../machine/machine.ts'
 import type { BatchDecoder } from './batch-decoder.ts'
 
@@ -33,13 +33,13 @@ export interface LeaderService {
    * Called after `proposeSoon`. The service adds its log entries to `run`, and those of all services are
    * proposed together.
    */
-  propose?(run: EntryRun, admission: Admission): void
+  propose?(run: EntryRun, admission: BatchAdmission): void
   /** Called when leadership has ended. The service must answer all waiting requests. */
   close(leader: LeaderAddress | undefined): void
 }
 
 /** What the leader offers to its services. */
-export interface Leadership {
+export interface LeaderContext {
   readonly host: RaftHost
   readonly machine: PartitionMachine
   /** Says why new records cannot be stored, on this node or on a quorum of the partition's replicas. */
@@ -49,7 +49,7 @@ export interface Leadership {
   readonly clock: Clock
   readonly commitTimes: Pick<RecentTimes, 'typicalMs'>
   /** The state at the end of the log. It is undefined until the leader is ready to serve. */
-  readonly admission: Admission | undefined
+  readonly admission: BatchAdmission | undefined
   /** Whether leadership is being handed over. Nothing may be appended meanwhile. */
   readonly handingOver: boolean
   /** Returns the topic's settings, or undefined while this node's metadata lags behind the log. */
@@ -79,6 +79,6 @@ export interface Leadership {
 }
 
 /** Returns the state at the end of the log. The caller must ensure that the leader has begun to serve. */
-export function admissionOf({ admission }: Leadership): Admission {
+export function admissionOf({ admission }: LeaderContext): BatchAdmission {
   return required(admission, 'the leader has begun to serve')
 }

@@ -5,7 +5,7 @@ import type { QuorateError } from '@quorate/protocol'
 import type { OffsetGaps } from '@quorate/protocol/private'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { TimeRange } from '../../storage/log/log-view.ts'
-import type { Leadership } from './leader-service.ts'
+import type { LeaderContext } from './leader-service.ts'
 import { findPosition, type OffsetsAnswer, readEntries } from './log-reads.ts'
 
 export interface StoredBatch extends ReadableBatch {
@@ -13,10 +13,10 @@ export interface StoredBatch extends ReadableBatch {
 }
 
 export class LogBrowser {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
 
   /** The leader must be ready to serve. The browser stays safe to use after the leadership has ended. */
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 
@@ -33,7 +33,7 @@ export class LogBrowser {
     return this.#leadership.machine.gaps
   }
 
-  get decoder(): Leadership['decoder'] {
+  get decoder(): LeaderContext['decoder'] {
     return this.#leadership.decoder
   }
 

@@ -19,7 +19,7 @@ import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
 import { firstThat } from '../tables/first-that.ts'
 import { boundedRecord } from './batch-decoder.ts'
 import { type IdentifiedBatch, identifiedBatchesOf } from './identities.ts'
-import type { Leadership } from './leader-service.ts'
+import type { LeaderContext } from './leader-service.ts'
 
 export type OffsetPosition = 'earliest' | 'latest' | { readonly timeMs: number }
 
@@ -46,11 +46,11 @@ export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undef
 }
 
 /**
- * Decodes a batch and passes it to `done`. If the batch is large, or `Leadership.runPaced` has no time left in this turn
+ * Decodes a batch and passes it to `done`. If the batch is large, or `LeaderContext.runPaced` has no time left in this turn
  * of the event loop, `done` is called later, inside the partition actor.
  */
 export function walkBatch(
-  leadership: Leadership,
+  leadership: LeaderContext,
   stored: IdentifiedBatch,
   done: (batch: ReadyBatch) => void,
 ): void {
@@ -72,7 +72,7 @@ function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableB
  * inside the partition actor, and gets either an error or the entries.
  */
 export function readEntries(
-  { host, machine, runLater }: Leadership,
+  { host, machine, runLater }: LeaderContext,
   offset: number,
   bytes: number,
   done: (error: QuorateError | undefined, entries: readonly LogEntry[]) => void,
@@ -102,7 +102,7 @@ export function inGap(partition: number, offset: number, gap: OffsetGap): Quorat
 
 /** Reads one record. If `done` gets neither a record nor an error, the batch cannot be decoded. */
 export function readRecord(
-  leadership: Leadership,
+  leadership: LeaderContext,
   offset: number,
   done: (error?: QuorateError, record?: DecodedRecord) => void,
 ): void {
@@ -122,7 +122,7 @@ export function readRecord(
  * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
  */
 export function findPosition(
-  { host, machine, runLater }: Leadership,
+  { host, machine, runLater }: LeaderContext,
   at: OffsetPosition,
   done: (answer: OffsetsAnswer) => void,
 ): void {
@@ -167,11 +167,11 @@ const keptMax = 32
 export class BatchReader {
   /** The bytes read so far, counting both the stored and the decompressed size. */
   readBytes = 0
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   /** The cached batches, newest first. */
   readonly #kept: ReadyBatch[] = []
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 
@@ -229,7 +229,7 @@ const scanBytes = 512 * 1024
 
 /** Reads forwards for one task, many batches at a time, and decompresses each on demand. */
 export class LogScanner {
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   #batches: readonly ReadableBatch[] = []
   #last: ReadyBatch | undefined
   /** The bytes decompressed since the last `read`. */
@@ -237,7 +237,7 @@ export class LogScanner {
   /** The offset of the last `read`. */
   #readOffset = 0
 
-  constructor(leadership: Leadership) {
+  constructor(leadership: LeaderContext) {
     this.#leadership = leadership
   }
 
@@ -264,7 +264,7 @@ export class LogScanner {
 
   /**
    * Loads the batch with this offset, so that `at` can return it. `done` is called later, inside the
-   * partition actor, through `Leadership.runPaced`.
+   * partition actor, through `LeaderContext.runPaced`.
    */
   read(offset: number, done: (error?: QuorateError) => void): void {
     const leadership = this.#leadership

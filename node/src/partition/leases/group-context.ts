@@ -8,7 +8,7 @@ import type { TellEvent } from '../../replication/replica-events.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import type { Failure } from '../cursors/failures.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import type { Flow } from './flow.ts'
 import type { AbandonedRecords, Run } from './leases.ts'
 import type { PartitionBatches } from './partition-batches.ts'
@@ -68,7 +68,7 @@ export interface Sleeper {
 
 /** What the classes that work on a group need from its partition. DeliveryService implements it. */
 export interface LedPartition {
-  readonly leadership: Leadership
+  readonly leadership: LeaderContext
   readonly writer: CursorWriter
   readonly event: TellEvent
   wakeAt(sleeper: Sleeper, monotonicMs: number): void

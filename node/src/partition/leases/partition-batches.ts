@@ -7,7 +7,7 @@ import { limits } from '../../limits/limits.ts'
 import type { ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import { identifiedBatchesOf } from '../leader/identities.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { type ReadyBatch, readyBatch } from '../leader/log-reads.ts'
 import { firstThat } from '../tables/first-that.ts'
 
@@ -43,7 +43,7 @@ export class PartitionBatches {
    * event loop.
    */
   walkedBytes = 0
-  readonly #leadership: Leadership
+  readonly #leadership: LeaderContext
   readonly #budget: BatchBudget
   readonly #arrived: () => void
   /** The cached results of reads. Invariant: they are sorted by offset and do not overlap. */
@@ -64,7 +64,7 @@ export class PartitionBatches {
   #failed: { readonly offset: number; readonly untilMs: number } | undefined
   #closed = false
 
-  constructor(leadership: Leadership, budget: BatchBudget, arrived: () => void) {
+  constructor(leadership: LeaderContext, budget: BatchBudget, arrived: () => void) {
     this.#leadership = leadership
     this.#budget = budget
     this.#arrived = arrived

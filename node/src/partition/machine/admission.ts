@@ -31,7 +31,7 @@ export type Admitted =
   | { readonly kind: 'duplicate'; readonly offset: number; readonly index: number }
   | { readonly kind: 'refused'; readonly error: QuorateError }
 
-export class Admission {
+export class BatchAdmission {
   readonly #end: PartitionMachine
   readonly #level: Pick<ClusterLevel, 'has'>
   #committed: number

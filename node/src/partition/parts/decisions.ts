@@ -10,7 +10,7 @@ import type { HeldChange } from './held-change.ts'
 import { PassedDeadlines } from './passed-deadlines.ts'
 import type { RowFormat } from './tabled-part.ts'
 
-export interface Decision {
+export interface StoredDecision {
   readonly commits: boolean
   /** True for a half message. Its decision is kept longer, because it may be decided long after its deadline. */
   readonly isHalf: boolean
@@ -24,7 +24,7 @@ export interface Decision {
  */
 const turnMs = 45_000
 
-export const decisionFormat: RowFormat<string, Decision> = {
+export const decisionFormat: RowFormat<string, StoredDecision> = {
   bytesOf: () => 25,
   write: (fields, id, { commits, isHalf, timeMs }) => {
     fields.hex128(id)
@@ -39,13 +39,17 @@ export const decisionFormat: RowFormat<string, Decision> = {
 
 /** Stores the outcomes of finished transactions, and tracks the passed deadlines that say when each can be deleted. */
 export class Decisions {
-  readonly #rows: Rows<string, Decision>
+  readonly #rows: Rows<string, StoredDecision>
   /** The deadlines that have passed. The table is empty before the first transaction, and has one row afterwards. */
   readonly #passed: Rows<0, PassedDeadlines>
   /** How long a decision is kept after its deadline. */
   readonly #memoryMs: number
 
-  constructor(rows: Rows<string, Decision>, passed: Rows<0, PassedDeadlines>, memoryMs: number) {
+  constructor(
+    rows: Rows<string, StoredDecision>,
+    passed: Rows<0, PassedDeadlines>,
+    memoryMs: number,
+  ) {
     this.#rows = rows
     this.#passed = passed
     this.#memoryMs = memoryMs

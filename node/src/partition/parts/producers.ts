@@ -39,7 +39,7 @@ interface RememberedBatch {
   readonly index: number
 }
 
-export interface Producer {
+export interface ProducerState {
   readonly epoch: number
   /**
    * The number of records accepted in this epoch. Invariant: it equals `first + count` of the last batch in
@@ -108,15 +108,15 @@ export class ProducerTable implements Part<number> {
    * The producers by id. The table keeps them in the order of their last append, so the first has been idle
    * longest.
    */
-  readonly #table: Table<number, Producer>
+  readonly #table: Table<number, ProducerState>
   /** `#table` itself, or a copy-on-write overlay of it. */
-  #producers: Rows<number, Producer>
+  #producers: Rows<number, ProducerState>
   /** The sum of all wall-clock jumps. It is added to each row's time, so that a jump needs no update of the rows. */
   #jumpsMs = 0
 
   constructor(
     tableLimits: ProducerTableLimits,
-    table: Table<number, Producer> = new Table(bytesOf),
+    table: Table<number, ProducerState> = new Table(bytesOf),
   ) {
     this.#limits = tableLimits
     this.#table = table
@@ -163,7 +163,7 @@ export class ProducerTable implements Part<number> {
     return layer
   }
 
-  freeze(): Section<Row<number, Producer>> {
+  freeze(): Section<Row<number, ProducerState>> {
     const jumpsMs = this.#jumpsMs
     return {
       count: this.#table.size,
@@ -257,11 +257,11 @@ export class ProducerTable implements Part<number> {
     return tableFull(this.#producers.size)
   }
 
-  #silentMs(producer: Producer, appendTimeMs: number): number {
+  #silentMs(producer: ProducerState, appendTimeMs: number): number {
     return appendTimeMs - this.#jumpsMs - producer.lastAppendTimeMs
   }
 
-  #isExpired(producer: Producer, appendTimeMs: number): boolean {
+  #isExpired(producer: ProducerState, appendTimeMs: number): boolean {
     return this.#silentMs(producer, appendTimeMs) >= this.#limits.producerExpiryMs
   }
 
@@ -279,7 +279,7 @@ export function tableFull(producers: number): SequenceVerdict & { readonly kind:
   return { kind: 'refused', code: 'QUORATE_PRODUCER_TABLE_FULL', detail }
 }
 
-function judgeSequence(header: Sequenced, known: Producer): SequenceVerdict {
+function judgeSequence(header: Sequenced, known: ProducerState): SequenceVerdict {
   const { producerId, baseSequence } = header
   const { accepted } = known
   const expected = accepted % sequenceModulus
@@ -309,11 +309,15 @@ function refused(code: ErrorCode, detail: string): SequenceVerdict {
   return { kind: 'refused', code, detail }
 }
 
-function bytesOf({ window }: Producer): number {
+function bytesOf({ window }: ProducerState): number {
   return producerBytes + window.length * batchBytes
 }
 
-function writeProducer(writer: FieldWriter, row: Row<number, Producer>, jumpsMs: number): void {
+function writeProducer(
+  writer: FieldWriter,
+  row: Row<number, ProducerState>,
+  jumpsMs: number,
+): void {
   const { key: id, value: producer } = row
   writer.uint64(id)
   writer.uint16(producer.epoch)
@@ -328,7 +332,7 @@ function writeProducer(writer: FieldWriter, row: Row<number, Producer>, jumpsMs:
   }
 }
 
-function readProducer(reader: FieldReader): Producer {
+function readProducer(reader: FieldReader): ProducerState {
   const epoch = reader.uint16()
   const accepted = reader.uint64()
   const lastAppendTimeMs = reader.uint64()

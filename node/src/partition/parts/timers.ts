@@ -95,25 +95,25 @@ const cancelledFormat: RowFormat<string, number> = {
   read: (fields) => [fields.hex128(), fields.uint64()],
 }
 
-export const timers: PartKind<Timers> = {
+export const timers: PartKind<NamedTimers> = {
   tag: 10,
   entryTypes: [EntryType.compound],
   rowBytesMax: 6 + rowTimers * timerBytes,
-  create: () => new Timers(),
+  create: () => new NamedTimers(),
 }
 
-export class Timers extends TabledPart<'size'> {
+export class NamedTimers extends TabledPart<'size'> {
   readonly #names = this.table(namesFormat)
   /** The reverse index, which finds the name to free when a record is released or cancelled. */
   readonly #numbers = this.table(numbersFormat)
   readonly #cancelled = this.table(cancelledFormat)
 
-  constructor(below?: Timers) {
+  constructor(below?: NamedTimers) {
     super({ size: 0 }, below)
   }
 
-  layer(): Timers {
-    return new Timers(this)
+  layer(): NamedTimers {
+    return new NamedTimers(this)
   }
 
   /** The number of pending timers. */

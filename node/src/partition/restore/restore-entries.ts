@@ -3,7 +3,7 @@
 // on the arguments, so every machine of the new cluster derives the same log.
 
 import { chunksOf, QuorateError } from '@quorate/protocol'
-import type { Topic } from '../../metadata/machine.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import { EntryRun } from '../../replication/entry-run.ts'
 import { encodeLogStart } from '../../replication/log-start.ts'
@@ -11,7 +11,7 @@ import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import { firstAtRisk, neededBelow } from '../cursors/cursor.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import { judgeRelease } from '../held/transaction-rules.ts'
-import { Admission } from '../machine/admission.ts'
+import { BatchAdmission } from '../machine/admission.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { encodeCursorChange } from '../parts/cursor-entry.ts'
 import { cursors } from '../parts/cursors.ts'
@@ -22,7 +22,7 @@ import type { SalvageFacts } from './survey.ts'
 
 export interface PartitionRestore {
   /** The topic, as the backup's metadata has it. */
-  readonly topic: Pick<Topic, 'id' | 'name' | 'createdAtMs'>
+  readonly topic: Pick<TopicMetadata, 'id' | 'name' | 'createdAtMs'>
   readonly partition: number
   readonly restoreTimeMs: number
   /** The time of the backup's cut. For a salvaged backup, it is the latest append time in any of its logs. */
@@ -55,7 +55,7 @@ export function restoreEntries(machine: PartitionMachine, restore: PartitionRest
   const calendarJumpMs = Math.max(0, appendTimeMs - Math.max(restore.cutTimeMs, lastAppendTimeMs))
   const moved = movedCounts(machine, restore)
   const run = new EntryRun(applied, term, appendTimeMs)
-  const admission = new Admission(machine, [], { has: () => true })
+  const admission = new BatchAdmission(machine, [], { has: () => true })
   const payload = encodeRestore({ offset, delayedNumber, calendarJumpMs, moved })
   admission.appended(run.addRestore(payload, offset))
   announceStart(machine, restore.startIndex ?? 0, run, admission)
@@ -100,7 +100,7 @@ function announceStart(
   machine: PartitionMachine,
   startIndex: number,
   run: EntryRun,
-  admission: Admission,
+  admission: BatchAdmission,
 ): void {
   if (startIndex <= machine.logStart.index) return
   // A machine forgets its oldest segment ends if it has very many, and the log then starts at the next one.

@@ -35,14 +35,14 @@ export interface DeadLetterMismatch extends ShardId {
   readonly startsAtEnd: boolean
 }
 
-export interface ReplayVisitor {
+export interface SurveyVisitor {
   /** Receives the state at the log start, before any entry is applied to it. */
   begun(machine: PartitionMachine): void
   entry(entry: LogEntry): void
 }
 
 /** Replays the log of one partition, and returns the state at its end. */
-export type ReplayPartition = (shard: ShardId, visitor: ReplayVisitor) => PartitionMachine
+export type ReplayPartition = (shard: ShardId, visitor: SurveyVisitor) => PartitionMachine
 
 /** Replays every partition once, and a second time if any transaction is undecided. */
 export function surveyPartitions(metadata: MetadataMachine, replay: ReplayPartition): SalvageFacts {

@@ -6,7 +6,7 @@ import { murmur2, QuorateError, type Selector, type WalkedBatch } from '@quorate
 import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { findPosition } from '../leader/log-reads.ts'
 import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
 
@@ -72,7 +72,7 @@ export class Choice {
 }
 
 export function findChoice(
-  leadership: Leadership,
+  leadership: LeaderContext,
   selector: Selector,
   done: Respond<Choice>,
 ): void {

@@ -23,12 +23,12 @@ import {
 import { groupBy, separateHeaders } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
-import type { Leadership } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { commits } from '../parts/commits.ts'
-import type { Target } from './order.ts'
+import type { ForwardTarget } from './order.ts'
 
 export interface Forward {
-  readonly target: Target
+  readonly target: ForwardTarget
   /** The name of the source topic. */
   readonly from: string
   readonly records: readonly DecodedRecord[]
@@ -44,7 +44,10 @@ const encoder = new TextEncoder()
  * Returns how many records and bytes one transaction may forward. The limits leave room for origin headers,
  * and let the target topic hold several such transactions at once.
  */
-export function forwardRoom({ topic }: Target, from: string): { count: number; bytes: number } {
+export function forwardRoom(
+  { topic }: ForwardTarget,
+  from: string,
+): { count: number; bytes: number } {
   const bytes = Math.min(maxBatchBytes / 3, heldBytesMax(topic.config) / 4)
   return { count: Math.max(1, Math.floor(bytes / (from.length + 64))), bytes }
 }
@@ -55,7 +58,7 @@ export function forwardRoom({ topic }: Target, from: string): { count: number; b
  * unknown.
  */
 export function runForward(
-  leadership: Leadership,
+  leadership: LeaderContext,
   forward: Forward,
   done: (error?: QuorateError) => void,
 ): void {

@@ -2,7 +2,7 @@
 // partition. This file defines orders and what they need from the group's delivery. handlers/groups/select.ts
 // creates them, and selections.ts runs them.
 import type { Selector } from '@quorate/protocol'
-import type { Topic } from '../../metadata/state.ts'
+import type { TopicMetadata } from '../../metadata/state.ts'
 import type { NodeHolds } from '../held/node-holds.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 
@@ -20,11 +20,11 @@ export interface Order {
   /** The name of the partition's topic. */
   readonly topic: string
   /** The destination of a forward. Undefined for other actions. */
-  readonly target: Target | undefined
+  readonly target: ForwardTarget | undefined
 }
 
-export interface Target {
-  readonly topic: Topic
+export interface ForwardTarget {
+  readonly topic: TopicMetadata
   held(): NodeHolds
   /** Returns 32 random bits. */
   readonly draw: () => number

@@ -12,7 +12,7 @@ import {
   recordByteLength,
   type SelectionReply,
 } from '@quorate/protocol'
-import type { Outcome, Respond } from '../../api/request.ts'
+import type { CallResult, Respond } from '../../api/request.ts'
 import { shownHeadersMax } from '../leader/batch-decoder.ts'
 import type { LedPartition } from '../leases/group-context.ts'
 import { findChoice } from './choice.ts'
@@ -172,7 +172,7 @@ export class Selections {
     })
   }
 
-  #answer(request: Request, outcome: Outcome<SelectionReply>): void {
+  #answer(request: Request, outcome: CallResult<SelectionReply>): void {
     if (this.#serving.delete(request)) request.done(outcome)
   }
 }
