@@ -173,6 +173,66 @@ describe('a request to the HTTP API', () => {
   })
 })
 
+describe('the route of a request', () => {
+  /** Sends the text unchanged, which an HTTP client would not, and returns the status of each response. */
+  async function statusesOf(port: number, head: string): Promise<number[]> {
+    const socket = connect(port, '127.0.0.1')
+    socket.write(`${head}\r\nconnection: close\r\n\r\n`)
+    return ((await text(socket)).match(/(?<=^HTTP\/1\.1 )\d+/gm) ?? []).map(Number)
+  }
+
+  test.each<[string, number, string?]>([
+    ['GET /api/v1/topics/a%2Eb', 200, 'a.b'],
+    ['GET /api/v1/topics/a%2Frecords', 200, 'a/records'],
+    ['GET /api/v1/topics/%2561', 200, '%61'],
+    ['GET /api/v1/groups/.././topics/a#b', 200, 'a'],
+    ['HEAD /api/v1/topics/a', 200, 'a'],
+    ['GET /api/v1/groups/%2E%2e/topics/a', 400],
+    ['GET /api/v1/groups/.%2e/topics/a', 400],
+    ['GET /api/v1/topics\\a', 400],
+    ['GET /api/v1/%74opics/a', 404],
+    ['GET /api/v1/topics/a/', 404],
+    ['GET /api/v1/topics//records', 404],
+    ['GET /api/v1/openapi-json', 404],
+    ['GET //api/v1/topics/a', 404],
+    ['GET /api/../metrics', 404],
+    ['GET http://localhost/api/v1/topics/a', 404],
+    ['OPTIONS /api/v1/topics/a', 405],
+    ['HEAD /api/login', 405],
+    ['POST /assets/a/b.js', 405],
+  ])('%s has the status %i', async (line, status, topic) => {
+    const { port, calls } = await openApiDoor()
+    expect(await statusesOf(port, `${line} HTTP/1.1\r\nhost: localhost`)).toEqual([status])
+    expect(calls[0]?.topic).toBe(topic)
+  })
+
+  test.each([
+    ['host: LOCALHOST:80', 200],
+    ['host: 127.1:8222', 200],
+    ['host: [::1]:8222', 200],
+    ['accept: */*', 400],
+    ['host: localhost:99999', 400],
+    ['host: ada@localhost', 400],
+    ['host: localhost/api/session?', 400],
+  ])('with only the header %s has the status %i', async (header, status) => {
+    const { port } = await openApiDoor()
+    expect(await statusesOf(port, `GET /api/v1/topics HTTP/1.0\r\n${header}`)).toEqual([status])
+  })
+
+  test('decides whether the origin is checked, however the path begins', async () => {
+    const { ask } = await openApiDoor()
+    const foreign = { origin: 'http://other.example' }
+    expect((await ask('GET /assets/../api/v1/topics', undefined, foreign)).status).toBe(403)
+  })
+
+  test('is found after a request whose body was not read', async () => {
+    const { port } = await openApiDoor()
+    const unread = `POST /api/none HTTP/1.1\r\nhost: localhost\r\ncontent-length: 200000\r\n\r\n${'x'.repeat(200_000)}`
+    const next = 'GET /api/session HTTP/1.1\r\nhost: localhost'
+    expect(await statusesOf(port, unread + next)).toEqual([404, 200])
+  })
+})
+
 describe('sending over HTTP', () => {
   async function sender() {
     const door = await openApiDoor()

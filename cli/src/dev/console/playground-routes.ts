@@ -3,6 +3,7 @@
 
 import { hasRole } from '@quorate/node/access/rights'
 import { checkMediaType, parseBody } from '@quorate/node/doors/http/json-body'
+import { Router } from '@quorate/node/doors/http/router'
 import { HttpError } from '@quorate/node/doors/http/statuses'
 import { finished } from '@quorate/node/text/steps'
 import { QuorateError } from '@quorate/protocol'
@@ -29,7 +30,12 @@ export interface ConsoleParts {
 
 const prefix = '/api/playground'
 const invalidRequest = 'QUORATE_INVALID_REQUEST'
-const actionPath = /^\/api\/playground\/nodes\/([^/]+)\/(kill|freeze|isolate|heal|restart)$/
+const router = new Router<PlaygroundAction | 'state' | 'load'>()
+  .add('GET', prefix, 'state')
+  .add('PUT', `${prefix}/load`, 'load')
+for (const action of ['kill', 'freeze', 'isolate', 'heal', 'restart'] as const) {
+  router.add('POST', `${prefix}/nodes/{node}/${action}`, action)
+}
 
 export function isPlaygroundPath(path: string): boolean {
   return path === prefix || path.startsWith(`${prefix}/`)
@@ -41,25 +47,25 @@ export async function answerPlayground(
   request: ProxyRequest,
 ): Promise<Answer> {
   const { playground, routing } = parts
-  const [, id, action] = actionPath.exec(path) ?? []
-  const method = id !== undefined ? 'POST' : { [prefix]: 'GET', [`${prefix}/load`]: 'PUT' }[path]
-  if (method === undefined) {
+  const match = router.match(request.method, path)
+  if (match === undefined) {
     const routes = `${prefix}, ${prefix}/load, and ${prefix}/nodes/{node}/ followed by kill, freeze, isolate, heal or restart`
     throw new HttpError(404, invalidRequest, `the playground has only the routes ${routes}`)
   }
-  if (request.method !== method) {
-    throw new HttpError(405, invalidRequest, `this path takes only ${method}`, { allow: method })
+  const { handler: action, parameters, allow } = match
+  if (action === undefined) {
+    throw new HttpError(405, invalidRequest, `this path takes only ${allow}`, { allow })
   }
   const { headers } = request
-  if (method !== 'GET') checkMediaType(headers['content-type'], headers['content-encoding'])
+  if (action !== 'state') checkMediaType(headers['content-type'], headers['content-encoding'])
   const refusal = await loginRefusal(parts, request)
   if (refusal !== undefined) return refusal
-  if (method === 'PUT') await playground.setLoad(runningOf(request))
-  if (id !== undefined) {
-    const reason = await playground.act(action as PlaygroundAction, id)
+  if (action === 'load') await playground.setLoad(runningOf(request))
+  else if (action !== 'state') {
+    const reason = await playground.act(action, parameters['node'] ?? '')
     if (reason !== undefined) throw new HttpError(409, invalidRequest, reason)
   }
-  const nodes = await (method === 'GET' ? routing.nodes() : routing.refresh())
+  const nodes = await (action === 'state' ? routing.nodes() : routing.refresh())
   const state: PlaygroundState = {
     nodes: nodes.map(({ id: node, state }) => ({ node, state })),
     load: playground.loadState(),

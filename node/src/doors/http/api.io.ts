@@ -3,16 +3,20 @@
 // loads this file with the first such request, so that it does not slow down the start of a node.
 
 import { performance } from 'node:perf_hooks'
-import { getRequestListener, type HttpBindings } from '@hono/node-server'
-import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { QuorateError } from '@quorate/protocol'
 import { httpApiPrefix } from '@quorate/protocol/private'
-import { type Context, Hono } from 'hono'
 import type { EventLog } from '../../observe/log.ts'
 import type { Steps } from '../../text/steps.ts'
 import { ConsoleFiles, pageText } from './console-files.io.ts'
 import { setCookie } from './cookie.ts'
-import { decodedBody, type Endpoint, endpoints, type Invocation, targetOf } from './endpoints.ts'
+import {
+  decodedBody,
+  type Endpoint,
+  endpoints,
+  type Invocation,
+  pathFieldsOf,
+  targetOf,
+} from './endpoints.ts'
 import { openStream, retryAnswer } from './event-stream.io.ts'
 import { type Exchange, waitMsOf } from './exchange.io.ts'
 import {
@@ -27,16 +31,10 @@ import {
 import { parseBody } from './json-body.ts'
 import type { HttpLimits } from './limits.ts'
 import { openApiDocument } from './openapi.ts'
-import { hostProblem, type KnownSites, originProblem } from './origins.ts'
+import { hostProblem, type KnownSites, originProblem, urlOfHost } from './origins.ts'
 import { type Fields, invalid, shown } from './parameters.ts'
-import {
-  type ApiAnswer,
-  apiHeaders,
-  bodyOfError,
-  bytesOfBody,
-  errorAnswer,
-  HttpError,
-} from './statuses.ts'
+import { type PathParameters, Router } from './router.ts'
+import { type ApiAnswer, apiHeaders, bytesOfBody, errorAnswer, HttpError } from './statuses.ts'
 
 export interface ApiOptions {
   readonly log: EventLog
@@ -48,9 +46,15 @@ export interface ApiOptions {
   readonly consoleFolder?: string | undefined
 }
 
-type Bindings = { Bindings: HttpBindings }
+/** The parts of a request's URL, still percent-encoded. */
+interface RoutedUrl {
+  readonly path: string
+  readonly query: string
+  readonly parameters: PathParameters
+}
+
 /** Serves one method of one path. It resolves with undefined if it has begun the response itself. */
-type Serve = (exchange: Exchange, url: URL) => Promise<ApiAnswer | undefined>
+type Serve = (exchange: Exchange, url: RoutedUrl) => Promise<ApiAnswer | undefined>
 
 /** The interval at which an open request checks whether its cookie has expired or its secret has been rotated. */
 const reviewMs = 1000
@@ -59,8 +63,13 @@ export class HttpApi {
   readonly #options: ApiOptions
   readonly #limits: HttpLimits
   readonly #console: ConsoleFiles
-  readonly #exchanges = new WeakMap<object, Exchange>()
-  readonly #listener: ReturnType<typeof getRequestListener>
+  readonly #router = new Router<Serve>()
+    .add('GET', '/', (exchange, { path }) => this.#file(exchange, path))
+    .add('GET', '/assets/*', (exchange, { path }) => this.#file(exchange, path))
+    .add('GET', `${httpApiPrefix}/openapi.json`, (exchange) => this.#describe(exchange))
+    .add('GET', '/api/session', (exchange) => this.#session(exchange))
+    .add('POST', '/api/login', (exchange) => this.#logIn(exchange))
+    .add('POST', '/api/logout', (exchange) => this.#logOut(exchange))
   /** For each running long poll, a function that ends it if its login has ended. */
   readonly #reviews = new Set<() => void>()
   #isWatchingTable = false
@@ -70,29 +79,45 @@ export class HttpApi {
     this.#options = options
     this.#limits = limits
     this.#console = new ConsoleFiles(options.consoleFolder)
-    // By default, Hono decodes a path before it matches it. The parameters are cut from the path as it was sent.
-    const app = new Hono<Bindings>({ getPath: ({ url }) => new URL(url).pathname })
-    const handler = (serve: Serve) => (context: Context<Bindings>) => this.#respond(context, serve)
-    const file = byMethod({ GET: (exchange, url) => this.#file(exchange, url) })
-    app.all('/', handler(file)).all('/assets/*', handler(file))
-    for (const [path, methods] of this.#paths()) {
-      app.all(path, handler(this.#sameOrigin(byMethod(methods))))
+    for (const endpoint of endpoints) {
+      const serve: Serve = (exchange, url) => this.#operate(endpoint, exchange, url)
+      this.#router.add(endpoint.method, httpApiPrefix + endpoint.path, serve)
     }
-    app.notFound(handler(this.#sameOrigin(notFound)))
-    this.#listener = getRequestListener(app.fetch, {
-      overrideGlobalObjects: false,
-      autoCleanupIncoming: false,
-      // The listener calls this if it cannot make a URL of the request.
-      errorHandler: () => {
-        const body = bodyOfError(invalid('the request needs a valid Host header'))
-        return Response.json(body, { status: 400, headers: apiHeaders })
-      },
-    })
   }
 
-  serve(exchange: Exchange): void {
-    this.#exchanges.set(exchange.incoming, exchange)
-    void this.#listener(exchange.incoming, exchange.outgoing)
+  /** Answers a request. It rejects only if not even an error could be sent. */
+  async serve(exchange: Exchange): Promise<void> {
+    const { method } = exchange.request
+    const isChange = method !== 'GET' && method !== 'HEAD'
+    try {
+      const answer = await this.#route(exchange)
+      if (answer !== undefined) send(exchange, answer)
+    } catch (thrown) {
+      const error = this.#errorOf(thrown, exchange)
+      const answer = errorAnswer(error, isChange)
+      const isTemporary = !isChange && (error.retriable || answer.status === 503)
+      send(exchange, (isTemporary && retryAnswer(exchange, error)) || answer)
+    }
+  }
+
+  #route(exchange: Exchange): Promise<ApiAnswer | undefined> {
+    const { method, target, isHttps } = exchange.request
+    const { headers } = exchange.incoming
+    const { pathname: path, search } = urlOf(headers.host, target)
+    const match = this.#router.match(method, path)
+    const isFile = match !== undefined && !path.startsWith('/api/')
+    const problem = isFile ? undefined : originProblem(headers, isHttps, this.#knownSites())
+    if (problem !== undefined) throw new QuorateError('QUORATE_PERMISSION', problem)
+    if (match === undefined) {
+      const detail = `there is no route ${shown(path)}; ${httpApiPrefix}/openapi.json lists the routes`
+      throw new HttpError(404, 'QUORATE_INVALID_REQUEST', detail)
+    }
+    const { handler, parameters, allow } = match
+    if (handler === undefined) {
+      const detail = `this path does not take the method ${method}; use ${allow}, or look for another route in ${httpApiPrefix}/openapi.json`
+      throw new HttpError(405, 'QUORATE_INVALID_REQUEST', detail, { allow })
+    }
+    return handler(exchange, { path, query: search.slice(1), parameters })
   }
 
   /** Throws a retriable error while the node starts, because it does not know its advertised host yet. */
@@ -101,54 +126,13 @@ export class HttpApi {
   }
 
   /** Serves a file of the console. Other sites may link to it, so only its host is checked. */
-  async #file({ incoming: { headers } }: Exchange, { pathname }: URL): Promise<ApiAnswer> {
+  async #file({ incoming: { headers } }: Exchange, path: string): Promise<ApiAnswer> {
     if (this.#options.node?.() === undefined) {
       return pageText(503, 'The node is starting. Reload this page in a moment.\n')
     }
     const problem = hostProblem(headers.host, this.#knownSites())
     if (problem !== undefined) return pageText(403, `${problem}\n`)
-    return this.#console.answer(pathname, headers['accept-encoding'])
-  }
-
-  /** Returns `serve` with a check that refuses the requests of other sites. */
-  #sameOrigin(serve: Serve): Serve {
-    return (exchange, url) => {
-      const { incoming, request } = exchange
-      const problem = originProblem(incoming.headers, request.isHttps, this.#knownSites())
-      if (problem !== undefined) throw new QuorateError('QUORATE_PERMISSION', problem)
-      return serve(exchange, url)
-    }
-  }
-
-  /** Returns the methods of each path of the API, with parameters in Hono's syntax. */
-  #paths(): Map<string, Readonly<Record<string, Serve>>> {
-    const paths = new Map<string, Readonly<Record<string, Serve>>>([
-      [`${httpApiPrefix}/openapi.json`, { GET: (exchange) => this.#describe(exchange) }],
-      ['/api/session', { GET: (exchange) => this.#session(exchange) }],
-      ['/api/login', { POST: (exchange) => this.#logIn(exchange) }],
-      ['/api/logout', { POST: (exchange) => this.#logOut(exchange) }],
-    ])
-    for (const endpoint of endpoints) {
-      const path = httpApiPrefix + endpoint.path.replaceAll(/\{(\w+)\}/g, ':$1')
-      const serve: Serve = (exchange, url) => this.#operate(endpoint, exchange, url)
-      paths.set(path, { ...paths.get(path), [endpoint.method]: serve })
-    }
-    return paths
-  }
-
-  async #respond({ env, req }: Context<Bindings>, serve: Serve): Promise<Response> {
-    const exchange = this.#exchanges.get(env.incoming) as Exchange
-    const isChange = req.method !== 'GET' && req.method !== 'HEAD'
-    try {
-      const answer = await serve(exchange, new URL(req.url))
-      if (answer !== undefined) send(exchange, answer)
-    } catch (thrown) {
-      const error = this.#errorOf(thrown, exchange)
-      const answer = errorAnswer(error, isChange)
-      const isTemporary = !isChange && (error.retriable || answer.status === 503)
-      send(exchange, (isTemporary && retryAnswer(exchange, error)) || answer)
-    }
-    return RESPONSE_ALREADY_SENT
+    return this.#console.answer(path, headers['accept-encoding'])
   }
 
   #errorOf(thrown: unknown, { request }: Exchange): QuorateError {
@@ -219,7 +203,11 @@ export class HttpApi {
     return { status: 200, headers, body: sessionOf(node, undefined) }
   }
 
-  async #operate(endpoint: Endpoint, exchange: Exchange, url: URL): Promise<ApiAnswer | undefined> {
+  async #operate(
+    endpoint: Endpoint,
+    exchange: Exchange,
+    url: RoutedUrl,
+  ): Promise<ApiAnswer | undefined> {
     const { request } = exchange
     const { method, stream } = endpoint
     const node = this.#node()
@@ -255,9 +243,9 @@ export class HttpApi {
   }
 
   /** Reads and decodes a request, unless its path already shows that the caller lacks a right. */
-  async #invocationOf(endpoint: Endpoint, exchange: Exchange, url: URL): Promise<Invocation> {
+  async #invocationOf(endpoint: Endpoint, exchange: Exchange, url: RoutedUrl): Promise<Invocation> {
     const { precheck, logins } = this.#node()
-    const path = url.pathname.slice(httpApiPrefix.length)
+    const path = pathFieldsOf(endpoint, url.parameters)
     const target = targetOf(endpoint, path)
     try {
       precheck({ ...target, caller: exchange.caller })
@@ -270,12 +258,7 @@ export class HttpApi {
     const idempotencyKey = exchange.incoming.headers['idempotency-key']?.toString()
     function* decode(): Steps<unknown> {
       const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)
-      return yield* decodedBody(endpoint, {
-        path,
-        query: url.search.slice(1),
-        body,
-        idempotencyKey,
-      })
+      return yield* decodedBody(endpoint, path, { query: url.query, body, idempotencyKey })
     }
     return { ...target, body: await exchange.compute(logins.shares, decode()) }
   }
@@ -305,20 +288,18 @@ export class HttpApi {
   }
 }
 
-function byMethod(methods: Readonly<Record<string, Serve>>): Serve {
-  return (exchange, url) => {
-    const { method } = exchange.request
-    const serve = methods[method === 'HEAD' ? 'GET' : method]
-    if (serve !== undefined) return serve(exchange, url)
-    const allow = Object.keys(methods).join(', ').replace('GET', 'GET, HEAD')
-    const detail = `this path does not take the method ${method}; use ${allow}, or look for another route in ${httpApiPrefix}/openapi.json`
-    throw new HttpError(405, 'QUORATE_INVALID_REQUEST', detail, { allow })
+/** Parses a request target that begins with a slash, and resolves its segments `.` and `..`. */
+function urlOf(host: string | undefined, target: string): URL {
+  const origin = urlOfHost('http', host)?.origin
+  if (origin === undefined) throw invalid('the request needs a valid Host header')
+  const [path = ''] = target.split('?', 1)
+  // `URL` would resolve these too, so a request could reach a route that a reverse proxy has not seen in its path.
+  if (/\\|\/(?:%2e|%2e%2e|%2e\.|\.%2e)(?:[/#]|$)/i.test(path)) {
+    throw invalid(
+      `the path ${shown(path)} must not have a backslash, or an encoded segment . or ..`,
+    )
   }
-}
-
-function notFound(_exchange: Exchange, { pathname }: URL): never {
-  const detail = `there is no route ${shown(pathname)}; ${httpApiPrefix}/openapi.json lists the routes`
-  throw new HttpError(404, 'QUORATE_INVALID_REQUEST', detail)
+  return new URL(origin + target)
 }
 
 function send(exchange: Exchange, { status, headers, body }: ApiAnswer): void {

@@ -24,6 +24,7 @@ import {
   queryFields,
   unescaped,
 } from './parameters.ts'
+import type { PathParameters } from './router.ts'
 import { sendBatch, sendRecord } from './send-adapters.ts'
 
 export interface Endpoint extends HttpRoute, Adapter {
@@ -76,7 +77,7 @@ function endpointOf(id: HttpRouteId): Endpoint {
   const adapter = adapters[id] ?? {}
   const { meaning, request } = operationOf(route.verb)
   const { properties = {}, required = [] } = request
-  const inPath = route.path.split('/').flatMap((part) => parameterIn(part) ?? [])
+  const inPath = route.path.match(/(?<=\{)\w+/g) ?? []
   const taken = [...inPath, ...(adapter.without ?? [])]
   const others = Object.entries(properties).filter(([name]) => !taken.includes(name))
   const hasBody = route.method !== 'GET' && route.method !== 'DELETE'
@@ -94,22 +95,20 @@ function endpointOf(id: HttpRouteId): Endpoint {
   }
 }
 
-function parameterIn(part: string): string | undefined {
-  return /^\{(\w+)\}$/.exec(part)?.[1]
-}
-
 /** Returns the verb of the endpoint, and the topic and the group that a matching path names. */
-export function targetOf(endpoint: Endpoint, sentPath: string): Omit<Invocation, 'body'> {
+export function targetOf(endpoint: Endpoint, path: Fields): Omit<Invocation, 'body'> {
   const { verb } = endpoint
-  const path = pathFields(endpoint, sentPath)
   const name = (kind: 'topic' | 'group'): string =>
     operationOf(verb).names?.includes(kind) ? String(path[kind]) : ''
   return { verb, topic: name('topic'), group: name('group') }
 }
 
 /** Decodes and validates a request whose path matches the endpoint. Throws a QuorateError if it is not valid. */
-export function* decodedBody(endpoint: Endpoint, received: ReceivedRequest): Steps<unknown> {
-  const path = pathFields(endpoint, received.path)
+export function* decodedBody(
+  endpoint: Endpoint,
+  path: Fields,
+  received: ReceivedRequest,
+): Steps<unknown> {
   const query = queryFields(received.query, endpoint.queryFields)
   if (endpoint.decodeInSteps !== undefined) return yield* endpoint.decodeInSteps(received)
   return endpoint.decode?.(path, received) ?? requestOf(endpoint, path, query, received.body)
@@ -129,13 +128,12 @@ function requestOf(endpoint: Endpoint, path: Fields, query: Fields, body: Fields
   return validated(request, Object.fromEntries(fields), endpoint.id)
 }
 
-function pathFields({ path, pathFields: schemas }: Endpoint, sent: string): Fields {
-  const values = sent.split('/')
+/** Decodes the parameters of a path that matches the endpoint. Throws a QuorateError if one is malformed. */
+export function pathFieldsOf({ pathFields }: Endpoint, parameters: PathParameters): Fields {
   return Object.fromEntries(
-    path.split('/').flatMap((part, index) => {
-      const name = parameterIn(part)
-      if (name === undefined) return []
-      return [[name, coerced(schemas[name] ?? {}, unescaped(values[index] ?? ''))]]
-    }),
+    Object.entries(parameters).map(([name, sent]) => [
+      name,
+      coerced(pathFields[name] ?? {}, unescaped(sent)),
+    ]),
   )
 }

@@ -52,7 +52,7 @@ const handshakeMs = 5000
 const acceptBacklog = 4096
 /** The interval between checks for requests that have timed out. */
 const checkIntervalMs = 500
-/** Matches the request targets of the API and the console. */
+/** Matches the request targets of the API and the console, whose routes are loaded only when they are needed. */
 const apiTarget = /^\/(?:api(?:$|[/?])|assets\/|$|\?)/
 
 /**

@@ -9,8 +9,7 @@ import { type Fields, invalid } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 
 export interface ReceivedRequest {
-  /** The path below the API's prefix and the query, both as they were sent. */
-  readonly path: string
+  /** The query without its `?`, still percent-encoded. */
   readonly query: string
   readonly body: Fields
   readonly idempotencyKey: string | undefined

@@ -16,7 +16,7 @@ export interface KnownSites {
 
 /** Returns the reason to refuse a request with this `Host` header, or undefined if the host is known. */
 export function hostProblem(host: string | undefined, known: KnownSites = {}): string | undefined {
-  const name = urlOf('http', host)?.hostname
+  const name = urlOfHost('http', host)?.hostname
   if (name === undefined) return 'the request needs a valid Host header'
   const isKnown =
     isIP(name.replace(/^\[(.*)\]$/, '$1')) !== 0 ||
@@ -50,13 +50,14 @@ export function originProblem(
     return isEmbedded ? 'a web page of another origin may not use this API' : undefined
   }
   const isOwn =
-    origin === urlOf(isHttps ? 'https' : 'http', host)?.origin ||
+    origin === urlOfHost(isHttps ? 'https' : 'http', host)?.origin ||
     known.urls?.some((url) => new URL(url).origin === origin)
   if (isOwn) return undefined
   return `a web page of ${origin.slice(0, 255)} may not use this API; if that is the console's address, start the node with --http-url and that address`
 }
 
-function urlOf(scheme: string, host: string | undefined): URL | undefined {
+/** Returns undefined unless `host` is a well-formed `Host` header. */
+export function urlOfHost(scheme: string, host: string | undefined): URL | undefined {
   const isHost = host !== undefined && /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d*)?$/i.test(host)
   return isHost ? (URL.parse(`${scheme}://${host}`) ?? undefined) : undefined
 }

@@ -1,8 +1,10 @@
 // Computes the responses of the HTTP door: health checks, metrics, and the pages that standard NATS tools request. It
 // does no IO; the sockets are in http.io.ts.
+
 import { QuorateError } from '@quorate/protocol'
 import type { Role } from '@quorate/protocol/private'
 import { printableJson } from '../../observe/printable.ts'
+import { Router } from './router.ts'
 
 export interface HealthCheck {
   readonly name: string
@@ -60,18 +62,19 @@ export function answerHttp(
   viewer = everybody,
 ): HttpAnswer {
   const [path = '', query = ''] = target.split('?', 2)
-  const route = routes.get(path)
-  if (route === undefined) {
+  const match = router.match(method, path)
+  if (match === undefined) {
     return textAnswer(404, `${printable(path)} was not found; the available paths are ${paths}\n`)
   }
-  if (method !== 'GET' && method !== 'HEAD') {
+  const { handler: route, allow } = match
+  if (route === undefined) {
     const answer = textAnswer(
       405,
       `the method ${printable(method)} is not allowed; use GET or HEAD\n`,
     )
-    return { ...answer, headers: { ...answer.headers, allow: 'GET, HEAD' } }
+    return { ...answer, headers: { ...answer.headers, allow } }
   }
-  const refusal = route.role === 'none' ? undefined : viewer.refusal(path, route.role)
+  const refusal = route.role && viewer.refusal(path, route.role)
   return (
     refusal ??
     route.answer(
@@ -82,43 +85,35 @@ export function answerHttp(
 }
 
 interface Route {
-  /** The role that the page needs on a locked node. */
-  readonly role: Role | 'none'
+  /** The role that the page needs on a locked node, if any. */
+  readonly role?: Role
   answer(sources: HttpSources, query: URLSearchParams): HttpAnswer
 }
 
-const routes: ReadonlyMap<string, Route> = new Map(
-  Object.entries<Route>({
-    '/livez': {
-      role: 'none',
-      answer: (sources, query) => health('livez', sources.live(), query.has('verbose')),
+const router = new Router<Route>()
+  .add('GET', '/livez', { answer: (sources, query) => health('livez', sources.live(), query) })
+  .add('GET', '/startupz', {
+    answer: (sources, query) => health('startupz', sources.started(), query),
+  })
+  .add('GET', '/readyz', { answer: (sources, query) => health('readyz', sources.ready(), query) })
+  .add('GET', '/healthz', {
+    answer: (sources) => natsHealth([...sources.live(), ...sources.started()]),
+  })
+  .add('GET', '/metrics', {
+    role: 'metrics',
+    answer: (sources) => {
+      const { contentType, body } = sources.metrics()
+      return { status: 200, headers: { 'content-type': contentType }, body }
     },
-    '/startupz': {
-      role: 'none',
-      answer: (sources, query) => health('startupz', sources.started(), query.has('verbose')),
-    },
-    '/readyz': {
-      role: 'none',
-      answer: (sources, query) => health('readyz', sources.ready(), query.has('verbose')),
-    },
-    '/healthz': {
-      role: 'none',
-      answer: (sources) => natsHealth([...sources.live(), ...sources.started()]),
-    },
-    '/metrics': {
-      role: 'metrics',
-      answer: (sources) => {
-        const { contentType, body } = sources.metrics()
-        return { status: 200, headers: { 'content-type': contentType }, body }
-      },
-    },
-    '/varz': { role: 'metrics', answer: (sources) => page(sources, (pages) => pages.varz()) },
-    '/connz': {
-      role: 'monitor',
-      answer: (sources, query) => page(sources, (pages) => pages.connz(query)),
-    },
-  }),
-)
+  })
+  .add('GET', '/varz', {
+    role: 'metrics',
+    answer: (sources) => page(sources, (pages) => pages.varz()),
+  })
+  .add('GET', '/connz', {
+    role: 'monitor',
+    answer: (sources, query) => page(sources, (pages) => pages.connz(query)),
+  })
 
 /** Removes the details from all health checks, because they name nodes, topics and files. */
 function withoutDetails(sources: HttpSources): HttpSources {
@@ -160,9 +155,9 @@ function jsonAnswer(status: number, body: object): HttpAnswer {
 }
 
 /** Formats a health page. A failure always lists the checks, so that the reason for the 503 is visible. */
-function health(name: string, checks: readonly HealthCheck[], verbose: boolean): HttpAnswer {
+function health(name: string, checks: readonly HealthCheck[], query: URLSearchParams): HttpAnswer {
   const ok = checks.every((check) => check.ok)
-  if (ok && !verbose) return textAnswer(200, 'ok\n')
+  if (ok && !query.has('verbose')) return textAnswer(200, 'ok\n')
   const lines = checks.map(
     (check) =>
       `[${check.ok ? '+' : '-'}] ${check.name}${check.detail ? `: ${check.detail}` : ''}\n`,
