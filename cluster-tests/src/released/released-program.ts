@@ -29,7 +29,9 @@ export function workspacesIn(root: string): ReadonlyMap<string, string> {
 
 /** Returns the folder with the release's sources. Throws if they or its libraries are unavailable. */
 export function releasedProgram({ commit }: Release): string {
-  const folder = join(repository, '.cache', 'released', commit)
+  const canLink = hasItsPackages(commit)
+  // The names differ, so that a folder with links is no longer used once a library here is removed or updated.
+  const folder = join(repository, '.cache', 'released', canLink ? commit : `${commit}-installed`)
   if (existsSync(folder)) return folder
   const temporary = `${folder}.${process.pid}`
   mkdirSync(temporary, { recursive: true })
@@ -38,7 +40,7 @@ export function releasedProgram({ commit }: Release): string {
     git('archive', '--output', archive, commit)
     execFileSync('tar', ['-x', '-f', archive, '-C', temporary])
     rmSync(archive)
-    if (hasItsPackages(temporary)) linkPackages(temporary)
+    if (canLink) linkPackages(temporary)
     else execFileSync('npm', ['ci', '--omit=dev', '--no-audit', '--no-fund'], { cwd: temporary })
     renameSync(temporary, folder)
   } catch (error) {
@@ -67,8 +69,8 @@ export function releasedProblem(): string | undefined {
   return undefined
 }
 
-function git(...args: readonly string[]): void {
-  execFileSync('git', args, { cwd: repository, stdio: ['ignore', 'ignore', 'pipe'] })
+function git(...args: readonly string[]): string {
+  return execFileSync('git', args, { cwd: repository, encoding: 'utf8', stdio: 'pipe' })
 }
 
 interface Lock {
@@ -77,13 +79,12 @@ interface Lock {
   >
 }
 
-function hasItsPackages(folder: string): boolean {
-  const [then, now] = [folder, repository].map(
-    (each) => JSON.parse(readFileSync(join(each, 'package-lock.json'), 'utf8')) as Lock,
-  )
-  return Object.entries(then!.packages).every(([path, { version, dev, link }]) => {
+function hasItsPackages(commit: string): boolean {
+  const then: Lock = JSON.parse(git('show', `${commit}:package-lock.json`))
+  const now: Lock = JSON.parse(readFileSync(join(repository, 'package-lock.json'), 'utf8'))
+  return Object.entries(then.packages).every(([path, { version, dev, link }]) => {
     const isUsed = path.startsWith('node_modules/') && dev !== true && link !== true
-    return !isUsed || now!.packages[path]?.version === version
+    return !isUsed || now.packages[path]?.version === version
   })
 }
 
