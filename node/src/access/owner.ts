@@ -3,7 +3,7 @@
 // need not verify the node's certificate.
 
 import { QuorateError } from '@quorate/protocol'
-import type { SecretLogin } from '@quorate/protocol/private'
+import { Mismatch, readValue, type SecretLogin, s } from '@quorate/protocol/private'
 import { equalSecrets, signClaims } from './verifiers.ts'
 
 /**
@@ -46,6 +46,11 @@ export function ownerLogin(
   }
 }
 
+const ownerProofs = s.inline({
+  nonce: s.text,
+  proofs: s.refined(s.list(s.refined(s.text, { ignoreInvalid: true })), { maxItems: 2 }),
+})
+
 /** Checks the field that a command sent in CONNECT. Returns the secret that it proved and the node's own proof. */
 export function verifyOwnerProof(
   secrets: ClusterSecrets,
@@ -53,13 +58,13 @@ export function verifyOwnerProof(
   nodeNonce: string,
   exporter: string,
 ): { readonly secret: string; readonly proof: string } | undefined {
-  const { nonce, proofs } = Object(sent) as Record<string, unknown>
-  if (typeof nonce !== 'string' || !Array.isArray(proofs) || proofs.length > 2) return undefined
-  const session = [nodeNonce, nonce, exporter]
+  const given = readValue(ownerProofs, sent)
+  if (given instanceof Mismatch) return undefined
+  const session = [nodeNonce, given.nonce, exporter]
   // The newest secret comes last, and is preferred because the connection then outlives a rotation.
   const secret = secrets.accepted().findLast((each) => {
     const wanted = proofOf(each, 'command', session)
-    return proofs.some((proof) => typeof proof === 'string' && equalSecrets(proof, wanted))
+    return given.proofs.some((proof) => equalSecrets(proof, wanted))
   })
   return secret === undefined ? undefined : { secret, proof: proofOf(secret, 'node', session) }
 }

@@ -1,13 +1,13 @@
 // Finds out who has sent a request to the HTTP API, from its `Authorization` header or its login cookie. It does no IO.
 
 import { QuorateError } from '@quorate/protocol'
-import type { HttpSession } from '@quorate/protocol/private'
+import { type HttpSession, matches, s } from '@quorate/protocol/private'
 import type { Authentication, Credentials, LoginResult } from '../../access/logins.ts'
 import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
 import { type CookieSigner, cookieIn, loginOfCookie } from './cookie.ts'
 import { credentialsOf, type HttpAccess, type HttpRequest } from './login.ts'
-import { type Fields, invalid } from './parameters.ts'
+import { invalid } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 
 /** What the API needs from a node that has started. */
@@ -106,17 +106,19 @@ export function lapseOf(
   return new QuorateError('QUORATE_PERMISSION', detail)
 }
 
+const loginBody = s.anyOf(
+  s.closed(s.inline({ user: s.text, password: s.text })),
+  s.closed(s.inline({ token: s.text })),
+)
+
 /** Checks the body of `POST /api/login`. Returns undefined if the cluster has no users, and so needs no login. */
 export async function logIn(
   node: ApiNode,
-  { user, password, token, ...others }: Fields,
+  credentials: unknown,
   request: HttpRequest,
   whenClosed: WhenClosed,
 ): Promise<Authentication | undefined> {
-  const isPassword = typeof user === 'string' && typeof password === 'string' && token === undefined
-  const isToken = typeof token === 'string' && user === undefined && password === undefined
-  const credentials = isPassword ? { user, password } : isToken ? { token } : undefined
-  if (credentials === undefined || Object.keys(others).length > 0) {
+  if (!matches(loginBody, credentials)) {
     throw invalid('a login has either the strings user and password, or the string token')
   }
   const authentication = await authenticate(node, credentials, request, whenClosed)

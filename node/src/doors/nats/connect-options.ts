@@ -1,30 +1,32 @@
 // Parses the options of a client's CONNECT in the same way as nats-server. Names are case-insensitive, an omitted
 // option keeps its previous value, and a value of the wrong type is a protocol error.
 
+import { Mismatch, matches, readValue, s, type ValueOf } from '@quorate/protocol/private'
 import type { Credentials } from '../../access/logins.ts'
 
-export interface ConnectOptions {
+const connectOptions = s.inline({
   /** If true, every successful operation is acknowledged with +OK. */
-  readonly verbose: boolean
+  verbose: s.flag,
   /** If true, the subjects of published messages are validated. */
-  readonly pedantic: boolean
+  pedantic: s.flag,
   /** If false, the client does not receive the messages that it has published itself. */
-  readonly echo: boolean
-  readonly headers: boolean
+  echo: s.flag,
+  headers: s.flag,
   /** If true, a request without subscribers is answered with status 503. */
-  readonly no_responders: boolean
+  no_responders: s.flag,
   /** The client's protocol version. A client with version 1 accepts INFO updates at any time. */
-  readonly protocol: number
-  readonly name: string
-  readonly lang: string
-  readonly version: string
+  protocol: s.integer,
+  name: s.text,
+  lang: s.text,
+  version: s.text,
   /**
    * The account that the client asks for. quorate has no accounts, so it refuses a client that names one, just as a
    * nats-server without accounts does.
    */
-  readonly account: string
-  readonly new_account: boolean
-}
+  account: s.text,
+  new_account: s.flag,
+})
+export type ConnectOptions = ValueOf<typeof connectOptions>
 
 /** The text of the `-ERR` for every wrong login. */
 export const authorizationViolation = 'Authorization Violation'
@@ -45,34 +47,25 @@ export const defaultConnectOptions: ConnectOptions = {
 }
 
 /** The options that a connection does not keep: its credentials, and those that quorate does not use. */
-const transientOptions: Readonly<Record<string, unknown>> = {
-  tls_required: false,
-  user: '',
-  pass: '',
-  auth_token: '',
-  nkey: '',
-  jwt: '',
-  sig: '',
-}
+const transientOptions = s.inline({
+  tls_required: s.optional(s.flag),
+  user: s.optional(s.text),
+  pass: s.optional(s.text),
+  auth_token: s.optional(s.text),
+  nkey: s.optional(s.text),
+  jwt: s.optional(s.text),
+  sig: s.optional(s.text),
+})
 
 /** Merges the options in `sent` into the previous ones. Returns undefined if a value has the wrong type. */
 export function readConnectOptions(
   sent: Readonly<Record<string, unknown>>,
   before: ConnectOptions,
 ): ConnectOptions | undefined {
-  const read: Record<string, unknown> = { ...before }
-  for (const [written, value] of Object.entries(sent)) {
-    const name = written.toLowerCase()
-    if (value === null) continue
-    if (Object.hasOwn(transientOptions, name)) {
-      if (typeof value !== typeof transientOptions[name]) return undefined
-    } else if (Object.hasOwn(defaultConnectOptions, name)) {
-      if (typeof value !== typeof read[name]) return undefined
-      read[name] = value
-    }
-  }
-  if (!Number.isSafeInteger(read['protocol'])) return undefined
-  return read as unknown as ConnectOptions
+  const entries = Object.entries(sent).filter(([, value]) => value !== null)
+  const given = Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]))
+  const options = readValue(connectOptions, { ...before, ...given })
+  return options instanceof Mismatch || !matches(transientOptions, given) ? undefined : options
 }
 
 /** Returns the credentials in a CONNECT, or undefined if it has none. `nonce` is the one that an NKey must sign. */

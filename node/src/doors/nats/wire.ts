@@ -18,6 +18,7 @@ import type { Caller } from '../../api/caller.ts'
 import { invalidRequest } from '../../api/request.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
 import { JsonSyntaxError, parseJson } from '../../text/json-steps.ts'
+import { isJsonObject } from '../../text/shown-json.ts'
 import type { Steps } from '../../text/steps.ts'
 
 export interface ReadonlyHeaders {
@@ -159,8 +160,6 @@ export function* jsonBodyInSteps(payload: Chunks): Steps<Readonly<Record<string,
 }
 
 function asObject(body: unknown): Readonly<Record<string, unknown>> {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-    throw invalidRequest('the body is not a JSON object')
-  }
-  return body as Readonly<Record<string, unknown>>
+  if (isJsonObject(body)) return body
+  throw invalidRequest('the body is not a JSON object')
 }
