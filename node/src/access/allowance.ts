@@ -2,6 +2,7 @@
 // A reserve above the limit is open only to users who use little, so that one user cannot lock the others out.
 
 import type { Caller } from '../api/caller.ts'
+import { invariant } from '../observe/invariants.ts'
 
 /** The size of the reserve, and the most that a user of the reserve may have in use, as shares of the limit. */
 const reserveShare = 1 / 4
@@ -33,6 +34,7 @@ export class Allowance {
 
   #add(login: Caller['login'], amount: number): void {
     const own = (this.#byUser.get(login?.user) ?? 0) + amount
+    invariant(own >= 0, 'a user releases no more than it has taken')
     this.#used += amount
     if (own === 0) this.#byUser.delete(login?.user)
     else this.#byUser.set(login?.user, own)

@@ -1,6 +1,8 @@
 // A bounded queue that is shared fairly between network addresses. Whatever strangers can make a node wait
 // for goes through one, so that a flood from one address delays and displaces only that address.
 
+import { required } from '../observe/invariants.ts'
+
 /** Returns the address by which a `host:port` or a host is limited: an IPv4 address, or the /64 of an IPv6 address. */
 export function sourceOf(peer: string): string {
   const host = /^\[(.*)\]/.exec(peer)?.[1] ?? peer.replace(/^([^:]*):\d+$/, '$1')
@@ -54,16 +56,14 @@ export class FairQueue<Item> {
     if (this.size <= this.#sizeMax) return undefined
     let most = new Set<Item>()
     for (const items of this.#bySource.values()) if (items.size > most.size) most = items
-    const [oldest] = most
-    this.delete(oldest!)
-    return oldest
+    return this.#removeOldest(most)
   }
 
   delete(item: Item): void {
     const source = this.#sources.get(item)
     if (source === undefined) return
     this.#sources.delete(item)
-    const items = this.#bySource.get(source)!
+    const items = required(this.#bySource.get(source), 'a queued item is listed under its source')
     items.delete(item)
     if (items.size === 0) this.#bySource.delete(source)
   }
@@ -73,10 +73,14 @@ export class FairQueue<Item> {
     const [first] = this.#bySource
     if (first === undefined) return undefined
     const [source, items] = first
-    const [item] = items
     this.#bySource.delete(source)
     this.#bySource.set(source, items)
-    this.delete(item!)
-    return item
+    return this.#removeOldest(items)
+  }
+
+  #removeOldest([first]: ReadonlySet<Item>): Item {
+    const oldest = required(first, 'every listed source has an item')
+    this.delete(oldest)
+    return oldest
   }
 }

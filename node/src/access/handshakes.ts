@@ -2,6 +2,7 @@
 // an unlimited number of them could delay heartbeats until other nodes start an election.
 
 import type { Host } from '@quorate/actors'
+import { invariant } from '../observe/invariants.ts'
 import { FairQueue, sourceOf } from './fair-queue.ts'
 
 /** Each step admits `perStep` handshakes, which makes 200 a second. */
@@ -51,6 +52,7 @@ export class Handshakes {
   }
 
   #nextStep(): void {
+    invariant(this.#started > 0, 'only a step with handshakes has a timer')
     this.#started = 0
     this.#serve()
   }

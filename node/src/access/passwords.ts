@@ -5,6 +5,7 @@
 import { pbkdf2Sync } from 'node:crypto'
 import type { Verifier } from '@quorate/protocol/private'
 import type { Login } from '../api/caller.ts'
+import { invariant } from '../observe/invariants.ts'
 import { FairQueue } from './fair-queue.ts'
 import type { Credential, CurrentAccess } from './table.ts'
 import { Throttle } from './throttle.ts'
@@ -112,6 +113,7 @@ export class Passwords {
     const salt = this.#saltOf(check.name)
     const { hashPassword = hashSync } = this.#dependencies
     hashPassword(check.password, salt, (salted) => {
+      invariant(this.#isHashing, 'only a running hash ends')
       this.#isHashing = false
       try {
         this.#finish(check, this.#resultOf(check, salt, salted))

@@ -22,9 +22,10 @@ export type Permission =
   | { readonly right: Role }
 
 type NamedRight = Extract<Permission, { on: string }>['right']
+type Grants = readonly [smallest: GrantRight, ...GrantRight[]]
 
 /** For each right, the grants that include it and the weakest role that has it on every resource. */
-const sources: Readonly<Record<NamedRight, { grants: readonly GrantRight[]; role: Role }>> = {
+const sources: Readonly<Record<NamedRight, { grants: Grants; role: Role }>> = {
   describe: { grants: ['consume', 'produce', 'manage'], role: 'monitor' },
   produce: { grants: ['produce'], role: 'admin' },
   consume: { grants: ['consume'], role: 'admin' },
@@ -58,7 +59,7 @@ export function hasAnywhere(user: Pick<User, 'role' | 'grants'>, right: NamedRig
 export function remedyFor(permission: Permission): Role | Grant {
   if (!('on' in permission)) return permission.right
   const { grants, role } = sources[permission.right]
-  const grant = { right: grants[0]!, on: permission.on }
+  const grant = { right: grants[0], on: permission.on }
   return grantProblem(grant) === undefined ? grant : role
 }
 

@@ -1,6 +1,8 @@
 // Slows down the guessing of passwords. After five failures under one key, which stands for a name and an
 // address, one attempt is checked every two seconds, until ten minutes have passed without a failure.
 
+import { invariant, required } from '../observe/invariants.ts'
+
 const failuresFree = 5
 const intervalMs = 2000
 const quietMs = 600_000
@@ -33,13 +35,15 @@ export class Throttle {
    * the limit. Returns a function that takes the failure back if the password turns out to be right.
    */
   charge(key: string, nowMs: number): () => void {
+    invariant(this.allows(key, nowMs), 'a throttled attempt is not checked')
     const count = this.#counts.get(key) ?? { failures: 0, lastMs: nowMs }
     const beforeMs = count.lastMs
     count.failures = nowMs - beforeMs >= quietMs ? 1 : count.failures + 1
     count.lastMs = nowMs
     this.#counts.delete(key)
     this.#counts.set(key, count)
-    if (this.#counts.size > countsMax) this.#counts.delete(this.#counts.keys().next().value!)
+    if (this.#counts.size > countsMax)
+      this.#counts.delete(required(this.#counts.keys().next().value, 'a full map has a key'))
     return () => {
       count.failures -= 1
       if (count.lastMs === nowMs) count.lastMs = beforeMs

@@ -7,6 +7,7 @@
 
 import type { Host } from '@quorate/actors'
 import type { Caller } from '../api/caller.ts'
+import { invariant } from '../observe/invariants.ts'
 import type { Steps } from '../text/steps.ts'
 
 /** The time that all clients together get when their input arrives, and again when the waiting work is served. */
@@ -98,6 +99,7 @@ export class TimeShares {
   }
 
   #serve(): void {
+    invariant(this.#untilMs === undefined, 'a turn does not begin inside other work')
     this.#isScheduled = false
     this.#spentMs = 0
     try {

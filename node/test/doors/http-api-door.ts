@@ -14,7 +14,7 @@ import { CurrentAccess, openTable, type User } from '../../src/access/table.ts'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import type { ApiCall, Dispatch } from '../../src/api/request.ts'
 import { type HttpDoor, type HttpDoorOptions, openHttpDoor } from '../../src/doors/http/http.io.ts'
-import { recordingLog } from '../../src/observe/log.ts'
+import { strictLog } from './strict-log.ts'
 
 export const ada: User = {
   name: 'ada',
@@ -41,7 +41,7 @@ export async function openApiDoor({
   isProxied,
   ...options
 }: Settings = {}) {
-  const log = recordingLog()
+  const log = strictLog()
   const host = new Simulation('http-api').host('n1')
   const access = new CurrentAccess(locked ? lockedTable(1, ada) : openTable, isStrict)
   const guard = new Guard(access, new Audit(log, host))

@@ -17,7 +17,8 @@ import type {
   TlsSession,
   TlsSide,
 } from '../../src/mesh/network.ts'
-import { type EventLog, recordingLog } from '../../src/observe/log.ts'
+import type { EventLog } from '../../src/observe/log.ts'
+import { strictLog } from './strict-log.ts'
 
 export interface MemoryDoorOptions {
   readonly api?: WireHandler
@@ -34,7 +35,7 @@ export interface MemoryDoorOptions {
 
 export class MemoryDoor {
   readonly simulation = new Simulation('memory-door')
-  readonly log = recordingLog()
+  readonly log = strictLog()
   readonly router: CoreRouter
   readonly door: NatsDoor
   #accept: ((link: ByteLink) => LinkHandlers) | undefined

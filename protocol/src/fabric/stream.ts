@@ -68,7 +68,7 @@ export class FabricStream {
   #received = 0
   #consumed = 0
   #toldLimit: number
-  /** The highest limit that was ever told. Invariant: `#received <= #highestLimit`. */
+  /** The highest limit that was ever told. Invariant: `#consumed <= #received <= #highestLimit`. */
   #highestLimit: number
   #isPaused = false
   #isTurnRequested = false
@@ -262,6 +262,9 @@ export class FabricStream {
 
   /** Starts the next message, which tells the current limit. The caller must send it. */
   #message(kind: StreamKind, sizeBytes = 0): Uint8Array {
+    if (this.#consumed > this.#received || this.#received > this.#highestLimit) {
+      throw new Error('assertion failed: a stream has consumed <= received <= its highest limit')
+    }
     this.#toldLimit = this.#consumed + this.window.bytes
     this.#highestLimit = Math.max(this.#highestLimit, this.#toldLimit)
     return newStreamMessage(kind, this.#sent, this.#toldLimit, sizeBytes)

@@ -79,6 +79,8 @@ const eventsPerMomentMax = 200_000
 const alarming = new Set([
   'actor.failed',
   'background.failed',
+  'door.connection-failed',
+  'door.handler-failed',
   'handler.failed',
   'partition.halted',
   'metadata.halted',

@@ -7,6 +7,7 @@ import type { Allowance } from '../../access/allowance.ts'
 import type { TimeShares } from '../../access/time-shares.ts'
 import { ConnectedCaller, type Login } from '../../api/caller.ts'
 import type { ApiCall } from '../../api/request.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { Steps } from '../../text/steps.ts'
 import type { Invocation } from './endpoints.ts'
 import type { ApiNode } from './identity.ts'
@@ -38,6 +39,7 @@ export class Exchange {
   readonly #load: Load
   /** Lets the connection read again. Further requests are not read until this one is answered. */
   #release: () => void
+  #isIdentified = false
 
   constructor(
     incoming: IncomingMessage,
@@ -68,14 +70,16 @@ export class Exchange {
 
   readonly whenClosed = (listener: () => void): (() => void) => this.caller.whenClosed(listener)
 
-  /** Records who has sent the request. It must be called before the request counts against any limit. */
+  /** Records who has sent the request. The limits count it for that user from now on. */
   logIn(login: Login | undefined): void {
     this.caller.login = login
+    this.#isIdentified = true
     this.#socket.keep(this.outgoing, this.#load.limits.keepAliveMs, login?.user)
   }
 
   /** Counts the request as in progress until it ends. Throws QUORATE_OVERLOADED at the limit. */
   admit(kind: 'requests' | 'waiting'): void {
+    invariant(this.#isIdentified, 'a request is admitted only after its sender is known')
     const load = this.#load
     const { login } = this.caller
     if (!load[kind].take(login, 1)) {

@@ -11,6 +11,7 @@ import { Allowance } from '../../access/allowance.ts'
 import { FairQueue, sourceOf } from '../../access/fair-queue.ts'
 import { Handshakes } from '../../access/handshakes.ts'
 import { type Certificate, listenError, tlsHandshakeByte } from '../../mesh/network.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { formatAddress, parseAddress } from '../../text/address.ts'
 import { rationedLog } from '../nats/rationed-log.ts'
@@ -122,7 +123,7 @@ function takeConnections(
   options: HttpDoorOptions,
   limits: HttpLimits,
 ): Pick<Load, 'markBusy'> & { readonly sockets: ReadonlySet<Socket> } {
-  const [serve] = server.listeners('connection')
+  const serve = required(server.listeners('connection')[0], 'node:http listens for connections')
   const sockets = new Set<Socket>()
   const idle = new FairQueue<Socket>(limits.idleConnectionsMax)
   /** The connections that were turned away, and that may still finish their handshake and read the answer. */
@@ -157,16 +158,17 @@ function takeConnections(
       states.set(connection, { socket, busy: 0 })
       connectionOf.set(socket, connection)
       if (leaving.has(socket)) connection.turnAway(crowdedAnswer)
-      else serve!.call(server, connection)
+      else serve.call(server, connection)
     }
     if (options.certificate?.() === undefined) ready(socket)
     else detectTls(socket, options, handshakes(), log, ready)
   })
   const markBusy = (connection: PacedSocket): (() => void) => {
-    const state = states.get(connection)!
+    const state = required(states.get(connection), 'the door has accepted the connection')
     state.busy += 1
     idle.delete(state.socket)
     return () => {
+      invariant(state.busy > 0, 'only a request in progress ends')
       state.busy -= 1
       if (state.busy === 0) markIdle(state.socket)
     }
@@ -319,19 +321,19 @@ const crowdedAnswer = closingAnswer(
   'this node has too many connections; try again in a second',
 )
 
-/** Returns a whole response for a request that node:http does not pass on. `reason` must be ASCII. */
+/** Returns a whole response for a request that node:http does not pass on. */
 function closingAnswer(status: number, reason: string): string {
   const body = `${STATUS_CODES[status]}: ${reason}\n`
   return (
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nconnection: close\r\n` +
     (status === 503 ? 'retry-after: 1\r\n' : '') +
-    `content-type: text/plain; charset=utf-8\r\ncontent-length: ${body.length}\r\n\r\n${body}`
+    `content-type: text/plain; charset=utf-8\r\ncontent-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`
   )
 }
 
 function addressOf(server: Server): string {
   const bound = server.address()
-  if (bound === null || typeof bound === 'string') throw new Error('listening without a port')
+  invariant(bound !== null && typeof bound !== 'string', 'the server listens on a port')
   return formatAddress(bound.address, bound.port)
 }
 

@@ -16,6 +16,7 @@ import {
   type Publisher,
 } from '../../core-messaging/subscription.ts'
 import type { ByteLink } from '../../mesh/network.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { Steps } from '../../text/steps.ts'
 import { ClientRequests } from './client-requests.ts'
 import { ClientSubscription, type Subscriber } from './client-subscription.ts'
@@ -312,6 +313,7 @@ export class ClientConversation {
   }
 
   #publishCore({ subject, reply, headers, payload }: NatsMessage): void {
+    invariant(!this.waits, 'no message overtakes one that is blocked')
     if (reply !== undefined && spaceOrControl.test(reply)) return
     if (reply !== undefined && subject === userInfoSubject) {
       const { payload: answer } = jsonReply(userInfo(this.#context.info, this.#caller.login?.user))

@@ -2,15 +2,17 @@
 // a client's messages go to client-conversation.ts, which is the next step of the write path, and an authenticated
 // peer's frames go to the mesh. The `-ERR` messages for clients follow those of nats-server, because several NATS client
 // libraries never reconnect after an unknown error. An exception while reading closes only that connection.
+
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
 import type { ByteLink, LinkHandlers, TlsSession } from '../../mesh/network.ts'
+import { invariant } from '../../observe/invariants.ts'
 import { ClientConversation } from './client-conversation.ts'
 import { connectRefusal, readConnectOptions } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
-import { Entrance, requiresLogin, type Sent } from './entrance.ts'
+import { Entrance, type Sent } from './entrance.ts'
 import { afterLastAnswer, awaitsLastAnswer } from './last-answer.ts'
 import { globalAccount } from './user-info.ts'
 
@@ -137,7 +139,7 @@ export class NatsConnection implements LinkHandlers {
       // A connection that an open node accepted may be in the middle of a message, or may not know that it must log in.
       const isFromOpenNode = !this.mustLogIn && this.#state.kind !== 'peer'
       const lacksLogin = conversation === undefined ? isFromOpenNode : this.isAnonymous
-      if (lacksLogin && requiresLogin(this.#context)) close()
+      if (lacksLogin && this.#context.guard.isLocked) close()
     } else if (conversation !== undefined && !this.#context.logins.isStillValid(authentication)) {
       this.#authentication = undefined
       this.#parser.close()
@@ -300,6 +302,7 @@ export class NatsConnection implements LinkHandlers {
   }
 
   #sendInfo(more: Readonly<Record<string, unknown>>): void {
+    invariant(this.#entrance.step !== 'upgrading', 'no INFO is sent during the TLS handshake')
     const { mode, isStrict } = this.#context.guard.current
     const own = {
       client_id: this.#clientId,
@@ -402,6 +405,12 @@ export class NatsConnection implements LinkHandlers {
 
   #becomeClient(authentication: Authentication | undefined): ClientConversation | undefined {
     const context = this.#context
+    invariant(this.#state.kind === 'entering', 'only a new connection becomes a client')
+    const needsLogin = this.mustLogIn && context.guard.isLocked
+    invariant(
+      !needsLogin || authentication !== undefined,
+      'a client of a locked node has logged in',
+    )
     if (this.#link.overFabric?.isForNodes) {
       const text = 'a client has used a stream that was opened for a node'
       context.strangerLog.warn('door.protocol-error', { from: this.#link.peer, kind: 'role', text })

@@ -7,6 +7,7 @@ import { sourceOf } from '../../access/fair-queue.ts'
 import type { Authentication, LoginResult } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import { type ByteLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
+import { invariant } from '../../observe/invariants.ts'
 import { authorizationViolation, credentialsOf } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 import { handshakeProblem, TlsUpgrade } from './tls-upgrade.ts'
@@ -16,7 +17,8 @@ export type Sent = Readonly<Record<string, unknown>>
 
 /**
  * In `waiting`, the other side has not yet shown whether it is a client or a node. In `upgrading`, the TLS handshake is
- * awaited or running, and nothing may be written. In `authenticating`, the password of the CONNECT in `sent` is being checked.
+ * awaited or running, and nothing may be written. In `authenticating`, the password of the CONNECT in `sent` is
+ * being checked.
  */
 type Step =
   | { readonly kind: 'waiting' }
@@ -65,7 +67,7 @@ export class Entrance {
     this.#parser = parser
     this.#events = events
     this.nonce = nonce
-    this.mustLogIn = requiresLogin(context)
+    this.mustLogIn = context.guard.isLocked
     this.offersTls = link.startTls !== undefined && context.certificate() !== undefined
   }
 
@@ -112,6 +114,12 @@ export class Entrance {
 
   /** Authenticates a client by its first CONNECT. */
   logIn(sent: Sent): void {
+    invariant(this.step === 'waiting', 'a connection logs in only once')
+    const { guard, logins } = this.#context
+    invariant(
+      !guard.current.isStrict || this.#tls !== undefined,
+      'a strict node reads credentials only over TLS',
+    )
     if (ownerField in sent) {
       this.#logInOwner(sent)
       return
@@ -121,14 +129,10 @@ export class Entrance {
     // Most results come at once, while the parser is still running. It is paused only for those that do not.
     let isLater = false
     const credentials = credentialsOf(sent, this.nonce)
-    authenticating.cancel = this.#context.logins.authenticate(
-      credentials,
-      this.#origin,
-      (result) => {
-        if (isLater) this.#events.attempt(() => this.#resumeWith(sent, result))
-        else this.#follow(sent, result)
-      },
-    )
+    authenticating.cancel = logins.authenticate(credentials, this.#origin, (result) => {
+      if (isLater) this.#events.attempt(() => this.#resumeWith(sent, result))
+      else this.#follow(sent, result)
+    })
     if (this.#step !== authenticating) return
     isLater = true
     this.#parser.pause()
@@ -216,6 +220,7 @@ export class Entrance {
     if (result === 'refused') this.#events.end('login-refused', authorizationViolation)
     else if (result === 'unchecked') this.#events.end('login-unjudged')
     else this.#events.admit(result === 'anonymous' ? undefined : result, sent)
+    invariant(this.step === 'over', 'the result of a login admits or ends the connection')
   }
 
   #leave(next: Step): void {
@@ -224,9 +229,4 @@ export class Entrance {
     if (previous.kind === 'upgrading') previous.upgrade.cancel()
     else if (previous.kind === 'authenticating') previous.cancel?.()
   }
-}
-
-export function requiresLogin({ guard }: DoorContext): boolean {
-  const { mode } = guard.current
-  return mode === 'locked' || mode === 'unknown'
 }

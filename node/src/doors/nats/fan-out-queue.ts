@@ -2,6 +2,7 @@
 // subscriptions of a connection, and writing it to all of them at once would delay heartbeats until an election starts.
 
 import type { Payer, TimeShares } from '../../access/time-shares.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 
 export class FanOutQueue {
   /** The size of the waiting writes. It counts towards the client's backlog, which bounds this queue. */
@@ -41,7 +42,7 @@ export class FanOutQueue {
 
   #drain(): void {
     while (this.#next < this.#writes.length) {
-      const { write, bytes } = this.#writes[this.#next++]!
+      const { write, bytes } = required(this.#writes[this.#next++], 'the queue has no gaps')
       this.bytes -= bytes
       write()
       if (this.#shares.isSpent) break
@@ -50,6 +51,7 @@ export class FanOutQueue {
       this.#writes = this.#writes.slice(this.#next)
       this.#next = 0
     }
-    if (!this.isEmpty) this.#shares.run(this.#payer, () => this.#drain())
+    if (this.isEmpty) invariant(this.bytes === 0, 'an empty queue counts no bytes')
+    else this.#shares.run(this.#payer, () => this.#drain())
   }
 }

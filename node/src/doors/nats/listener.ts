@@ -21,6 +21,7 @@ import {
   listenError,
   type Network,
 } from '../../mesh/network.ts'
+import { required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { parseAddress } from '../../text/address.ts'
 import { NatsConnection } from './connection.ts'
@@ -229,7 +230,8 @@ export class NatsDoor {
     const payload = chunksOf(encoder.encode(JSON.stringify(body)))
     const message = { subject, reply: undefined, headers: undefined, payload }
     for (const subscription of match.plain) subscription.deliver(message)
-    for (const members of match.queues.values()) members[0]!.deliver(message)
+    for (const members of match.queues.values())
+      required(members[0], 'a queue group has a member').deliver(message)
   }
 
   /** Stops accepting connections and tells clients about the other nodes. Existing connections stay open. */
@@ -259,7 +261,7 @@ export class NatsDoor {
         return
       }
       host.setTimer(step, dismissStepMs)
-      const free = left.filter(({ conversation }) => conversation!.requestsInWork === 0)
+      const free = left.filter(({ conversation }) => conversation?.requestsInWork === 0)
       for (const connection of free.slice(0, atOnce)) connection.end('shutdown')
     }
     step()

@@ -128,7 +128,8 @@ const sorts: Readonly<Record<string, (client: MonitoredClient) => number>> = {
 }
 
 function sortOf(name: string): (client: MonitoredClient) => number {
-  if (Object.hasOwn(sorts, name)) return sorts[name]!
+  const sort = Object.hasOwn(sorts, name) ? sorts[name] : undefined
+  if (sort !== undefined) return sort
   const detail = `sort must be one of ${Object.keys(sorts).join(', ')}, not ${JSON.stringify(name.slice(0, 100))}`
   throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
