@@ -1,7 +1,7 @@
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { planOfSeed, quorate, runPlan, temporaryFolder } from 'quorate/laboratory'
-import { afterAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 
 const folder = temporaryFolder('chaos-report')
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -15,12 +15,16 @@ const slices = () =>
     .split('\n')
     .map((line) => JSON.parse(line))
 
-test('slices go on behind each other, add up, and replay to the recorded hashes', {
-  timeout: timeoutMs,
-}, async () => {
+// The tests share this report, and none of them changes it.
+beforeAll(async () => {
   for (const options of ['--first-seed 6 --seeds 1', '--seeds 1', '--seeds 1 --kind sim-storage']) {
     expect(await chaos(`sim --report ${file} ${options}`)).toMatchObject({ exitCode: 0 })
   }
+}, timeoutMs)
+
+test('slices continue after each other, add up, and replay to the recorded hashes', {
+  timeout: timeoutMs,
+}, async () => {
   expect(slices()).toMatchObject([
     { kind: 'sim', firstSeed: 6, plans: 1 },
     { kind: 'sim', firstSeed: 7, plans: 1 },

@@ -1,5 +1,4 @@
-// Dead letters as programs meet them: their topic, replays and deletion. "case N" is a scenario from a
-// public bug report about another broker.
+// Dead letters as programs meet them: their topic, replays and deletion.
 import { type Message, TerminalError, topic, topics } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DeadLetterIndex } from '../../src/partition/dead-letters/dead-letter-index.ts'

@@ -1,4 +1,4 @@
-// How consumers begin and end. "case N" is a scenario from a public bug report about another broker.
+// How consumers begin and end.
 import { type Consumer, topic, topics } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { jobs, never, range, sceneOf } from './support/scene.ts'

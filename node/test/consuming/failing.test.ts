@@ -1,5 +1,4 @@
-// What follows when a handler throws or takes long. "case N" is a scenario from a public bug report about
-// another broker.
+// What follows when a handler throws or takes long.
 import { RetryAfterError, TerminalError, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { z } from 'zod'

@@ -1,4 +1,4 @@
-// `stream` with a group. "case N" is a scenario from a public bug report about another broker.
+// `stream` with a group.
 import type { ManualMessage } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { type Job, jobs, range, sceneOf } from './support/scene.ts'

@@ -1,5 +1,4 @@
-// Consumers while nodes and connections fail. "case N" is a scenario from a public bug report about another
-// broker. An unhandled rejection fails the run.
+// Consumers while nodes and connections fail. An unhandled rejection fails the run.
 
 import { runChaos } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'

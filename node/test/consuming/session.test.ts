@@ -1,5 +1,4 @@
-// What the core of the client says to nodes, and how it copes with links that lose things. "case N" is a
-// scenario from a public bug report about another broker.
+// What the core of the client says to nodes, and how it copes with links that lose things.
 import type { LinkMessage } from '@quorate/client/testing'
 import { maxPayloadBytes } from '@quorate/protocol'
 import { expect, test } from 'vitest'

@@ -1,5 +1,4 @@
-// Consumers with a store: which messages find a mark, and what their acks send. "case N" is a scenario from
-// a public bug report about another broker.
+// Consumers with a store: which messages find a mark, and what their acks send.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

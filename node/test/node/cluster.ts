@@ -2,6 +2,7 @@
 // bytes. Nothing runs by itself: a test lets time pass. What a node must never do (fail an actor, halt
 // a replica, end by itself) is collected and looked at by the test.
 
+import { readFileSync } from 'node:fs'
 import { noProbe, type Probe } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import { withMembers } from '@quorate/cli/common/plan-file'
@@ -34,7 +35,22 @@ import { type ClusterPlan, newPlan, planNode } from '../../src/storage/folder/pl
 import { formatNode } from '../../src/storage/offline/format.ts'
 import { TestClient, type TestLogin } from './client.ts'
 
-const defects = new Set(['actor.failed', 'handler.failed', 'partition.halted', 'metadata.halted'])
+const defects = new Set([
+  'actor.failed',
+  'door.connection-failed',
+  'door.handler-failed',
+  'handler.failed',
+  'partition.halted',
+  'metadata.halted',
+])
+/** The page that lists the events. The tests of the docs keep it equal to the events in the sources. */
+const eventReference = readFileSync(
+  new URL('../../../docs/reference/observability.md', import.meta.url),
+  'utf8',
+)
+const documentedEvents = new Set(
+  eventReference.match(/(?<=^\| `)[^`]+(?=` \| (?:info|warn|error))/gm),
+)
 const kib = 1024
 
 export interface TestClusterOptions {
@@ -250,7 +266,9 @@ export class TestCluster {
     )
   }
 
+  /** Throws if no such event exists, because a check for its absence could never fail. */
   events(name: string, event: string): LogRecord[] {
+    if (!documentedEvents.has(event)) throw new Error(`a node has no event ${event}`)
     return this.node(name).records.filter((record) => record.event === event)
   }
 

@@ -1,5 +1,4 @@
-// What handlers, batches and loops send together with their acks. "once case N" is a scenario from a public
-// bug report about another broker.
+// What handlers, batches and loops send together with their acks.
 import { type Message, topic } from '@quorate/client'
 import { runChaos } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'

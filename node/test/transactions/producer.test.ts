@@ -1,5 +1,4 @@
-// `producer.transaction` as programs use and misuse it. "once case N" is a scenario from a public bug report
-// about another broker.
+// `producer.transaction` as programs use and misuse it.
 import { type TransactionalSend, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { never, range } from '../consuming/support/scene.ts'

@@ -1,4 +1,3 @@
-// "case N" is a scenario from a public bug report about another library.
 import { type Client, type Message, postgresStore, type Topic, topic } from '@quorate/client'
 import type { Pool, PoolClient } from 'pg'
 import { PlannedCluster } from 'quorate/laboratory'

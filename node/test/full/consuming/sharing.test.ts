@@ -1,4 +1,4 @@
-// How members share records. "case N" is a scenario from a public bug report about another broker.
+// How members share records.
 import { topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { gapsOf, numbersOf, outOfOrder, range, sceneOf } from '../../consuming/support/scene.ts'
