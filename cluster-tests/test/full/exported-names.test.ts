@@ -24,7 +24,7 @@ const firstEntries = [
 describe('exported names', needs('git-history'), () => {
   beforeAll(() => {
     for (const release of releases) releasedProgram(release)
-  }, 120_000)
+  }, releases.length * 120_000)
 
   describe.each(releases)('of $commit', (release) => {
     function lost(namesOf: (file: string) => string[]): string[] {

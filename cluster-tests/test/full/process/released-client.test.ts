@@ -24,7 +24,7 @@ describe('with current nodes', needs('git-history'), () => {
 
     beforeAll(async () => {
       released = await ReleasedClient.connect(release, cluster.servers)
-    })
+    }, 120_000)
     afterAll(() => released?.stop())
 
     test.concurrent.each(workOf(release))('gets the exact result of: %s', async (work) => {
