@@ -26,7 +26,7 @@ export const storedTableSchema: Schema<StoredTable> = s.strict({
 
 /** Returns the table with its users sorted by name. */
 export function toStored({ index, locked, users }: AccessTable): StoredTable {
-  return { index, locked, users: [...users.keys()].sort().map((name) => users.get(name)!) }
+  return { index, locked, users: [...users.values()].sort((a, b) => (a.name < b.name ? -1 : 1)) }
 }
 
 export function fromStored({ index, locked, users }: StoredTable): AccessTable {

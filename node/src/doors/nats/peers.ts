@@ -15,6 +15,7 @@ import { type CallResult, invalidRequest, type Respond } from '../../api/request
 import { limits } from '../../limits/limits.ts'
 import type { PeerRequest } from '../../mesh/events.ts'
 import type { Mesh } from '../../mesh/mesh.ts'
+import { required } from '../../observe/invariants.ts'
 import { decodeReply, encodeRequest, type WireMessage } from './operations.ts'
 import {
   errorReply,
@@ -154,7 +155,12 @@ export class MeshPeers<Context> implements Peers {
     this.#options.mesh().request(node, subject, headers, payload, timeoutMs, (error, reply) => {
       // This callback runs inside the mesh's actor, which an exception from `done` must not crash.
       try {
-        done(reply === undefined ? { error: error!, isReply: false } : outcomeOf(reply))
+        if (reply !== undefined) done(outcomeOf(reply))
+        else
+          done({
+            error: required(error, 'a request ends with a reply or an error'),
+            isReply: false,
+          })
       } catch (defect) {
         this.#options.defect(subject, defect)
       }

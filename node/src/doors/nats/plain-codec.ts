@@ -34,6 +34,7 @@ import {
 } from '@quorate/protocol/private'
 import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
 import { utf8Text } from '../../text/encoding.ts'
 import type { Steps } from '../../text/steps.ts'
 import { jsonBodyInSteps, jsonReply, type WireReply, type WireRequest } from './wire.ts'
@@ -126,18 +127,18 @@ export function decodeMessage({ headers, payload: value }: WireReply): PlainMess
       ?.match(/^(.*):(.*)$/)
       ?.slice(1)
       .map((part) => Buffer.from(part, 'base64'))
-    const [name, text] = parts ?? plain.shift() ?? []
+    const [name, text = ''] = parts ?? plain.shift() ?? []
     if (name === undefined) continue
-    decoded[at] = { key: name.toString(), value: Buffer.from(text!) }
+    decoded[at] = { key: name.toString(), value: Buffer.from(text) }
     left -= 1
   }
   const message: PlainMessage = {
-    topic: headers[nextHeaders.topic]!,
+    topic: required(headers[nextHeaders.topic], 'a node names the topic of each message'),
     partition: Number(headers[nextHeaders.partition]),
     offset: Number(headers[nextHeaders.offset]),
     timestampMs: Number(headers[nextHeaders.timestamp]),
     attempt: Number(headers[nextHeaders.attempt]),
-    lease: leaseOf(parseApiSubject(headers[nextHeaders.ack]!)?.lease),
+    lease: leaseOf(parseApiSubject(headers[nextHeaders.ack] ?? '')?.lease),
     key:
       keyBase64 === undefined
         ? key === undefined
@@ -264,7 +265,8 @@ export function encodeAckReply(reply: PlainAckReply): WireReply {
 }
 
 export function decodeAckReply(reply: WireReply): PlainAckReply {
-  return reply.headers?.[nextHeaders.ack] === undefined ? { ok: true } : decodeMessage(reply)!
+  if (reply.headers?.[nextHeaders.ack] === undefined) return { ok: true }
+  return required(decodeMessage(reply), 'a reply with an ack subject has a message')
 }
 
 /** Encodes the reply to `receive`. Each message has the fields of `consume -o jsonl`, and the subject of its lease. */
