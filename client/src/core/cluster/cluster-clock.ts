@@ -4,6 +4,7 @@
 // transactions, delays and similar features.
 
 import { type ClockReply, type NodeAddress, QuorateError, transactionId } from '@quorate/protocol'
+import { matches, operations } from '@quorate/protocol/private'
 import type { Environment } from '../base/environment.ts'
 import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
@@ -178,7 +179,7 @@ export class ClusterClock {
       const isSlow = host.monotonicMs() - sentMs > clockLimits.clockErrorMs
       if (error?.retriable) {
         if (this.#waiters.size > 0) this.#read()
-      } else if (!isClockReply(reply)) this.#tell(refusal(error))
+      } else if (!matches(operations.clock.reply, reply)) this.#tell(refusal(error))
       else if (isSlow && !isRepeated) this.#read(true)
       else this.#set(reply, sentMs)
     })
@@ -200,12 +201,6 @@ export class ClusterClock {
   #tell(error?: QuorateError): void {
     for (const waiter of this.#waiters.list()) if (this.#waiters.delete(waiter)) waiter.done(error)
   }
-}
-
-function isClockReply(reply: unknown): reply is ClockReply {
-  const { nowMs, nodes } = Object(reply) as Partial<ClockReply>
-  if (!Number.isFinite(nowMs) || !Array.isArray(nodes)) return false
-  return nodes.every((node) => typeof node?.id === 'string' && typeof node.address === 'string')
 }
 
 function refusal(cause: QuorateError | undefined): QuorateError {

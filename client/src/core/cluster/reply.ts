@@ -1,13 +1,14 @@
 // Parses and validates the replies of nodes, without trusting that they are well formed.
+
 import {
   errorOfBody,
   headerNames,
   isLetterTopic,
   type LeaderEvent,
-  type LeaderReply,
   QuorateError,
   type Route,
 } from '@quorate/protocol'
+import { matches, operations, s } from '@quorate/protocol/private'
 import type { LinkMessage } from '../../transport/link.ts'
 
 const decoder = new TextDecoder()
@@ -54,45 +55,20 @@ export function withNeededRight(
   return new QuorateError(code, `${detail.slice(0, at)} ${lack}`)
 }
 
-const fields = (value: unknown): Record<string, unknown> | undefined =>
-  typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined
-
-const isCount = (value: unknown): value is number =>
-  Number.isSafeInteger(value) && Number(value) >= 0
+const leaderEvent = s.object<LeaderEvent>({
+  topicId: s.count,
+  partition: s.count,
+  term: s.count,
+  node: s.text,
+  address: s.text,
+})
 
 export function isLeaderEvent(value: unknown): value is LeaderEvent {
-  const event = fields(value)
-  return (
-    event !== undefined &&
-    isCount(event['topicId']) &&
-    isCount(event['partition']) &&
-    isCount(event['term']) &&
-    typeof event['node'] === 'string' &&
-    typeof event['address'] === 'string'
-  )
-}
-
-export function isLeaderReply(value: unknown): value is LeaderReply {
-  const reply = fields(value)
-  if (reply === undefined || !isCount(reply['term'])) return false
-  if (reply['leader'] === undefined) return true
-  const leader = fields(reply['leader'])
-  return typeof leader?.['node'] === 'string' && typeof leader['address'] === 'string'
+  return matches(leaderEvent, value)
 }
 
 export function isRoute(value: unknown): value is Route {
-  const route = fields(value)
-  if (route === undefined || !isCount(route['topicId'])) return false
-  const { partitions, nodes } = route
-  if (!Array.isArray(partitions) || partitions.length === 0 || !Array.isArray(nodes)) return false
-  return (
-    partitions.every((each, index) => {
-      const row = fields(each)
-      return row?.['partition'] === index && isCount(row['term'])
-    }) &&
-    nodes.every((each) => {
-      const row = fields(each)
-      return typeof row?.['id'] === 'string' && typeof row['address'] === 'string'
-    })
-  )
+  if (!matches(operations.route.reply, value)) return false
+  const { partitions } = value
+  return partitions.length > 0 && partitions.every(({ partition }, index) => partition === index)
 }

@@ -1,11 +1,13 @@
 // Detects leaders that do not answer. When a reply is `silenceMs` overdue, the client asks another node who
 // leads the request's partitions, and keeps asking while the request is in flight. The answer is passed to
 // routing.ts, which notifies the request's sender if the leader has changed. One timer serves all requests.
+
 import type { TimerHandle } from '@quorate/actors'
 import { apiSubject } from '@quorate/protocol'
+import { matches, operations } from '@quorate/protocol/private'
 import type { Environment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
-import { errorOfReply, isLeaderReply, jsonBytes, parseJson } from './reply.ts'
+import { errorOfReply, jsonBytes, parseJson } from './reply.ts'
 import type { Routing } from './routing.ts'
 
 export interface PartitionName {
@@ -104,7 +106,7 @@ export class SilenceWatch {
     this.#connections.request(address, apiSubject('leader'), body, silenceMs, (_failure, reply) => {
       if (reply === undefined || errorOfReply(reply) !== undefined) return
       const answer = parseJson(reply.payload)
-      if (!isLeaderReply(answer)) return
+      if (!matches(operations.leader.reply, answer)) return
       this.#routing.hint(topicId, partition, { term: answer.term, ...answer.leader })
     })
   }

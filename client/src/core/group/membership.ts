@@ -1,5 +1,6 @@
 // Joins one consumer to its group and makes it a member at every node that has a replica of one of its
 // topics. The membership follows topics that are created or deleted, and replicas that move.
+
 import {
   type JoinedTopic,
   type JoinReply,
@@ -7,7 +8,7 @@ import {
   QuorateError,
   replayPartition,
 } from '@quorate/protocol'
-import { hasWildcard } from '@quorate/protocol/private'
+import { hasWildcard, matches, s } from '@quorate/protocol/private'
 import { Alarm } from '../base/alarm.ts'
 import { Backoff } from '../base/backoff.ts'
 import { callApi } from '../cluster/calls.ts'
@@ -270,7 +271,7 @@ class Joining {
     const request = { verb: 'join', group, body } as const
     this.#giveUp = callApi(this.#parts.calls, request, deadlineMs, (error, reply) => {
       if (error !== undefined) this.#refused(error)
-      else if (isJoinReply(reply)) this.#joined(reply)
+      else if (matches(usableJoinReply, reply)) this.#joined(reply)
       else this.#listener.failed(new QuorateError('QUORATE_INTERNAL', 'unreadable answer to join'))
     })
   }
@@ -319,13 +320,12 @@ class Joining {
   }
 }
 
-function isJoinReply(reply: unknown): reply is JoinReply {
-  const topics = (reply as Partial<JoinReply> | null)?.topics
-  const isTopic = (each: Partial<JoinedTopic> | null): boolean =>
-    typeof each?.topic === 'string' &&
-    [each.topicId, each.groupId, each.revision].every(Number.isSafeInteger)
-  return Array.isArray(topics) && topics.every(isTopic)
-}
+/** The fields that the client relies on. The operation's own schema would refuse group settings of a newer version. */
+const usableJoinReply = s.inline({
+  topics: s.list(
+    s.inline({ topic: s.text, topicId: s.count, groupId: s.count, revision: s.count }),
+  ),
+})
 
 /**
  * Warns once when the members of a group start to disagree on its settings. Every node describes the mismatch

@@ -19,6 +19,7 @@ import {
   type SettleReply,
   type TakeReply,
 } from '@quorate/protocol'
+import { matches, s } from '@quorate/protocol/private'
 import { payloadChunks } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
 import { Backoff } from '../base/backoff.ts'
@@ -477,9 +478,11 @@ class SessionLine {
   }
 }
 
+/** Only the fields without which a session cannot continue, because an unreadable reply closes the connection. */
+const usableReply = s.inline({ answers: s.count, refused: s.list(s.inline({ member: s.count })) })
+
 function readSessionReply(bytes: Chunks): SessionReply {
-  const reply = parseJson(joinChunks(bytes)) as SessionReply | undefined
-  const isWhole = Number.isSafeInteger(reply?.answers) && Array.isArray(reply?.refused)
-  if (isWhole && reply!.refused.every((each) => Number.isSafeInteger(each?.member))) return reply!
+  const reply = parseJson(joinChunks(bytes))
+  if (matches(usableReply, reply)) return reply as SessionReply
   throw new Error('it is not a session reply')
 }

@@ -1,7 +1,9 @@
 // Obtains the producer id. It is requested when the first batch needs it, and again after the old id was
 // discarded. The cluster hands out ids from ranges that it has durably reserved, so no two producers ever
 // share one.
+
 import type { QuorateError } from '@quorate/protocol'
+import { matches, operations } from '@quorate/protocol/private'
 import { Backoff } from '../base/backoff.ts'
 import type { Environment } from '../base/environment.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
@@ -63,13 +65,12 @@ export class Identity {
         this.#refused(error)
         return
       }
-      const id = reply?.producerId
-      if (!Number.isSafeInteger(id) || Number(id) < 0) {
+      if (!matches(operations.producer.reply, reply)) {
         this.#failed(error ?? new Error('the reply contains no producer id'))
         return
       }
       this.#cancel = undefined
-      this.#producerId = Number(id)
+      this.#producerId = reply.producerId
       this.#backoff.reset()
       this.#ready()
     })
