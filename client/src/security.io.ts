@@ -1,6 +1,7 @@
 // Checks the options of `connect` that concern logins and TLS, and supplies the settings of each connection
 // attempt. It reads the credentials file again for each attempt, so that a program follows a rotation
 // without a restart.
+
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -14,7 +15,7 @@ import {
   secretLogin,
   whyNoCertificate,
 } from '@quorate/protocol/private'
-import { invalid, isGiven, text } from './common/arguments.ts'
+import { invalid, isGiven, isObject, text } from './common/arguments.ts'
 import { refuseUnknown } from './common/options.ts'
 import type { Servers } from './common/servers.ts'
 import { warn, warnOnce } from './common/warning.io.ts'
@@ -108,7 +109,7 @@ function credentialsReader(path: string, usesCa: boolean): () => Credentials {
 
 function tlsSettings(tls: unknown): TlsSettings {
   if (!isGiven(tls) || typeof tls === 'boolean') return {}
-  if (Object.prototype.toString.call(tls) !== '[object Object]') {
+  if (!isObject(tls)) {
     throw invalid('connect: tls must be true, false or an object such as { ca }')
   }
   refuseUnknown('connect: tls', tls, ['ca', 'servername'])

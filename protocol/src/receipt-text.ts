@@ -44,7 +44,7 @@ export function refusalText(
     case 'QUORATE_IDEMPOTENCY_MISMATCH':
       return `${name} has this key with a different value or record key; use each idempotency key for one event only, because it is kept for ${window}`
     case 'QUORATE_INVALID_ARGUMENT':
-      // The sender has checked the rest of the recurrence.
+      // The sender has validated everything except the time zone, which only the leader can check.
       if (recurrence === undefined || !('cron' in recurrence)) return name
       return `timeZone is ${shown(recurrence.timeZone)}, which the cluster does not know; use an IANA name like 'Europe/Berlin'`
     case 'QUORATE_HELD_FULL':

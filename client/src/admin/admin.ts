@@ -1,6 +1,7 @@
 // The public admin API, with one method for each operation. A method checks its arguments and sends its
 // request through call.ts. Longer checks, and procedures of several requests, are in the files beside
 // this one.
+
 import type {
   AlterRequest,
   CanStopReply,
@@ -32,9 +33,12 @@ import type {
 } from '@quorate/protocol'
 import { type DelayedRecord, nodeRequester, operationSender } from '@quorate/protocol/private'
 import {
+  checkOneOf,
   flag,
+  groupName,
   invalid,
   isGiven,
+  positionOf,
   shown,
   stepMsOfRate,
   text,
@@ -64,7 +68,6 @@ import {
   checkKeepsMarks,
   describeGroup,
   describeMembers,
-  groupName,
   type ResetGroupOptions,
   resetRequest,
   worstFirst,
@@ -79,7 +82,7 @@ import {
 } from './selection.ts'
 import { listParked, runSelection } from './selection-run.ts'
 import { alterable, checkUnderstood, type TopicSettings, topicRequest } from './topic-settings.ts'
-import { awaitUpgrade, findOrCreate, matchingTopics, partitionsOf, positionOf } from './topics.ts'
+import { awaitUpgrade, findOrCreate, matchingTopics, partitionsOf } from './topics.ts'
 import { findTraced, type TraceOptions } from './trace.ts'
 import { checkTransaction, decideTransaction, listTransactions } from './transactions.ts'
 
@@ -283,7 +286,7 @@ export class Admin {
   async offsets(topic: TopicName, options: OffsetsOptions): Promise<readonly PartitionOffset[]> {
     const name = topicName(topic)
     checkOptions('offsets', options, { ...callSettings, at: true, partitions: true })
-    const at = positionOf(options.at)
+    const at = positionOf('at', options.at)
     const partitions =
       partitionList(options.partitions) ?? (await partitionsOf(this.#core, name, options))
     const replies = partitions.map((partition) =>
@@ -578,8 +581,7 @@ export class Admin {
   async degrade(options: DegradeRequest & CallSettings): Promise<DegradeReply> {
     checkOptions('degrade', options, { ...callSettings, below: true })
     const { below } = options
-    if (!['normal', 'high', 'off'].includes(below))
-      throw invalid(`below is ${shown(below)}, not 'normal', 'high' or 'off'`)
+    checkOneOf('below', below, ['normal', 'high', 'off'])
     return adminCall(this.#core, { verb: 'degrade', body: { below } }, options)
   }
 
@@ -622,8 +624,7 @@ export class Admin {
   ): Promise<readonly InFlightRecord[]> {
     checkOptions('listInFlight', options, { ...callSettings, sort: true, limit: true })
     const sort = options.sort ?? 'attempts'
-    if (sort !== 'attempts' && sort !== 'age')
-      throw invalid(`sort is ${shown(sort)}, neither 'attempts' nor 'age'`)
+    checkOneOf('sort', sort, ['attempts', 'age'])
     const body = { sort, limit: wholeNumber('limit', options.limit ?? 100, 1, 500) }
     const request = { verb: 'group-inflight', group: groupName(group), body } as const
     return (await adminCall(this.#core, request, options)).records
@@ -674,9 +675,7 @@ export class Admin {
   ): Promise<readonly TransactionSummary[]> {
     checkOptions('listTransactions', options, { ...callSettings, state: true })
     const { state } = options
-    if (isGiven(state) && state !== 'open' && state !== 'unanswered') {
-      throw invalid(`state is ${shown(state)}, not 'open' or 'unanswered'`)
-    }
+    if (isGiven(state)) checkOneOf('state', state, ['open', 'unanswered'])
     return listTransactions(this.#core, { state: state ?? undefined }, options)
   }
 
@@ -701,9 +700,7 @@ export class Admin {
     options: CallSettings = {},
   ): Promise<'commit' | 'rollback'> {
     checkOptions('decideTransaction', options, callSettings)
-    if (decision !== 'commit' && decision !== 'rollback') {
-      throw invalid(`decision is ${shown(decision)}, not 'commit' or 'rollback'`)
-    }
+    checkOneOf('decision', decision, ['commit', 'rollback'])
     return decideTransaction(this.#core, id, decision, options)
   }
 }

@@ -10,14 +10,13 @@ import {
   QuorateError,
   type TakeDeadLetters,
 } from '@quorate/protocol'
-import { flag, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
+import { flag, groupName, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
 import { type CallSettings, callSettings, checkOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 import { topic, topicName } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
 import { adminCall, timeLeft } from './call.ts'
-import { groupName } from './groups.ts'
 
 /** Options of `admin.replayDeadLetters` and `admin.deleteDeadLetters`. */
 export type DeadLetterActionOptions = DeadLetterFilter &

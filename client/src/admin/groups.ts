@@ -1,5 +1,6 @@
 // Argument checks and paged requests for the admin calls on consumer groups. The nodes check the
 // cluster's own limits.
+
 import { isMap } from 'node:util/types'
 import {
   type Diagnosis,
@@ -7,13 +8,20 @@ import {
   type GroupReset,
   type GroupResetRequest,
   type GroupSummary,
-  groupNameRule,
   type MemberDescription,
   QuorateError,
-  validGroupName,
 } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
-import { flag, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
+import {
+  checkOneOf,
+  flag,
+  groupName,
+  invalid,
+  isGiven,
+  shown,
+  timeMs,
+  wholeNumber,
+} from '../common/arguments.ts'
 import { type CallSettings, callSettings, checkOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { groupLimits } from '../core/group/group-limits.ts'
@@ -46,11 +54,6 @@ export interface ResetGroupOptions extends CallSettings {
 const reportMs = groupLimits.sessionEveryMs + groupLimits.beatMs / 2
 const pollMs = 250
 
-export function groupName(group: unknown): string {
-  if (typeof group === 'string' && validGroupName(group)) return group
-  throw invalid(`group is ${shown(group)}; a group name must have ${groupNameRule}`)
-}
-
 export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
   checkOptions('resetGroup', options, {
     ...callSettings,
@@ -63,9 +66,7 @@ export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
   if (!isGiven(to) && !isGiven(orderBy)) {
     throw invalid("resetGroup needs the option `to` or `orderBy`, e.g. { to: 'earliest' }")
   }
-  if (isGiven(orderBy) && !['key', 'partition', 'none'].includes(orderBy)) {
-    throw invalid(`orderBy is ${shown(orderBy)}, not 'key', 'partition' or 'none'`)
-  }
+  if (isGiven(orderBy)) checkOneOf('orderBy', orderBy, ['key', 'partition', 'none'])
   return {
     ...(isGiven(to) ? { to: target(to) } : {}),
     ...(isGiven(orderBy) ? { orderBy } : {}),

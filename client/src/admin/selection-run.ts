@@ -1,6 +1,7 @@
 // Parks, forwards, replays, drops or lists the selected records of a group. It sends requests to each
 // partition's leader until that partition is finished, adds up the counts, and applies the rate limit. The
 // leaders store the progress, so a call can safely be interrupted at any moment.
+
 import {
   type ParkedRecord,
   QuorateError,
@@ -9,13 +10,12 @@ import {
 } from '@quorate/protocol'
 import { OffsetGaps } from '@quorate/protocol/private'
 import { pause } from '../common/abort.ts'
-import { flag, invalid, isGiven, shown } from '../common/arguments.ts'
+import { checkFunction, flag, groupName, isGiven } from '../common/arguments.ts'
 import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { randomName } from '../core/group/shared-parts.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 import { adminCall, timeLeft } from './call.ts'
-import { groupName } from './groups.ts'
 import { type Part, partsOf, type Selection, type SelectionOptions } from './selection.ts'
 
 interface Progress extends Part {
@@ -45,8 +45,7 @@ export async function runSelection(
   { to, stepMs }: { readonly to?: string; readonly stepMs?: number | undefined } = {},
 ): Promise<{ readonly count: number }> {
   const dryRun = flag('dryRun', options.dryRun)
-  if (isGiven(options.onProgress) && typeof options.onProgress !== 'function')
-    throw invalid(`onProgress is ${shown(options.onProgress)}, not a function`)
+  if (isGiven(options.onProgress)) checkFunction('onProgress', options.onProgress)
   const all = await partsOf(core, group, selection, options)
   // A group that consumes a pattern may also consume the topic `to`, to which records are forwarded. Skip
   // that topic. If the group has no other topic, the request is sent anyway, so that the node explains the

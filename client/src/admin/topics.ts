@@ -1,27 +1,12 @@
-// Implements the admin calls on topics that need several requests, or whose arguments must be converted.
-import {
-  type CreateRequest,
-  type OffsetsRequest,
-  QuorateError,
-  type TopicSummary,
-} from '@quorate/protocol'
+// Implements the admin calls on topics that need several requests.
+import { type CreateRequest, QuorateError, type TopicSummary } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
-import { checkSignal, invalid, isGiven, shown, timeMs } from '../common/arguments.ts'
+import { checkSignal, isGiven } from '../common/arguments.ts'
 import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { listMatching } from '../core/cluster/topic-pages.ts'
 import { adminCall, timeLeft } from './call.ts'
 import { checkSame, type TopicSettings } from './topic-settings.ts'
-
-export function positionOf(
-  at: 'earliest' | 'latest' | { readonly time: Date },
-): OffsetsRequest['at'] {
-  if (at === 'earliest' || at === 'latest') return at
-  if (typeof at === 'object' && at !== null && 'time' in at) {
-    return { timeMs: timeMs('at.time', at.time) }
-  }
-  throw invalid(`at is ${shown(at)}, not 'earliest', 'latest' or { time }`)
-}
 
 /**
  * Waits until the cluster reports its cluster time, which shows that it supports `idempotencyWindow`. An

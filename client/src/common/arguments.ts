@@ -3,7 +3,13 @@
 // variables supply them that way.
 
 import { isDate } from 'node:util/types'
-import { type HeaderFilter, rateStepMs } from '@quorate/protocol'
+import {
+  type GroupStart,
+  groupNameRule,
+  type HeaderFilter,
+  rateStepMs,
+  validGroupName,
+} from '@quorate/protocol'
 import { invalid, lastTimeMs, shown } from '@quorate/protocol/private'
 
 export { invalid, lastTimeMs, shown }
@@ -110,4 +116,29 @@ export function filterOf(filter: HeaderFilter, option = 'filter'): HeaderFilter 
     return [name, typeof wanted === 'string' ? wanted : values] as const
   })
   return Object.fromEntries(entries)
+}
+
+export function checkOneOf(name: string, value: unknown, choices: readonly string[]): void {
+  if (choices.includes(value as string)) return
+  const listed = choices.map((choice) => `'${choice}'`).join(', ')
+  throw invalid(`${name} is ${shown(value)}, not ${listed.replace(/, (?=[^,]*$)/, ' or ')}`)
+}
+
+/** `hint` continues the message "… not a function". */
+export function checkFunction(name: string, value: unknown, hint = ''): void {
+  if (typeof value !== 'function')
+    throw invalid(`${name} is ${shown(value)}, not a function${hint}`)
+}
+
+export function groupName(group: unknown): string {
+  if (typeof group === 'string' && validGroupName(group)) return group
+  throw invalid(`group is ${shown(group)}; a group name must have ${groupNameRule}`)
+}
+
+/** Validates a position in a partition. `hint` is appended to the error message. */
+export function positionOf(name: string, at: unknown, hint = ''): GroupStart {
+  if (at === 'earliest' || at === 'latest') return at
+  if (typeof at === 'object' && at !== null && 'time' in at)
+    return { timeMs: timeMs(`${name}.time`, at.time) }
+  throw invalid(`${name} is ${shown(at)}, not 'earliest', 'latest' or { time }${hint}`)
 }

@@ -1,25 +1,21 @@
 // The options of `consume`, and of `stream` with a group: their types, checks and defaults. The nodes
 // check the cluster's own limits on attempts, pauses and filters.
 
-import {
-  defaultRetry,
-  type GroupStart,
-  groupNameRule,
-  type Rate,
-  type RetryPolicy,
-  validGroupName,
-} from '@quorate/protocol'
+import { defaultRetry, type Rate, type RetryPolicy } from '@quorate/protocol'
 import { keepSettings } from '@quorate/protocol/private'
 import {
+  checkFunction,
+  checkOneOf,
   checkSignal,
   filterOf,
   flag,
+  groupName,
   invalid,
   isGiven,
   isObject,
+  positionOf,
   shown,
   stepMsOfRate,
-  timeMs,
   wholeNumber,
 } from '../common/arguments.ts'
 import { refuseGenerator } from '../common/callback.ts'
@@ -199,7 +195,6 @@ const ofGroup: KnownOptions<GroupOptions> = {
   diagnostics: true,
 }
 const ofStore = { store: true, idempotencyKey: true } as const
-const orders: readonly string[] = ['key', 'partition', 'none']
 const concurrencyMax = 100_000
 const batchMax = 10_000
 const needsGroup =
@@ -224,13 +219,9 @@ export function consumeSettings<Value>(
   })
   checkSignal('consume', options.signal)
   if (!isGiven(options.group)) throw invalid(needsGroup)
-  if (typeof handler !== 'function') {
-    throw invalid(`the handler is ${shown(handler)}, not a function; for a loop use client.stream`)
-  }
+  checkFunction('the handler', handler, '; for a loop use client.stream')
   refuseGenerator('the handler', handler)
-  if (isGiven(options.onError) && typeof options.onError !== 'function') {
-    throw invalid(`onError is ${shown(options.onError)}, not a function`)
-  }
+  if (isGiven(options.onError)) checkFunction('onError', options.onError)
   const settings = settingsOf(topic, options)
   const batch = wholeNumber('batch', options.batch ?? 1, 1, batchMax)
   if (batch > 1 && settings.retry.attempts === 1) {
@@ -244,11 +235,8 @@ export function consumeSettings<Value>(
 
 function checkStore(options: { store?: unknown; idempotencyKey?: unknown; batch?: unknown }): void {
   const { store, idempotencyKey, batch } = options
-  if (isGiven(idempotencyKey) && typeof idempotencyKey !== 'function') {
-    throw invalid(
-      `idempotencyKey is ${shown(idempotencyKey)}, not a function like (order) => order.id`,
-    )
-  }
+  if (isGiven(idempotencyKey))
+    checkFunction('idempotencyKey', idempotencyKey, ' like (order) => order.id')
   const hint = 'pass postgresStore(pool) or sqliteStore(database)'
   if (!isGiven(store)) {
     if (isGiven(idempotencyKey)) throw invalid(`idempotencyKey needs a store: ${hint}`)
@@ -272,21 +260,17 @@ export function groupStreamSettings(topic: string, options: GroupStreamOptions):
   checkNames('stream with a group', options, { ...ofGroup, until: true, signal: true })
   checkSignal('stream', options.signal)
   const { until } = options
-  if (isGiven(until) && until !== 'end') throw invalid(`until is ${shown(until)}, not 'end'`)
+  if (isGiven(until)) checkOneOf('until', until, ['end'])
   const keeps = keepSettings in options && { keepsSettings: true }
   return { ...settingsOf(topic, options), isLoop: true, untilEnd: until === 'end', ...keeps }
 }
 
 function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
-  const { group, rate, filter } = options
+  const { rate, filter } = options
   const diagnostics = flag('diagnostics', options.diagnostics)
-  if (typeof group !== 'string' || !validGroupName(group)) {
-    throw invalid(`group is ${shown(group)}; a group name must have ${groupNameRule}`)
-  }
+  const group = groupName(options.group)
   const orderBy = options.orderBy ?? 'key'
-  if (!orders.includes(orderBy)) {
-    throw invalid(`orderBy is ${shown(orderBy)}, not one of ${orders.join(', ')}`)
-  }
+  checkOneOf('orderBy', orderBy, ['key', 'partition', 'none'])
   if (isGiven(rate)) stepMsOfRate(rate)
   const timeout = options.timeout ?? '15m'
   const timeoutMs =
@@ -295,7 +279,11 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
   return {
     group,
     topic,
-    from: startOf(options.from ?? 'earliest'),
+    from: positionOf(
+      'from',
+      options.from ?? 'earliest',
+      '; admin.resetGroup moves a group to offsets',
+    ),
     orderBy,
     retry: retryOf(options.retry ?? {}),
     ...(isGiven(rate) ? { rate } : {}),
@@ -307,13 +295,6 @@ function settingsOf(topic: string, options: GroupOptions): ConsumerSettings {
     untilEnd: false,
     ...(diagnostics && { diagnostics }),
   }
-}
-
-function startOf(from: NonNullable<GroupOptions['from']>): GroupStart {
-  if (from === 'earliest' || from === 'latest') return from
-  if (typeof from === 'object' && 'time' in from) return { timeMs: timeMs('from.time', from.time) }
-  const shapes = "'earliest', 'latest' or { time }; admin.resetGroup moves a group to offsets"
-  throw invalid(`from is ${shown(from)}, not ${shapes}`)
 }
 
 function retryOf(retry: RetryOptions): RetryPolicy {

@@ -161,7 +161,7 @@ export class ClientCore {
   }
 
   topicDeleted(topic: string): void {
-    this.#routing.deleted(topic)
+    this.#routing.forget(topic)
   }
 
   /** Closes the client immediately. Close producers first if their buffered records should still be sent. */

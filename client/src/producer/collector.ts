@@ -1,16 +1,17 @@
 // The `send` function that a transaction's callback gets. It validates and encodes each value immediately,
 // and collects the records until the callback ends. One refused record fails the whole transaction,
 // even if the program catches the error. core/transact/ commits the records.
+
 import type { Clock } from '@quorate/actors'
 import { heldLimits, QuorateError } from '@quorate/protocol'
+import { sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { invalid, isGiven } from '../common/arguments.ts'
 import type { Duration } from '../common/duration.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
-import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
 import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
-import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
+import { checkOneTopic, checkValid, isLater, type Topic } from '../records/topic.ts'
 import { EncodedRecord, type SendOptions } from './send.ts'
 import type { TransactionSpans } from './send-spans.ts'
 import { checkSentValue } from './value-check.ts'
@@ -164,11 +165,6 @@ export class Collector {
       }),
     )
   }
-}
-
-function checkValid(topic: string, result: StandardSchemaV1.Result<unknown> | undefined): void {
-  if (result?.issues === undefined) return
-  throw new QuorateError('QUORATE_SCHEMA_INVALID', `${topic}: ${issuesText(result.issues)}`)
 }
 
 function checkTransactional(options: TransactionalSendOptions): void {

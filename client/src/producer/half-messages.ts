@@ -3,16 +3,17 @@
 // error leaves the message undecided. When the cluster asks about an undecided message, the program's `check`
 // receives the record, decoded in the same way as in a stream. Any answer that is not a decision counts as
 // `unknown`.
+
 import { type Decision, decodeBatch, QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
-import { checkSignal, invalid, shown } from '../common/arguments.ts'
+import { checkFunction, checkSignal, invalid, shown } from '../common/arguments.ts'
 import { refuseGenerator } from '../common/callback.ts'
 import { keptErrorText, verdictOf } from '../common/handler-errors.ts'
 import { checkOptions, endingSignal } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import type { Half, HoldOptions } from '../core/half/half.ts'
 import type { Asked, Checker, HalfMember } from '../core/half/half-member.ts'
-import { checkOneTopic, issuesText, type Topic } from '../records/topic.ts'
+import { checkOneTopic, checkValid, type Topic } from '../records/topic.ts'
 import { type StreamRecord, streamRecord } from '../stream/stream-record.ts'
 import { captureDetached, type Tracing } from '../tracing/tracing.ts'
 import { Collector, type TransactionalSendOptions } from './collector.ts'
@@ -61,9 +62,7 @@ function checkerOf<Value>(
       `producerGroup is ${shown(producerGroup)}, not 1 to 128 characters from A-Z a-z 0-9 . _ -`,
     )
   }
-  if (typeof check !== 'function') {
-    throw invalid(`check is ${shown(check)}, not a function that returns ${decisionsText}`)
-  }
+  checkFunction('check', check, ` that returns ${decisionsText}`)
   refuseGenerator('check', check)
   const inContext = captureDetached(tracing)
   const decide = async (asked: Asked): Promise<Decision> =>
@@ -86,9 +85,7 @@ async function messageOf<Value>(
   const record = decodeBatch(batch!)[0]!
   const decoded = record.value === null ? null : codec.decode(record.value)
   const checked = await schema?.['~standard'].validate(decoded)
-  if (checked?.issues !== undefined) {
-    throw new QuorateError('QUORATE_SCHEMA_INVALID', `${name}: ${issuesText(checked.issues)}`)
-  }
+  checkValid(name, checked)
   const value = (checked === undefined ? decoded : checked.value) as Value
   const { offset: _offset, topic: _topic, ...fields } = streamRecord(record, name, partition, value)
   return { ...fields, id, attempt }
@@ -180,7 +177,7 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
     const outcome = new Promise<Result>((resolve, reject) => {
       if (this.#closed)
         throw new QuorateError('QUORATE_CLOSED', 'halfMessages', { outcome: 'not-applied' })
-      if (typeof work !== 'function') throw invalid(`send: work is ${shown(work)}, not a function`)
+      checkFunction('send: work', work)
       refuseGenerator('send: work', work)
       checkSignal('send', signal)
       if (signal?.aborted) throw abortReason(signal, true)

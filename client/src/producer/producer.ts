@@ -1,15 +1,15 @@
 // The producer that a program holds. It checks and encodes a value when `send` is called (send.ts),
 // then gives the record to `ProducerCore`, which batches, sends and retries it. Records keep the order
 // of the calls, even when a schema validates asynchronously.
+
 import {
   type Compression,
   checkCompression,
   maxBatchBytes as largestBatchBytes,
-  QuorateError,
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { abortable } from '../common/abort.ts'
-import { invalid, shown, wholeNumber } from '../common/arguments.ts'
+import { checkOneOf, invalid, shown, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import {
   type CallSettings,
@@ -18,7 +18,7 @@ import {
   type KnownOptions,
 } from '../common/options.ts'
 import type { ProducerCore, ProducerSettings } from '../core/producer/producer-core.ts'
-import { checkOneTopic, isLater, issuesText, type Topic } from '../records/topic.ts'
+import { checkOneTopic, checkValid, isLater, type Topic } from '../records/topic.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { cancelDelayed, type TimerSelector, type TopicArgument } from './cancel.ts'
 import type { TransactionalSend } from './collector.ts'
@@ -347,7 +347,7 @@ export class Producer implements AsyncDisposable {
     const admission = (this.#admission ?? Promise.resolve())
       .then(() => validation)
       .then((result) => {
-        if (result?.issues !== undefined) throw schemaError(send.topic, result.issues)
+        checkValid(send.topic, result)
         send.start(this.#core)
       })
       .catch((error: unknown) => send.fail(error))
@@ -366,16 +366,10 @@ function validate(
 ): Validation | PromiseLike<Validation> | undefined {
   if (signal?.aborted) throw abortReason(signal, true)
   const validation = topic.schema?.['~standard'].validate(value)
-  if (!isLater(validation) && validation?.issues !== undefined)
-    throw schemaError(topic.name, validation.issues)
+  if (!isLater(validation)) checkValid(topic.name, validation)
   return validation
 }
 
-function schemaError(topic: string, issues: readonly StandardSchemaV1.Issue[]): QuorateError {
-  return new QuorateError('QUORATE_SCHEMA_INVALID', `${topic}: ${issuesText(issues)}`)
-}
-
-const compressions: readonly string[] = ['none', 'gzip', 'zstd']
 const known: KnownOptions<ProducerOptions & { store: unknown }> = {
   linger: true,
   deliveryTimeout: true,
@@ -402,9 +396,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
       `maxBufferedBytes is ${maxBufferedBytes}, but must be at least maxBatchBytes (${maxBatchBytes})`,
     )
   }
-  if (!compressions.includes(compression)) {
-    throw invalid(`compression is ${shown(compression)}, not one of ${compressions.join(', ')}`)
-  }
+  checkOneOf('compression', compression, ['none', 'gzip', 'zstd'])
   checkCompression(compression)
   const deliveryTimeoutMs = durationMs('deliveryTimeout', options.deliveryTimeout ?? '30s')
   const lingerMs = durationMs('linger', options.linger ?? 0)

@@ -1,7 +1,7 @@
 // The producer spans. Each send gets one, and its context travels in the record's headers. The headers are added
 // after the record is encoded, so they cannot change its key, its partition or its idempotency hashes.
 import type { RecordHeader } from '@quorate/protocol'
-import { sizeOf, sizeRefusal } from '../core/producer/record-size.ts'
+import { sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import type { Attributes } from '../tracing/api.ts'
 import type { Failure, StartedSpan, Tracing } from '../tracing/tracing.ts'
 import type { DelayedSendResult, EncodedRecord, Send, SendResult } from './send.ts'

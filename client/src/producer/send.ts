@@ -20,7 +20,15 @@ import {
   timerKey,
   ttlMsOf,
 } from '@quorate/protocol/private'
-import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
+import {
+  checkSignal,
+  invalid,
+  isGiven,
+  isObject,
+  shown,
+  timeMs,
+  wholeNumber,
+} from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
 import { warnOnce } from '../common/warning.io.ts'
@@ -323,8 +331,7 @@ function valueBytes(topic: Topic<never, unknown>, value: unknown): Uint8Array | 
 const textOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
 function headerList(headers: Readonly<Record<string, string | Uint8Array>>): RecordHeader[] {
-  const isPlain = Object.prototype.toString.call(headers) === '[object Object]'
-  if (!isPlain) {
+  if (!isObject(headers)) {
     const detail = `headers are ${shown(headers)}, not an object whose values are strings or bytes`
     throw invalid(detail)
   }

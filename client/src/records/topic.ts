@@ -1,5 +1,6 @@
 // Describes a topic to the client: its name, the type of its values, their codec and their key. A
 // description creates nothing in the cluster, and belongs to no client.
+
 import {
   isLetterTopic,
   QuorateError,
@@ -9,7 +10,7 @@ import {
   validTopicPattern,
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { invalid, isGiven, shown } from '../common/arguments.ts'
+import { checkFunction, invalid, isGiven, shown } from '../common/arguments.ts'
 import { checkOptions } from '../common/options.ts'
 import { type Codec, type CodecName, codecs } from './codec.ts'
 
@@ -171,9 +172,7 @@ function described(name: string, options: AnyTopicOptions): Topic<never, unknown
   if (isGiven(schema) && typeof schema['~standard']?.validate !== 'function') {
     throw invalid(`schema of ${name} is ${shown(schema)}, not a Standard Schema`)
   }
-  if (isGiven(key) && typeof key !== 'function') {
-    throw invalid(`key of ${name} is ${shown(key)}, not a function from a value to its key`)
-  }
+  if (isGiven(key)) checkFunction(`key of ${name}`, key, ' from a value to its key')
   return description
 }
 
@@ -237,4 +236,13 @@ export function issuesText(issues: readonly StandardSchemaV1.Issue[]): string {
     return at.length === 0 ? message : `${at.join('.')}: ${message}`
   })
   return issues.length > 3 ? `${shown.join('; ')}; …` : shown.join('; ')
+}
+
+/** Throws QUORATE_SCHEMA_INVALID if the schema of the topic has refused a value. */
+export function checkValid<Value>(
+  topic: string,
+  result: StandardSchemaV1.Result<Value> | undefined,
+): asserts result is StandardSchemaV1.SuccessResult<Value> | undefined {
+  if (result?.issues === undefined) return
+  throw new QuorateError('QUORATE_SCHEMA_INVALID', `${topic}: ${issuesText(result.issues)}`)
 }

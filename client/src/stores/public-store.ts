@@ -1,7 +1,8 @@
 // Adapts between the public `DatabaseStore` interface and the richer `CalledStore` that producers
 // need. The built-in stores are exposed as the former, and custom stores are wrapped as the latter.
+
 import { QuorateError } from '@quorate/protocol'
-import { invalid, shown, text, wholeNumber } from '../common/arguments.ts'
+import { checkFunction, invalid, shown, text, wholeNumber } from '../common/arguments.ts'
 import { type Caller, forProcess, inTime, unlessAborted } from './caller.ts'
 import { type CalledStore, keptText, repeating } from './sql-store.ts'
 import type { DatabaseStore, Store, StoreEntry, StoreResult } from './store.ts'
@@ -29,7 +30,7 @@ export function publicOnce<Tx>(called: CalledOnce<Tx>): Store<Tx> {
         signature: keptText('signature', entry.signature),
         waitMs: wholeNumber('waitMs', entry.waitMs),
       }
-      if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+      checkFunction('work', work)
       return called(checked, { work }, caller)
     })
   ownOnces.set(once, called)

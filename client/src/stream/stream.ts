@@ -1,6 +1,7 @@
 // Delivers the records of a topic as an AsyncIterable, without a group. The stream takes batches from
 // `ReaderCore` when the loop asks for a record, decodes and validates their records one by one, skips expired
 // records, and ends with the first error.
+
 import { isMap } from 'node:util/types'
 import {
   type DecodedRecord,
@@ -11,7 +12,15 @@ import {
   type RecordHeader,
 } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { checkSignal, invalid, isGiven, shown, timeMs, wholeNumber } from '../common/arguments.ts'
+import {
+  checkOneOf,
+  checkSignal,
+  invalid,
+  isGiven,
+  shown,
+  timeMs,
+  wholeNumber,
+} from '../common/arguments.ts'
 import { DecodeFailedError } from '../common/errors.ts'
 import { checkOptions, type KnownOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
@@ -323,10 +332,8 @@ export function readerSettings(topic: string, options: StreamOptions): ReaderSet
   checkOptions('stream', options, known)
   checkSignal('stream', options.signal)
   const { from, until, overtaken, partitions, key } = options
-  if (isGiven(until) && until !== 'end') throw invalid(`until is ${shown(until)}, not 'end'`)
-  if (isGiven(overtaken) && overtaken !== 'fail' && overtaken !== 'skip') {
-    throw invalid(`overtaken is ${shown(overtaken)}, neither 'fail' nor 'skip'`)
-  }
+  if (isGiven(until)) checkOneOf('until', until, ['end'])
+  if (isGiven(overtaken)) checkOneOf('overtaken', overtaken, ['fail', 'skip'])
   const start = startFrom(isGiven(from) ? from : 'earliest')
   const isOne = typeof from === 'object' && from !== null && 'partition' in from
   if (isOne && isGiven(partitions))

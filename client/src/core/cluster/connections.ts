@@ -372,12 +372,8 @@ export class Connections {
 
   #lost(peer: Peer, error: Error | undefined): void {
     const { host, limits } = this.#environment
-    this.#clearTimer(peer)
-    peer.generation += 1
+    this.#reset(peer)
     peer.state = 'waiting'
-    peer.link = undefined
-    peer.giveUp = undefined
-    peer.wanted = false
     peer.lastError = error
     const { generation } = peer
     peer.timer = host.setTimer(() => {

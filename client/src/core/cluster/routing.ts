@@ -150,10 +150,6 @@ export class Routing {
     this.#entry(topic).createdUntilMs = host.monotonicMs() + limits.createdTopicMs
   }
 
-  deleted(topic: string): void {
-    this.#forget(topic)
-  }
-
   close(): void {
     this.#closed = true
     for (const entry of this.#entries.values()) this.#clearTimer(entry)
@@ -258,11 +254,11 @@ export class Routing {
   }
 
   #failed(entry: Entry, error: QuorateError): void {
-    this.#forget(entry.topic)
+    this.forget(entry.topic)
     this.#listener.routeFailed(entry.topic, error)
   }
 
-  #forget(topic: string): void {
+  forget(topic: string): void {
     const entry = this.#entries.get(topic)
     if (entry === undefined) return
     this.#clearTimer(entry)

@@ -2,18 +2,13 @@
 // leads the request's partitions, and keeps asking while the request is in flight. The answer is passed to
 // routing.ts, which notifies the request's sender if the leader has changed. One timer serves all requests.
 
-import type { TimerHandle } from '@quorate/actors'
-import { apiSubject } from '@quorate/protocol'
+import { apiSubject, type PartitionName } from '@quorate/protocol'
 import { matches, operations } from '@quorate/protocol/private'
+import { Alarm } from '../base/alarm.ts'
 import type { Environment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, jsonBytes, parseJson } from './reply.ts'
 import type { Routing } from './routing.ts'
-
-export interface PartitionName {
-  readonly topicId: number
-  readonly partition: number
-}
 
 /** A request in flight. If it has no reply by the monotonic time `dueMs`, the client checks for a new leader. */
 export interface Watched {
@@ -28,21 +23,18 @@ export class SilenceWatch {
   readonly #connections: Connections
   readonly #routing: Routing
   readonly #watched = new Set<Watched>()
-  #timer: TimerHandle | undefined
-  #armedForMs = 0
+  readonly #alarm: Alarm
 
   constructor(environment: Environment, connections: Connections, routing: Routing) {
     this.#environment = environment
     this.#connections = connections
     this.#routing = routing
+    this.#alarm = new Alarm(environment.host, () => this.#tick())
   }
 
   watch(request: Watched): void {
     this.#watched.add(request)
-    // If the timer is set to fire before this request is due, leave it: it is rescheduled when it fires.
-    if (this.#timer !== undefined && request.dueMs >= this.#armedForMs) return
-    this.#disarm()
-    this.#arm(request.dueMs)
+    this.#alarm.at(request.dueMs)
   }
 
   forget(request: Watched): void {
@@ -51,22 +43,10 @@ export class SilenceWatch {
 
   close(): void {
     this.#watched.clear()
-    this.#disarm()
-  }
-
-  #arm(dueMs: number): void {
-    const { host } = this.#environment
-    this.#armedForMs = dueMs
-    this.#timer = host.setTimer(() => this.#tick(), Math.max(dueMs - host.monotonicMs(), 0))
-  }
-
-  #disarm(): void {
-    if (this.#timer !== undefined) this.#environment.host.clearTimer(this.#timer)
-    this.#timer = undefined
+    this.#alarm.clear()
   }
 
   #tick(): void {
-    this.#timer = undefined
     const { host, limits } = this.#environment
     const nowMs = host.monotonicMs()
     let nextMs = Number.POSITIVE_INFINITY
@@ -81,7 +61,7 @@ export class SilenceWatch {
       }
       nextMs = Math.min(nextMs, request.dueMs)
     }
-    if (nextMs !== Number.POSITIVE_INFINITY) this.#arm(nextMs)
+    this.#alarm.at(nextMs)
     this.#ask([...asked.values()])
   }
 

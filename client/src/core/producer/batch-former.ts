@@ -2,9 +2,10 @@
 // and sequence numbers. Records with a delay, an idempotency key or a time to live also need cluster time,
 // which older nodes do not report. While a batch waits for the producer id or cluster time, the lane's later
 // records wait too, so order is kept.
-import { type Compression, encodeBatch, QuorateError } from '@quorate/protocol'
+import { type Compression, QuorateError, type RecordInput } from '@quorate/protocol'
 import { timersLevel } from '@quorate/protocol/private'
 import type { Environment } from '../base/environment.ts'
+import { encodeToFit } from '../base/outgoing-record.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { bundleBytes, needsBundle } from './bundle.ts'
@@ -140,19 +141,12 @@ function formBatch(
     producerId: numbering.producerId,
     producerEpoch: numbering.epoch,
     baseSequence: numbering.nextSequence,
+    compression,
   }
-  const encode = (): Uint8Array => {
-    const records = entries.map((entry) => (moment ? timed(entry, moment) : entry).record)
-    try {
-      return encodeBatch(records, { ...fields, compression })
-    } catch (error) {
-      // Incompressible data can grow beyond the size limit when compressed, but it fits uncompressed.
-      if (compression === 'none' || !(error instanceof QuorateError)) throw error
-      return encodeBatch(records, fields)
-    }
-  }
+  const records = (): RecordInput[] =>
+    entries.map((entry) => (moment ? timed(entry, moment) : entry).record)
   const isBundle = moment !== undefined && entries.some(needsBundle)
-  const bytes = isBundle ? bundleBytes(entries, { ...fields, compression }, moment) : encode()
+  const bytes = isBundle ? bundleBytes(entries, fields, moment) : encodeToFit(records(), fields)
   for (const entry of entries) entry.state = 'sent'
   return {
     topicId: lane.topicId,

@@ -98,8 +98,8 @@ export interface Batch {
 const noBytes = new Uint8Array(0)
 
 /**
- * Drops the records and bytes of a settled batch, so that a minor garbage collection can free them. V8 replaces the
- * table of a busy Map again and again, and each discarded table keeps its contents alive until a full collection.
+ * Drops the records and bytes of a settled batch, so that a minor garbage collection can free them. Removing the batch
+ * from its Map is not enough, because a Map's discarded tables keep old batches alive until a full collection.
  */
 export function emptyBatch(batch: Batch): void {
   batch.entries.length = 0

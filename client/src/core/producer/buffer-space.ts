@@ -1,5 +1,7 @@
 // Backpressure for a producer: the limit on buffered bytes, and the sends that wait for space.
-import type { Host, TimerHandle } from '@quorate/actors'
+
+import type { Host } from '@quorate/actors'
+import { Alarm } from '../base/alarm.ts'
 import { Queue } from '../base/queue.ts'
 import type { Entry } from './batch.ts'
 
@@ -38,13 +40,14 @@ export class WaitingSends {
   readonly #late: (entries: readonly Entry[]) => void
   readonly #entries = new Queue<Entry>()
   /** The timer for the deadline of the first waiting send. */
-  #timer: TimerHandle | undefined
+  readonly #alarm: Alarm
 
   /** `late` is called with the sends that have waited for `timeoutMs`, which may be infinite. */
   constructor(host: Host, timeoutMs: number, late: (entries: readonly Entry[]) => void) {
     this.#host = host
     this.#timeoutMs = timeoutMs
     this.#late = late
+    this.#alarm = new Alarm(host, () => this.#expire())
   }
 
   get length(): number {
@@ -59,7 +62,7 @@ export class WaitingSends {
     this.#entries.push(entry)
     if (this.#timeoutMs === Number.POSITIVE_INFINITY) return
     entry.deadlineMs = this.#host.monotonicMs() + this.#timeoutMs
-    if (this.#timer === undefined) this.#arm()
+    this.#alarm.at(this.first!.deadlineMs)
   }
 
   take(): Entry | undefined {
@@ -72,22 +75,17 @@ export class WaitingSends {
 
   /** Removes and returns all waiting sends. */
   clear(): Entry[] {
-    if (this.#timer !== undefined) this.#host.clearTimer(this.#timer)
-    this.#timer = undefined
+    this.#alarm.clear()
     const all = [...this.#entries]
     this.#entries.filter(() => false)
     return all
   }
 
-  #arm(): void {
-    const delayMs = Math.max(this.first!.deadlineMs - this.#host.monotonicMs(), 1)
-    this.#timer = this.#host.setTimer(() => {
-      this.#timer = undefined
-      const late: Entry[] = []
-      const nowMs = this.#host.monotonicMs()
-      while (this.first !== undefined && this.first.deadlineMs <= nowMs) late.push(this.take()!)
-      if (late.length > 0) this.#late(late)
-      if (this.length > 0 && this.#timer === undefined) this.#arm()
-    }, delayMs)
+  #expire(): void {
+    const late: Entry[] = []
+    const nowMs = this.#host.monotonicMs()
+    while (this.first !== undefined && this.first.deadlineMs <= nowMs) late.push(this.take()!)
+    if (late.length > 0) this.#late(late)
+    if (this.first !== undefined) this.#alarm.at(this.first.deadlineMs)
   }
 }

@@ -17,6 +17,7 @@ import {
   type RecordInput,
 } from '@quorate/protocol'
 import { delayedBundleBytesMax, noProducer, refusalText } from '@quorate/protocol/private'
+import { encodeToFit } from '../base/outgoing-record.ts'
 import type { Target } from '../transact/sender.ts'
 import type { Entry, Gathering } from './batch.ts'
 import { type Moment, timed } from './timed-record.ts'
@@ -69,13 +70,8 @@ export function bundleBytes(
 function batchOf(record: RecordInput, compression: Compression): Uint8Array {
   const plain = encodeBatch([record], noProducer)
   if (compression === 'none' || plain.byteLength < compressedBytesMin) return plain
-  try {
-    const compressed = encodeBatch([record], { ...noProducer, compression })
-    return compressed.byteLength < plain.byteLength ? compressed : plain
-  } catch (error) {
-    if (error instanceof QuorateError) return plain
-    throw error
-  }
+  const compressed = encodeToFit([record], { ...noProducer, compression })
+  return compressed.byteLength < plain.byteLength ? compressed : plain
 }
 
 export interface BundleAnswer {

@@ -1,6 +1,7 @@
 // The callback-based core of one idempotent producer. It admits records within the buffer limit, chooses
 // their partitions, queues them in lanes (one per partition) and enforces the delivery deadline. Once per
 // event loop iteration, it passes the lanes that may have something to send to delivery.ts.
+
 import type { Random, TimerHandle } from '@quorate/actors'
 import {
   type Compression,
@@ -8,8 +9,9 @@ import {
   partitionForKey,
   QuorateError,
 } from '@quorate/protocol'
-import { partitionForIdempotency } from '@quorate/protocol/private'
+import { partitionForIdempotency, sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
+import type { ClientLimits } from '../../common/limits.ts'
 import { Backoff } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
@@ -25,7 +27,6 @@ import { Delivery } from './delivery.ts'
 import { FlushSpans } from './flush-spans.ts'
 import { Identity } from './identity.ts'
 import { Lane } from './lane.ts'
-import { sendRefusal, sizeOf } from './record-size.ts'
 import { TransactionQueue } from './transaction-queue.ts'
 
 export interface ProducerSettings {
@@ -582,4 +583,18 @@ function obstacleOf(lane: Lane, { routing, connections }: CoreParts): Error {
   if (address === undefined) return lane.lastError ?? new Error('no leader is known')
   if (!connections.isOpen(address)) return new Error(`no connection to the leader at ${address}`)
   return lane.lastError ?? new Error(`the leader at ${address} did not answer`)
+}
+
+function sendRefusal(
+  sizeBytes: number,
+  waiting: number,
+  { waitingSends }: ClientLimits,
+): QuorateError | undefined {
+  const tooLarge = sizeRefusal(sizeBytes)
+  if (tooLarge !== undefined) return tooLarge
+  if (waiting < waitingSends) return undefined
+  return new QuorateError(
+    'QUORATE_OVERLOADED',
+    `${waitingSends} sends are already waiting for buffer space`,
+  )
 }

@@ -2,6 +2,7 @@
 // keeps one long poll open for each partition while the buffer has room, and follows leader changes. It returns
 // batches in arrival order, which is offset order within a partition, with no duplicates. stream.ts decodes the
 // batches.
+
 import type { TimerHandle } from '@quorate/actors'
 import {
   apiSubject,
@@ -9,6 +10,7 @@ import {
   type Chunks,
   decodeFetchReply,
   type ErrorCode,
+  emptyChunks,
   encodeFetchRequest,
   errorByCode,
   type FetchReply,
@@ -107,7 +109,7 @@ export class ReaderCore {
     this.#startTimer = host.setTimer(() => {
       if (settings.from.kind === 'beginning') return
       const detail = `no route to ${settings.topic} after ${limits.streamStartMs} ms`
-      this.#fail(new QuorateError('QUORATE_TIMEOUT', detail))
+      this.failed(new QuorateError('QUORATE_TIMEOUT', detail))
     }, limits.streamStartMs)
     // Start in the next event loop iteration, so that no listener is called before the
     // constructor has returned.
@@ -189,7 +191,7 @@ export class ReaderCore {
       this.#advanceAll()
     } else if (readers.some((reader) => reader.confirmed)) {
       const detail = `${route.topic} was deleted; a new topic has its name`
-      this.#fail(new QuorateError('QUORATE_UNKNOWN_TOPIC', detail))
+      this.failed(new QuorateError('QUORATE_UNKNOWN_TOPIC', detail))
     } else {
       // The topic had already been recreated when this reader began with a stale route. Restart on the new
       // topic.
@@ -203,12 +205,8 @@ export class ReaderCore {
     return this.#partitions?.some((reader) => reader.unknown) ?? false
   }
 
-  failed(error: QuorateError): void {
-    this.#fail(error)
-  }
-
   topicFailed(topic: string, error: QuorateError): void {
-    if (topic === this.#settings.topic) this.#fail(withNeededRight(error, 'consume', topic))
+    if (topic === this.#settings.topic) this.failed(withNeededRight(error, 'consume', topic))
   }
 
   #begin(route: TopicRoute): void {
@@ -219,7 +217,7 @@ export class ReaderCore {
     const missing = this.#missing(route)
     if (missing !== undefined) {
       const detail = `${route.topic} has no partition ${missing}`
-      this.#fail(new QuorateError('QUORATE_INVALID_ARGUMENT', detail))
+      this.failed(new QuorateError('QUORATE_INVALID_ARGUMENT', detail))
       return
     }
     this.#partitions = partitionsToRead(this.#settings, route).map((number) => {
@@ -249,7 +247,7 @@ export class ReaderCore {
         return
       }
       if (error !== undefined) {
-        this.#fail(error)
+        this.failed(error)
         return
       }
       this.#unresolved -= 1
@@ -309,7 +307,7 @@ export class ReaderCore {
     const problem = connections.neverReached(address)
     if (problem === undefined) return
     const where = `the leader of ${this.#settings.topic}/${reader.partition} at ${problem}`
-    this.#fail(new QuorateError('QUORATE_CONNECTION_FAILED', where))
+    this.failed(new QuorateError('QUORATE_CONNECTION_FAILED', where))
   }
 
   #fetch(reader: PartitionReader, address: string, nowMs: number): void {
@@ -369,7 +367,7 @@ export class ReaderCore {
       }
     } catch (error) {
       const detail = `${this.#settings.topic}/${reader.partition} offset ${reader.position}`
-      this.#fail(new QuorateError('QUORATE_CORRUPT_BATCH', detail, { cause: error }))
+      this.failed(new QuorateError('QUORATE_CORRUPT_BATCH', detail, { cause: error }))
       return
     }
     reader.aheadSinceMs = undefined
@@ -394,7 +392,7 @@ export class ReaderCore {
       return
     }
     if (!errorByCode(code).retriable && code !== 'QUORATE_UNKNOWN_TOPIC') {
-      this.#fail(withNeededRight(new QuorateError(code, reply.detail), 'consume', reader.topic))
+      this.failed(withNeededRight(new QuorateError(code, reply.detail), 'consume', reader.topic))
       return
     }
     const leader = routing.leader(topicId, partition)?.address
@@ -429,7 +427,7 @@ export class ReaderCore {
       }
     }
     const range = { startOffset, endOffset }
-    this.#fail(
+    this.failed(
       new OffsetOutOfRangeError(reader.topic, reader.partition, offset, range, reply.detail),
     )
   }
@@ -439,7 +437,7 @@ export class ReaderCore {
     if (reader.retryAtMs <= nowMs) reader.retryAtMs = nowMs + reader.backoff.next()
   }
 
-  #fail(error: QuorateError): void {
+  failed(error: QuorateError): void {
     if (this.#closed) return
     this.close()
     this.#listener.failed(error)
@@ -713,7 +711,6 @@ function fetchReplyOf(message: LinkMessage): FetchReply | undefined {
     return undefined
   }
   const { code, detail } = error
-  const batches = { pieces: [], byteLength: 0 }
-  const base = { error: code, highWatermark: -1, logStartOffset: -1, batches }
+  const base = { error: code, highWatermark: -1, logStartOffset: -1, batches: emptyChunks }
   return detail === undefined ? base : { ...base, detail }
 }

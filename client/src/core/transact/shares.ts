@@ -7,17 +7,15 @@ import {
   type Chunks,
   type Compression,
   chunksOf,
-  encodeBatch,
   type HeldPart,
   heldLimits,
   maxBatchBytes,
   murmur2,
   partitionForKey,
-  QuorateError,
   recordByteLength,
 } from '@quorate/protocol'
-import { noProducer, tagBatch } from '@quorate/protocol/private'
-import type { OutgoingRecord } from '../base/outgoing-record.ts'
+import { invalid, noProducer, tagBatch } from '@quorate/protocol/private'
+import { encodeToFit, type OutgoingRecord } from '../base/outgoing-record.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import type { Target } from './sender.ts'
@@ -144,18 +142,8 @@ function encode(share: Share, compression: Compression): void {
 }
 
 function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
-  try {
-    const batch = encodeBatch(records, { ...noProducer, compression })
-    const name = records[0]?.name
-    if (name !== undefined) tagBatch(batch, name)
-    return batch
-  } catch (error) {
-    // Incompressible data can grow beyond the size limit when compressed, but it fits uncompressed.
-    if (compression === 'none') throw error
-    return encodePart(records, 'none')
-  }
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  const batch = encodeToFit(records, { ...noProducer, compression })
+  const name = records[0]?.name
+  if (name !== undefined) tagBatch(batch, name)
+  return batch
 }

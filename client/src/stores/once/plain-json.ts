@@ -1,8 +1,9 @@
 // Serialises the input and the result of `runOnce` as JSON. A value that is not plain JSON, such as a Date or
 // NaN, causes an error that names its path, because two different inputs must never look alike. Input is
 // written in the canonical form of RFC 8785, except that a lone surrogate is escaped instead of refused.
+
 import { createHash } from 'node:crypto'
-import { invalid, shown } from '../../common/arguments.ts'
+import { invalid, isObject, shown } from '../../common/arguments.ts'
 import { storeLimits } from '../store-limits.ts'
 
 const chunkLength = 16_384
@@ -138,7 +139,7 @@ class JsonWriter {
  * without a prototype (as from query parsers).
  */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
-  if (Object.prototype.toString.call(value) !== '[object Object]') return false
+  if (!isObject(value)) return false
   const prototype: object | null = Object.getPrototypeOf(value)
   if (prototype === null || prototype === Object.prototype) return true
   return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0

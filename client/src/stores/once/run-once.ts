@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { QuorateError } from '@quorate/protocol'
-import { invalid, isGiven, shown, text } from '../../common/arguments.ts'
+import { checkFunction, invalid, isGiven, shown, text } from '../../common/arguments.ts'
 import { refuseGenerator } from '../../common/callback.ts'
 import { type Duration, durationMs, durationText } from '../../common/duration.ts'
 import { TerminalError, verdictOf } from '../../common/handler-errors.ts'
@@ -59,7 +59,7 @@ export function runOnce<Tx, Result>(
 /** Validates the options and the work of a `runOnce` call, and returns its entry in the store. */
 export function checkOnce(options: OnceOptions, work: unknown): StoreEntry {
   const entry = entryOf(options)
-  if (typeof work !== 'function') throw invalid(`work is ${shown(work)}, not a function`)
+  checkFunction('work', work)
   refuseGenerator('work', work)
   return entry
 }

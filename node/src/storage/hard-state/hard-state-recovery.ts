@@ -239,7 +239,7 @@ function damagedParity(
   for (const [parity, copies] of slots.entries()) {
     const there = copies.filter((slot) => slot !== 'absent')
     if (there.length > 0 && there.every((slot) => slot === 'bad')) return parity
-    // Once a pair has been written twice, both of its slots are in use, so an empty slot also means damage.
+    // Writes alternate between two slots. After the second write, an empty slot therefore means damage.
     const inUse = (newest?.sequence ?? 0) > 1
     if (inUse && copies.every((slot) => typeof slot === 'string')) return parity
   }
