@@ -6,7 +6,7 @@ import { abortable } from './common/abort.ts'
 import { invalid } from './common/arguments.ts'
 import { type ClientLimits, defaultLimits } from './common/limits.ts'
 import { parseServers } from './common/servers.ts'
-import type { Environment } from './core/base/environment.ts'
+import type { CoreEnvironment } from './core/base/environment.ts'
 import { ClientCore } from './core/client-core.ts'
 import { type TracingParts, tracingOf } from './tracing/tracing.ts'
 import type { LinkOpener } from './transport/link.ts'
@@ -25,7 +25,7 @@ export interface ClientParts extends TracingParts {
    * Supplies call stacks and event loop times. Without it, the client's consumers do not report stacks to the
    * cluster.
    */
-  readonly insight?: Environment['insight']
+  readonly insight?: CoreEnvironment['insight']
   readonly signal?: AbortSignal
 }
 

@@ -1,7 +1,6 @@
 // Checks the options of `connect` that concern logins and TLS, and supplies the settings of each connection
 // attempt. It reads the credentials file again for each attempt, so that a program follows a rotation
 // without a restart.
-
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -17,7 +16,7 @@ import {
 } from '@quorate/protocol/private'
 import { invalid, isGiven, isObject, text } from './common/arguments.ts'
 import { refuseUnknown } from './common/options.ts'
-import type { Servers } from './common/servers.ts'
+import type { ServerList } from './common/servers.ts'
 import { warn, warnOnce } from './common/warning.io.ts'
 import { credentialLogin } from './host/login.io.ts'
 import type { ClusterClues } from './meant-cluster.io.ts'
@@ -33,7 +32,7 @@ interface Credentials {
 
 /** Throws QUORATE_INVALID_ARGUMENT if the options contradict each other, or the credentials file cannot be used. */
 export function securityOf(
-  servers: Pick<Servers, 'isTls' | 'login'>,
+  servers: Pick<ServerList, 'isTls' | 'login'>,
   options: SecurityOptions,
 ): () => LinkSecurity & ClusterClues {
   const { credentials, tls } = options

@@ -1,6 +1,6 @@
 // The client copies small values into shared buffers, and reuses a buffer once all its copies are released.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Outbox } from '../src/core/producer/outbox.ts'
+import { BatchOutbox } from '../src/core/producer/outbox.ts'
 import { ProducerCore } from '../src/core/producer/producer-core.ts'
 import type { ProducerOptions } from '../src/producer/producer.ts'
 import { releaseBytes, takeBytes } from '../src/records/bytes.ts'
@@ -96,7 +96,7 @@ describe('a producer', () => {
 
   test('leaves no records or bytes in a batch that was acknowledged', async () => {
     const { world, send } = await setUp()
-    const spy = vi.spyOn(Outbox.prototype, 'add')
+    const spy = vi.spyOn(BatchOutbox.prototype, 'add')
     onTestFinished(() => spy.mockRestore())
     expect(await world.settle(send('only'))).toBe('stored')
     const batches = spy.mock.calls.flatMap(([, added]) => added)

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { Batch } from '../src/core/producer/batch.ts'
-import { Outbox } from '../src/core/producer/outbox.ts'
+import { BatchOutbox } from '../src/core/producer/outbox.ts'
 
 const batch = (partition: number, sizeBytes: number, sentBefore = false): Batch => ({
   topicId: 1,
@@ -16,7 +16,7 @@ const batch = (partition: number, sizeBytes: number, sentBefore = false): Batch 
   settled: false,
 })
 
-const requests = (outbox: Outbox, maxBytes = 10_000) =>
+const requests = (outbox: BatchOutbox, maxBytes = 10_000) =>
   [...outbox.requests(maxBytes)].map(({ address, batches }) => [
     address,
     ...batches.map((b) => b.partition),
@@ -24,7 +24,7 @@ const requests = (outbox: Outbox, maxBytes = 10_000) =>
 
 describe('an outbox', () => {
   test('puts all batches for one node into one request', () => {
-    const outbox = new Outbox()
+    const outbox = new BatchOutbox()
     outbox.add('a', [batch(0, 100), batch(0, 100)])
     outbox.add('b', [batch(1, 100)])
     outbox.add('a', [batch(2, 100)])
@@ -35,7 +35,7 @@ describe('an outbox', () => {
   })
 
   test('keeps a partition that is retried, with everything behind it, apart from healthy ones', () => {
-    const outbox = new Outbox()
+    const outbox = new BatchOutbox()
     outbox.add('a', [batch(0, 100)])
     outbox.add('a', [batch(1, 100, true), batch(1, 100)])
     outbox.add('a', [batch(2, 100)])
@@ -46,7 +46,7 @@ describe('an outbox', () => {
   })
 
   test('begins another request at the bound, in order; a larger batch travels alone', () => {
-    const outbox = new Outbox()
+    const outbox = new BatchOutbox()
     outbox.add('a', [batch(0, 400), batch(0, 400), batch(0, 400)])
     outbox.add('a', [batch(1, 5_000)])
     outbox.add('a', [batch(2, 10)])
@@ -59,7 +59,7 @@ describe('an outbox', () => {
   })
 
   test('has no request without batches', () => {
-    const outbox = new Outbox()
+    const outbox = new BatchOutbox()
     outbox.add('a', [])
     expect(requests(outbox)).toEqual([])
   })

@@ -1,6 +1,6 @@
 import { type BatchHeader, decodeWriteRequest, leaderEventSubject } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { Backoff } from '../src/core/base/backoff.ts'
+import { RetryBackoff } from '../src/core/base/backoff.ts'
 import { PartitionReader } from '../src/core/reader/reader.ts'
 import { topic } from '../src/records/topic.ts'
 import type { FakeRequest } from './support/fake-node.ts'
@@ -149,7 +149,7 @@ describe('fetches', () => {
 
   test('a reader passes over batches that it has already, and its position never falls', () => {
     const world = new World()
-    const backoff = new Backoff(world.simulation.random, 'test', [1, 2])
+    const backoff = new RetryBackoff(world.simulation.random, 'test', [1, 2])
     const reader = new PartitionReader({ topic: 'orders', topicId: 1 }, 0, backoff)
     reader.position = 10
     reader.endOffset = 30

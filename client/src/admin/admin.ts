@@ -1,7 +1,6 @@
 // The public admin API, with one method for each operation. A method checks its arguments and sends its
 // request through call.ts. Longer checks, and procedures of several requests, are in the files beside
 // this one.
-
 import type {
   AlterRequest,
   CanStopReply,
@@ -51,7 +50,7 @@ import {
   type KnownOptions,
 } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import type { ApiRequest } from '../core/cluster/calls.ts'
+import type { VerbCall } from '../core/cluster/calls.ts'
 import { topicName } from '../records/topic.ts'
 import { partitionList } from '../stream/stream.ts'
 import { adminCall, allPages, timeLeft } from './call.ts'
@@ -199,7 +198,7 @@ export class Admin {
   constructor(core: ClientCore) {
     this.#core = core
     // The command line reaches this method through `callOperation`. It is left out of the public type.
-    const value = async (request: ApiRequest<Verb>, options: CallSettings) =>
+    const value = async (request: VerbCall<Verb>, options: CallSettings) =>
       adminCall(core, request, options)
     Object.defineProperty(this, operationSender, { value, configurable: true })
     Object.defineProperty(this, nodeRequester, { value: core.requestNode, configurable: true })

@@ -1,6 +1,5 @@
 // Sends the requests of an admin call as promises, within the caller's timeout and signal. The table of
 // operations supplies the types of body and reply, and says whether a request may be repeated.
-
 import type { Verb } from '@quorate/protocol'
 import { needsProgress, type ReplyOf, type RequestOf } from '@quorate/protocol/private'
 import { abortable } from '../common/abort.ts'
@@ -8,7 +7,7 @@ import { checkSignal, isGiven } from '../common/arguments.ts'
 import { durationMs } from '../common/duration.ts'
 import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { type ApiRequest, callApi, confirmedVerbs } from '../core/cluster/calls.ts'
+import { type VerbCall, callApi, confirmedVerbs } from '../core/cluster/calls.ts'
 
 /**
  * Extracts `timeout`, `signal` and the `needsProgress` flag from a call's options, to pass them to one of the
@@ -25,7 +24,7 @@ export function callSettingsOf(options: CallSettings): CallSettings {
 
 export function adminCall<Each extends Verb>(
   core: ClientCore,
-  request: ApiRequest<Each>,
+  request: VerbCall<Each>,
   options: CallSettings,
 ): Promise<ReplyOf<Each>> {
   const { callDeadlineMs, confirmingAttemptMs } = core.environment.limits
@@ -56,7 +55,7 @@ type PagedVerb = { [Each in Verb]: 'after' extends keyof RequestOf<Each> ? Each 
 /** Requests one page after another until a reply has no `next`. All requests share one timeout. */
 export async function allPages<Each extends PagedVerb>(
   core: ClientCore,
-  request: ApiRequest<Each>,
+  request: VerbCall<Each>,
   options: CallSettings,
 ): Promise<ReplyOf<Each>[]> {
   const leftMs = timeLeft(core, options)

@@ -1,6 +1,5 @@
 // Argument checks and paged requests for the admin calls on consumer groups. The nodes check the
 // cluster's own limits.
-
 import { isMap } from 'node:util/types'
 import {
   type Diagnosis,

@@ -1,7 +1,6 @@
 // Parks, forwards, replays, drops or lists the selected records of a group. It sends requests to each
 // partition's leader until that partition is finished, adds up the counts, and applies the rate limit. The
 // leaders store the progress, so a call can safely be interrupted at any moment.
-
 import {
   type ParkedRecord,
   QuorateError,
@@ -16,9 +15,14 @@ import type { ClientCore } from '../core/client-core.ts'
 import { randomName } from '../core/group/shared-parts.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 import { adminCall, timeLeft } from './call.ts'
-import { type Part, partsOf, type Selection, type SelectionOptions } from './selection.ts'
+import {
+  type CheckedSelection,
+  partsOf,
+  type SelectionOptions,
+  type SelectionPart,
+} from './selection.ts'
 
-interface Progress extends Part {
+interface Progress extends SelectionPart {
   last: SelectionReply | undefined
   /** The number of records counted in earlier passes. A pass is one scan by a leader, which `last.pass` identifies. */
   earlier: number
@@ -40,7 +44,7 @@ export async function runSelection(
   core: ClientCore,
   verb: SelectionVerb,
   group: string,
-  selection: Selection,
+  selection: CheckedSelection,
   options: SelectionOptions,
   { to, stepMs }: { readonly to?: string; readonly stepMs?: number | undefined } = {},
 ): Promise<{ readonly count: number }> {
@@ -61,7 +65,7 @@ export async function runSelection(
 export async function listParked(
   core: ClientCore,
   group: string,
-  selection: Selection,
+  selection: CheckedSelection,
   limit: number,
   options: CallSettings,
 ): Promise<readonly ParkedRecord[]> {
@@ -96,7 +100,7 @@ class SelectionRun {
   constructor(
     core: ClientCore,
     request: { readonly verb: SelectionVerb; readonly group: string },
-    parts: readonly Part[],
+    parts: readonly SelectionPart[],
     options: SelectionOptions,
   ) {
     this.#core = core

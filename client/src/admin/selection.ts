@@ -87,7 +87,7 @@ export interface ReplayParkedOptions extends SelectionOptions {
   readonly rate?: Rate
 }
 
-export interface Selection {
+export interface CheckedSelection {
   readonly topic: string | undefined
   readonly partition: number | undefined
   readonly places: readonly MessagePosition[] | undefined
@@ -96,7 +96,7 @@ export interface Selection {
 }
 
 /** The part of a selection that applies to one partition. */
-export interface Part {
+export interface SelectionPart {
   readonly topic: string
   readonly body: Omit<SelectionRequest, 'call'>
 }
@@ -117,7 +117,7 @@ export function selectionOf(
   call: string,
   options: ParkOptions,
   others: readonly string[],
-): Selection {
+): CheckedSelection {
   if (!isObject(options))
     throw invalid(`${call}: options are ${shown(options)}, not an object; {} means all records`)
   const names = [...selectors, ...others, 'timeout', 'signal']
@@ -180,9 +180,9 @@ function parseMessageId(name: string, id: unknown): MessagePosition {
 export async function partsOf(
   core: ClientCore,
   group: string,
-  selection: Selection,
+  selection: CheckedSelection,
   options: CallSettings,
-): Promise<Part[]> {
+): Promise<SelectionPart[]> {
   const described = await describeGroup(core, group, callSettingsOf(options))
   const all = described.flatMap(({ topic, partitions }) =>
     partitions.map(({ partition }) => ({ topic, partition })),
@@ -196,7 +196,7 @@ export async function partsOf(
   for (const named of [selection, ...(places ?? [])]) {
     if (!all.some((each) => isIn(each, named))) checkNamed(group, named, described)
   }
-  return all.flatMap(({ topic, partition }): Part[] => {
+  return all.flatMap(({ topic, partition }): SelectionPart[] => {
     const here = places?.filter((place) => isIn(place, { topic, partition }))
     if (!isIn({ topic, partition }, selection) || here?.length === 0) return []
     const offsets = here && { offsets: here.map(({ offset }) => offset) }
@@ -204,7 +204,7 @@ export async function partsOf(
   })
 }
 
-type Named = Pick<Selection, 'topic' | 'partition'>
+type Named = Pick<CheckedSelection, 'topic' | 'partition'>
 
 function isIn(one: Named, { topic, partition }: Named): boolean {
   return (topic ?? one.topic) === one.topic && (partition ?? one.partition) === one.partition

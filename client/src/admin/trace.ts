@@ -11,7 +11,7 @@ import { delayedId, idempotencyKeyHash, OffsetGaps, type ReplyOf } from '@quorat
 import { invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
 import { type CallSettings, refuseUnknown } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import type { ApiRequest } from '../core/cluster/calls.ts'
+import type { VerbCall } from '../core/cluster/calls.ts'
 import { topic } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
 import { adminCall, callSettingsOf, timeLeft } from './call.ts'
@@ -158,7 +158,7 @@ class KeySearch {
     }
   }
 
-  #call<Each extends Verb>(request: ApiRequest<Each>): Promise<ReplyOf<Each>> {
+  #call<Each extends Verb>(request: VerbCall<Each>): Promise<ReplyOf<Each>> {
     const timed = { ...this.#options, timeout: this.#leftMs() }
     return adminCall<Each>(this.#core, { ...request, topic: this.#topic }, timed)
   }

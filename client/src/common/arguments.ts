@@ -1,7 +1,6 @@
 // Validates the arguments of public calls. Each error names the argument, the value that was given, and
 // what is expected. Numbers are also accepted as strings and BigInts, because databases and environment
 // variables supply them that way.
-
 import { isDate } from 'node:util/types'
 import {
   type GroupStart,

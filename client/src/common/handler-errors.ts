@@ -1,7 +1,6 @@
 // The errors with which a handler controls its retries, and the error text that the broker stores for a
 // failed attempt. The errors are recognised by name instead of `instanceof`, because a program often
 // contains two copies of this package.
-
 import { isDate } from 'node:util/types'
 import { keptError, type Settlement } from '@quorate/protocol'
 import { timeMs } from './arguments.ts'

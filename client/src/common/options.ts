@@ -2,7 +2,6 @@
 // option, because the caller would otherwise silently get the default. For any other unknown name it only emits
 // a process warning, because some programs pass a whole configuration object. `refuseUnknown` refuses every
 // unknown name.
-
 import { nearestName } from '@quorate/protocol'
 import { checkSignal, invalid, isGiven, shown } from './arguments.ts'
 import type { Duration } from './duration.ts'

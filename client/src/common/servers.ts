@@ -3,7 +3,7 @@
 import { type Login, loginOf } from '@quorate/protocol/private'
 import { invalid, shown } from './arguments.ts'
 
-export interface Servers {
+export interface ServerList {
   /** The addresses as `host:port`, without duplicates. */
   readonly addresses: readonly string[]
   /** Whether any URL begins with `tls://`. */
@@ -21,7 +21,7 @@ interface Server {
 const defaultPort = 4222
 
 /** Parses one URL, a comma-separated list, or an array of either. */
-export function parseServers(servers: string | readonly string[]): Servers {
+export function parseServers(servers: string | readonly string[]): ServerList {
   const given: readonly unknown[] = Array.isArray(servers) ? servers : [servers]
   const parsed = given.flatMap((each) => {
     if (typeof each !== 'string') throw invalid(`server is ${shown(each)}, not a string`)

@@ -20,7 +20,7 @@ import { GivenMessage } from './message.ts'
 const acknowledged: Verdict = { kind: 'ack' }
 const acknowledgedWithRecords: Verdict = { kind: 'ack', records: 'later' }
 
-export class Attempts<Value> {
+export class AttemptSteps<Value> {
   readonly #core: ConsumerCore
   readonly clock: Clock
   readonly #topic: Topic<never, Value>

@@ -6,7 +6,7 @@ import { isGiven } from '../common/arguments.ts'
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
 import type { Work } from '../core/group/lease.ts'
 import { isLater, type Topic } from '../records/topic.ts'
-import { Attempts } from './attempts.ts'
+import { AttemptSteps } from './attempts.ts'
 import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
 import { type ConsumerHome, ConsumerLifecycle } from './lifecycle.ts'
 import { MarkedAttempt, type Marking } from './marked-attempt.ts'
@@ -43,7 +43,7 @@ export type Handler<Value> = (given: Message<Value> | readonly Message<Value>[])
 
 export class HandlerRunner<Value> {
   readonly #lifecycle: ConsumerLifecycle
-  readonly #attempts: Attempts<Value>
+  readonly #attempts: AttemptSteps<Value>
   readonly #handler: Handler<Value>
   readonly #isBatch: boolean
   readonly #marking: Marking<Value> | undefined
@@ -66,7 +66,7 @@ export class HandlerRunner<Value> {
     })
     const { core } = this.#lifecycle
     const { host, tracing } = home.client.environment
-    this.#attempts = new Attempts(core, host, topic, settings, options.onError, tracing)
+    this.#attempts = new AttemptSteps(core, host, topic, settings, options.onError, tracing)
     const { inContext } = this.#attempts
     const traced = tracing && {
       tracing,

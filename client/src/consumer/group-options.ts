@@ -1,6 +1,5 @@
 // The options of `consume`, and of `stream` with a group: their types, checks and defaults. The nodes
 // check the cluster's own limits on attempts, pauses and filters.
-
 import { defaultRetry, type Rate, type RetryPolicy } from '@quorate/protocol'
 import { keepSettings } from '@quorate/protocol/private'
 import {

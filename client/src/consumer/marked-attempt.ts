@@ -7,8 +7,8 @@ import { invalid, shown } from '../common/arguments.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
 import type { Lease } from '../core/group/lease.ts'
-import { isDelayed, type Share, type TransactionRecord } from '../core/transact/shares.ts'
-import type { Attempts } from './attempts.ts'
+import { isDelayed, type PartitionShare, type TransactionRecord } from '../core/transact/shares.ts'
+import type { AttemptSteps } from './attempts.ts'
 import {
   decodeMark,
   encodeMark,
@@ -27,7 +27,7 @@ import { GivenMessage, type Message } from './message.ts'
 export interface Marking<Value> {
   readonly client: ClientCore
   readonly core: ConsumerCore
-  readonly attempts: Attempts<Value>
+  readonly attempts: AttemptSteps<Value>
   readonly group: string
   readonly store: RetryingStore
   readonly idempotencyKey: ((value: Value, message: Message<Value>) => string) | undefined
@@ -156,7 +156,7 @@ export class MarkedAttempt<Value> {
   async #checked(sends: readonly TransactionRecord[]): Promise<readonly TransactionRecord[]> {
     const { placement, environment } = this.#marking.client
     const untilMs = environment.host.monotonicMs() + environment.limits.callDeadlineMs
-    const shares = await new Promise<Share[]>((resolve, reject) => {
+    const shares = await new Promise<PartitionShare[]>((resolve, reject) => {
       placement.place(sends, 'none', untilMs, (placed) =>
         placed instanceof QuorateError ? reject(placed) : resolve(placed),
       )
@@ -167,7 +167,7 @@ export class MarkedAttempt<Value> {
     return timed
   }
 
-  async #checkDelays(share: Share, untilMs: number): Promise<void> {
+  async #checkDelays(share: PartitionShare, untilMs: number): Promise<void> {
     if (share.delayed.length === 0) return
     const dueMs = Math.max(...share.delayed.map(({ delay }) => delay.dueMs))
     const result = await new Promise<Verdict | QuorateError>((resolve) => {

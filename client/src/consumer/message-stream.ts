@@ -5,7 +5,7 @@
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
 import type { Lease } from '../core/group/lease.ts'
 import type { Topic } from '../records/topic.ts'
-import { Attempts } from './attempts.ts'
+import { AttemptSteps } from './attempts.ts'
 import { type ConsumerHome, ConsumerLifecycle } from './lifecycle.ts'
 import { GivenManualMessage, type ManualMessage, type Settle } from './message.ts'
 
@@ -41,7 +41,7 @@ interface Waiter<Value> {
 
 export class GroupStream<Value> implements MessageStream<Value> {
   readonly #lifecycle: ConsumerLifecycle
-  readonly #attempts: Attempts<Value>
+  readonly #attempts: AttemptSteps<Value>
   readonly #waiters: Waiter<Value>[] = []
   /** The messages that an asynchronous schema is validating. Each is reserved for one pending `next` call. */
   readonly #checking = new Set<Lease>()
@@ -64,7 +64,7 @@ export class GroupStream<Value> implements MessageStream<Value> {
       },
       closing: (thrown) => this.#end(thrown && { thrown }),
     })
-    this.#attempts = new Attempts(
+    this.#attempts = new AttemptSteps(
       this.#lifecycle.core,
       home.client.environment.host,
       topic,

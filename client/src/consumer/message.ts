@@ -88,7 +88,7 @@ export class GivenMessage<Value> implements Message<Value> {
   #collector: Collector | undefined
   #controller: AbortController | undefined
 
-  /** `value` stays undefined until `Attempts.decode` sets it. */
+  /** `value` stays undefined until `AttemptSteps.decode` sets it. */
   constructor(lease: Lease, clock: Clock) {
     const { original } = lease
     const record = streamRecord(original.record, original.topic, original.partition, undefined)

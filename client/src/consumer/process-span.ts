@@ -1,6 +1,5 @@
 // The consumer span of one attempt, which covers decoding, the handler and the transaction of a store. For a single
 // message it is a child of the producer span. A batch has many producer spans, so it only links to them.
-
 import type { Lease, Work } from '../core/group/lease.ts'
 import { isLater } from '../records/topic.ts'
 import type { Attributes } from '../tracing/api.ts'

@@ -1,16 +1,15 @@
 // The callback-based core of the client. It wires up connections, routing, the detection of unresponsive
 // leaders and API calls, and forwards their events to producers, readers and consumers. The same code runs on
 // real links (connect.ts) and on simulated ones (testing/).
-
 import type { QuorateError } from '@quorate/protocol'
 import type { RequestNode } from '@quorate/protocol/private'
-import type { Environment } from './base/environment.ts'
+import type { CoreEnvironment } from './base/environment.ts'
 import { type CallDone, type CallOptions, Calls } from './cluster/calls.ts'
 import { ClusterClock } from './cluster/cluster-clock.ts'
 import { Connections } from './cluster/connections.ts'
 import type { CoreParts } from './cluster/core-parts.ts'
 import { NodeRequests } from './cluster/node-requests.ts'
-import { Routing } from './cluster/routing.ts'
+import { RouteTable } from './cluster/routing.ts'
 import { SilenceWatch } from './cluster/silence-watch.ts'
 import type { ConsumerCore } from './group/consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from './group/consumer-settings.ts'
@@ -28,7 +27,7 @@ import {
 } from './transact/transaction.ts'
 
 export class ClientCore {
-  readonly environment: Environment
+  readonly environment: CoreEnvironment
   readonly clock: ClusterClock
   readonly placement: Placement
   readonly line: TransactSender
@@ -36,7 +35,7 @@ export class ClientCore {
   readonly requestNode: RequestNode = (request, done) => this.#nodeRequests.send(request, done)
   readonly #connections: Connections
   readonly #nodeRequests: NodeRequests
-  readonly #routing: Routing
+  readonly #routing: RouteTable
   readonly #silence: SilenceWatch
   readonly #calls: Calls
   readonly #parts: TransactionParts
@@ -46,7 +45,7 @@ export class ClientCore {
   readonly #halfMembers = new Set<HalfMember>()
 
   /** Each of the `servers` is an address of the form `host:port`. */
-  constructor(environment: Environment, servers: readonly string[]) {
+  constructor(environment: CoreEnvironment, servers: readonly string[]) {
     this.environment = environment
     this.#connections = new Connections(environment, servers, {
       opened: (address) => {
@@ -66,7 +65,7 @@ export class ClientCore {
         for (const each of this.#users()) each.failed(error)
       },
     })
-    this.#routing = new Routing(environment, this.#connections, {
+    this.#routing = new RouteTable(environment, this.#connections, {
       leaderChanged: (topicId, partition) => {
         for (const each of this.#users()) each.leaderChanged(topicId, partition)
       },

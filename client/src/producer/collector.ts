@@ -1,7 +1,6 @@
 // The `send` function that a transaction's callback gets. It validates and encodes each value immediately,
 // and collects the records until the callback ends. One refused record fails the whole transaction,
 // even if the program catches the error. core/transact/ commits the records.
-
 import type { Clock } from '@quorate/actors'
 import { heldLimits, QuorateError } from '@quorate/protocol'
 import { sizeOf, sizeRefusal } from '@quorate/protocol/private'

@@ -3,7 +3,6 @@
 // error leaves the message undecided. When the cluster asks about an undecided message, the program's `check`
 // receives the record, decoded in the same way as in a stream. Any answer that is not a decision counts as
 // `unknown`.
-
 import { type Decision, decodeBatch, QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
 import { checkFunction, checkSignal, invalid, shown } from '../common/arguments.ts'

@@ -1,7 +1,6 @@
 // The producer that a program holds. It checks and encodes a value when `send` is called (send.ts),
 // then gives the record to `ProducerCore`, which batches, sends and retries it. Records keep the order
 // of the calls, even when a schema validates asynchronously.
-
 import {
   type Compression,
   checkCompression,

@@ -3,7 +3,7 @@
 import type { RecordHeader } from '@quorate/protocol'
 import { sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import type { Attributes } from '../tracing/api.ts'
-import type { Failure, StartedSpan, Tracing } from '../tracing/tracing.ts'
+import type { StartedSpan, Thrown, Tracing } from '../tracing/tracing.ts'
 import type { DelayedSendResult, EncodedRecord, Send, SendResult } from './send.ts'
 
 /** Traces a `producer.send` until it is acknowledged or fails. The send must not have started. */
@@ -65,7 +65,7 @@ export class TransactionSpans {
   }
 
   /** Ends the open spans, as successful unless there is a `failure`. */
-  end(failure?: Failure): void {
+  end(failure?: Thrown): void {
     for (const { started } of this.#open) this.#tracing.end(started, failure)
     this.#open = []
   }

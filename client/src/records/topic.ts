@@ -1,6 +1,5 @@
 // Describes a topic to the client: its name, the type of its values, their codec and their key. A
 // description creates nothing in the cluster, and belongs to no client.
-
 import {
   isLetterTopic,
   QuorateError,

@@ -1,46 +1,46 @@
-// Defines the `Caller`, which supplies the clock and the abort signal that a store uses while it waits. A
-// producer passes its own `Caller`. A store that is called directly uses the real clock or, in a simulation,
+// Defines the `StoreCaller`, which supplies the clock and the abort signal that a store uses while it waits. A
+// producer passes its own `StoreCaller`. A store that is called directly uses the real clock or, in a simulation,
 // the clock of the calling process.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
 import { warn } from '../common/warning.io.ts'
-import type { Environment } from '../core/base/environment.ts'
+import type { CoreEnvironment } from '../core/base/environment.ts'
 import { nodeHost, nodeRandom } from '../host/host.io.ts'
 
-export interface Caller extends Pick<Environment, 'host' | 'random' | 'warn'> {
+export interface StoreCaller extends Pick<CoreEnvironment, 'host' | 'random' | 'warn'> {
   /** Aborting this signal rolls the transaction back, unless COMMIT has already been sent. */
   readonly signal?: AbortSignal | undefined
   /** Aborts when a simulated process crashes. Invariant: `signal` is then aborted too. */
   readonly death?: AbortSignal | undefined
 }
 
-const real: Caller = { host: nodeHost(), random: nodeRandom(), warn }
-const current = new AsyncLocalStorage<Caller>()
+const real: StoreCaller = { host: nodeHost(), random: nodeRandom(), warn }
+const current = new AsyncLocalStorage<StoreCaller>()
 
 /**
  * Runs `start` so that every store it uses takes its clock and abort signal from `caller`. Consumers do this
  * for each attempt. Simulated processes do it so that their store locks are freed when they crash.
  */
-export function withStoreCaller<Result>(caller: Caller, start: () => Result): Result {
+export function withStoreCaller<Result>(caller: StoreCaller, start: () => Result): Result {
   return current.run(caller, start)
 }
 
-export function processCaller(): Caller {
+export function processCaller(): StoreCaller {
   return current.getStore() ?? real
 }
 
 /**
- * Calls `run` with the current `Caller`. In a simulation, the promise never settles if the calling process
+ * Calls `run` with the current `StoreCaller`. In a simulation, the promise never settles if the calling process
  * has crashed.
  */
-export function forProcess<Result>(run: (caller: Caller) => Promise<Result>): Promise<Result> {
+export function forProcess<Result>(run: (caller: StoreCaller) => Promise<Result>): Promise<Result> {
   const caller = processCaller()
   return run(caller).finally(() => (caller.death?.aborted ? new Promise(() => {}) : undefined))
 }
 
 export function settlesWithin(
-  { host, signal }: Caller,
+  { host, signal }: StoreCaller,
   ms: number,
   promise: Promise<unknown>,
 ): Promise<boolean> {
@@ -68,7 +68,7 @@ export function unlessAborted<Result>(
 
 /** Like `unlessAborted`, but also rejects with QUORATE_TIMEOUT after `ms`. */
 export function inTime<Result>(
-  { host, signal }: Caller,
+  { host, signal }: StoreCaller,
   ms: number,
   run: () => Result | PromiseLike<Result>,
 ): Promise<Result> {

@@ -1,13 +1,13 @@
 // An in-memory store for tests. It outlives the simulated processes that share it. When one of them crashes,
 // any key that the process was working on is unlocked immediately.
 import { type Decision, QuorateError } from '@quorate/protocol'
-import { type Caller, unlessAborted } from './caller.ts'
+import { type StoreCaller, unlessAborted } from './caller.ts'
 import { publicStore } from './public-store.ts'
 import { type CalledStore, keptText } from './sql-store.ts'
 import type { DatabaseStore, Lease, StoreEntry, StoreResult } from './store.ts'
 import { afterWork } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
-import { committedFence, drawId, keptResult, type Row, type Steps } from './table.ts'
+import { committedFence, drawId, keptResult, type OnceSteps, type StoreRow } from './table.ts'
 import { Turns } from './turns.ts'
 
 /**
@@ -24,7 +24,7 @@ export function memoryStore(): DatabaseStore<Lease> {
 class MemoryStore implements CalledStore<Lease> {
   readonly size = Number.POSITIVE_INFINITY
   readonly rollsBack = false
-  readonly #rows = new Map<string, Row>()
+  readonly #rows = new Map<string, StoreRow>()
   /** A lock for each key that a call is working on or waiting for. */
   readonly #running = new Map<string, Turns>()
   /** The `fenceKey` of each running transaction. */
@@ -39,12 +39,16 @@ class MemoryStore implements CalledStore<Lease> {
     return false
   }
 
-  async databaseId(caller: Caller): Promise<string> {
+  async databaseId(caller: StoreCaller): Promise<string> {
     this.#id ??= drawId('memory', caller)
     return this.#id
   }
 
-  async attempt(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
+  async attempt(
+    entry: StoreEntry,
+    steps: OnceSteps<Lease>,
+    caller: StoreCaller,
+  ): Promise<StoreResult> {
     const { fenceKey } = steps
     caller.signal?.throwIfAborted()
     const turns = this.#running.get(entry.key) ?? new Turns(1)
@@ -68,7 +72,11 @@ class MemoryStore implements CalledStore<Lease> {
     for (const key of keys) this.#rows.delete(key)
   }
 
-  async #run(entry: StoreEntry, steps: Steps<Lease>, caller: Caller): Promise<StoreResult> {
+  async #run(
+    entry: StoreEntry,
+    steps: OnceSteps<Lease>,
+    caller: StoreCaller,
+  ): Promise<StoreResult> {
     const { key, signature } = entry
     const known = this.#rows.get(key)
     if (known !== undefined) return keptResult(key, known)

@@ -1,14 +1,13 @@
 // Adapts between the public `DatabaseStore` interface and the richer `CalledStore` that producers
 // need. The built-in stores are exposed as the former, and custom stores are wrapped as the latter.
-
 import { QuorateError } from '@quorate/protocol'
 import { checkFunction, invalid, shown, text, wholeNumber } from '../common/arguments.ts'
-import { type Caller, forProcess, inTime, unlessAborted } from './caller.ts'
+import { forProcess, inTime, type StoreCaller, unlessAborted } from './caller.ts'
 import { type CalledStore, keptText, repeating } from './sql-store.ts'
 import type { DatabaseStore, Store, StoreEntry, StoreResult } from './store.ts'
 import { DatabaseChanged } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
-import { halfKeyPrefix, type Steps } from './table.ts'
+import { halfKeyPrefix, type OnceSteps } from './table.ts'
 
 const ownStores = new WeakMap<object, CalledStore<unknown>>()
 /** The `decide` methods of the stores that undo nothing. A spread copy of such a store has the same method. */
@@ -18,8 +17,8 @@ const ownOnces = new WeakMap<object, CalledOnce<unknown>>()
 /** The `once` method of any store, extended with a caller that supplies the clock and the abort signal. */
 export type CalledOnce<Tx> = (
   entry: StoreEntry,
-  steps: Pick<Steps<Tx>, 'work' | 'turnMs'>,
-  caller: Caller,
+  steps: Pick<OnceSteps<Tx>, 'work' | 'turnMs'>,
+  caller: StoreCaller,
 ) => Promise<StoreResult>
 
 export function publicOnce<Tx>(called: CalledOnce<Tx>): Store<Tx> {
@@ -59,7 +58,7 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
   return shownStore
 }
 
-/** Whether `store` is one of the library's own database stores. Only those support `Steps.fenceKey`. */
+/** Whether `store` is one of the library's own database stores. Only those support `OnceSteps.fenceKey`. */
 export function isBuiltIn(store: object): boolean {
   return ownStores.has(store)
 }
@@ -115,7 +114,7 @@ export function calledStore<Tx>(store: DatabaseStore<Tx>): CalledStore<Tx> {
     const hint = 'pass postgresStore(pool) or sqliteStore(database)'
     throw invalid(`producer: store is ${shown(store)} without \`${method}\`: ${hint}`)
   }
-  const databaseId = (caller: Caller): Promise<string> =>
+  const databaseId = (caller: StoreCaller): Promise<string> =>
     inTime(caller, storeLimits.answerMs, () => store.databaseId())
   return {
     size: Number.POSITIVE_INFINITY,
@@ -147,8 +146,8 @@ export function calledStore<Tx>(store: DatabaseStore<Tx>): CalledStore<Tx> {
 async function attemptAt<Tx>(
   store: DatabaseStore<Tx>,
   entry: StoreEntry,
-  steps: Steps<Tx>,
-  { signal }: Caller,
+  steps: OnceSteps<Tx>,
+  { signal }: StoreCaller,
 ): Promise<StoreResult> {
   let runs = 0
   const work = async (tx: Tx): Promise<string> => {

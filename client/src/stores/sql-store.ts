@@ -4,11 +4,11 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Decision } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
 import { invalid, shown } from '../common/arguments.ts'
-import { type Caller, settlesWithin } from './caller.ts'
+import { type StoreCaller, settlesWithin } from './caller.ts'
 import type { StoreEntry, StoreResult } from './store.ts'
 import { DatabaseChanged, isConflict, noTurn } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
-import { halfKeyPrefix, type Steps, type Table } from './table.ts'
+import { halfKeyPrefix, type OnceSteps, type StoreTable } from './table.ts'
 import { Turns } from './turns.ts'
 
 /** The internal interface of a store, with everything that a producer needs. */
@@ -22,22 +22,22 @@ export interface CalledStore<Tx> {
    * transactions could deadlock.
    */
   refuseNested(): void
-  databaseId(caller: Caller): Promise<string>
+  databaseId(caller: StoreCaller): Promise<string>
   /** Makes one attempt at a transaction, without retries. The work is skipped if `entry.key` is already stored. */
-  attempt(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult>
+  attempt(entry: StoreEntry, steps: OnceSteps<Tx>, caller: StoreCaller): Promise<StoreResult>
   /** Whether an attempt that failed with this error should be retried. */
   repeats(error: unknown): boolean
   /**
    * Returns whether the transaction with `key` has committed. Throws `DatabaseChanged` if the database no
    * longer has the id `databaseId`.
    */
-  decide(key: string, caller: Caller, databaseId?: string): Promise<Decision>
-  forget(keys: readonly string[], caller: Caller): Promise<void>
+  decide(key: string, caller: StoreCaller, databaseId?: string): Promise<Decision>
+  forget(keys: readonly string[], caller: StoreCaller): Promise<void>
 }
 
 export async function repeating<Result>(
   store: Pick<CalledStore<unknown>, 'repeats'>,
-  caller: Caller,
+  caller: StoreCaller,
   attempt: (alone: boolean) => Promise<Result>,
 ): Promise<Result> {
   const { leastRepeats, mostRepeats, repeatingMs } = storeLimits
@@ -68,7 +68,7 @@ const ofPools = new WeakMap<object, { readonly turns: Turns; readonly way: Right
 
 export class SqlStore<Tx> implements CalledStore<Tx> {
   readonly rollsBack: boolean = true
-  readonly #table: Table<Tx>
+  readonly #table: StoreTable<Tx>
   /**
    * `#turns` limits the concurrent transactions, and `#way` lets a retried one run alone. All stores on the
    * same pool share both.
@@ -85,7 +85,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
   /** The cached database id. It is cleared when the database turns out to have changed. */
   #id: string | undefined
 
-  constructor(table: Table<Tx>, pool: object, size: number) {
+  constructor(table: StoreTable<Tx>, pool: object, size: number) {
     this.#table = table
     const shared = ofPools.get(pool) ?? { turns: new Turns(size), way: new RightOfWay() }
     ofPools.set(pool, shared)
@@ -104,14 +104,18 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     )
   }
 
-  async databaseId(caller: Caller): Promise<string> {
+  async databaseId(caller: StoreCaller): Promise<string> {
     this.#id ??= await repeating(this, caller, () =>
       this.#ahead(caller, () => this.#table.id(caller)),
     )
     return this.#id
   }
 
-  async attempt(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult> {
+  async attempt(
+    entry: StoreEntry,
+    steps: OnceSteps<Tx>,
+    caller: StoreCaller,
+  ): Promise<StoreResult> {
     const { key, waitMs } = entry
     const startMs = caller.host.monotonicMs()
     const ofKey = this.#keys.get(key) ?? new Turns(1)
@@ -144,7 +148,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     return isConflict(error) || error instanceof DatabaseChanged
   }
 
-  async decide(key: string, caller: Caller, databaseId?: string): Promise<Decision> {
+  async decide(key: string, caller: StoreCaller, databaseId?: string): Promise<Decision> {
     if (this.#keys.has(key) || this.#fenceKeys.has(key)) return 'unknown'
     if (!(await this.#turns.take(caller, storeLimits.decideTurnMs, true))) return 'unknown'
     const row = await this.#table
@@ -155,7 +159,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     return row.result === null ? 'rollback' : 'commit'
   }
 
-  forget(keys: readonly string[], caller: Caller): Promise<void> {
+  forget(keys: readonly string[], caller: StoreCaller): Promise<void> {
     return this.#ahead(caller, () => this.#table.remove(keys, caller))
   }
 
@@ -164,7 +168,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
     throw error
   }
 
-  async #work(steps: Steps<Tx>, tx: Tx): Promise<string> {
+  async #work(steps: OnceSteps<Tx>, tx: Tx): Promise<string> {
     const own: Working = { turns: this.#turns }
     const outer = working.getStore()?.filter(({ turns }) => turns !== undefined) ?? []
     try {
@@ -175,7 +179,7 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
   }
 
   /** Runs `run` with priority over the transactions that are waiting for a connection. */
-  async #ahead<Result>(caller: Caller, run: () => Promise<Result>): Promise<Result> {
+  async #ahead<Result>(caller: StoreCaller, run: () => Promise<Result>): Promise<Result> {
     if (await this.#turns.take(caller, storeLimits.answerMs, true)) {
       return run()
         .catch(this.#noteChange)
@@ -206,7 +210,11 @@ class RightOfWay {
    */
   readonly #running = new Set<Promise<unknown>>()
 
-  async pass<Result>(caller: Caller, alone: boolean, run: () => Promise<Result>): Promise<Result> {
+  async pass<Result>(
+    caller: StoreCaller,
+    alone: boolean,
+    run: () => Promise<Result>,
+  ): Promise<Result> {
     await this.#door.take(caller)
     let running: Promise<Result>
     try {

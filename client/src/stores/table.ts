@@ -12,7 +12,7 @@ import { QuorateError } from '@quorate/protocol'
 import { invalid, shown } from '../common/arguments.ts'
 import { durationMs } from '../common/duration.ts'
 import { checkOptions } from '../common/options.ts'
-import type { Caller } from './caller.ts'
+import type { StoreCaller } from './caller.ts'
 import type { StoreEntry, StoreOptions, StoreResult } from './store.ts'
 import { DatabaseChanged, LastingFault, textOf } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
@@ -20,7 +20,7 @@ import { storeLimits } from './store-limits.ts'
 export const halfKeyPrefix = 'quorate/half/'
 export const columns = 'key, signature, result, created_at, expires_at'
 
-export interface Row {
+export interface StoreRow {
   readonly signature: string
   readonly result: string | null
 }
@@ -30,7 +30,7 @@ export interface Row {
  */
 export const committedFence = { signature: '', result: '' } as const
 
-export interface Steps<Tx> {
+export interface OnceSteps<Tx> {
   /** How long the transaction may wait for a free connection. By default there is no limit. */
   readonly turnMs?: number
   /** Set after a conflict, so that the pool's other transactions let this one run alone. */
@@ -53,25 +53,33 @@ export interface Steps<Tx> {
  * connection at a time. A call throws `DatabaseChanged` if the table is gone or the database's id differs
  * from the given one. The next call creates a missing table.
  */
-export interface Table<Tx> {
-  id(caller: Caller): Promise<string>
-  once(entry: StoreEntry, steps: Steps<Tx>, caller: Caller): Promise<StoreResult>
+export interface StoreTable<Tx> {
+  id(caller: StoreCaller): Promise<string>
+  once(entry: StoreEntry, steps: OnceSteps<Tx>, caller: StoreCaller): Promise<StoreResult>
   /**
    * Returns the key's row. If there is none, it first commits a row that marks the key as rolled
    * back, so that no transaction can commit that key later. Returns undefined if another
    * transaction has locked the key.
    */
-  fence(key: string, caller: Caller, databaseId?: string): Promise<Pick<Row, 'result'> | undefined>
-  remove(keys: readonly string[], caller: Caller): Promise<void>
+  fence(
+    key: string,
+    caller: StoreCaller,
+    databaseId?: string,
+  ): Promise<Pick<StoreRow, 'result'> | undefined>
+  remove(keys: readonly string[], caller: StoreCaller): Promise<void>
 }
 
-export function keptResult(key: string, { signature, result }: Row, first = false): StoreResult {
+export function keptResult(
+  key: string,
+  { signature, result }: StoreRow,
+  first = false,
+): StoreResult {
   if (result !== null) return { state: 'done', first, signature, result }
   throw new QuorateError('QUORATE_ROLLED_BACK', `the database has rolled back ${shown(key)}`)
 }
 
 /** Returns a new random database id that starts with `kind`. */
-export function drawId(kind: string, { random }: Caller): string {
+export function drawId(kind: string, { random }: StoreCaller): string {
   const draw = (): string => random.integer('store/id', 2 ** 32).toString(16)
   return `${kind}/${draw()}${draw()}${draw()}`
 }
@@ -82,7 +90,7 @@ export function otherTable(name: string, cause: unknown): QuorateError {
 }
 
 /** Warns that a table which the store has used is gone, and returns the error for that. */
-export function tableGone(name: string, cause: unknown, { warn }: Caller): QuorateError {
+export function tableGone(name: string, cause: unknown, { warn }: StoreCaller): QuorateError {
   const danger = 'work that it had marked as done may run again'
   warn?.(
     'QUORATE_TRANSACTION_ABORTED',
@@ -94,7 +102,7 @@ export function tableGone(name: string, cause: unknown, { warn }: Caller): Quora
 /** Caps `keep` at 1,000 years, because longer durations could overflow a PostgreSQL timestamp. */
 const longestKeepMs = 1000 * 365 * 86_400_000
 
-export class Expiry {
+export class RowExpiry {
   readonly #keepMs: number
   /** When expired rows were last deleted. It is reset if some may remain, so that the next transaction deletes more. */
   #sweptMs = Number.NEGATIVE_INFINITY
@@ -120,7 +128,7 @@ export class Expiry {
    * Whether this transaction should also delete expired rows. Cleaning up as part of transactions means that
    * a store needs no timer and no `close` method.
    */
-  beginsSweep({ host }: Caller): boolean {
+  beginsSweep({ host }: StoreCaller): boolean {
     const nowMs = host.monotonicMs()
     if (Math.abs(nowMs - this.#sweptMs) < Math.min(storeLimits.sweepMs, this.#keepMs)) return false
     this.#sweptMs = nowMs
@@ -134,7 +142,7 @@ export class Expiry {
 
 export interface TableSettings {
   readonly name: string
-  readonly expiry: Expiry
+  readonly expiry: RowExpiry
 }
 
 export function tableSettings(call: string, options: StoreOptions, parts: 1 | 2): TableSettings {
@@ -148,5 +156,5 @@ export function tableSettings(call: string, options: StoreOptions, parts: 1 | 2)
   }
   const keepMs = durationMs('keep', options.keep ?? '7d')
   if (keepMs < 1) throw invalid("keep is 0, but must be at least 1 ms; use a duration such as '7d'")
-  return { name, expiry: new Expiry(keepMs) }
+  return { name, expiry: new RowExpiry(keepMs) }
 }

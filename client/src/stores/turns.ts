@@ -1,7 +1,7 @@
 // A counting semaphore. Waiters are served in arrival order, and urgent ones before all others.
 import { QuorateError } from '@quorate/protocol'
 import { abortable } from '../common/abort.ts'
-import type { Caller } from './caller.ts'
+import type { StoreCaller } from './caller.ts'
 import { storeLimits } from './store-limits.ts'
 
 export class Turns {
@@ -32,7 +32,7 @@ export class Turns {
    * Acquires a permit, which the caller must return with `give`. Resolves with false if none became
    * free within `waitMs`.
    */
-  take({ host, signal }: Caller, waitMs?: number, urgent = false): Promise<boolean> {
+  take({ host, signal }: StoreCaller, waitMs?: number, urgent = false): Promise<boolean> {
     return abortable<boolean>(signal, (resolve, reject) => {
       const line = urgent ? this.#urgent : this.#waiting
       let timer: unknown

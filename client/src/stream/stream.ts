@@ -1,7 +1,6 @@
 // Delivers the records of a topic as an AsyncIterable, without a group. The stream takes batches from
 // `ReaderCore` when the loop asks for a record, decodes and validates their records one by one, skips expired
 // records, and ends with the first error.
-
 import { isMap } from 'node:util/types'
 import {
   type DecodedRecord,

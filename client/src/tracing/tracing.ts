@@ -17,7 +17,7 @@ import {
 } from './api.ts'
 
 /** What an operation has thrown. The wrapper is needed because a program can throw `undefined`. */
-export interface Failure {
+export interface Thrown {
   readonly thrown: unknown
 }
 
@@ -110,7 +110,7 @@ export class Tracing {
    * Ends a span in a microtask, so that span processors never run while the core is updating its state. The span
    * does not get the error's message, which may quote a value or a key.
    */
-  end({ span }: StartedSpan, failure: Failure | undefined, attributes?: Attributes): void {
+  end({ span }: StartedSpan, failure: Thrown | undefined, attributes?: Attributes): void {
     void Promise.resolve().then(() => {
       this.#guarded(() => {
         if (attributes !== undefined) span.setAttributes(attributes)
@@ -177,7 +177,7 @@ export class Tracing {
 
   /** Calls `run` exactly once in this context, and returns or throws what it does, even if the context manager fails. */
   within<Result>(context: Context, run: () => Result): Result {
-    let outcome: { readonly result: Result } | Failure | undefined
+    let outcome: { readonly result: Result } | Thrown | undefined
     try {
       this.#api.context.with(context, () => {
         try {
@@ -245,7 +245,7 @@ export class ProcessSpan {
   readonly #tracing: Tracing
   /** The span, or undefined once it has ended. */
   #started: StartedSpan | undefined
-  #failure: Failure | undefined
+  #failure: Thrown | undefined
 
   constructor(tracing: Tracing, started: StartedSpan) {
     this.#tracing = tracing

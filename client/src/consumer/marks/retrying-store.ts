@@ -3,9 +3,9 @@
 // misconfigured, or a COMMIT got no reply.
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
-import type { Environment } from '../../core/base/environment.ts'
+import type { CoreEnvironment } from '../../core/base/environment.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
-import { type Caller, processCaller, withStoreCaller } from '../../stores/caller.ts'
+import { processCaller, type StoreCaller, withStoreCaller } from '../../stores/caller.ts'
 import { type CalledOnce, calledOnce } from '../../stores/public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../../stores/store.ts'
 import { isConflict, LastingFault } from '../../stores/store-errors.ts'
@@ -26,12 +26,12 @@ export interface Asking extends Omit<StoreEntry, 'waitMs'> {
 
 export class RetryingStore {
   readonly #once: CalledOnce<unknown>
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #group: string
   readonly #process = processCaller()
   #warnedMs = Number.NEGATIVE_INFINITY
 
-  constructor(store: Store<unknown>, environment: Environment, group: string) {
+  constructor(store: Store<unknown>, environment: CoreEnvironment, group: string) {
     this.#once = calledOnce('consume', store)
     this.#environment = environment
     this.#group = group
@@ -50,7 +50,7 @@ export class RetryingStore {
     const { host, random, warn } = this.#environment
     const { death } = this.#process
     const signal = death ? AbortSignal.any([asking.signal, death]) : asking.signal
-    const caller: Caller = { host, random, warn, signal, death }
+    const caller: StoreCaller = { host, random, warn, signal, death }
     const sinceMs = host.monotonicMs()
     asking.waits()
     for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, groupLimits.storeWaitMs)) {
@@ -69,7 +69,7 @@ export class RetryingStore {
    * Calls the store once. If the call fails, returns the error when the call should be retried, and throws it
    * otherwise.
    */
-  async #ask(asking: Asking, caller: Caller): Promise<StoreResult | QuorateError> {
+  async #ask(asking: Asking, caller: StoreCaller): Promise<StoreResult | QuorateError> {
     const { key, signature } = asking
     let step = 'before' as 'before' | 'working' | 'committing'
     const work = async (tx: unknown): Promise<string> => {

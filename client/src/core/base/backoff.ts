@@ -1,7 +1,7 @@
 // Exponential backoff with an upper bound. Jitter keeps clients that failed together from retrying together.
 import type { Random } from '@quorate/actors'
 
-export class Backoff {
+export class RetryBackoff {
   readonly #random: Random
   readonly #purpose: string
   readonly #firstMs: number

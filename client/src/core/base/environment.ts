@@ -27,7 +27,7 @@ export interface Insight {
   sampleLoop(blocked: (stack: string) => void): () => void
 }
 
-export interface Environment {
+export interface CoreEnvironment {
   readonly host: Host
   readonly random: Random
   readonly opener: LinkOpener

@@ -10,8 +10,8 @@ import {
   type RequestOf,
 } from '@quorate/protocol/private'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
-import { Backoff } from '../base/backoff.ts'
-import type { Environment } from '../base/environment.ts'
+import { RetryBackoff } from '../base/backoff.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, jsonBytes, parseJson } from './reply.ts'
 
@@ -39,7 +39,7 @@ interface ApiTarget<Each extends Verb> {
   readonly slow?: boolean
 }
 
-export type ApiRequest<Each extends Verb> = ApiTarget<Each> & RequestBody<RequestOf<Each>>
+export type VerbCall<Each extends Verb> = ApiTarget<Each> & RequestBody<RequestOf<Each>>
 
 /** The operations whose reply waits until every node has confirmed the change, or has had several seconds to do so. */
 export const confirmedVerbs: ReadonlySet<Verb> = new Set([
@@ -55,7 +55,7 @@ export const confirmedVerbs: ReadonlySet<Verb> = new Set([
  */
 export function callApi<Each extends Verb>(
   calls: Pick<Calls, 'call' | 'environment'>,
-  request: ApiRequest<Each>,
+  request: VerbCall<Each>,
   deadlineMs: number,
   done: (error: QuorateError | undefined, reply: ReplyOf<Each> | undefined) => void,
 ): () => void {
@@ -76,7 +76,7 @@ interface Call {
   readonly payload: Uint8Array
   readonly repeatable: boolean
   readonly deadlineMs: number
-  readonly backoff: Backoff
+  readonly backoff: RetryBackoff
   /**
    * The timeout of the next attempt. It starts short, so that the call quickly moves on from a silent node. It
    * doubles, so that a node which is itself waiting for a silent peer eventually has time to answer. A request
@@ -100,12 +100,12 @@ interface Call {
 }
 
 export class Calls {
-  readonly environment: Environment
+  readonly environment: CoreEnvironment
   readonly #connections: Connections
   readonly #open = new Set<Call>()
   #closed = false
 
-  constructor(environment: Environment, connections: Connections) {
+  constructor(environment: CoreEnvironment, connections: Connections) {
     this.environment = environment
     this.#connections = connections
   }
@@ -118,7 +118,7 @@ export class Calls {
       payload: body === undefined ? new Uint8Array(0) : jsonBytes(body),
       repeatable: options.repeatable,
       deadlineMs: host.monotonicMs() + options.deadlineMs,
-      backoff: new Backoff(random, 'client/call', limits.retryMs),
+      backoff: new RetryBackoff(random, 'client/call', limits.retryMs),
       attemptMs: options.attemptMs ?? limits.callAttemptMs,
       done,
       timer: undefined,

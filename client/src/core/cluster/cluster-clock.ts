@@ -2,13 +2,12 @@
 // clock, so a wrong wall clock on this machine changes no deadline. Only a cluster that supports
 // transactions reports its time. Waiting for cluster time therefore also checks that the nodes support
 // transactions, delays and similar features.
-
 import { type ClockReply, type NodeAddress, QuorateError, transactionId } from '@quorate/protocol'
 import { matches, operations } from '@quorate/protocol/private'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
-import { ClusterLevel } from './cluster-level.ts'
+import { LevelCheck } from './cluster-level.ts'
 import type { Connections } from './connections.ts'
 
 interface Waiter {
@@ -39,11 +38,11 @@ export class ClusterClock {
   nodes: readonly NodeAddress[] = []
   /** Whether the clock has been read at least once, which proves that the cluster supports held records. */
   isSupported = false
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #connections: Connections
   readonly #calls: Calls
   readonly #waiters: Waiters<Waiter>
-  readonly #level: ClusterLevel
+  readonly #level: LevelCheck
   /** The monotonic times at which the last reading was requested and at which it arrived. */
   #sentMs = 0
   #readMs = 0
@@ -58,11 +57,11 @@ export class ClusterClock {
   #isDoubted = true
   #isReading = false
 
-  constructor(environment: Environment, connections: Connections, calls: Calls) {
+  constructor(environment: CoreEnvironment, connections: Connections, calls: Calls) {
     this.#environment = environment
     this.#connections = connections
     this.#calls = calls
-    this.#level = new ClusterLevel(calls)
+    this.#level = new LevelCheck(calls)
     this.#waiters = new Waiters(environment.host, ({ done }) => {
       const detail = 'no node has reported the cluster time'
       done(new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' }))
@@ -97,7 +96,7 @@ export class ClusterClock {
     })
   }
 
-  /** See `ClusterLevel.when`. */
+  /** See `LevelCheck.when`. */
   whenLevel(level: number, untilMs: number, done: (error?: QuorateError) => void): void {
     this.#level.when(level, untilMs, done)
   }
@@ -224,12 +223,12 @@ const refusalMs = 1_000
 
 /** Lets synchronous code poll a condition for which it may have to wait. */
 class Gate {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #wake: () => void
   #isWaiting = false
   #refusal: { readonly error: QuorateError; readonly untilMs: number } | undefined
 
-  constructor(environment: Environment, wake: () => void) {
+  constructor(environment: CoreEnvironment, wake: () => void) {
     this.#environment = environment
     this.#wake = wake
   }
@@ -262,7 +261,7 @@ export class ClockGate {
   readonly #time: Gate
   readonly #level: Gate
 
-  constructor(environment: Environment, clock: ClusterClock, wake: () => void) {
+  constructor(environment: CoreEnvironment, clock: ClusterClock, wake: () => void) {
     this.#clock = clock
     this.#time = new Gate(environment, wake)
     this.#level = new Gate(environment, wake)

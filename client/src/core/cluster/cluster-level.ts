@@ -12,7 +12,7 @@ interface Waiter {
 
 const notApplied = { outcome: 'not-applied' } as const
 
-export class ClusterLevel {
+export class LevelCheck {
   readonly #calls: Calls
   readonly #waiters: Waiters<Waiter>
   /** The highest level that a node has confirmed. A cluster's level never falls. */

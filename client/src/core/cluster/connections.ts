@@ -18,8 +18,8 @@ import {
   type RequestFailure,
   takesChunks,
 } from '../../transport/link.ts'
-import { Backoff } from '../base/backoff.ts'
-import type { Environment } from '../base/environment.ts'
+import { RetryBackoff } from '../base/backoff.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { isLeaderEvent, parseJson } from './reply.ts'
 
 export interface ConnectionsListener {
@@ -31,14 +31,11 @@ export interface ConnectionsListener {
   clusterLost(error: QuorateError): void
 }
 
-export type RequestDone = (
-  failure: RequestFailure | undefined,
-  reply: LinkMessage | undefined,
-) => void
+type RequestDone = (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void
 
 interface Peer {
   readonly address: string
-  readonly backoff: Backoff
+  readonly backoff: RetryBackoff
   /** The state is `waiting` during the pause after a failure or a lost link. `timer` ends that pause. */
   state: 'closed' | 'opening' | 'open' | 'waiting'
   link: Link | undefined
@@ -68,7 +65,7 @@ interface Peer {
 }
 
 export class Connections {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #listener: ConnectionsListener
   readonly #seeds: readonly string[]
   readonly #peers = new Map<string, Peer>()
@@ -83,7 +80,11 @@ export class Connections {
   #warnedMs = Number.NEGATIVE_INFINITY
   #closed = false
 
-  constructor(environment: Environment, seeds: readonly string[], listener: ConnectionsListener) {
+  constructor(
+    environment: CoreEnvironment,
+    seeds: readonly string[],
+    listener: ConnectionsListener,
+  ) {
     this.#environment = environment
     this.#seeds = seeds
     this.#listener = listener
@@ -241,7 +242,7 @@ export class Connections {
       const { random, limits } = this.#environment
       peer = {
         address,
-        backoff: new Backoff(random, 'client/reopen', limits.reopenMs),
+        backoff: new RetryBackoff(random, 'client/reopen', limits.reopenMs),
         state: 'closed',
         link: undefined,
         giveUp: undefined,

@@ -1,5 +1,4 @@
 // Parses and validates the replies of nodes, without trusting that they are well formed.
-
 import {
   errorOfBody,
   headerNames,

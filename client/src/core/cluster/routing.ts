@@ -10,12 +10,12 @@ import {
   type Route,
   type RouteRequest,
 } from '@quorate/protocol'
-import { Backoff } from '../base/backoff.ts'
-import type { Environment } from '../base/environment.ts'
+import { RetryBackoff } from '../base/backoff.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, isRoute, jsonBytes, parseJson } from './reply.ts'
 
-export interface Leader {
+interface Leader {
   /** The leader's address, or undefined while it is unknown. */
   readonly address: string | undefined
   /**
@@ -53,7 +53,7 @@ export type RoutePurpose = 'produce' | 'read'
 
 interface Entry {
   readonly topic: string
-  readonly backoff: Backoff
+  readonly backoff: RetryBackoff
   purpose: RoutePurpose
   route: TopicRoute | undefined
   loading: boolean
@@ -73,15 +73,15 @@ interface Entry {
 /** How many consecutive replies must say that a topic is unknown before the client believes it. */
 const unknownRepliesNeeded = 2
 
-export class Routing {
-  readonly #environment: Environment
+export class RouteTable {
+  readonly #environment: CoreEnvironment
   readonly #connections: Connections
   readonly #listener: RoutingListener
   readonly #entries = new Map<string, Entry>()
   readonly #byId = new Map<number, Entry>()
   #closed = false
 
-  constructor(environment: Environment, connections: Connections, listener: RoutingListener) {
+  constructor(environment: CoreEnvironment, connections: Connections, listener: RoutingListener) {
     this.#environment = environment
     this.#connections = connections
     this.#listener = listener
@@ -161,7 +161,7 @@ export class Routing {
       const { random, limits } = this.#environment
       entry = {
         topic,
-        backoff: new Backoff(random, 'client/route', limits.retryMs),
+        backoff: new RetryBackoff(random, 'client/route', limits.retryMs),
         purpose: 'read',
         route: undefined,
         loading: false,

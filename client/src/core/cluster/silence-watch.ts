@@ -1,17 +1,16 @@
 // Detects leaders that do not answer. When a reply is `silenceMs` overdue, the client asks another node who
 // leads the request's partitions, and keeps asking while the request is in flight. The answer is passed to
 // routing.ts, which notifies the request's sender if the leader has changed. One timer serves all requests.
-
 import { apiSubject, type PartitionName } from '@quorate/protocol'
 import { matches, operations } from '@quorate/protocol/private'
 import { Alarm } from '../base/alarm.ts'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, jsonBytes, parseJson } from './reply.ts'
-import type { Routing } from './routing.ts'
+import type { RouteTable } from './routing.ts'
 
 /** A request in flight. If it has no reply by the monotonic time `dueMs`, the client checks for a new leader. */
-export interface Watched {
+export interface WatchedRequest {
   readonly address: string
   readonly sentMs: number
   dueMs: number
@@ -19,25 +18,25 @@ export interface Watched {
 }
 
 export class SilenceWatch {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #connections: Connections
-  readonly #routing: Routing
-  readonly #watched = new Set<Watched>()
+  readonly #routing: RouteTable
+  readonly #watched = new Set<WatchedRequest>()
   readonly #alarm: Alarm
 
-  constructor(environment: Environment, connections: Connections, routing: Routing) {
+  constructor(environment: CoreEnvironment, connections: Connections, routing: RouteTable) {
     this.#environment = environment
     this.#connections = connections
     this.#routing = routing
     this.#alarm = new Alarm(environment.host, () => this.#tick())
   }
 
-  watch(request: Watched): void {
+  watch(request: WatchedRequest): void {
     this.#watched.add(request)
     this.#alarm.at(request.dueMs)
   }
 
-  forget(request: Watched): void {
+  forget(request: WatchedRequest): void {
     this.#watched.delete(request)
   }
 

@@ -1,6 +1,5 @@
 // Lists the topics that match a pattern, page by page. The oldest nodes support neither patterns
 // nor pages and return all topics, so the result is also filtered here.
-
 import {
   type ListRequest,
   QuorateError,

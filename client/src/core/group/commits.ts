@@ -12,7 +12,7 @@ import {
   replayPartition,
 } from '@quorate/protocol'
 import { Waiters } from '../base/waiters.ts'
-import type { Target } from '../transact/sender.ts'
+import type { TargetPartition } from '../transact/sender.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import { Transaction, type TransactionParts } from '../transact/transaction.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
@@ -27,7 +27,7 @@ interface Commit {
   transaction: Transaction | undefined
 }
 
-export class Commits {
+export class AckCommits {
   readonly #parts: TransactionParts
   readonly #group: string
   readonly #timeoutMs: number
@@ -142,7 +142,7 @@ export class Commits {
     commit.transaction.begin()
   }
 
-  #homeOf({ run, partition, taken }: Lease): Target {
+  #homeOf({ run, partition, taken }: Lease): TargetPartition {
     const { topic, topicId } = run.member.joined
     if (partition !== replayPartition) return { topic, topicId, partition }
     const { homeId } = decodeLetterCopy(taken.record)

@@ -1,29 +1,28 @@
 // Tracks one topic for all consumers of a client: which nodes they must register with, and the highest known
 // term of each partition. The consumers register with every node that has a replica, so that a newly elected
 // leader already knows them.
-
 import { type JoinedTopic, QuorateError } from '@quorate/protocol'
 import { groupLimits } from './group-limits.ts'
-import type { Member, Terms } from './lease.ts'
-import type { Session } from './session.ts'
+import type { TermFence, TopicMember } from './lease.ts'
+import type { NodeSession } from './session.ts'
 import type { SharedParts } from './shared-parts.ts'
 
 /** The subscription of one consumer to this topic. */
-export interface Subscription {
+export interface TopicSubscription {
   readonly joined: JoinedTopic
   readonly topic: ConsumedTopic
   /** The consumer's members for this topic, by node address. */
-  readonly members: Map<string, Member<Session>>
+  readonly members: Map<string, TopicMember<NodeSession>>
   /** Further nodes from which replayed dead letters may come, and the highest known term for replays. */
   readonly replays: { addresses: readonly string[]; term: number }
   moved(): void
   failed(error: QuorateError): void
 }
 
-export class ConsumedTopic implements Terms {
+export class ConsumedTopic implements TermFence {
   readonly name: string
   readonly id: number
-  readonly subscriptions: Set<Subscription> = new Set()
+  readonly subscriptions: Set<TopicSubscription> = new Set()
   /** The nodes that have a replica of the topic. The set is empty until the route has been read. */
   addresses: ReadonlySet<string> = new Set()
   readonly #parts: SharedParts

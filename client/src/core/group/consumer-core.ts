@@ -3,22 +3,22 @@
 // values and run the handlers, by calling `start`, `settle` and `finish`.
 import type { QuorateError } from '@quorate/protocol'
 import { Alarm } from '../base/alarm.ts'
-import { Commits } from './commits.ts'
+import { AckCommits } from './commits.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
-import { type Demand, Tempo } from './credit-plan.ts'
+import { type CreditDemand, Tempo } from './credit-plan.ts'
 import { EndWatch } from './end-watch.ts'
 import { groupLimits } from './group-limits.ts'
 import type { Lease, MemberOwner, Settled, Verdict, Work } from './lease.ts'
-import { type ConsumerParts, Membership } from './membership.ts'
+import { type ConsumerParts, GroupMembership } from './membership.ts'
 import { PrefetchBuffer } from './prefetch-buffer.ts'
 import { SelfReport } from './self-report.ts'
 import { randomName } from './shared-parts.ts'
 import { WorkWatch } from './work-watch.ts'
 
-const nothing: Demand = { room: 0, ahead: 0, run: 1, standing: 0 }
+const nothing: CreditDemand = { room: 0, ahead: 0, run: 1, standing: 0 }
 
 export class ConsumerCore {
-  readonly commits: Commits
+  readonly commits: AckCommits
   readonly #parts: ConsumerParts
   readonly #settings: ConsumerSettings
   readonly #listener: ConsumerListener
@@ -27,7 +27,7 @@ export class ConsumerCore {
   readonly #tempo: Tempo
   readonly #watch: WorkWatch
   readonly #report: SelfReport
-  readonly #membership: Membership
+  readonly #membership: GroupMembership
   readonly #end: EndWatch | undefined
   readonly #alarm: Alarm
   #state: 'joining' | 'open' | 'draining' | 'leaving' | 'ended' = 'joining'
@@ -62,7 +62,7 @@ export class ConsumerCore {
     this.#buffer = new PrefetchBuffer(settings, stragglers, (lease, reason) =>
       this.#abort(lease, reason),
     )
-    this.commits = new Commits(parts, settings, this.#buffer, listener)
+    this.commits = new AckCommits(parts, settings, this.#buffer, listener)
     this.#tempo = new Tempo(settings.concurrency * settings.batch)
     this.#watch = new WorkWatch(environment, settings, {
       timedOut: (work, error) => this.#timedOut(work, error),
@@ -73,7 +73,7 @@ export class ConsumerCore {
     })
     const name = randomName(environment.random).slice(0, 10)
     this.#report = new SelfReport(environment, settings, name)
-    this.#membership = new Membership(parts, settings, this.#asOwner(name), (error) =>
+    this.#membership = new GroupMembership(parts, settings, this.#asOwner(name), (error) =>
       this.destroy(error),
     )
     this.#end = settings.untilEnd
@@ -345,7 +345,7 @@ export class ConsumerCore {
     return (concurrency - size) * (this.#buffer.goesSingly ? 1 : batch)
   }
 
-  #demand(): Demand {
+  #demand(): CreditDemand {
     if (this.#isPaused || this.#buffer.isolated !== undefined) return nothing
     const { concurrency, batch, orderBy } = this.#settings
     const { ahead, callsAhead } = this.#tempo

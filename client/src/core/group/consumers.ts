@@ -13,14 +13,14 @@ import { groupLimits } from './group-limits.ts'
 import { idsOf } from './lease.ts'
 import type { ConsumerParts } from './membership.ts'
 import { Stragglers } from './prefetch-buffer.ts'
-import { Session } from './session.ts'
+import { NodeSession } from './session.ts'
 import { type Flushed, LoopWatch, type Planned } from './shared-parts.ts'
 
 export class Consumers {
   readonly #parts: ConsumerParts
   readonly #consumers = new Set<ConsumerCore>()
   /** The current session with each node, plus empty sessions that are still ending. */
-  readonly #sessions = new Set<Session>()
+  readonly #sessions = new Set<NodeSession>()
   readonly #topics = new Map<number, ConsumedTopic>()
   readonly #toPlan: Planned[] = []
   readonly #toFlush = new Set<Flushed>()
@@ -120,9 +120,9 @@ export class Consumers {
     return topic
   }
 
-  #sessionAt(address: string): Session {
+  #sessionAt(address: string): NodeSession {
     const known = [...this.#sessions].find((each) => each.address === address && !each.isEmpty)
-    const session = known ?? new Session(this.#parts, address)
+    const session = known ?? new NodeSession(this.#parts, address)
     this.#sessions.add(session)
     return session
   }
@@ -166,7 +166,7 @@ export class Consumers {
   }
 
   /** Warns about a node that has been unavailable for `warningMs`, unless other nodes lead all consumed partitions. */
-  #warnOfTrouble({ trouble, address }: Session, nowMs: number): void {
+  #warnOfTrouble({ trouble, address }: NodeSession, nowMs: number): void {
     if (trouble === undefined || trouble.isTold) return
     if (nowMs - trouble.sinceMs < groupLimits.warningMs) return
     const topic = [...this.#topics.values()].find((each) => each.needs(address))

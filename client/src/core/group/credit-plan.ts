@@ -4,9 +4,9 @@
 // credit, so that their nodes can deliver a new record without waiting for a credit update.
 
 import { groupLimits } from './group-limits.ts'
-import type { Member } from './lease.ts'
+import type { TopicMember } from './lease.ts'
 
-export interface Demand {
+export interface CreditDemand {
   /** How many records the consumer wants in addition to those it has. */
   readonly room: number
   /** How many prefetched records are allowed to wait for a free handler. */
@@ -31,18 +31,18 @@ const lingerMs = 1_000
 const leastRecords = 2
 
 export class CreditPlan {
-  readonly #members: ReadonlySet<Member>
+  readonly #members: ReadonlySet<TopicMember>
   readonly #budget: ByteBudget
   /**
    * The members that have received records recently. The value is when the member was offered credit that it
    * has not used yet, or undefined if there is no such offer.
    */
-  readonly #sources = new Map<Member, number | undefined>()
+  readonly #sources = new Map<TopicMember, number | undefined>()
   /**
    * The members outside `#sources` whose credit may need an update, because they are new or
    * have records in flight.
    */
-  readonly #watched = new Set<Member>()
+  readonly #watched = new Set<TopicMember>()
   /**
    * How many members have received nothing on their credit since the last record arrived. The higher this is,
    * the more members get credit simultaneously, so that a node that has records is found sooner.
@@ -52,11 +52,11 @@ export class CreditPlan {
    * The member whose node has asked this consumer to concentrate on one key that has a long backlog. While it
    * is set, the consumer's other members for the same topic get no credit.
    */
-  #dedicated: Member | undefined
+  #dedicated: TopicMember | undefined
   #standing = 0
   #baseBytes = 0
 
-  constructor(members: ReadonlySet<Member>, budget: ByteBudget) {
+  constructor(members: ReadonlySet<TopicMember>, budget: ByteBudget) {
     this.#members = members
     this.#budget = budget
   }
@@ -69,12 +69,12 @@ export class CreditPlan {
     )
   }
 
-  add(member: Member): void {
+  add(member: TopicMember): void {
     this.#budget.members += 1
     this.#watched.add(member)
   }
 
-  remove(member: Member): void {
+  remove(member: TopicMember): void {
     this.#budget.members -= 1
     this.#budget.release(member)
     if (member === this.#dedicated) this.#dedicate(undefined)
@@ -82,7 +82,7 @@ export class CreditPlan {
     this.#watched.delete(member)
   }
 
-  delivered(member: Member, isDedicated = false): void {
+  delivered(member: TopicMember, isDedicated = false): void {
     if (isDedicated && this.#dedicated === undefined) this.#dedicate(member)
     else if (!isDedicated && this.#dedicated === member) this.#dedicate(undefined)
     if (this.#standsBack(member)) this.#watched.add(member)
@@ -90,7 +90,7 @@ export class CreditPlan {
     this.#misses = 0
   }
 
-  #dedicate(to: Member | undefined): void {
+  #dedicate(to: TopicMember | undefined): void {
     this.#dedicated = to
     for (const member of this.#members) {
       this.#watched.add(member)
@@ -98,12 +98,12 @@ export class CreditPlan {
     }
   }
 
-  #standsBack(member: Member): boolean {
+  #standsBack(member: TopicMember): boolean {
     return member !== this.#dedicated && member.joined.topicId === this.#dedicated?.joined.topicId
   }
 
   /** Updates the credit of the members. Returns the time at which to plan again if nothing else happens. */
-  plan(demand: Demand, nowMs: number): number {
+  plan(demand: CreditDemand, nowMs: number): number {
     if (this.#dedicated?.inFlight === 0 && this.#dedicated.unanswered === 0)
       this.#dedicate(undefined)
     const takesTurns = demand.ahead < this.#sources.size
@@ -122,7 +122,7 @@ export class CreditPlan {
     return Number.POSITIVE_INFINITY
   }
 
-  #offerStanding({ room, ahead, run, standing: most }: Demand): void {
+  #offerStanding({ room, ahead, run, standing: most }: CreditDemand): void {
     const standing = ahead > 0 ? most : Math.min(most, room)
     const { baseBytes } = this.#budget
     const isSame = standing === this.#standing && baseBytes === this.#baseBytes
@@ -141,7 +141,7 @@ export class CreditPlan {
     }
   }
 
-  #offerInTurn(demand: Demand, nowMs: number): number {
+  #offerInTurn(demand: CreditDemand, nowMs: number): number {
     const sources = [...this.#sources.keys()].sort((one, other) => one.served - other.served)
     let left = demand.room === 0 ? 0 : Math.max(demand.room, Math.min(this.#misses, sources.length))
     let dueMs = Number.POSITIVE_INFINITY
@@ -155,7 +155,7 @@ export class CreditPlan {
     return dueMs
   }
 
-  #offer(member: Member, records: number, { run, ahead }: Demand, nowMs: number): void {
+  #offer(member: TopicMember, records: number, { run, ahead }: CreditDemand, nowMs: number): void {
     this.#sources.set(member, records === 0 ? undefined : (this.#sources.get(member) ?? nowMs))
     member.offer(records, this.#budget.grant(member, true), run, ahead === 0)
   }
@@ -166,7 +166,7 @@ export class CreditPlan {
  * doubles whenever the member's records are given back because no handler is free, so that records from slow
  * nodes are eventually handled too.
  */
-function offerTimeoutMs({ session, returns }: Member): number {
+function offerTimeoutMs({ session, returns }: TopicMember): number {
   return Math.min(turnMs * 2 ** returns + session.roundTripMs, lingerMs)
 }
 

@@ -3,18 +3,18 @@
 // consumer sends each node one more request and waits for the reply, which arrives after any such records.
 import type { GroupDescribeReply, GroupDescription, GroupPartition } from '@quorate/protocol'
 import { Alarm } from '../base/alarm.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import { callApi } from '../cluster/calls.ts'
-import type { Membership } from './membership.ts'
+import type { GroupMembership } from './membership.ts'
 import type { SharedParts } from './shared-parts.ts'
 
 export class EndWatch {
   readonly #parts: SharedParts
   readonly #group: string
-  readonly #membership: Membership
+  readonly #membership: GroupMembership
   readonly #wake: () => void
   readonly #alarm: Alarm
-  readonly #backoff: Backoff
+  readonly #backoff: RetryBackoff
   #state: 'idle' | 'asking' | 'confirming' | 'reached' = 'idle'
   /**
    * Whether the program's `for await` loop has unsettled messages. If so, records that are blocked behind an
@@ -23,14 +23,14 @@ export class EndWatch {
   #holdsRecords = false
   #giveUp = (): void => {}
 
-  constructor(parts: SharedParts, group: string, membership: Membership, wake: () => void) {
+  constructor(parts: SharedParts, group: string, membership: GroupMembership, wake: () => void) {
     const { host, random, limits } = parts.environment
     this.#parts = parts
     this.#group = group
     this.#membership = membership
     this.#wake = wake
     this.#alarm = new Alarm(host, () => this.#ask())
-    this.#backoff = new Backoff(random, 'client/end', limits.retryMs)
+    this.#backoff = new RetryBackoff(random, 'client/end', limits.retryMs)
   }
 
   /** Whether the end is reached. Call it only while no record is waiting and no settlement is unanswered. */

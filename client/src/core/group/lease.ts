@@ -1,7 +1,6 @@
-// Defines the linked structure that says which records a consumer holds. A `Member` has a `Run` for each leased key, a
-// run has a `Lease` for each record, and a `Work` is one handler call. prefetch-buffer.ts manages their state. Once a
-// record is acknowledged, failed or given back, its `Lease` also serves as the settlement that is sent to the node.
-
+// Defines the linked structure that says which records a consumer holds. A `TopicMember` has a `LeaseRun` for each
+// leased key, a run has a `Lease` for each record, and a `Work` is one handler call. prefetch-buffer.ts manages their
+// state. Once a record is acknowledged, failed or given back, its `Lease` is also the settlement sent to the node.
 import {
   type Credit,
   type JoinedTopic,
@@ -31,8 +30,8 @@ export type Verdict = Pick<Settlement, 'kind' | 'afterMs' | 'error'> & {
 export type Settled = (committed: boolean, failure?: { readonly thrown: unknown }) => void
 
 /** A run: the records of one key that are leased to a member, as a linked list in delivery order. */
-export interface Run {
-  readonly member: Member
+export interface LeaseRun {
+  readonly member: TopicMember
   /** The oldest record whose settlement has not been passed to the session yet. */
   first: Lease | undefined
   /** The first record that has not started. Invariant: no record after it has started. */
@@ -65,7 +64,7 @@ export interface Work {
 }
 
 export class Lease implements Settlement {
-  readonly run: Run
+  readonly run: LeaseRun
   readonly taken: TakenRecord
   readonly member: number
   readonly partition: number
@@ -94,7 +93,7 @@ export class Lease implements Settlement {
   serial = 0
   done: Settled | undefined
 
-  constructor(run: Run, taken: TakenRecord, nowMs: number) {
+  constructor(run: LeaseRun, taken: TakenRecord, nowMs: number) {
     this.run = run
     this.taken = taken
     this.member = taken.member
@@ -148,20 +147,20 @@ export interface MemberOwner {
   failed(lease: Lease): void
   /** Captures the program's current stack if `diagnostics` is enabled. */
   callStack(): (() => string) | undefined
-  receive(member: Member, taken: TakenRecord, nowMs: number): void
+  receive(member: TopicMember, taken: TakenRecord, nowMs: number): void
   /** Called after the last record of a `take` reply has been passed to `receive`. */
   received(): void
-  lose(run: Run, why: string): void
+  lose(run: LeaseRun, why: string): void
   /** Called when something has happened that the consumer may be waiting for. */
   wake(): void
   refused(joined: JoinedTopic, error: QuorateError): void
   /** Passes on the node's description of how other members' settings differ. `text` is undefined if all agree. */
-  mismatch(member: Member, text: string | undefined): void
+  mismatch(member: TopicMember, text: string | undefined): void
   /** Passes on the node's list of other nodes from which replayed dead letters may come. */
-  further(member: Member, addresses: readonly string[]): void
+  further(member: TopicMember, addresses: readonly string[]): void
 }
 
-export interface Terms {
+export interface TermFence {
   /**
    * Returns whether records that were leased in `term` are still valid, which is false if a higher Raft term
    * is known for the partition. If `term` is a new maximum, the records leased in older terms are dropped.
@@ -177,7 +176,7 @@ export interface MemberSession {
   readonly roundTripMs: number
   readonly countsAbandoned: boolean
   readonly endedRuns: EndedRuns
-  creditChanged(member: Member, isUrgent: boolean): void
+  creditChanged(member: TopicMember, isUrgent: boolean): void
   settle(lease: Lease): void
 }
 
@@ -185,17 +184,17 @@ export interface MemberSession {
  * One consumer of one topic in the session with one node. It tracks its credit (how much the node may deliver) and its
  * runs, and decides whether an arriving record is still valid.
  */
-export class Member<Session extends MemberSession = MemberSession> {
+export class TopicMember<Session extends MemberSession = MemberSession> {
   readonly owner: MemberOwner
   readonly joined: JoinedTopic
   readonly session: Session
   readonly number: number
-  readonly #terms: Terms
+  readonly #terms: TermFence
   /**
    * The member's runs (the leased records of one key), by partition and lease token. Invariant: no run is
    * empty, and each was leased in its partition's highest known term.
    */
-  readonly #runs = new Map<number, Map<number, Run>>()
+  readonly #runs = new Map<number, Map<number, LeaseRun>>()
   /** For each partition, the term and token of the newest lease that the node has revoked along with all older ones. */
   readonly #endedThrough = new Map<number, RunName>()
   /** For each partition, the offset up to which records are handled one by one because their batch failed. */
@@ -233,7 +232,7 @@ export class Member<Session extends MemberSession = MemberSession> {
   constructor(
     owner: MemberOwner,
     joined: JoinedTopic,
-    terms: Terms,
+    terms: TermFence,
     session: Session,
     number: number,
   ) {
@@ -258,7 +257,7 @@ export class Member<Session extends MemberSession = MemberSession> {
     return through === undefined || isAfter(taken, through)
   }
 
-  runsOf(partition: number): Map<number, Run> {
+  runsOf(partition: number): Map<number, LeaseRun> {
     let runs = this.#runs.get(partition)
     if (runs === undefined) {
       runs = new Map()
@@ -267,7 +266,7 @@ export class Member<Session extends MemberSession = MemberSession> {
     return runs
   }
 
-  runs(): Run[] {
+  runs(): LeaseRun[] {
     return [...this.#runs.values()].flatMap((runs) => [...runs.values()])
   }
 

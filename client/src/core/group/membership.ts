@@ -1,6 +1,5 @@
 // Joins one consumer to its group and makes it a member at every node that has a replica of one of its
 // topics. The membership follows topics that are created or deleted, and replicas that move.
-
 import {
   type JoinedTopic,
   type JoinReply,
@@ -10,25 +9,25 @@ import {
 } from '@quorate/protocol'
 import { hasWildcard, matches, s } from '@quorate/protocol/private'
 import { Alarm } from '../base/alarm.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import { callApi } from '../cluster/calls.ts'
-import type { ConsumedTopic, Subscription } from './consumed-topic.ts'
+import type { ConsumedTopic, TopicSubscription } from './consumed-topic.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { CreditPlan } from './credit-plan.ts'
 import { groupLimits } from './group-limits.ts'
-import { Member, type MemberOwner, type Terms } from './lease.ts'
-import type { Session } from './session.ts'
+import { type MemberOwner, type TermFence, TopicMember } from './lease.ts'
+import type { NodeSession } from './session.ts'
 import type { SharedParts } from './shared-parts.ts'
 
 export interface ConsumerParts extends SharedParts {
   /** The subscriptions of all consumers of the client. */
-  readonly subscriptions: Set<Subscription>
+  readonly subscriptions: Set<TopicSubscription>
   topicOf(joined: JoinedTopic): ConsumedTopic
-  sessionAt(address: string): Session
+  sessionAt(address: string): NodeSession
 }
 
-export class Membership {
-  readonly members: Set<Member<Session>> = new Set()
+export class GroupMembership {
+  readonly members: Set<TopicMember<NodeSession>> = new Set()
   readonly credits: CreditPlan
   readonly mismatches: MismatchWarnings
   /** Ends the consumer with an error. */
@@ -40,8 +39,8 @@ export class Membership {
   readonly #owner: MemberOwner
   readonly #joining: Joining
   /** The consumer's subscriptions, by topic id. */
-  readonly #subscriptions = new Map<number, Subscription>()
-  #leavers: readonly Member<Session>[] = []
+  readonly #subscriptions = new Map<number, TopicSubscription>()
+  #leavers: readonly TopicMember<NodeSession>[] = []
 
   constructor(
     parts: ConsumerParts,
@@ -82,7 +81,7 @@ export class Membership {
     return ![...this.members, ...this.#leavers].some((member) => member.session.awaits(member))
   }
 
-  some(test: (member: Member<Session>) => boolean): boolean {
+  some(test: (member: TopicMember<NodeSession>) => boolean): boolean {
     for (const member of this.members) if (test(member)) return true
     return false
   }
@@ -107,7 +106,7 @@ export class Membership {
    * so an address is dropped only if the node at that address is unavailable or leaves itself out of its own
    * list.
    */
-  further({ joined, session }: Member, named: readonly string[]): void {
+  further({ joined, session }: TopicMember, named: readonly string[]): void {
     const subscription = this.#subscriptions.get(joined.topicId)
     if (subscription === undefined) return
     const { replays, members } = subscription
@@ -134,7 +133,7 @@ export class Membership {
       return
     }
     for (const joined of added) {
-      const subscription: Subscription = {
+      const subscription: TopicSubscription = {
         joined,
         topic: this.#parts.topicOf(joined),
         members: new Map(),
@@ -151,7 +150,7 @@ export class Membership {
     this.#owner.wake()
   }
 
-  #place(subscription: Subscription): void {
+  #place(subscription: TopicSubscription): void {
     const { joined, topic, members, replays } = subscription
     const addresses = new Set([...topic.addresses, ...replays.addresses])
     for (const [address, member] of members) {
@@ -163,7 +162,7 @@ export class Membership {
       if (members.has(address)) continue
       const session = this.#parts.sessionAt(address)
       const terms = termsOf(subscription)
-      const member = new Member(this.#owner, joined, terms, session, session.nextMember())
+      const member = new TopicMember(this.#owner, joined, terms, session, session.nextMember())
       members.set(address, member)
       this.members.add(member)
       this.credits.add(member)
@@ -172,7 +171,7 @@ export class Membership {
     }
   }
 
-  #unsubscribe(subscription: Subscription, why: string): void {
+  #unsubscribe(subscription: TopicSubscription, why: string): void {
     this.#subscriptions.delete(subscription.joined.topicId)
     this.#parts.subscriptions.delete(subscription)
     subscription.topic.subscriptions.delete(subscription)
@@ -182,7 +181,7 @@ export class Membership {
     }
   }
 
-  #remove(member: Member<Session>): void {
+  #remove(member: TopicMember<NodeSession>): void {
     this.members.delete(member)
     this.credits.remove(member)
     this.mismatches.set(member, undefined)
@@ -196,7 +195,7 @@ export class Membership {
  * topic's partitions are shared by all groups. Replayed dead letters come from the group's own dead-letter
  * queue, so their term is tracked per subscription.
  */
-function termsOf({ topic, members, replays }: Subscription): Terms {
+function termsOf({ topic, members, replays }: TopicSubscription): TermFence {
   return {
     admit: (partition, term) => {
       if (partition !== replayPartition) return topic.admit(partition, term)
@@ -227,7 +226,7 @@ class Joining {
   readonly #settings: ConsumerSettings
   readonly #listener: JoiningListener
   readonly #alarm: Alarm
-  readonly #backoff: Backoff
+  readonly #backoff: RetryBackoff
   #giveUp = (): void => {}
   #isJoined = false
   /** True if the group was removed and registered again without this consumer's settings. */
@@ -241,7 +240,7 @@ class Joining {
     this.#settings = settings
     this.#listener = listener
     this.#alarm = new Alarm(host, () => this.#ask())
-    this.#backoff = new Backoff(random, 'client/join', limits.retryMs)
+    this.#backoff = new RetryBackoff(random, 'client/join', limits.retryMs)
     this.#ask()
   }
 
@@ -334,7 +333,7 @@ const usableJoinReply = s.inline({
  */
 class MismatchWarnings {
   readonly #warn: (text: string) => void
-  readonly #textOf = new Map<Member, string>()
+  readonly #textOf = new Map<TopicMember, string>()
   /** How many members currently report each mismatch description. Invariant: no count is 0. */
   readonly #counts = new Map<string, number>()
 
@@ -343,7 +342,7 @@ class MismatchWarnings {
   }
 
   /** Records the latest settings mismatch that the member's node has reported. Undefined means that there is none. */
-  set(member: Member, text: string | undefined): void {
+  set(member: TopicMember, text: string | undefined): void {
     const old = this.#textOf.get(member)
     if (old === text) return
     if (old !== undefined) {

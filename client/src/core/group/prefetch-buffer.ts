@@ -5,7 +5,7 @@ import { QuorateError, type TakenRecord } from '@quorate/protocol'
 import { Queue } from '../base/queue.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
-import { Lease, type Member, type Run, type Verdict, type Work } from './lease.ts'
+import { Lease, type LeaseRun, type TopicMember, type Verdict, type Work } from './lease.ts'
 
 type Abort = (lease: Lease, reason: Error) => void
 
@@ -29,13 +29,13 @@ export class PrefetchBuffer {
    * The keys whose next record can start. `#fresh` has the keys that are new to this consumer, and
    * `#continued` those that it is already handling. Entries that have no records left are skipped.
    */
-  readonly #fresh = new Queue<Run>()
-  readonly #continued = new Queue<Run>()
+  readonly #fresh = new Queue<LeaseRun>()
+  readonly #continued = new Queue<LeaseRun>()
   /**
    * The keys whose records cannot start because an aborted handler (a straggler) is still
    * working on the same key.
    */
-  readonly #parked = new Set<Run>()
+  readonly #parked = new Set<LeaseRun>()
   #starts = 0
   /** When a record from `#fresh` was last started. */
   #freshMs = 0
@@ -55,7 +55,7 @@ export class PrefetchBuffer {
     return count
   }
 
-  add(member: Member, taken: TakenRecord, isWanted: boolean, nowMs: number): void {
+  add(member: TopicMember, taken: TakenRecord, isWanted: boolean, nowMs: number): void {
     const runs = member.runsOf(taken.partition)
     const known = runs.get(taken.token)
     if (known?.isEnded) return
@@ -155,7 +155,7 @@ export class PrefetchBuffer {
    * Gives back the member's records that have been waiting since `sinceMs` or earlier, except the `isolated`
    * record and those whose key is in `#parked`. Returns true if it gave any back.
    */
-  giveBackLate(member: Member, sinceMs: number): boolean {
+  giveBackLate(member: TopicMember, sinceMs: number): boolean {
     const before = member.waiting
     for (const run of before === 0 ? [] : member.runs()) {
       const lease = run.unstarted
@@ -166,13 +166,13 @@ export class PrefetchBuffer {
     return member.waiting < before
   }
 
-  giveBackWaiting(member: Member, but?: Lease): void {
+  giveBackWaiting(member: TopicMember, but?: Lease): void {
     for (const { unstarted } of member.waiting === 0 ? [] : member.runs()) {
       if (unstarted !== undefined && unstarted !== but) this.giveBack(unstarted)
     }
   }
 
-  lose(run: Run, why: string): void {
+  lose(run: LeaseRun, why: string): void {
     if (run.first !== undefined) this.#cut(run.first, why)
   }
 
@@ -204,7 +204,7 @@ export class PrefetchBuffer {
    * can work on them. A new key goes first if it has waited for `overtakenMs` and no other new key was started
    * in that time.
    */
-  #nextQueue(nowMs: number): Queue<Run> | undefined {
+  #nextQueue(nowMs: number): Queue<LeaseRun> | undefined {
     const fresh = headOf(this.#fresh)
     const waitedMs = nowMs - Math.max(fresh?.sinceMs ?? nowMs, this.#freshMs)
     if (waitedMs >= groupLimits.overtakenMs) return this.#fresh
@@ -212,7 +212,7 @@ export class PrefetchBuffer {
     return fresh === undefined ? undefined : this.#fresh
   }
 
-  #start(run: Run): Lease {
+  #start(run: LeaseRun): Lease {
     const { member } = run
     const lease = run.unstarted!
     run.unstarted = lease.next
@@ -279,7 +279,7 @@ export class PrefetchBuffer {
   }
 }
 
-function headOf(queue: Queue<Run>): Lease | undefined {
+function headOf(queue: Queue<LeaseRun>): Lease | undefined {
   while (queue.length > 0 && queue.peek()!.first === undefined) queue.take()
   return queue.peek()?.first
 }

@@ -9,13 +9,13 @@ import {
   type RunningHandler,
   reportLimits,
 } from '@quorate/protocol'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { jsonBytes } from '../cluster/reply.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import type { Lease, Work } from './lease.ts'
 
 export class SelfReport {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #settings: ConsumerSettings
   readonly #name: string
   readonly #startStack: string | undefined
@@ -24,7 +24,7 @@ export class SelfReport {
   /** The recent handler errors by kind, ordered from oldest to newest. */
   readonly #errors = new Map<string, MemberError>()
 
-  constructor(environment: Environment, settings: ConsumerSettings, name: string) {
+  constructor(environment: CoreEnvironment, settings: ConsumerSettings, name: string) {
     this.#environment = environment
     this.#settings = settings
     this.#times = new CallTimes(settings.concurrency)

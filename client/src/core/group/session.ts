@@ -2,7 +2,6 @@
 // keeps `take` requests open, passes records to them and sends settlements. A session outlives its
 // connection for a short time. If it expires, all records from that node are dropped and a new session starts
 // under another id.
-
 import {
   apiSubject,
   type Chunks,
@@ -22,19 +21,19 @@ import {
 import { matches, s } from '@quorate/protocol/private'
 import { payloadChunks } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import type { Connections } from '../cluster/connections.ts'
 import { errorOfReply, jsonBytes, parseJson } from '../cluster/reply.ts'
 import { EndedRuns } from './ended-runs.ts'
 import { groupLimits } from './group-limits.ts'
-import type { Lease, Member, MemberOwner, MemberSession } from './lease.ts'
+import type { Lease, MemberOwner, MemberSession, TopicMember } from './lease.ts'
 import { withinBudget } from './self-report.ts'
 import { Settlements } from './settlements.ts'
 import { randomName, type SharedParts } from './shared-parts.ts'
 
 const never = Number.POSITIVE_INFINITY
 
-export class Session implements MemberSession {
+export class NodeSession implements MemberSession {
   readonly address: string
   readonly endedRuns: EndedRuns = new EndedRuns()
   roundTripMs = 0
@@ -49,12 +48,12 @@ export class Session implements MemberSession {
   readonly #line: SessionLine
   readonly #settlements = new Settlements(this.endedRuns)
   readonly #alarm: Alarm
-  readonly #backoff: Backoff
-  readonly #members = new Map<number, Member>()
+  readonly #backoff: RetryBackoff
+  readonly #members = new Map<number, TopicMember>()
   /** The members that have joined, left or changed, and whose change the node has not confirmed yet. */
-  readonly #announced = new Set<Member>()
+  readonly #announced = new Set<TopicMember>()
   /** Members whose current credit has not been sent to the node. */
-  readonly #credits = new Set<Member>()
+  readonly #credits = new Set<TopicMember>()
   #isCreditUrgent = false
   #id: string
   #lastMember = 0
@@ -81,7 +80,7 @@ export class Session implements MemberSession {
     this.#id = randomName(random)
     this.#line = new SessionLine(parts.connections, address)
     this.#alarm = new Alarm(host, () => this.wake())
-    this.#backoff = new Backoff(random, 'client/session', limits.reopenMs)
+    this.#backoff = new RetryBackoff(random, 'client/session', limits.reopenMs)
   }
 
   get id(): string {
@@ -106,12 +105,12 @@ export class Session implements MemberSession {
    * node is failing, the consumer waits only while that node may still have the session, which is until
    * `#endsMs`.
    */
-  awaits(member: Member): boolean {
+  awaits(member: TopicMember): boolean {
     return this.#announced.has(member) && (this.trouble === undefined || this.#endsMs !== never)
   }
 
   /** Whether the node may still deliver records to the member, or may still count records as leased to it. */
-  mayCharge(member: Member): boolean {
+  mayCharge(member: TopicMember): boolean {
     if (this.#endsMs === never) return false
     const isOpen = !this.isConfirmed || member.told.records > member.inFlight
     return isOpen || member.unanswered + member.unansweredCredits > 0
@@ -122,12 +121,12 @@ export class Session implements MemberSession {
     return this.#lastMember
   }
 
-  add(member: Member): void {
+  add(member: TopicMember): void {
     this.#members.set(member.number, member)
     this.announce(member)
   }
 
-  remove(member: Member): void {
+  remove(member: TopicMember): void {
     // Send pending settlements first, because the node takes back all unsettled records when a member leaves.
     while (this.#isBound && member.unanswered > 0 && this.#settlements.unsent > 0) {
       this.#sendSettlements(this.#parts.environment.host.monotonicMs())
@@ -138,14 +137,14 @@ export class Session implements MemberSession {
     if (this.trouble !== undefined) this.#announced.delete(member)
   }
 
-  announce(member: Member): void {
+  announce(member: TopicMember): void {
     member.announced = this.#sequence + 1
     this.#announced.add(member)
     this.#tellMs = 0
     this.wake()
   }
 
-  creditChanged(member: Member, isUrgent: boolean): void {
+  creditChanged(member: TopicMember, isUrgent: boolean): void {
     this.#credits.add(member)
     this.#isCreditUrgent ||= isUrgent
     if (isUrgent) this.wake()

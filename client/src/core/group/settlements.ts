@@ -1,7 +1,6 @@
 // Tracks the settlements (acks, failures and give-backs) of one session until the node has answered them.
 // They are sent in the order in which they were made, even when they are resent, and are batched while
 // earlier requests are in flight.
-
 import type { SettleReply } from '@quorate/protocol'
 import type { EndedRuns } from './ended-runs.ts'
 import type { Lease } from './lease.ts'

@@ -1,7 +1,7 @@
 // The state that all consumers and sessions of one client share. consumers.ts creates it.
 import type { Random } from '@quorate/actors'
 import type { LoopReport } from '@quorate/protocol'
-import type { Environment, LoopTimes } from '../base/environment.ts'
+import type { CoreEnvironment, LoopTimes } from '../base/environment.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { ByteBudget } from './credit-plan.ts'
 import type { Stragglers } from './prefetch-buffer.ts'
@@ -56,11 +56,11 @@ const rememberedMs = 10_000
  * `diagnostics` enabled, it also records the stack of the code that last blocked the loop.
  */
 export class LoopWatch {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   #beats: readonly Beat[] = []
   #blocked: LoopReport['blocked']
 
-  constructor(environment: Environment) {
+  constructor(environment: CoreEnvironment) {
     this.#environment = environment
   }
 

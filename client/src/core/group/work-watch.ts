@@ -3,7 +3,7 @@
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { durationText } from '../../common/duration.ts'
 import { Alarm } from '../base/alarm.ts'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
 import { idsOf, isCommitting, type Lease, type Work } from './lease.ts'
@@ -20,14 +20,14 @@ const longTimeoutMs = 60_000
 export class WorkWatch {
   /** The running handler calls, oldest first. */
   readonly running: Set<Work> = new Set()
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #settings: ConsumerSettings
   readonly #listener: WorkListener
   readonly #alarm: Alarm
   readonly #warned = new Set<string>()
   #changedMs = 0
 
-  constructor(environment: Environment, settings: ConsumerSettings, listener: WorkListener) {
+  constructor(environment: CoreEnvironment, settings: ConsumerSettings, listener: WorkListener) {
     this.#environment = environment
     this.#settings = settings
     this.#listener = listener

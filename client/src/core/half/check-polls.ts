@@ -13,7 +13,7 @@ import {
   type QuorateError,
 } from '@quorate/protocol'
 import { Alarm } from '../base/alarm.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply, jsonBytes } from '../cluster/reply.ts'
 
@@ -106,7 +106,7 @@ export class CheckPoll {
   readonly address: string
   readonly #parts: CoreParts
   readonly #owner: PollOwner
-  readonly #backoff: Backoff
+  readonly #backoff: RetryBackoff
   readonly #pause: Alarm
   readonly #left: HalfName[] = []
   readonly #answers: CheckAnswer[] = []
@@ -120,7 +120,7 @@ export class CheckPoll {
     this.address = address
     this.#parts = parts
     this.#owner = owner
-    this.#backoff = new Backoff(random, 'client/checks', limits.reopenMs)
+    this.#backoff = new RetryBackoff(random, 'client/checks', limits.reopenMs)
     this.#pause = new Alarm(host, () => this.wake())
   }
 

@@ -1,7 +1,6 @@
 // The callback-based member of a producer group. It begins half messages and answers the cluster's checks. If
 // a check concerns one of its own half messages that is still running or was decided recently, it answers
 // directly. It passes all other checks to the `Checker`.
-
 import {
   type Check,
   type ChecksReply,
@@ -13,7 +12,7 @@ import {
   type QuorateError,
   transactionKey,
 } from '@quorate/protocol'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { Waiters } from '../base/waiters.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import { type CheckPoll, CheckPolls } from './check-polls.ts'
@@ -35,8 +34,8 @@ export interface Asked extends Pick<Check, 'id' | 'topic' | 'partition' | 'attem
 }
 
 /** Answers a check. `error` explains an `unknown` decision. Only the first call counts. */
-export type Answer = (decision: Decision, error?: string) => void
-export type Checker = (asked: Asked, answer: Answer) => void
+export type AnswerCheck = (decision: Decision, error?: string) => void
+export type Checker = (asked: Asked, answer: AnswerCheck) => void
 
 /**
  * How many commit or rollback decisions a member keeps, to answer checks from partitions that missed them.
@@ -45,13 +44,13 @@ export type Checker = (asked: Asked, answer: Answer) => void
 const rememberedMax = 10_000
 
 export class HalfMember {
-  readonly #environment: Environment
+  readonly #environment: CoreEnvironment
   readonly #topic: string | undefined
   readonly #check: Checker
   readonly #gone: () => void
   readonly #sender: HalfSender & { isDestroyed: boolean }
   readonly #polls: CheckPolls
-  readonly #checking: Waiters<{ readonly untilMs: number; readonly answer: Answer }>
+  readonly #checking: Waiters<{ readonly untilMs: number; readonly answer: AnswerCheck }>
   /** The half messages whose work is running or whose decision is being sent, by key. */
   readonly #inFlight = new Map<string, Half>()
   readonly #remembered = new Map<string, Decision>()
@@ -160,7 +159,7 @@ export class HalfMember {
   }
 
   #asked({ shard, id, topic, partition, attempt, batch }: Check, poll: CheckPoll): void {
-    const answer: Answer = (decision, error) =>
+    const answer: AnswerCheck = (decision, error) =>
       poll.answer({ shard, id, attempt, decision, error: error && keptError(error) })
     const key = keyOfTransaction(id)
     const own = this.#inFlight.get(key)

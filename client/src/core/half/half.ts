@@ -1,6 +1,5 @@
 // Manages one half message. It asks all target partitions to hold their batches under one id, and later sends
 // each of them the decision to commit or roll back. The caller runs its work between those two steps.
-
 import type { Host } from '@quorate/actors'
 import {
   type Compression,
@@ -9,10 +8,15 @@ import {
   transactionIdOf,
   type Verdict,
 } from '@quorate/protocol'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { clockLimits } from '../cluster/cluster-clock.ts'
-import type { Submission, Target } from '../transact/sender.ts'
-import { keyHashesOf, partsOf, type Share, type TransactionRecord } from '../transact/shares.ts'
+import type { Submission, TargetPartition } from '../transact/sender.ts'
+import {
+  keyHashesOf,
+  type PartitionShare,
+  partsOf,
+  type TransactionRecord,
+} from '../transact/shares.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 
 export interface HoldOptions {
@@ -39,7 +43,7 @@ export interface HalfSender extends Pick<TransactionParts, 'clock' | 'placement'
   readonly host: Host
   readonly producerGroup: string
   readonly name: string
-  readonly warn: Environment['warn']
+  readonly warn: CoreEnvironment['warn']
   readonly isDestroyed: boolean
   /** Called once per half message, when the program's call has its result. Requests may still be in flight. */
   answered(): void
@@ -66,7 +70,7 @@ export class Half {
   /** The deadline in the id, in monotonic time. */
   #deadlineMs = 0
   /** The partitions that may hold records of this half message. */
-  #targets: readonly Target[] = []
+  #targets: readonly TargetPartition[] = []
   /** The hold operations, kept until all of them are answered. */
   #holds: Submission[] = []
   #isOver = false
@@ -154,7 +158,7 @@ export class Half {
   }
 
   #submit(
-    shares: readonly Share[],
+    shares: readonly PartitionShare[],
     { ordered }: HoldOptions,
     untilMs: number,
     answered: (result: Verdict | QuorateError) => void,
@@ -215,7 +219,7 @@ export class Half {
     return new QuorateError('QUORATE_TRANSACTION_ABORTED', detail)
   }
 
-  #release(targets: readonly Target[], confirmed?: () => void, done?: Committed): void {
+  #release(targets: readonly TargetPartition[], confirmed?: () => void, done?: Committed): void {
     const sender = this.#sender
     this.#tell('release', targets, (results, isLate) => {
       const silent = targets.filter((_target, index) => typeof results[index] === 'object')
@@ -249,7 +253,7 @@ export class Half {
   }
 
   #failure(
-    targets: readonly Target[],
+    targets: readonly TargetPartition[],
     results: Results,
     isLate: boolean,
   ): QuorateError | undefined {
@@ -281,7 +285,7 @@ export class Half {
    */
   #tell(
     kind: 'release' | 'drop',
-    targets: readonly Target[],
+    targets: readonly TargetPartition[],
     done: (results: Results, isLate: boolean) => void,
   ): void {
     const { host, line } = this.#sender

@@ -4,12 +4,12 @@
 // records wait too, so order is kept.
 import { type Compression, QuorateError, type RecordInput } from '@quorate/protocol'
 import { timersLevel } from '@quorate/protocol/private'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { encodeToFit } from '../base/outgoing-record.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { bundleBytes, needsBundle } from './bundle.ts'
-import type { Identity } from './identity.ts'
+import type { ProducerIdentity } from './identity.ts'
 import type { Lane, Numbering } from './lane.ts'
 import { type Moment, timed } from './timed-record.ts'
 
@@ -27,8 +27,8 @@ export interface FormerListener {
 }
 
 export interface FormerParts {
-  readonly environment: Environment
-  readonly identity: Identity
+  readonly environment: CoreEnvironment
+  readonly identity: ProducerIdentity
   readonly clock: ClockGate
   readonly compression: Compression
   readonly listener: FormerListener

@@ -1,10 +1,9 @@
 // The types for records inside a producer: a single record (`Entry`), the records collected for the next
 // batch (`Gathering`), and an encoded batch with the state of its attempts (`Batch`). lane.ts collects
 // records, and delivery.ts sends and settles them.
-
 import { batchHeaderBytes, type QuorateError, type Receipt } from '@quorate/protocol'
 import type { OutgoingRecord } from '../base/outgoing-record.ts'
-import type { Watched } from '../cluster/silence-watch.ts'
+import type { WatchedRequest } from '../cluster/silence-watch.ts'
 
 /** The leader's result for one record of a bundle, the format that carries delays and idempotency keys. */
 export interface TopicReceipt extends Receipt {
@@ -63,7 +62,7 @@ export function newGathering(nowMs: number, entries: Entry[] = []): Gathering {
 }
 
 /** A write request that is in flight. */
-export interface Attempt extends Watched {
+export interface Attempt extends WatchedRequest {
   readonly batches: readonly Batch[]
 }
 

@@ -1,5 +1,4 @@
 // Backpressure for a producer: the limit on buffered bytes, and the sends that wait for space.
-
 import type { Host } from '@quorate/actors'
 import { Alarm } from '../base/alarm.ts'
 import { Queue } from '../base/queue.ts'

@@ -1,7 +1,6 @@
 // Records with a delay or an idempotency key are sent in a bundle instead of a batch. The leader answers a
 // bundle with one result per record, called a receipt. This file decides which records share a bundle, encodes
 // it, and settles each record by its receipt.
-
 import {
   type BatchFields,
   type BundledRecord,
@@ -18,7 +17,7 @@ import {
 } from '@quorate/protocol'
 import { delayedBundleBytesMax, noProducer, refusalText } from '@quorate/protocol/private'
 import { encodeToFit } from '../base/outgoing-record.ts'
-import type { Target } from '../transact/sender.ts'
+import type { TargetPartition } from '../transact/sender.ts'
 import type { Entry, Gathering } from './batch.ts'
 import { type Moment, timed } from './timed-record.ts'
 
@@ -75,7 +74,7 @@ function batchOf(record: RecordInput, compression: Compression): Uint8Array {
 }
 
 export interface BundleAnswer {
-  readonly lane: Target
+  readonly lane: TargetPartition
   readonly result: BundleResult | undefined
   /** The cluster time at which the bundle was formed. */
   readonly madeMs: number

@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { type DelayedName, parseDelayedId, timersLevel } from '@quorate/protocol/private'
 import { callApi } from '../cluster/calls.ts'
-import type { Submission, Target } from '../transact/sender.ts'
+import type { Submission, TargetPartition } from '../transact/sender.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { FlushSpans } from './flush-spans.ts'
 
@@ -85,7 +85,7 @@ export class Cancellations {
     })
   }
 
-  #meaningOf(error: QuorateError, { topic, topicId }: Target): false | QuorateError {
+  #meaningOf(error: QuorateError, { topic, topicId }: TargetPartition): false | QuorateError {
     if (error.code === 'QUORATE_UNKNOWN_TOPIC') return false
     const known = this.#parts.routing.route(topic)?.topicId ?? topicId
     if (error.code !== 'QUORATE_NO_LEADER' || known === topicId) return error

@@ -2,7 +2,6 @@
 // formed when its lane (the queue of one partition) is ready to send, and all batches for one node go into as
 // few requests as possible. After a retriable refusal, a timeout or a change of leader, the same batch is
 // sent again. A failed batch gets the outcome `not-applied` only if it is certain that no attempt was stored.
-
 import type { Clock } from '@quorate/actors'
 import {
   apiSubject,
@@ -24,9 +23,9 @@ import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
 import { type Attempt, type Batch, type Entry, emptyBatch } from './batch.ts'
 import { type FormerListener, type FormerParts, formNext } from './batch-former.ts'
 import type { BundleAnswer } from './bundle.ts'
-import type { Identity } from './identity.ts'
+import type { ProducerIdentity } from './identity.ts'
 import type { Lane } from './lane.ts'
-import { Outbox } from './outbox.ts'
+import { BatchOutbox } from './outbox.ts'
 
 interface DeliveryOptions {
   readonly lingerMs: number
@@ -41,7 +40,7 @@ interface DeliveryListener extends FormerListener {
 export class Delivery {
   readonly degraded: DegradedTopics
   readonly #parts: CoreParts
-  readonly #identity: Identity
+  readonly #identity: ProducerIdentity
   readonly #options: DeliveryOptions
   readonly #listener: DeliveryListener
   readonly #lanes = new Map<Batch, Lane>()
@@ -51,7 +50,7 @@ export class Delivery {
 
   constructor(
     parts: CoreParts,
-    identity: Identity,
+    identity: ProducerIdentity,
     clock: ClockGate,
     options: DeliveryOptions,
     listener: DeliveryListener,
@@ -68,7 +67,7 @@ export class Delivery {
 
   /** Sends the batches that these lanes may send now, and requests any missing route, link or producer id. */
   send(lanes: Iterable<Lane>): void {
-    const outbox = new Outbox()
+    const outbox = new BatchOutbox()
     const { host, limits } = this.#parts.environment
     const nowMs = host.monotonicMs()
     for (const lane of lanes) this.#collect(lane, nowMs, outbox)
@@ -111,7 +110,7 @@ export class Delivery {
     this.#closed = true
   }
 
-  #collect(lane: Lane, nowMs: number, outbox: Outbox): void {
+  #collect(lane: Lane, nowMs: number, outbox: BatchOutbox): void {
     if (this.#closed || lane.retired) return
     if (lane.renumbering && !this.#renumber(lane, nowMs)) return
     if (lane.idle) return

@@ -1,17 +1,16 @@
 // Obtains the producer id. It is requested when the first batch needs it, and again after the old id was
 // discarded. The cluster hands out ids from ranges that it has durably reserved, so no two producers ever
 // share one.
-
 import type { QuorateError } from '@quorate/protocol'
 import { matches, operations } from '@quorate/protocol/private'
-import { Backoff } from '../base/backoff.ts'
-import type { Environment } from '../base/environment.ts'
+import { RetryBackoff } from '../base/backoff.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
 
-export class Identity {
-  readonly #environment: Environment
+export class ProducerIdentity {
+  readonly #environment: CoreEnvironment
   readonly #calls: Calls
-  readonly #backoff: Backoff
+  readonly #backoff: RetryBackoff
   readonly #ready: () => void
   readonly #refused: (error: QuorateError) => void
   #producerId: number | undefined
@@ -24,7 +23,7 @@ export class Identity {
 
   /** `refused` is called if the user may not produce to any topic. The next `get` asks again. */
   constructor(
-    environment: Environment,
+    environment: CoreEnvironment,
     calls: Calls,
     ready: () => void,
     refused: (error: QuorateError) => void,
@@ -32,7 +31,7 @@ export class Identity {
     const { random, limits } = environment
     this.#environment = environment
     this.#calls = calls
-    this.#backoff = new Backoff(random, 'client/producer-id', limits.retryMs)
+    this.#backoff = new RetryBackoff(random, 'client/producer-id', limits.retryMs)
     this.#ready = ready
     this.#refused = refused
   }

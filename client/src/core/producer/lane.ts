@@ -1,7 +1,7 @@
 // A lane is one producer's send queue for one partition. It holds the gathered records, the batches in
 // flight, and the producer id, epoch and sequence for the next batch. delivery.ts decides when to send.
 import type { TimerHandle } from '@quorate/actors'
-import type { Backoff } from '../base/backoff.ts'
+import type { RetryBackoff } from '../base/backoff.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { fitsBundle, isDelayed, needsBundle } from './bundle.ts'
 
@@ -21,7 +21,7 @@ export class Lane {
   readonly topic: string
   readonly topicId: number
   readonly partition: number
-  readonly backoff: Backoff
+  readonly backoff: RetryBackoff
   /**
    * The producer id, epoch and sequence for the next batch. It is undefined while the lane
    * needs a new producer id.
@@ -58,7 +58,7 @@ export class Lane {
   /** When the lane last formed a batch, by the wall clock, which keeps running while the machine sleeps. */
   #usedMs = Number.POSITIVE_INFINITY
 
-  constructor(topic: string, topicId: number, partition: number, backoff: Backoff) {
+  constructor(topic: string, topicId: number, partition: number, backoff: RetryBackoff) {
     this.topic = topic
     this.topicId = topicId
     this.partition = partition

@@ -12,7 +12,7 @@ export interface OutgoingRequest {
   readonly batches: readonly Batch[]
 }
 
-export class Outbox {
+export class BatchOutbox {
   readonly #fresh = new Map<string, Batch[]>()
   readonly #again = new Map<string, Batch[]>()
 

@@ -1,7 +1,6 @@
 // The callback-based core of one idempotent producer. It admits records within the buffer limit, chooses
 // their partitions, queues them in lanes (one per partition) and enforces the delivery deadline. Once per
 // event loop iteration, it passes the lanes that may have something to send to delivery.ts.
-
 import type { Random, TimerHandle } from '@quorate/actors'
 import {
   type Compression,
@@ -12,7 +11,7 @@ import {
 import { partitionForIdempotency, sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
 import type { ClientLimits } from '../../common/limits.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
@@ -25,7 +24,7 @@ import { settleByReceipts } from './bundle.ts'
 import { Cancellations } from './cancellations.ts'
 import { Delivery } from './delivery.ts'
 import { FlushSpans } from './flush-spans.ts'
-import { Identity } from './identity.ts'
+import { ProducerIdentity } from './identity.ts'
 import { Lane } from './lane.ts'
 import { TransactionQueue } from './transaction-queue.ts'
 
@@ -44,7 +43,7 @@ export class ProducerCore {
   readonly transactions: TransactionQueue
   readonly #parts: TransactionParts
   readonly #settings: ProducerSettings
-  readonly #identity: Identity
+  readonly #identity: ProducerIdentity
   readonly #delivery: Delivery
   readonly #topics = new Map<string, ProducerTopic>()
   readonly #waiting: WaitingSends
@@ -79,7 +78,7 @@ export class ProducerCore {
         this.#waiting.length > 0 || this.#topics.get(to.topic)?.mayHaveFor(to) === true,
       flush: (done) => this.flush(done),
     })
-    this.#identity = new Identity(
+    this.#identity = new ProducerIdentity(
       parts.environment,
       parts.calls,
       () => this.wakeAll(),
@@ -301,7 +300,7 @@ export class ProducerCore {
     const old = topic.lanes ?? []
     topic.setLanes(
       route.leaders.map((_leader, partition) => {
-        const backoff = new Backoff(random, 'client/retry', limits.retryMs)
+        const backoff = new RetryBackoff(random, 'client/retry', limits.retryMs)
         return new Lane(topic.name, route.topicId, partition, backoff)
       }),
     )

@@ -1,11 +1,11 @@
 // Queues the transactions of one producer. Each begins when there is buffer space for its records,
 // and is sent only after the producer's earlier sends to the same partitions.
 import { type Compression, QuorateError, recordByteLength } from '@quorate/protocol'
-import type { Environment } from '../base/environment.ts'
+import type { CoreEnvironment } from '../base/environment.ts'
 import { Queue } from '../base/queue.ts'
 import { Waiters } from '../base/waiters.ts'
-import type { Target } from '../transact/sender.ts'
-import type { Share, TransactionRecord } from '../transact/shares.ts'
+import type { TargetPartition } from '../transact/sender.ts'
+import type { PartitionShare, TransactionRecord } from '../transact/shares.ts'
 import {
   aborted,
   Transaction,
@@ -16,7 +16,7 @@ import { BufferSpace } from './buffer-space.ts'
 
 /** Lets a transaction wait for the records that its producer has sent before it. */
 export interface EarlierSends {
-  isSendingTo(target: Target): boolean
+  isSendingTo(target: TargetPartition): boolean
   flush(done: () => void): void
 }
 
@@ -29,7 +29,7 @@ export interface Queued {
 }
 
 export class TransactionQueue {
-  readonly environment: Environment
+  readonly environment: CoreEnvironment
   readonly #parts: TransactionParts
   readonly #sends: EarlierSends
   readonly #compression: Compression
@@ -69,7 +69,7 @@ export class TransactionQueue {
     const untilMs = host.monotonicMs() + timeoutMs
     let sizeBytes = 0
     for (const record of records) sizeBytes += recordByteLength(record) + limits.recordOverheadBytes
-    const behind = (shares: readonly Share[], go: () => void): void =>
+    const behind = (shares: readonly PartitionShare[], go: () => void): void =>
       this.#behind(queued, shares, go)
     const request = { records, compression: this.#compression, untilMs, behind }
     const transaction = new Transaction(this.#parts, request, (error, readable) => {
@@ -90,7 +90,7 @@ export class TransactionQueue {
     return outcome
   }
 
-  #behind(queued: Queued, shares: readonly Share[], go: () => void): void {
+  #behind(queued: Queued, shares: readonly PartitionShare[], go: () => void): void {
     if (queued.state === 'ended') return
     if (!shares.some((share) => this.#sends.isSendingTo(share))) {
       go()

@@ -2,7 +2,6 @@
 // keeps one long poll open for each partition while the buffer has room, and follows leader changes. It returns
 // batches in arrival order, which is offset order within a partition, with no duplicates. stream.ts decodes the
 // batches.
-
 import type { TimerHandle } from '@quorate/actors'
 import {
   apiSubject,
@@ -24,13 +23,13 @@ import {
 import { OffsetGaps } from '@quorate/protocol/private'
 import { OffsetOutOfRangeError } from '../../common/errors.ts'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
-import type { Watched } from '../cluster/silence-watch.ts'
+import type { WatchedRequest } from '../cluster/silence-watch.ts'
 
 export interface ReaderSettings extends StartSettings {
   /**
@@ -221,7 +220,7 @@ export class ReaderCore {
       return
     }
     this.#partitions = partitionsToRead(this.#settings, route).map((number) => {
-      const backoff = new Backoff(random, 'client/fetch', limits.retryMs)
+      const backoff = new RetryBackoff(random, 'client/fetch', limits.retryMs)
       return new PartitionReader(route, number, backoff)
     })
     for (const reader of this.#partitions) this.#byNumber.set(reader.partition, reader)
@@ -316,7 +315,7 @@ export class ReaderCore {
     const isShort = environment.probe.provoke('client.fetch-wait-short')
     const fetchWaitMs = isShort ? shortWaitMs : usualWaitMs
     const { topicId, partition } = reader
-    const attempt: Watched = {
+    const attempt: WatchedRequest = {
       address,
       sentMs: nowMs,
       dueMs: nowMs + fetchWaitMs + silenceMs,
@@ -342,7 +341,7 @@ export class ReaderCore {
 
   #answered(
     reader: PartitionReader,
-    attempt: Watched,
+    attempt: WatchedRequest,
     failure: RequestFailure | undefined,
     message: LinkMessage | undefined,
   ): void {
@@ -358,7 +357,7 @@ export class ReaderCore {
     else this.#refused(reader, attempt, reply, reply.error)
   }
 
-  #accept(reader: PartitionReader, attempt: Watched, reply: FetchReply | undefined): void {
+  #accept(reader: PartitionReader, attempt: WatchedRequest, reply: FetchReply | undefined): void {
     const before = reader.position
     try {
       for (const { header, bytes } of reply === undefined ? [] : splitBatches(reply.batches)) {
@@ -383,7 +382,12 @@ export class ReaderCore {
     if (reader.position !== before) this.#listener.ready()
   }
 
-  #refused(reader: PartitionReader, attempt: Watched, reply: FetchReply, code: ErrorCode): void {
+  #refused(
+    reader: PartitionReader,
+    attempt: WatchedRequest,
+    reply: FetchReply,
+    code: ErrorCode,
+  ): void {
     const { routing } = this.#parts
     const { topicId, partition } = reader
     if (reply.leader !== undefined) routing.hint(topicId, partition, reply.leader)
@@ -461,13 +465,13 @@ export class PartitionReader {
   readonly topic: string
   readonly topicId: number
   readonly partition: number
-  readonly backoff: Backoff
+  readonly backoff: RetryBackoff
   /** The offset of the next fetch, or undefined until it is found. Invariant: it never decreases. */
   position: number | undefined
   /** The offset at which to stop. It is undefined until it is found, and infinite without `untilEnd`. */
   endOffset: number | undefined
   /** The current fetch. Replies to older fetches are dropped, so that no record is repeated. */
-  attempt: Watched | undefined
+  attempt: WatchedRequest | undefined
   /** The size of the batches that have been fetched but not yet taken by the caller. */
   bufferedBytes = 0
   /**
@@ -497,7 +501,7 @@ export class PartitionReader {
   constructor(
     { topic, topicId }: Pick<TopicRoute, 'topic' | 'topicId'>,
     partition: number,
-    backoff: Backoff,
+    backoff: RetryBackoff,
   ) {
     this.topic = topic
     this.topicId = topicId

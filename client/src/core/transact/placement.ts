@@ -7,9 +7,9 @@ import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { withNeededRight } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
-import { isDelayed, type Share, sharesOf, type TransactionRecord } from './shares.ts'
+import { isDelayed, type PartitionShare, sharesOf, type TransactionRecord } from './shares.ts'
 
-export type Placed = (result: Share[] | QuorateError) => void
+export type Placed = (result: PartitionShare[] | QuorateError) => void
 
 interface Waiter {
   readonly records: readonly TransactionRecord[]
@@ -127,7 +127,7 @@ export class Placement {
     else waiter.done(this.#shares(waiter))
   }
 
-  #shares({ records, compression }: Waiter): Share[] | QuorateError {
+  #shares({ records, compression }: Waiter): PartitionShare[] | QuorateError {
     try {
       return sharesOf(records.map(this.#timed), compression, this.#parts)
     } catch (cause) {

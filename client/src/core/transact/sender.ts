@@ -20,16 +20,16 @@ import {
 } from '@quorate/protocol'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
-import { Backoff } from '../base/backoff.ts'
+import { RetryBackoff } from '../base/backoff.ts'
 import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
-import type { Watched } from '../cluster/silence-watch.ts'
+import type { WatchedRequest } from '../cluster/silence-watch.ts'
 import { transactLimits } from './transact-limits.ts'
 
 /** A partition, with the topic name that is needed to read its route. */
-export interface Target extends PartitionName {
+export interface TargetPartition extends PartitionName {
   readonly topic: string
 }
 
@@ -40,7 +40,7 @@ export interface Target extends PartitionName {
 export type Submitted = (result: Verdict | QuorateError, uncertain: boolean) => void
 
 export interface Submission {
-  readonly target: Target
+  readonly target: TargetPartition
   readonly operation: TransactOperation
   /** The deadline, in monotonic time. */
   readonly untilMs: number
@@ -98,7 +98,7 @@ export class TransactSender {
    * `untilMs`. Set `pauses` to back off first when repeating an operation whose verdict was not final.
    */
   submit(
-    target: Target,
+    target: TargetPartition,
     operation: TransactOperation,
     untilMs: number,
     done: Submitted,
@@ -152,8 +152,9 @@ export class TransactSender {
   }
 
   routeRead({ topic, topicId, leaders }: TopicRoute): void {
-    const isOlder = (target: Target): boolean => target.topic === topic && target.topicId < topicId
-    const isBeyond = (target: Target): boolean =>
+    const isOlder = (target: TargetPartition): boolean =>
+      target.topic === topic && target.topicId < topicId
+    const isBeyond = (target: TargetPartition): boolean =>
       target.topicId === topicId && target.partition >= leaders.length
     this.#fail(isOlder, { code: 'QUORATE_UNKNOWN_TOPIC', detail: `${topic} was deleted` })
     this.#fail(isBeyond, {
@@ -189,7 +190,7 @@ export class TransactSender {
     this.failed(this.#closed)
   }
 
-  #lane(target: Target, waits: boolean): TransactLane {
+  #lane(target: TargetPartition, waits: boolean): TransactLane {
     const place = 2 * target.partition + Number(waits)
     const lanes = this.#lanes.get(target.topicId) ?? new Map<number, TransactLane>()
     const known = lanes.get(place)
@@ -218,7 +219,7 @@ export class TransactSender {
     for (const lane of woken) lane.flush()
   }
 
-  #fail(matches: (target: Target) => boolean, refusal: Refusal): void {
+  #fail(matches: (target: TargetPartition) => boolean, refusal: Refusal): void {
     let hasMatched = false
     for (const [topicId, lanes] of this.#lanes) {
       for (const [place, lane] of lanes) {
@@ -248,7 +249,7 @@ interface LaneListener {
   end(submission: Submission, result: Verdict | Refusal): void
 }
 
-interface Request extends Watched {
+interface Request extends WatchedRequest {
   readonly submissions: readonly Submission[]
 }
 
@@ -265,11 +266,11 @@ const behind: readonly ErrorCode[] = ['QUORATE_UNKNOWN_TOPIC', 'QUORATE_UNSUPPOR
  * sends them again after a temporary refusal, a timeout or a change of leader.
  */
 class TransactLane {
-  readonly target: Target
+  readonly target: TargetPartition
   readonly #parts: CoreParts
   readonly #listener: LaneListener
   readonly #requestsMax: number
-  readonly #backoff: Backoff
+  readonly #backoff: RetryBackoff
   readonly #alarm: Alarm
   /**
    * The requests in flight to the current leader. Requests to a former leader are left out, because their
@@ -282,13 +283,18 @@ class TransactLane {
   /** Whether the whole lane waits for the backoff, so that no operation overtakes those in `#resting`. */
   #isStopped = false
 
-  constructor(parts: CoreParts, target: Target, requestsMax: number, listener: LaneListener) {
+  constructor(
+    parts: CoreParts,
+    target: TargetPartition,
+    requestsMax: number,
+    listener: LaneListener,
+  ) {
     const { host, random, limits } = parts.environment
     this.target = { topic: target.topic, topicId: target.topicId, partition: target.partition }
     this.#parts = parts
     this.#listener = listener
     this.#requestsMax = requestsMax
-    this.#backoff = new Backoff(random, 'client/transact', limits.retryMs)
+    this.#backoff = new RetryBackoff(random, 'client/transact', limits.retryMs)
     this.#alarm = new Alarm(host, () => this.#resume())
   }
 

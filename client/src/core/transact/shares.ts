@@ -1,7 +1,6 @@
 // Divides the records of a transaction among their partitions and encodes them. An explicit partition or a key
 // is treated as in `send`. A topic's other records all go to one partition, because each additional partition
 // costs two more writes.
-
 import {
   batchHeaderBytes,
   type Chunks,
@@ -18,7 +17,7 @@ import { invalid, noProducer, tagBatch } from '@quorate/protocol/private'
 import { encodeToFit, type OutgoingRecord } from '../base/outgoing-record.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
-import type { Target } from './sender.ts'
+import type { TargetPartition } from './sender.ts'
 
 export interface TransactionRecord extends OutgoingRecord {
   /** The monotonic time from which `terms.delay` counts, which is when the transaction's callback ended. */
@@ -35,7 +34,7 @@ export interface TransactionRecord extends OutgoingRecord {
 export type SharePart = Pick<HeldPart, 'batch' | 'delay'>
 
 /** The records of a transaction that go to one partition. */
-export interface Share extends Target {
+export interface PartitionShare extends TargetPartition {
   /** The records without a delay. */
   readonly records: TransactionRecord[]
   /** The encoding of `records`, in order. */
@@ -53,13 +52,13 @@ export function sharesOf(
   records: readonly TransactionRecord[],
   compression: Compression,
   parts: CoreParts,
-): Share[] {
-  const shares: Share[] = []
-  const byTopic = new Map<string, Map<number, Share>>()
+): PartitionShare[] {
+  const shares: PartitionShare[] = []
+  const byTopic = new Map<string, Map<number, PartitionShare>>()
   for (const record of records) {
     const { topic, key } = record
     const route = parts.routing.route(topic)!
-    const ofTopic = byTopic.get(topic) ?? new Map<number, Share>()
+    const ofTopic = byTopic.get(topic) ?? new Map<number, PartitionShare>()
     const partition =
       record.partition ??
       (key === null
@@ -93,12 +92,12 @@ export function isDelayed({ terms }: TransactionRecord): boolean {
 }
 
 /** Returns the batches that the share's partition must hold, in the order of their part numbers. */
-export function partsOf({ batches, delayed }: Share): SharePart[] {
+export function partsOf({ batches, delayed }: PartitionShare): SharePart[] {
   return [...batches.map((batch) => ({ batch })), ...delayed]
 }
 
 /** Returns the key hashes by which a partition orders half messages. Throws if there are too many keys. */
-export function keyHashesOf({ topic, partition, records }: Share): number[] {
+export function keyHashesOf({ topic, partition, records }: PartitionShare): number[] {
   const hashes = new Set<number>()
   for (const { key } of records) if (key !== null) hashes.add(murmur2(key) >>> 0)
   if (hashes.size <= heldLimits.orderedKeys) return [...hashes]
@@ -128,7 +127,7 @@ function anyPartition(
   return start
 }
 
-function encode(share: Share, compression: Compression): void {
+function encode(share: PartitionShare, compression: Compression): void {
   const { records } = share
   for (let from = 0, to = 0; from < records.length; from = to) {
     for (let sizeBytes = batchHeaderBytes; to < records.length; to += 1) {

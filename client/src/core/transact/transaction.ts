@@ -3,7 +3,6 @@
 // commit has been sent, the client tells the participants to drop their records only if the coordinator refuses
 // the commit. If the client cannot find out whether the commit was applied, the transaction fails with
 // QUORATE_UNDECIDED.
-
 import {
   type CommitOperation,
   type Compression,
@@ -17,8 +16,8 @@ import {
 import { clockLimits } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import type { Placement } from './placement.ts'
-import type { Submission, Submitted, Target, TransactSender } from './sender.ts'
-import { partsOf, type Share, type TransactionRecord } from './shares.ts'
+import type { Submission, Submitted, TargetPartition, TransactSender } from './sender.ts'
+import { type PartitionShare, partsOf, type TransactionRecord } from './shares.ts'
 
 export interface TransactionParts extends CoreParts {
   readonly placement: Placement
@@ -32,9 +31,9 @@ export interface TransactionRequest {
   /** The deadline, in monotonic time. */
   readonly untilMs: number
   /** The consumed message that the transaction acknowledges, if any. */
-  readonly message?: { readonly home: Target; readonly ack: TransactionAck }
+  readonly message?: { readonly home: TargetPartition; readonly ack: TransactionAck }
   /** Calls `go` once the earlier sends to these partitions are settled. */
-  readonly behind?: (shares: readonly Share[], go: () => void) => void
+  readonly behind?: (shares: readonly PartitionShare[], go: () => void) => void
 }
 
 /**
@@ -60,7 +59,7 @@ export class Transaction {
   /** The callback, or undefined once the transaction has ended. */
   #done: TransactionDone | undefined
   #step: 'placing' | 'holding' | 'committing' | 'releasing' = 'placing'
-  #participants: Share[] = []
+  #participants: PartitionShare[] = []
   /** The operations of the current step. */
   #submissions: Submission[] = []
   /** Whether a commit request whose result is unknown may have been applied. */
@@ -99,7 +98,7 @@ export class Transaction {
     return 'not-applied'
   }
 
-  #hold(shares: readonly Share[]): void {
+  #hold(shares: readonly PartitionShare[]): void {
     if (this.#done === undefined) return
     const { message } = this.#request
     const home = message?.home ?? shares.reduce(larger)
@@ -131,7 +130,7 @@ export class Transaction {
     if (others.length === 0) this.#commit(home, commit, false)
   }
 
-  #commit(home: Target, commit: CommitOperation, pauses: boolean): void {
+  #commit(home: TargetPartition, commit: CommitOperation, pauses: boolean): void {
     const answered: Submitted = (result, uncertain) => {
       this.#uncertain ||= uncertain
       const isCommitted = result === 'committed' || result === 'releasing'
@@ -149,7 +148,7 @@ export class Transaction {
     this.#submit(home, commit, answered, pauses)
   }
 
-  #ask(home: Target): void {
+  #ask(home: TargetPartition): void {
     const answered: Submitted = (result) => {
       if (result === 'releasing') this.#ask(home)
       else this.#end(undefined, result === 'committed')
@@ -162,14 +161,14 @@ export class Transaction {
   /**
    * Drops the held records and fails. Call it only if no commit was sent or the coordinator has refused it.
    */
-  #abort(at: Target, result: Verdict | QuorateError): void {
+  #abort(at: TargetPartition, result: Verdict | QuorateError): void {
     this.#withdraw()
     this.#drop()
     this.#failed(at, result)
   }
 
   /** Restarts or fails the transaction. The caller must be sure that nothing was committed under the current id. */
-  #failed(at: Target, result: Verdict | QuorateError): void {
+  #failed(at: TargetPartition, result: Verdict | QuorateError): void {
     const { clock, environment } = this.#parts
     const leftMs = this.#request.untilMs - environment.host.monotonicMs()
     if (result === 'lease-lost') {
@@ -211,7 +210,12 @@ export class Transaction {
     this.#participants = []
   }
 
-  #submit(target: Target, operation: TransactOperation, done: Submitted, pauses = false): void {
+  #submit(
+    target: TargetPartition,
+    operation: TransactOperation,
+    done: Submitted,
+    pauses = false,
+  ): void {
     const { untilMs } = this.#request
     this.#submissions.push(this.#parts.line.submit(target, operation, untilMs, done, pauses))
   }
@@ -227,7 +231,7 @@ export class Transaction {
   }
 }
 
-function larger(one: Share, other: Share): Share {
+function larger(one: PartitionShare, other: PartitionShare): PartitionShare {
   return other.sizeBytes > one.sizeBytes ? other : one
 }
 
@@ -257,7 +261,7 @@ function notCommitted(cause: QuorateError): QuorateError {
  * Returns the error for a transaction that a partition has aborted. `isEarly` means that the transaction's
  * deadline had not passed yet.
  */
-function refusedDeadline({ topic, partition }: Target, isEarly: boolean): QuorateError {
+function refusedDeadline({ topic, partition }: TargetPartition, isEarly: boolean): QuorateError {
   const name = `${topic}/${partition}`
   if (!isEarly) return aborted(`it reached ${name} after its deadline`)
   return aborted(
@@ -265,7 +269,11 @@ function refusedDeadline({ topic, partition }: Target, isEarly: boolean): Quorat
   )
 }
 
-function undecided(id: string, home: Target, result: QuorateError | 'unknown'): QuorateError {
+function undecided(
+  id: string,
+  home: TargetPartition,
+  result: QuorateError | 'unknown',
+): QuorateError {
   const cause = result === 'unknown' ? undefined : result
   const why = cause?.message ?? 'the coordinator no longer remembers the transaction'
   const unheard = `${home.topic}/${home.partition} has not said whether it committed ${id}`

@@ -1,7 +1,6 @@
 // Serialises the input and the result of `runOnce` as JSON. A value that is not plain JSON, such as a Date or
 // NaN, causes an error that names its path, because two different inputs must never look alike. Input is
 // written in the canonical form of RFC 8785, except that a lone surrogate is escaped instead of refused.
-
 import { createHash } from 'node:crypto'
 import { invalid, isObject, shown } from '../../common/arguments.ts'
 import { storeLimits } from '../store-limits.ts'

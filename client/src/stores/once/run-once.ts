@@ -10,7 +10,7 @@ import { refuseGenerator } from '../../common/callback.ts'
 import { type Duration, durationMs, durationText } from '../../common/duration.ts'
 import { TerminalError, verdictOf } from '../../common/handler-errors.ts'
 import { checkOptions } from '../../common/options.ts'
-import { type Caller, forProcess, settlesWithin } from '../caller.ts'
+import { forProcess, type StoreCaller, settlesWithin } from '../caller.ts'
 import { type CalledOnce, calledOnce, rollsBack } from '../public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../store.ts'
 import { afterWork } from '../store-errors.ts'
@@ -95,7 +95,7 @@ export interface OnceCall<Tx> {
   readonly once: CalledOnce<Tx>
   readonly entry: StoreEntry
   readonly work: (tx: Tx) => unknown
-  readonly caller: Caller
+  readonly caller: StoreCaller
   /** Whether the store has transactions, so that the work is rolled back if its result is invalid. */
   readonly rollsBack: boolean
 }
@@ -117,9 +117,9 @@ interface Run {
  * The `runOnce` calls in progress, by caller, store and key. Each simulated process is a separate caller,
  * because such processes share a store but crash separately.
  */
-const allRuns = new WeakMap<Caller, WeakMap<object, OnceRuns>>()
+const allRuns = new WeakMap<StoreCaller, WeakMap<object, OnceRuns>>()
 
-function runsOf(caller: Caller, store: object): OnceRuns {
+function runsOf(caller: StoreCaller, store: object): OnceRuns {
   const ofCaller = allRuns.get(caller) ?? new WeakMap<object, OnceRuns>()
   const runs = ofCaller.get(store) ?? new Map<string, Run>()
   allRuns.set(caller, ofCaller.set(store, runs))

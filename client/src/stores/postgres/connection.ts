@@ -2,7 +2,7 @@
 // The connection is returned to the pool only if the database has confirmed that no transaction is open, and
 // no failure has occurred that could recur on this connection. Otherwise it is destroyed.
 import { shown } from '../../common/arguments.ts'
-import { type Caller, inTime } from '../caller.ts'
+import { inTime, type StoreCaller } from '../caller.ts'
 import { aborted, codeOf, LastingFault } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { failureOf, leavesUsable, sqlStates, stateOf } from './failures.ts'
@@ -51,7 +51,7 @@ const raiseDurability = `select set_config('synchronous_commit', 'on', true)
  */
 export async function withConnection<Result>(
   pool: Pool,
-  caller: Caller,
+  caller: StoreCaller,
   run: (connection: PostgresConnection) => Promise<Result>,
 ): Promise<Result> {
   for (let idle = pool.idleCount ?? 0; ; idle -= 1) {
@@ -66,7 +66,7 @@ export async function withConnection<Result>(
   }
 }
 
-async function connect(pool: Pool, caller: Caller): Promise<PoolClient> {
+async function connect(pool: Pool, caller: StoreCaller): Promise<PoolClient> {
   caller.signal?.throwIfAborted()
   if ('connectionParameters' in pool) throw noPool('pool is a single Client of pg')
   const coming = Promise.resolve(pool.connect())
@@ -85,7 +85,7 @@ function noPool(why: string): Error {
 
 export class PostgresConnection {
   readonly client: PoolClient
-  readonly caller: Caller
+  readonly caller: StoreCaller
   /** The statements that await an answer, including those of the user's work. */
   readonly running: Set<Promise<unknown>> = new Set()
   /** Whether the user's work has begun on this connection. */
@@ -101,7 +101,7 @@ export class PostgresConnection {
     this.#lost ??= error
   }
 
-  constructor(client: PoolClient, caller: Caller) {
+  constructor(client: PoolClient, caller: StoreCaller) {
     this.client = client
     this.caller = caller
     client.on?.('error', this.#onError)
@@ -191,7 +191,7 @@ export class PostgresConnection {
   }
 
   async #send<Row>(
-    caller: Caller,
+    caller: StoreCaller,
     sql: string,
     values?: unknown[],
     lockMs = 0,

@@ -4,7 +4,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { invalid, shown } from '../../common/arguments.ts'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
 import type { DatabaseStore, StoreEntry, StoreOptions, StoreResult } from '../store.ts'
@@ -13,10 +13,10 @@ import { storeLimits } from '../store-limits.ts'
 import {
   columns,
   keptResult,
+  type OnceSteps,
   otherTable,
-  type Row,
-  type Steps,
-  type Table,
+  type StoreRow,
+  type StoreTable,
   type TableSettings,
   tableGone,
   tableSettings,
@@ -73,7 +73,7 @@ export function postgresStore<PoolClient>(
   return publicStore(new SqlStore(table, pool, size)) as DatabaseStore<PoolClient>
 }
 
-interface ClaimedRow extends Row {
+interface ClaimedRow extends StoreRow {
   /** Whether the open transaction has inserted this row. */
   readonly isOwn: boolean
   /** The id of the transaction that wrote the row. */
@@ -102,7 +102,7 @@ const refusedCommit = /^(?:22|23|42|P0|40(?!003))/
 const given = 'signature, result, xmin::text as writer'
 const values = `($1, $2, $3, now(), clock_timestamp() + $4::float8 * interval '1 millisecond')`
 
-class PostgresTable implements Table<PoolClient> {
+class PostgresTable implements StoreTable<PoolClient> {
   readonly #pool: Pool
   readonly #settings: TableSettings
   /** The table's qualified name. It is undefined until the table is found, and after it was dropped. */
@@ -113,11 +113,15 @@ class PostgresTable implements Table<PoolClient> {
     this.#settings = settings
   }
 
-  id(caller: Caller): Promise<string> {
+  id(caller: StoreCaller): Promise<string> {
     return this.#connected(caller, ({ connection, table }) => findId(connection, table))
   }
 
-  async once(entry: StoreEntry, steps: Steps<PoolClient>, caller: Caller): Promise<StoreResult> {
+  async once(
+    entry: StoreEntry,
+    steps: OnceSteps<PoolClient>,
+    caller: StoreCaller,
+  ): Promise<StoreResult> {
     const end = await this.#connected(caller, (connected) => this.#run(connected, entry, steps))
     if (end.state !== 'unanswered') return end
     const row = await this.#connected(caller, (other) =>
@@ -129,19 +133,19 @@ class PostgresTable implements Table<PoolClient> {
     throw new QuorateError('QUORATE_TIMEOUT', detail, { cause: end.error })
   }
 
-  fence(key: string, caller: Caller, databaseId?: string): Promise<Row | undefined> {
+  fence(key: string, caller: StoreCaller, databaseId?: string): Promise<StoreRow | undefined> {
     return this.#connected(caller, async (connected) => {
       const row = await this.#claim(connected, key, databaseId)
       return row?.isOwn && !(await connected.connection.commit()) ? undefined : row
     })
   }
 
-  async remove(keys: readonly string[], caller: Caller): Promise<void> {
+  async remove(keys: readonly string[], caller: StoreCaller): Promise<void> {
     await this.#connected(caller, (connected) => this.#delete(connected, '$1::text[]', [keys]))
   }
 
   #connected<Result>(
-    caller: Caller,
+    caller: StoreCaller,
     run: (connected: Connected) => Promise<Result>,
   ): Promise<Result> {
     const { name } = this.#settings
@@ -161,7 +165,7 @@ class PostgresTable implements Table<PoolClient> {
   async #run(
     connected: Connected,
     entry: StoreEntry,
-    steps: Steps<PoolClient>,
+    steps: OnceSteps<PoolClient>,
   ): Promise<StoreResult | Unanswered> {
     const { connection, table } = connected
     await this.#sweep(connected)
@@ -310,7 +314,9 @@ function creation(table: string): string {
     create index on ${table} (expires_at) where expires_at is not null`
 }
 
-interface KeptRow extends Pick<StoreEntry, 'key' | 'signature'>, Pick<Steps<unknown>, 'fenceKey'> {
+interface KeptRow
+  extends Pick<StoreEntry, 'key' | 'signature'>,
+    Pick<OnceSteps<unknown>, 'fenceKey'> {
   readonly result: string
   /** How long to keep the row from now, or null if it does not expire. */
   readonly keepMs: number | null

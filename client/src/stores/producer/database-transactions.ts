@@ -10,14 +10,14 @@ import { text } from '../../common/arguments.ts'
 import type { InContext } from '../../common/callback.ts'
 import type { CallSettings } from '../../common/options.ts'
 import type { ClientCore } from '../../core/client-core.ts'
-import type { Answer, HalfMember } from '../../core/half/half-member.ts'
+import type { AnswerCheck, HalfMember } from '../../core/half/half-member.ts'
 import { transactLimits } from '../../core/transact/transact-limits.ts'
 import type { TransactionalSend } from '../../producer/collector.ts'
 import type { Producer } from '../../producer/producer.ts'
 import { abortReason } from '../../producer/send.ts'
 import { checkTransaction } from '../../producer/transactions.ts'
 import { captureDetached } from '../../tracing/tracing.ts'
-import { type Caller, processCaller, unlessAborted } from '../caller.ts'
+import { processCaller, type StoreCaller, unlessAborted } from '../caller.ts'
 import { checkOnce, type OnceOptions, type OnceRuns, runChecked } from '../once/run-once.ts'
 import { formerIdOf } from '../postgres/database-id.ts'
 import { type CalledOnce, calledStore, isBuiltIn } from '../public-store.ts'
@@ -95,7 +95,7 @@ const { slowCallbackMs, callbackMs } = transactLimits
 export class DatabaseTransactions<Tx> {
   readonly #defaultTimeoutMs: number
   readonly #lifecycle = new AbortController()
-  readonly #caller: Caller
+  readonly #caller: StoreCaller
   readonly #parts: FenceParts<Tx>
   readonly #member: DatabaseMember
   readonly #open = new Map<AbortController, Promise<unknown>>()
@@ -253,14 +253,14 @@ class DatabaseMember {
   readonly #core: ClientCore
   readonly #store: Answering
   /** Aborting this caller's signal ends the membership. */
-  readonly #caller: Caller
+  readonly #caller: StoreCaller
   /** A custom store is user code, so it is called in the async context that created the producer. */
   readonly #inContext: InContext
   #joining: Promise<Membership> | undefined
   /** The membership that `#joining` has resolved with. */
   #current: Membership | undefined
 
-  constructor(core: ClientCore, store: Answering, caller: Caller) {
+  constructor(core: ClientCore, store: Answering, caller: StoreCaller) {
     this.#core = core
     this.#store = store
     this.#caller = caller
@@ -328,7 +328,7 @@ class DatabaseMember {
     return this.#current
   }
 
-  #decide(databaseId: string, key: string, answer: Answer): void {
+  #decide(databaseId: string, key: string, answer: AnswerCheck): void {
     const decide = (): Promise<Decision> =>
       this.#store.decide(halfKeyPrefix + key, this.#caller, databaseId)
     this.#inContext(decide).then(answer, (error: unknown) => {
@@ -344,7 +344,7 @@ class DatabaseMember {
  * first checks are answered with `unknown`, so that a producer of the right clone can answer first. That
  * makes a wrong rollback less likely, but does not rule it out.
  */
-function withLateRollback(attempt: number, answer: Answer): Answer {
+function withLateRollback(attempt: number, answer: AnswerCheck): AnswerCheck {
   return (decision, error) => {
     if (decision !== 'rollback' || attempt > storeLimits.formerIdChecks) answer(decision, error)
     else answer('unknown', 'this database has not committed it, but a clone of it may have')

@@ -15,7 +15,7 @@ import type { TransactionRecord } from '../../core/transact/shares.ts'
 import { Collector, type TransactionalSend } from '../../producer/collector.ts'
 import { transactionSpans } from '../../producer/send-spans.ts'
 import type { Tracing } from '../../tracing/tracing.ts'
-import { type Caller, unlessAborted } from '../caller.ts'
+import { type StoreCaller, unlessAborted } from '../caller.ts'
 import type { CalledStore } from '../sql-store.ts'
 import type { StoreEntry, StoreResult } from '../store.ts'
 import { aborted, ended, textOf } from '../store-errors.ts'
@@ -34,7 +34,7 @@ export interface FenceParts<Tx> {
 
 export interface FencedCall<Tx> {
   readonly work: (send: TransactionalSend, tx: Tx) => unknown
-  readonly caller: Caller
+  readonly caller: StoreCaller
   readonly timeoutMs: number
   /** Wraps the promise of the user's work to enforce the work's time limit. */
   watch(running: Promise<void>): Promise<void>

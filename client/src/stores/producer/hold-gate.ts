@@ -2,7 +2,7 @@
 // transaction keeps its connection and locks until the broker confirms that it holds the records. Without
 // this gate, a broker outage would therefore block the database too.
 import type { Host, TimerHandle } from '@quorate/actors'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import { noTurn } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { Turns } from '../turns.ts'
@@ -30,7 +30,7 @@ export class HoldGate {
   }
 
   async through<Result>(
-    caller: Caller,
+    caller: StoreCaller,
     waitMs: number,
     run: () => Promise<Result>,
   ): Promise<Result> {

@@ -2,20 +2,20 @@
 // leftover row is harmless, so a failure here never fails a call.
 
 import { pause } from '../../common/abort.ts'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import type { CalledStore } from '../sql-store.ts'
 import { textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 
 export class SpentRows {
   readonly #store: Pick<CalledStore<unknown>, 'forget'>
-  readonly #caller: Caller
+  readonly #caller: StoreCaller
   readonly #keys: string[] = []
   #flushing: Promise<void> | undefined
   #isGathering = false
   #failures = 0
 
-  constructor(store: Pick<CalledStore<unknown>, 'forget'>, caller: Caller) {
+  constructor(store: Pick<CalledStore<unknown>, 'forget'>, caller: StoreCaller) {
     this.#store = store
     this.#caller = caller
   }

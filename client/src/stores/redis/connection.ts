@@ -1,7 +1,7 @@
 // Runs Lua scripts on the user's Redis client, and hides the differences between the client libraries.
 import { QuorateError } from '@quorate/protocol'
 import { invalid, shown } from '../../common/arguments.ts'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import { storeLimits } from '../store-limits.ts'
 
 type Send = (key: string, words: string[]) => unknown
@@ -59,7 +59,7 @@ export class RedisConnection {
    * Warns once per client if Redis may evict keys. The store's keys have an expiry time, so the `volatile-*`
    * policies can evict them too.
    */
-  async warnOfEviction(key: string, { warn }: Caller): Promise<void> {
+  async warnOfEviction(key: string, { warn }: StoreCaller): Promise<void> {
     if (askedForEviction.has(this.#client)) return
     askedForEviction.add(this.#client)
     try {

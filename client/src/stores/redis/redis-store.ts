@@ -8,14 +8,14 @@ import { pause } from '../../common/abort.ts'
 import { invalid } from '../../common/arguments.ts'
 import { type Duration, durationMs, durationText } from '../../common/duration.ts'
 import { checkOptions } from '../../common/options.ts'
-import { type Caller, inTime, unlessAborted } from '../caller.ts'
+import { inTime, type StoreCaller, unlessAborted } from '../caller.ts'
 import { publicOnce } from '../public-store.ts'
 import { keptText } from '../sql-store.ts'
 import type { Lease, Store, StoreEntry, StoreResult } from '../store.ts'
 import { aborted, afterWork, lasting, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { RedisConnection, type ScriptReply } from './connection.ts'
-import { type Step, scripts } from './scripts.ts'
+import { type ScriptName, scripts } from './scripts.ts'
 
 /** The options of `redisStore`. */
 export interface RedisStoreOptions {
@@ -79,17 +79,17 @@ interface RedisSettings {
 class LeasedRun {
   readonly #settings: RedisSettings
   readonly #entry: StoreEntry
-  readonly #caller: Caller
+  readonly #caller: StoreCaller
   /**
-   * A copy of the `Caller` without its abort signal, so that an abort cannot prevent storing the result of
+   * A copy of the `StoreCaller` without its abort signal, so that an abort cannot prevent storing the result of
    * finished work.
    */
-  readonly #uninterruptible: Caller
+  readonly #uninterruptible: StoreCaller
   readonly #key: string
   readonly #owner = randomUUID()
   #pauses = 0
 
-  constructor(settings: RedisSettings, entry: StoreEntry, caller: Caller) {
+  constructor(settings: RedisSettings, entry: StoreEntry, caller: StoreCaller) {
     this.#settings = settings
     this.#entry = entry
     this.#caller = caller
@@ -203,12 +203,12 @@ class LeasedRun {
     await this.#send('release').catch(() => {})
   }
 
-  #send(step: Step, ...values: (string | number)[]): Promise<ScriptReply> {
+  #send(step: ScriptName, ...values: (string | number)[]): Promise<ScriptReply> {
     const { connection, leaseMs, keepMs } = this.#settings
     return connection.run(scripts[step], this.#key, [this.#owner, leaseMs, keepMs, ...values])
   }
 
-  #pause(caller: Caller, mostMs: number): Promise<void> {
+  #pause(caller: StoreCaller, mostMs: number): Promise<void> {
     this.#pauses += 1
     return pause(caller, Math.min(2 ** this.#pauses, storeLimits.redisPollMs, mostMs))
   }

@@ -24,9 +24,9 @@ local function hold()
   return {'leased', digits(token)}
 end`
 
-export type Step = 'claim' | 'renew' | 'release' | 'finish'
+export type ScriptName = 'claim' | 'renew' | 'release' | 'finish'
 
-export const scripts: Readonly<Record<Step, string>> = {
+export const scripts: Readonly<Record<ScriptName, string>> = {
   // Takes the lease. ARGV[4] is the Redis time at which the caller stops waiting. With 0, the script
   // only reads the state.
   claim: `${read}

@@ -3,7 +3,7 @@
 import type { Host } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import { aborted, codeOf, lasting, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 
@@ -61,7 +61,7 @@ export class SqliteConnection {
 
   /** Runs `run` in a transaction and commits. Returns undefined if the file stayed locked for `waitMs`. */
   async transaction<Result>(
-    caller: Caller,
+    caller: StoreCaller,
     waitMs: number,
     run: () => Result | Promise<Result>,
   ): Promise<Result | undefined> {
@@ -156,7 +156,7 @@ export class SqliteConnection {
    * Pauses after a long series of transactions. SQLite has no queue for its lock, so back-to-back
    * transactions would starve other processes, as well as the event loop.
    */
-  async #leaveToOthers(caller: Caller): Promise<void> {
+  async #leaveToOthers(caller: StoreCaller): Promise<void> {
     const gapMs = 2 * storeLimits.busyMs
     const nowMs = caller.host.monotonicMs()
     // A gap in which the event loop did not run, for example because the process had no CPU, does not end the series.
@@ -167,7 +167,7 @@ export class SqliteConnection {
     this.#lockedFromMs = caller.host.monotonicMs()
   }
 
-  async #whenFree(execute: () => void, caller: Caller, waitMs: number): Promise<boolean> {
+  async #whenFree(execute: () => void, caller: StoreCaller, waitMs: number): Promise<boolean> {
     const deadlineMs = caller.host.monotonicMs() + waitMs
     for (;;) {
       caller.signal?.throwIfAborted()

@@ -3,7 +3,7 @@
 // would autocommit. Iterators are closed when the work ends, because an open one keeps the file locked.
 import { QuorateError } from '@quorate/protocol'
 import { unlessAborted } from '../caller.ts'
-import { type Guard, guarded } from '../guarded.ts'
+import { guarded, type MethodGuard } from '../guarded.ts'
 import { aborted, ended } from '../store-errors.ts'
 import { refusedControl } from '../transaction-control.ts'
 import type { DriverDatabase } from './connection.ts'
@@ -17,7 +17,7 @@ export async function lendDatabase(
   /** The first fatal error. It fails the transaction even if the work catches it. */
   let spoilt: Error | undefined
   const iterators: Iterator<unknown>[] = []
-  const guard: Guard = (method, given, call) => {
+  const guard: MethodGuard = (method, given, call) => {
     if (!open) throw ended()
     if (method === 'exec' || method === 'prepare') spoilt ??= refusedControl(given[0], 'sqlite')
     if (spoilt !== undefined) throw spoilt

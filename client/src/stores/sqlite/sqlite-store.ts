@@ -4,7 +4,7 @@
 
 import { statSync } from 'node:fs'
 import { invalid, shown } from '../../common/arguments.ts'
-import type { Caller } from '../caller.ts'
+import type { StoreCaller } from '../caller.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
 import type { DatabaseStore, StoreEntry, StoreOptions, StoreResult } from '../store.ts'
@@ -14,12 +14,12 @@ import {
   columns,
   committedFence,
   drawId,
-  type Expiry,
   keptResult,
+  type OnceSteps,
   otherTable,
-  type Row,
-  type Steps,
-  type Table,
+  type RowExpiry,
+  type StoreRow,
+  type StoreTable,
   type TableSettings,
   tableGone,
   tableSettings,
@@ -69,10 +69,10 @@ export function sqliteStore<Database extends SqliteDatabase>(
   return publicStore(new SqlStore(table, database, 1)) as unknown as DatabaseStore<Database>
 }
 
-class SqliteTable implements Table<DriverDatabase> {
+class SqliteTable implements StoreTable<DriverDatabase> {
   readonly #connection: SqliteConnection
   readonly #name: string
-  readonly #expiry: Expiry
+  readonly #expiry: RowExpiry
   /**
    * Whether the table is known to exist. It is set once a transaction that created or found the table has
    * committed.
@@ -89,7 +89,7 @@ class SqliteTable implements Table<DriverDatabase> {
    * Returns the database id. It is random, because different machines can use the same file path. It is
    * stored with the file's inode number, so that a copy of the file gets a new id.
    */
-  async id(caller: Caller): Promise<string> {
+  async id(caller: StoreCaller): Promise<string> {
     const id = await this.#transaction(caller, storeLimits.answerMs, () => {
       const main = `select file from pragma_database_list where name = 'main'`
       const [file] = this.#connection.get<[string]>(main)!
@@ -107,8 +107,8 @@ class SqliteTable implements Table<DriverDatabase> {
 
   async once(
     entry: StoreEntry,
-    steps: Steps<DriverDatabase>,
-    caller: Caller,
+    steps: OnceSteps<DriverDatabase>,
+    caller: StoreCaller,
   ): Promise<StoreResult> {
     const { key, signature, waitMs } = entry
     const done = await this.#transaction(caller, waitMs, async () => {
@@ -125,7 +125,7 @@ class SqliteTable implements Table<DriverDatabase> {
     return done ?? { state: 'in-progress' }
   }
 
-  fence(key: string, caller: Caller, databaseId?: string): Promise<Row | undefined> {
+  fence(key: string, caller: StoreCaller, databaseId?: string): Promise<StoreRow | undefined> {
     const keepMs = this.#expiry.fenceKeepMsOf(key)
     return this.#transaction(caller, storeLimits.decideLockMs, () => {
       this.#expectId(databaseId)
@@ -133,7 +133,7 @@ class SqliteTable implements Table<DriverDatabase> {
     })
   }
 
-  async remove(keys: readonly string[], caller: Caller): Promise<void> {
+  async remove(keys: readonly string[], caller: StoreCaller): Promise<void> {
     const removed = await this.#transaction(caller, storeLimits.decideLockMs, () =>
       keys.map((key) => this.#delete(key)),
     )
@@ -141,7 +141,7 @@ class SqliteTable implements Table<DriverDatabase> {
   }
 
   async #transaction<Result>(
-    caller: Caller,
+    caller: StoreCaller,
     waitMs: number,
     run: () => Result | Promise<Result>,
   ): Promise<Result | undefined> {
@@ -154,7 +154,7 @@ class SqliteTable implements Table<DriverDatabase> {
     return result
   }
 
-  #expectTable(caller: Caller): void {
+  #expectTable(caller: StoreCaller): void {
     try {
       this.#connection.get(`select 1 from "${this.#name}" limit 0`)
     } catch (error) {
@@ -188,13 +188,18 @@ class SqliteTable implements Table<DriverDatabase> {
       on "${name}" (expires_at) where expires_at is not null`)
   }
 
-  #row(key: string): Row | undefined {
+  #row(key: string): StoreRow | undefined {
     const sql = `select signature, result from "${this.#name}" where key = ?`
     const values = this.#connection.get<[string, string | null]>(sql, key)
     return values && { signature: values[0], result: values[1] }
   }
 
-  #insert(key: string, row: Row, { host }: Caller, keepMs: number | null = null): Row {
+  #insert(
+    key: string,
+    row: StoreRow,
+    { host }: StoreCaller,
+    keepMs: number | null = null,
+  ): StoreRow {
     const nowMs = host.wallMs()
     const sql = `insert into "${this.#name}" (${columns}) values (?, ?, ?, ?, ?)`
     const expiresMs = keepMs === null ? null : nowMs + keepMs
@@ -206,7 +211,7 @@ class SqliteTable implements Table<DriverDatabase> {
     return this.#connection.run(`delete from "${this.#name}" where key = ?`, key)
   }
 
-  #sweep(caller: Caller): void {
+  #sweep(caller: StoreCaller): void {
     if (!this.#expiry.beginsSweep(caller)) return
     const sql = `delete from "${this.#name}" where key in
       (select key from "${this.#name}" where expires_at <= ? limit ${storeLimits.removedRows})`
