@@ -64,7 +64,6 @@ export async function startedCore(parts: ClientParts): Promise<ClientCore> {
   try {
     await abortable<void>(parts.signal, (resolve, reject) => {
       core.start((error) => (error === undefined ? resolve() : reject(error)))
-      return () => {}
     })
     return core
   } catch (error) {

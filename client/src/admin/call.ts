@@ -1,13 +1,13 @@
 // Sends the requests of an admin call as promises, within the caller's timeout and signal. The table of
 // operations supplies the types of body and reply, and says whether a request may be repeated.
-import type { Verb } from '@quorate/protocol'
+import { QuorateError, type Verb } from '@quorate/protocol'
 import { needsProgress, type ReplyOf, type RequestOf } from '@quorate/protocol/private'
 import { abortable } from '../common/abort.ts'
 import { checkSignal, isGiven } from '../common/arguments.ts'
 import { durationMs } from '../common/duration.ts'
 import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
-import { type VerbCall, callApi, confirmedVerbs } from '../core/cluster/calls.ts'
+import { callApi, confirmedVerbs, type VerbCall } from '../core/cluster/calls.ts'
 
 /**
  * Extracts `timeout`, `signal` and the `needsProgress` flag from a call's options, to pass them to one of the
@@ -68,4 +68,11 @@ export async function allPages<Each extends PagedVerb>(
     after = (page as ReplyOf<PagedVerb>).next
   } while (after !== undefined)
   return pages
+}
+
+/** Adds to the error of an interrupted call how many records it had processed. */
+export function halfDone(error: unknown, count: number, subject: string): unknown {
+  if (!(error instanceof QuorateError)) return error
+  const detail = `${error.detail ?? subject}; ${count} or more were processed, so repeat the call to process the rest`
+  return new QuorateError(error.code, detail, { outcome: 'unknown', cause: error })
 }

@@ -16,7 +16,7 @@ import type { ClientCore } from '../core/client-core.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 import { topic, topicName } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
-import { adminCall, timeLeft } from './call.ts'
+import { adminCall, halfDone, timeLeft } from './call.ts'
 
 /** Options of `admin.replayDeadLetters` and `admin.deleteDeadLetters`. */
 export type DeadLetterActionOptions = DeadLetterFilter &
@@ -145,15 +145,11 @@ export async function takeDeadLetters(
     const next = { ...request, body: { ...wanted, after: page.next } } as const
     const timed = isGiven(options.timeout) ? { ...options, timeout: leftMs() } : options
     page = await adminCall(core, next, timed).catch((error: unknown) => {
-      throw wanted.dryRun || page.next === undefined ? error : halfDone(error, count)
+      throw wanted.dryRun || page.next === undefined
+        ? error
+        : halfDone(error, count, 'dead letters')
     })
     count += page.count
   } while (page.next !== undefined)
   return { count }
-}
-
-function halfDone(error: unknown, count: number): unknown {
-  if (!(error instanceof QuorateError)) return error
-  const detail = `${error.detail ?? 'dead letters'}; ${count} or more were processed, so repeat the call to process the rest`
-  return new QuorateError(error.code, detail, { outcome: 'unknown', cause: error })
 }

@@ -14,7 +14,7 @@ import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { randomName } from '../core/group/shared-parts.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
-import { adminCall, timeLeft } from './call.ts'
+import { adminCall, halfDone, timeLeft } from './call.ts'
 import {
   type CheckedSelection,
   partsOf,
@@ -203,8 +203,7 @@ class SelectionRun {
 
   #halfDone(error: unknown): unknown {
     const isUntouched = this.#count === 0 && error instanceof QuorateError && !error.retriable
-    if (!(error instanceof QuorateError) || this.#options.dryRun || isUntouched) return error
-    const detail = `${error.detail ?? this.#request.group}; ${this.#count} or more were processed, so repeat the call to process the rest`
-    return new QuorateError(error.code, detail, { outcome: 'unknown', cause: error })
+    if (this.#options.dryRun || isUntouched) return error
+    return halfDone(error, this.#count, this.#request.group)
   }
 }

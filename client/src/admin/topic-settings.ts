@@ -9,7 +9,7 @@ import {
   unitsMs,
   unlimited,
 } from '@quorate/protocol/private'
-import { invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
+import { checkOneOf, invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
 import { type Duration, durationMs, durationText } from '../common/duration.ts'
 import type { KnownOptions } from '../common/options.ts'
 
@@ -89,11 +89,8 @@ function requestValue(option: TopicOption, given: unknown): unknown {
   if (!isGiven(given)) return undefined
   const name = option.clientName
   if (option.kind === 'choice') {
-    if (option.choices.includes(given as string)) return given
-    const choices = option.choices.map((choice) => `'${choice}'`)
-    throw invalid(
-      `${name} is ${shown(given)}, not ${choices.slice(0, -1).join(', ')} or ${choices.at(-1)}`,
-    )
+    checkOneOf(name, given, option.choices)
+    return given
   }
   if (option.allowsUnlimited && given === 'unlimited') return unlimited
   if (option.kind === 'duration') return inRange(option, given, durationMs(name, given as Duration))

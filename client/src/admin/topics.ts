@@ -18,7 +18,6 @@ export async function awaitUpgrade(core: ClientCore, options: CallSettings): Pro
   checkSignal('clock', options.signal)
   await abortable<void>(options.signal ?? undefined, (resolve, reject) => {
     core.clock.whenKnown(untilMs, (error) => (error ? reject(error) : resolve()))
-    return () => {}
   })
   return { ...options, timeout: leftMs() }
 }

@@ -2,12 +2,15 @@
 import type { Host } from '@quorate/actors'
 
 /**
- * Runs `start`, which returns a function that cancels the work. Aborting the signal calls that
+ * Runs `start`, which may return a function that cancels the work. Aborting the signal calls that
  * function, and rejects with the signal's reason.
  */
 export function abortable<Result>(
   signal: AbortSignal | undefined,
-  start: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void,
+  start: (
+    resolve: (result: Result) => void,
+    reject: (error: unknown) => void,
+  ) => (() => void) | undefined,
 ): Promise<Result> {
   return new Promise<Result>((resolve, reject) => {
     if (signal === undefined) {
@@ -31,7 +34,7 @@ export function abortable<Result>(
       }
     signal.addEventListener('abort', onAbort, { once: true })
     // Call `start` after adding the listener, so that the listener is also removed if the work finishes synchronously.
-    giveUp = start(settle(resolve), settle(reject))
+    giveUp = start(settle(resolve), settle(reject)) ?? giveUp
   })
 }
 

@@ -159,11 +159,7 @@ export interface ConsumeBatchOptions<Value> extends GroupOptions {
    * Called for each message whose attempt has failed, with `next` saying what happens to it. By
    * default, the error is printed to standard error once for the batch.
    */
-  readonly onError?: (
-    error: unknown,
-    message: Message<Value>,
-    next: 'retry' | 'dead-letter',
-  ) => void
+  readonly onError?: NonNullable<ConsumeOptions<Value>['onError']>
   /** Aborting this signal closes the consumer, as `consumer.close()` does. */
   readonly signal?: AbortSignal
 }

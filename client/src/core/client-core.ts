@@ -7,7 +7,6 @@ import type { CoreEnvironment } from './base/environment.ts'
 import { type CallDone, type CallOptions, Calls } from './cluster/calls.ts'
 import { ClusterClock } from './cluster/cluster-clock.ts'
 import { Connections } from './cluster/connections.ts'
-import type { CoreParts } from './cluster/core-parts.ts'
 import { NodeRequests } from './cluster/node-requests.ts'
 import { RouteTable } from './cluster/routing.ts'
 import { SilenceWatch } from './cluster/silence-watch.ts'
@@ -33,11 +32,7 @@ export class ClientCore {
   readonly line: TransactSender
   /** Sends one request to a chosen node, without retries. */
   readonly requestNode: RequestNode = (request, done) => this.#nodeRequests.send(request, done)
-  readonly #connections: Connections
   readonly #nodeRequests: NodeRequests
-  readonly #routing: RouteTable
-  readonly #silence: SilenceWatch
-  readonly #calls: Calls
   readonly #parts: TransactionParts
   readonly #consumers: Consumers
   readonly #producers = new Set<ProducerCore>()
@@ -47,7 +42,7 @@ export class ClientCore {
   /** Each of the `servers` is an address of the form `host:port`. */
   constructor(environment: CoreEnvironment, servers: readonly string[]) {
     this.environment = environment
-    this.#connections = new Connections(environment, servers, {
+    const connections = new Connections(environment, servers, {
       opened: (address) => {
         this.#nodeRequests.linkChanged(address)
         this.#linksChanged()
@@ -58,14 +53,14 @@ export class ClientCore {
         this.#linksChanged()
       },
       leaderEvent: ({ topicId, partition, ...hint }) => {
-        this.#routing.hint(topicId, partition, hint)
+        routing.hint(topicId, partition, hint)
       },
       clusterLost: (error) => {
-        this.#calls.fail(error)
+        calls.fail(error)
         for (const each of this.#users()) each.failed(error)
       },
     })
-    this.#routing = new RouteTable(environment, this.#connections, {
+    const routing = new RouteTable(environment, connections, {
       leaderChanged: (topicId, partition) => {
         for (const each of this.#users()) each.leaderChanged(topicId, partition)
       },
@@ -79,18 +74,11 @@ export class ClientCore {
         for (const each of this.#users()) each.topicFailed(topic, error)
       },
     })
-    this.#silence = new SilenceWatch(environment, this.#connections, this.#routing)
-    this.#calls = new Calls(environment, this.#connections)
-    this.#nodeRequests = new NodeRequests(this.#connections)
-    this.clock = new ClusterClock(environment, this.#connections, this.#calls)
-    const parts: CoreParts = {
-      environment,
-      connections: this.#connections,
-      routing: this.#routing,
-      silence: this.#silence,
-      calls: this.#calls,
-      clock: this.clock,
-    }
+    const silence = new SilenceWatch(environment, connections, routing)
+    const calls = new Calls(environment, connections)
+    this.#nodeRequests = new NodeRequests(connections)
+    this.clock = new ClusterClock(environment, connections, calls)
+    const parts = { environment, connections, routing, silence, calls, clock: this.clock }
     this.placement = new Placement(parts)
     this.line = new TransactSender(parts)
     this.#parts = { ...parts, placement: this.placement, line: this.line }
@@ -99,7 +87,7 @@ export class ClientCore {
 
   /** The addresses that have an open link, for tests and diagnostics. */
   get openLinks(): readonly string[] {
-    return this.#connections.openAddresses
+    return this.#parts.connections.openAddresses
   }
 
   /**
@@ -107,7 +95,7 @@ export class ClientCore {
    * QUORATE_CONNECTION_FAILED and `start` may be called again.
    */
   start(done: (error?: QuorateError) => void): void {
-    this.#connections.start(done)
+    this.#parts.connections.start(done)
   }
 
   producer(settings: ProducerSettings): ProducerCore {
@@ -148,7 +136,7 @@ export class ClientCore {
   }
 
   call(subject: string, body: unknown, options: CallOptions, done: CallDone): () => void {
-    return this.#calls.call(subject, body, options, done)
+    return this.#parts.calls.call(subject, body, options, done)
   }
 
   /**
@@ -156,11 +144,11 @@ export class ClientCore {
    * retried, because they come from nodes whose metadata is lagging.
    */
   topicCreated(topic: string): void {
-    this.#routing.created(topic)
+    this.#parts.routing.created(topic)
   }
 
   topicDeleted(topic: string): void {
-    this.#routing.forget(topic)
+    this.#parts.routing.forget(topic)
   }
 
   /** Closes the client immediately. Close producers first if their buffered records should still be sent. */
@@ -171,11 +159,11 @@ export class ClientCore {
     for (const member of [...this.#halfMembers]) member.destroy()
     this.placement.close()
     this.line.close()
-    this.#calls.close()
+    this.#parts.calls.close()
     this.#nodeRequests.close()
-    this.#silence.close()
-    this.#routing.close()
-    this.#connections.close()
+    this.#parts.silence.close()
+    this.#parts.routing.close()
+    this.#parts.connections.close()
   }
 
   #users(): readonly (ProducerCore | ReaderCore | Consumers | Placement | TransactSender)[] {
@@ -183,7 +171,7 @@ export class ClientCore {
   }
 
   #linksChanged(): void {
-    this.#calls.resume()
+    this.#parts.calls.resume()
     for (const each of this.#users()) each.wakeAll()
     for (const member of this.#halfMembers) member.linksChanged()
   }

@@ -198,7 +198,6 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
     try {
       await abortable<void>(signal, (resolve) => {
         this.#member.close(resolve)
-        return () => {}
       })
     } finally {
       this.#member.destroy()

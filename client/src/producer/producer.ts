@@ -307,7 +307,6 @@ export class Producer implements AsyncDisposable {
     await this.#admission
     await abortable<void>(signal, (resolve) => {
       this.#core.flush(() => void transactions.then(resolve))
-      return () => {}
     })
   }
 
@@ -323,7 +322,6 @@ export class Producer implements AsyncDisposable {
       await this.#admission
       await abortable<void>(signal, (resolve) => {
         this.#core.close(() => void transactions.then(resolve))
-        return () => {}
       })
     } finally {
       this.#transactions.destroy()

@@ -363,17 +363,11 @@ function warnIfExpired({ topic, headers, terms }: EncodedRecord, nowMs: number):
   )
 }
 
-interface TermOptions {
-  readonly delay?: Duration | Date
-  readonly idempotencyKey?: string
-  readonly ttl?: Duration
-}
-
 type Payload = Pick<RecordInput, 'key' | 'value'>
 
 /** Returns the delay, name, idempotency and TTL of a send, or undefined if it has none of them. */
 function sendTerms(
-  options: TermOptions,
+  options: Partial<DelayedSendOptions>,
   payload: Payload,
   timer: string | undefined,
 ): SendTerms | undefined {

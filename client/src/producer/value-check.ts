@@ -71,7 +71,7 @@ export function checkSentValue(
   }
   if (loss === undefined && places.size === placesBefore) return
   const added = [...places].slice(placesBefore)
-  // The report may outlast the send, after which the memory of `stored` is reused.
+  // The report may outlast the send, after which the memory of `stored` is reused. A codec may also modify its input.
   const copy = new Uint8Array(stored)
   const reportIt = (): Promise<void> => report(topic, checked, loss, copy)
   if (!isLater(validation)) void reportIt()
@@ -146,8 +146,7 @@ async function readerRefusal(
   stored: Uint8Array,
 ): Promise<string | undefined> {
   try {
-    // Decode a copy, because a codec may modify its input, and `stored` has yet to be sent.
-    const result = await schema?.['~standard'].validate(codec.decode(new Uint8Array(stored)))
+    const result = await schema?.['~standard'].validate(codec.decode(stored))
     return result?.issues && issuesText(result.issues)
   } catch (error) {
     return error instanceof Error ? error.message : 'the codec or the schema threw'

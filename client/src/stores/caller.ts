@@ -62,7 +62,6 @@ export function unlessAborted<Result>(
 ): Promise<Result> {
   return abortable<Result>(signal, (resolve, reject) => {
     new Promise<Result>((given) => given(run())).then(resolve, reject)
-    return () => {}
   })
 }
 

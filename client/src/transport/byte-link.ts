@@ -30,6 +30,7 @@ import {
   type LinkMessage,
   type LinkOpener,
   linkMessage,
+  type Replied,
   type RequestFailure,
 } from './link.ts'
 
@@ -146,7 +147,7 @@ interface LinkEvents {
 }
 
 interface PendingRequest {
-  readonly done: (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void
+  readonly done: Replied
   timer: TimerHandle
 }
 
@@ -240,7 +241,7 @@ class BytesLink implements ChunkLink {
     subject: string,
     payload: Chunks | Uint8Array,
     timeoutMs: number,
-    done: PendingRequest['done'],
+    done: Replied,
     headers?: Readonly<Record<string, string>>,
   ): void {
     const token = String(this.#nextToken)

@@ -55,6 +55,8 @@ export function payloadChunks(message: LinkMessage): Chunks {
 
 export type RequestFailure = 'no-responders' | 'timeout' | 'closed'
 
+export type Replied = (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void
+
 export interface Link {
   /** The `host:port` that this link was opened to. */
   readonly address: string
@@ -71,7 +73,7 @@ export interface Link {
     subject: string,
     payload: Uint8Array,
     timeoutMs: number,
-    done: (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void,
+    done: Replied,
     headers?: Readonly<Record<string, string>>,
   ): void
   /** Subscribes to a subject, and returns a function that unsubscribes. */
@@ -87,7 +89,7 @@ export interface ChunkLink extends Link {
     subject: string,
     payload: Chunks | Uint8Array,
     timeoutMs: number,
-    done: (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void,
+    done: Replied,
     headers?: Readonly<Record<string, string>>,
   ): void
 }

@@ -12,12 +12,7 @@ import {
   QuorateError,
 } from '@quorate/protocol'
 import { TlsFailure, UndecidedLogin } from '../../transport/handshake.ts'
-import {
-  type Link,
-  type LinkMessage,
-  type RequestFailure,
-  takesChunks,
-} from '../../transport/link.ts'
+import { type Link, type Replied, takesChunks } from '../../transport/link.ts'
 import { RetryBackoff } from '../base/backoff.ts'
 import type { CoreEnvironment } from '../base/environment.ts'
 import { isLeaderEvent, parseJson } from './reply.ts'
@@ -30,8 +25,6 @@ export interface ConnectionsListener {
   /** Called when no link is open and an address that belonged to this cluster now leads to a different cluster. */
   clusterLost(error: QuorateError): void
 }
-
-type RequestDone = (failure: RequestFailure | undefined, reply: LinkMessage | undefined) => void
 
 interface Peer {
   readonly address: string
@@ -180,7 +173,7 @@ export class Connections {
     subject: string,
     payload: Chunks | Uint8Array,
     timeoutMs: number,
-    done: RequestDone,
+    done: Replied,
   ): void {
     const peer = this.#peers.get(address)
     if (peer?.link === undefined) {
@@ -190,7 +183,7 @@ export class Connections {
     const { host } = this.#environment
     const sentMs = host.monotonicMs()
     const { generation, link } = peer
-    const replied: RequestDone = (failure, reply) => {
+    const replied: Replied = (failure, reply) => {
       if (failure === undefined || failure === 'no-responders') this.#heard(peer, generation)
       done(failure, reply)
       if (failure === 'timeout' && peer.generation === generation) this.#dropIfDead(peer, sentMs)

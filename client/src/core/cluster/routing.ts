@@ -118,23 +118,22 @@ export class RouteTable {
     }, pauseMs)
   }
 
-  /** Merges what a node said about a partition's leader. Returns true if the route has changed. */
-  hint(topicId: number, partition: number, hint: Partial<LeaderHint> & { term: number }): boolean {
+  /** Merges what a node said about a partition's leader. */
+  hint(topicId: number, partition: number, hint: Partial<LeaderHint> & { term: number }): void {
     const entry = this.#byId.get(topicId)
     const known = entry?.route?.leaders[partition]
     if (hint.node !== undefined && hint.address !== undefined) {
       this.#connections.learn([{ id: hint.node, address: hint.address }])
     }
-    if (entry === undefined || known === undefined || hint.term < known.term) return false
+    if (entry === undefined || known === undefined || hint.term < known.term) return
     if (hint.term === known.term) {
-      if (hint.address === undefined || known.address !== undefined) return false
+      if (hint.address === undefined || known.address !== undefined) return
     }
-    if (hint.address === undefined && known.address === undefined) return false
+    if (hint.address === undefined && known.address === undefined) return
     const term = hint.address === undefined ? known.term : hint.term
     entry.route!.leaders[partition] = { address: hint.address, term }
     if (hint.address !== undefined) entry.backoff.reset()
     this.#listener.leaderChanged(topicId, partition)
-    return true
   }
 
   /** Forgets the leader's address after the node at `address` has replied that it does not lead the partition. */

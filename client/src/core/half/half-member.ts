@@ -65,7 +65,6 @@ export class HalfMember {
     check: Checker,
     gone: () => void,
   ) {
-    const { clock, placement, line } = parts
     const { host, warn } = parts.environment
     this.#environment = parts.environment
     this.#topic = topic
@@ -73,11 +72,9 @@ export class HalfMember {
     this.#gone = gone
     const name = transactionKey(this.#draw)
     this.#sender = {
+      ...parts,
       host,
       warn,
-      clock,
-      placement,
-      line,
       producerGroup,
       name,
       isDestroyed: false,

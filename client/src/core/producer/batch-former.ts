@@ -7,11 +7,17 @@ import { timersLevel } from '@quorate/protocol/private'
 import type { CoreEnvironment } from '../base/environment.ts'
 import { encodeToFit } from '../base/outgoing-record.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
-import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
+import {
+  type Batch,
+  type Entry,
+  type Gathering,
+  type Moment,
+  newGathering,
+  timed,
+} from './batch.ts'
 import { bundleBytes, needsBundle } from './bundle.ts'
 import type { ProducerIdentity } from './identity.ts'
 import type { Lane, Numbering } from './lane.ts'
-import { type Moment, timed } from './timed-record.ts'
 
 export interface FormerListener {
   /** Called when the lane (the send queue for one partition) may be able to send again. */

@@ -2,6 +2,7 @@
 // batch (`Gathering`), and an encoded batch with the state of its attempts (`Batch`). lane.ts collects
 // records, and delivery.ts sends and settles them.
 import { batchHeaderBytes, type QuorateError, type Receipt } from '@quorate/protocol'
+import { type TimedRecord, timedRecord } from '@quorate/protocol/private'
 import type { OutgoingRecord } from '../base/outgoing-record.ts'
 import type { WatchedRequest } from '../cluster/silence-watch.ts'
 
@@ -103,4 +104,18 @@ const noBytes = new Uint8Array(0)
 export function emptyBatch(batch: Batch): void {
   batch.entries.length = 0
   batch.bytes = noBytes
+}
+
+/** The current time on the monotonic clock and in cluster time. */
+export interface Moment {
+  readonly monotonicMs: number
+  readonly clusterMs: number
+}
+
+/**
+ * Converts a record's time to live into its expiry header when the batch is formed. Cluster time is known by then, so
+ * the wall clock of this machine plays no part.
+ */
+export function timed({ record, calledMs }: Entry, now: Moment): TimedRecord {
+  return timedRecord(record, record.terms, now.clusterMs, now.monotonicMs - calledMs)
 }

@@ -18,8 +18,7 @@ import {
 import { delayedBundleBytesMax, noProducer, refusalText } from '@quorate/protocol/private'
 import { encodeToFit } from '../base/outgoing-record.ts'
 import type { TargetPartition } from '../transact/sender.ts'
-import type { Entry, Gathering } from './batch.ts'
-import { type Moment, timed } from './timed-record.ts'
+import { type Entry, type Gathering, type Moment, timed } from './batch.ts'
 
 /**
  * The maximum number of consecutive plain records (without a delay or an idempotency key) in a bundle.

@@ -40,7 +40,6 @@ interface DeliveryListener extends FormerListener {
 export class Delivery {
   readonly degraded: DegradedTopics
   readonly #parts: CoreParts
-  readonly #identity: ProducerIdentity
   readonly #options: DeliveryOptions
   readonly #listener: DeliveryListener
   readonly #lanes = new Map<Batch, Lane>()
@@ -56,7 +55,6 @@ export class Delivery {
     listener: DeliveryListener,
   ) {
     this.#parts = parts
-    this.#identity = identity
     this.#options = options
     this.#listener = listener
     const { environment } = parts
@@ -195,7 +193,7 @@ export class Delivery {
     probe.reached('client.epoch-raised')
     if (lost.length > 0) probe.reached('client.outcome-unknown')
     if (lane.numbering === undefined && spent !== undefined)
-      this.#identity.discard(spent.producerId)
+      this.#former.identity.discard(spent.producerId)
     for (const batch of lost) {
       this.forget(batch)
       const detail = `${lane.topic}/${lane.partition}`

@@ -4,11 +4,9 @@
 import type { QuorateError } from '@quorate/protocol'
 import { matches, operations } from '@quorate/protocol/private'
 import { RetryBackoff } from '../base/backoff.ts'
-import type { CoreEnvironment } from '../base/environment.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
 
 export class ProducerIdentity {
-  readonly #environment: CoreEnvironment
   readonly #calls: Calls
   readonly #backoff: RetryBackoff
   readonly #ready: () => void
@@ -22,14 +20,8 @@ export class ProducerIdentity {
   lastError: Error | undefined
 
   /** `refused` is called if the user may not produce to any topic. The next `get` asks again. */
-  constructor(
-    environment: CoreEnvironment,
-    calls: Calls,
-    ready: () => void,
-    refused: (error: QuorateError) => void,
-  ) {
-    const { random, limits } = environment
-    this.#environment = environment
+  constructor(calls: Calls, ready: () => void, refused: (error: QuorateError) => void) {
+    const { random, limits } = calls.environment
     this.#calls = calls
     this.#backoff = new RetryBackoff(random, 'client/producer-id', limits.retryMs)
     this.#ready = ready
@@ -56,7 +48,7 @@ export class ProducerIdentity {
   }
 
   #ask(): void {
-    const { callDeadlineMs } = this.#environment.limits
+    const { callDeadlineMs } = this.#calls.environment.limits
     const request = { verb: 'producer', body: {} } as const
     this.#cancel = callApi(this.#calls, request, callDeadlineMs, (error, reply) => {
       if (error?.code === 'QUORATE_PERMISSION') {
@@ -76,7 +68,7 @@ export class ProducerIdentity {
   }
 
   #failed(error: Error): void {
-    const { host } = this.#environment
+    const { host } = this.#calls.environment
     this.lastError = error
     const timer = host.setTimer(() => {
       this.#cancel = undefined

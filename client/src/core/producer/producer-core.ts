@@ -79,7 +79,6 @@ export class ProducerCore {
       flush: (done) => this.flush(done),
     })
     this.#identity = new ProducerIdentity(
-      parts.environment,
       parts.calls,
       () => this.wakeAll(),
       (error) => this.failed(error),

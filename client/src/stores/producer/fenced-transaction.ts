@@ -133,7 +133,6 @@ export class FencedTransaction<Tx> {
         this.#half.hold(this.#records, { timeoutMs, ordered: true, compression }, (error) =>
           error === undefined ? resolve() : reject(error),
         )
-        return () => {}
       })
       await gate.watch(hold)
     }
