@@ -27,7 +27,7 @@ test.each<[object, string]>([
   [{ group: 'a.b' }, 'group is "a.b"; a group name must have 1 to 64 characters'],
   [{ concurrency: 0 }, 'concurrency is 0'],
   [{ batch: 10_001 }, 'from 1 to 10,000'],
-  [{ orderBy: 'time' }, 'key, partition, none'],
+  [{ orderBy: 'time' }, "not 'key', 'partition' or 'none'"],
   [{ from: { offsets: {} } }, 'resetGroup'],
   [{ from: { time: new Date(Number.NaN) } }, 'an invalid Date'],
   [{ timeout: 0 }, "'unlimited'"],
