@@ -1,10 +1,9 @@
 // Rewords the errors of the library and of the nodes for the command line. They name options such as `segmentTime`, and
 // values in milliseconds or bytes, but the user has typed a flag such as `--segment-time 31d`.
 
-import { shellLine } from '@quorate/node/text/shell'
 import { sizeText, topicOptionText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
-import { type TopicOption, topicOptionList } from '@quorate/protocol/private'
+import { shellLine, type TopicOption, topicOptionList } from '@quorate/protocol/private'
 import { GuidedError } from './common/errors.ts'
 import { fabricFlagTable } from './common/fabric-flags.ts'
 

@@ -12,94 +12,72 @@ import { mistakeText, valueMistake } from './mistakes.ts'
 
 type TopLevelCommand = readonly [
   usage: string,
-  description: string,
+  summary: string,
   load: () => Promise<{ define(command: CliCommand): void }>,
 ]
 
-const topLevel: readonly TopLevelCommand[] = [
-  [
-    'dev',
-    'run a local cluster for development, with one process per node; Ctrl-C stops it',
-    () => import('./dev/dev.ts'),
+/**
+ * The commands under their headings in the help. A summary must fit on one line of 80 columns. It also describes the
+ * command in its own help, unless the module gives a longer description.
+ */
+const topLevel: Readonly<Record<string, readonly TopLevelCommand[]>> = {
+  Records: [
+    ['topic', 'create, alter, list, describe and remove topics', () => import('./topic/topic.ts')],
+    [
+      'produce <topic>',
+      'send one record per line of a file or of standard input',
+      () => import('./records/produce.ts'),
+    ],
+    ['consume <topic>', 'print the records of a topic', () => import('./records/consume.ts')],
+    [
+      'trace <topic> [partition] [offset]',
+      'show what happened to a record',
+      () => import('./records/trace.ts'),
+    ],
+    ['delayed', 'list delayed records, timers and schedules', () => import('./records/delayed.ts')],
+    ['schedule', 'list the schedules of all topics', () => import('./records/schedule.ts')],
+    [
+      'cancel [id]',
+      'cancel a delayed record, timer or schedule',
+      () => import('./records/cancel.ts'),
+    ],
+    [
+      'txn',
+      'list transactions, and decide half messages',
+      () => import('./transaction/transaction.ts'),
+    ],
   ],
-  ['server', 'format and run a single node', () => import('./server/server.ts')],
-  ['cert', "create and renew the cluster's TLS certificates", () => import('./server/cert.ts')],
-  ['topic', 'create, alter, list, describe and remove topics', () => import('./topic/topic.ts')],
-  [
-    'produce <topic>',
-    'send one record per line of a file or of standard input',
-    () => import('./records/produce.ts'),
+  Groups: [
+    ['group', 'inspect, reset, pause and remove consumer groups', () => import('./group/group.ts')],
+    ['doctor [name]', 'find the cause of a backlog, and a fix', () => import('./group/doctor.ts')],
+    ['dlq', 'list, show, replay and remove dead letters', () => import('./group/dead-letters.ts')],
+    ['park', 'list, replay and drop parked records', () => import('./group/park.ts')],
   ],
-  [
-    'cancel [id]',
-    'cancel a delayed record, a timer or a schedule; fails if it has already been delivered',
-    () => import('./records/cancel.ts'),
+  Cluster: [
+    ['server', 'format and run a single node', () => import('./server/server.ts')],
+    ['cluster', 'inspect, lock and change the cluster', () => import('./cluster/cluster.ts')],
+    ['backup', 'create, list and verify backups of a cluster', () => import('./backup/backup.ts')],
+    [
+      'storage',
+      'inspect the data directory of a stopped node',
+      () => import('./server/storage.ts'),
+    ],
   ],
-  [
-    'delayed',
-    'list the delayed records, timers and schedules of a topic',
-    () => import('./records/delayed.ts'),
+  Security: [
+    ['user', 'manage users, their rights and their credentials', () => import('./access/user.ts')],
+    ['acl', 'check whether a user has a right', () => import('./access/acl.ts')],
+    ['cert', "create and renew the cluster's TLS certificates", () => import('./server/cert.ts')],
   ],
-  [
-    'schedule',
-    'list the schedules of all topics; produce --timer sets one, and cancel ends one',
-    () => import('./records/schedule.ts'),
+  Development: [
+    ['dev', 'run a local cluster', () => import('./dev/dev.ts')],
+    ['chaos', 'test quorate itself by injecting faults', () => import('./chaos/chaos.ts')],
+    [
+      'completion <shell>',
+      'print a completion script for bash or zsh',
+      () => import('./completion.ts'),
+    ],
   ],
-  [
-    'consume <topic>',
-    "print the records of a topic, or of all topics that match a pattern such as 'logs.*'",
-    () => import('./records/consume.ts'),
-  ],
-  ['group', 'inspect, reset, pause and remove consumer groups', () => import('./group/group.ts')],
-  [
-    'dlq',
-    'list, show, replay and remove dead letters: messages that failed their last attempt',
-    () => import('./group/dead-letters.ts'),
-  ],
-  [
-    'park',
-    'list, replay and drop records that were parked (set aside) for a group',
-    () => import('./group/park.ts'),
-  ],
-  [
-    'doctor [name]',
-    'diagnose why a topic or a group has a backlog, and suggest a fix',
-    () => import('./group/doctor.ts'),
-  ],
-  [
-    'trace <topic> [partition] [offset]',
-    'show who sent a record and what each group did with it; also takes an id such as orders/3/17',
-    () => import('./records/trace.ts'),
-  ],
-  [
-    'txn',
-    'list undecided transactions, and commit or roll back half messages',
-    () => import('./transaction/transaction.ts'),
-  ],
-  [
-    'cluster',
-    'inspect and lock the cluster, change its nodes and move partitions',
-    () => import('./cluster/cluster.ts'),
-  ],
-  [
-    'user',
-    'add and remove users, and change their rights and credentials',
-    () => import('./access/user.ts'),
-  ],
-  ['acl', 'check whether a user has a right', () => import('./access/acl.ts')],
-  ['backup', 'create, list and verify backups of a cluster', () => import('./backup/backup.ts')],
-  ['storage', 'inspect the data directory of a stopped node', () => import('./server/storage.ts')],
-  [
-    'chaos',
-    'test quorate itself: inject faults into a test cluster and check its guarantees',
-    () => import('./chaos/chaos.ts'),
-  ],
-  [
-    'completion <shell>',
-    'print a completion script for bash or zsh',
-    () => import('./completion.ts'),
-  ],
-]
+}
 
 /** The command that is about to run. Error messages refer to it. */
 export interface Starting {
@@ -129,13 +107,22 @@ export async function createProgram(
     )
     .example('quorate dev')
   // No option of `quorate` itself takes a value, so the first argument that matches a command's name is the command.
-  const named = argv?.find((word) => topLevel.some(([usage]) => usage.split(' ')[0] === word))
+  const names = Object.values(topLevel).flatMap((rows) =>
+    rows.map(([usage]) => usage.split(' ')[0]),
+  )
+  const named = argv?.find((word) => names.includes(word))
   const needsAll = argv === undefined || named === 'completion'
-  for (const [usage, description, load] of topLevel) {
-    const command = program.command(usage).description(description)
-    if (needsAll || command.name() === named) (await load()).define(command)
+  for (const [heading, rows] of Object.entries(topLevel)) {
+    program.commandsGroup(`${heading}:`)
+    for (const [usage, summary, load] of rows) {
+      const command = program.command(usage).summary(summary).description(summary)
+      if (needsAll || command.name() === named) (await load()).define(command)
+    }
   }
+  program.helpCommand('help [command]', 'print the help of a command')
   for (const command of [program, ...commandsBelow(program)]) prepare(command, starting)
+  // The list leaves out the arguments, which would take half of each line.
+  program.configureHelp({ ...program.configureHelp(), subcommandTerm: (each) => each.name() })
   return program
 }
 

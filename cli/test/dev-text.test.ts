@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { shellLine, shellWord } from '@quorate/node/text/shell'
+import { shellLine, shellWord } from '@quorate/protocol/private'
 import fc from 'fast-check'
 import { afterAll, describe, expect, test } from 'vitest'
 import { commandName, devHint, errorOfLine, lastWords, welcomeText } from '../src/dev/text.ts'

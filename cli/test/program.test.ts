@@ -107,10 +107,20 @@ describe('the command line', () => {
     'shows help for %s alone, which does nothing, and does not call that a success',
     async (line) => {
       const { text, error } = await run(line)
-      expect(text).toContain('Commands:')
+      expect(text).toContain(line === 'quorate' ? 'Records:' : 'Commands:')
       expect(error).toMatchObject({ code: 'commander.help', exitCode: 1 })
     },
   )
+
+  test('lists its commands in groups, each on one line of 80 columns', () => {
+    const help = program.configureOutput({ getOutHelpWidth: () => 80 }).helpInformation()
+    const list = help.slice(help.indexOf('Records:'))
+    expect(list.match(/^\S.*/gm)?.join(' ')).toBe(
+      'Records: Groups: Cluster: Security: Development:',
+    )
+    const names = program.commands.map((command) => command.name())
+    expect(list.match(/(?<=^ +)\S+/gm)).toEqual([...names, 'help'])
+  })
 
   test.each([40, 60, 80])('has help that fits into %i columns', async (columns) => {
     for (const [path, command] of everyCommand) {

@@ -38,6 +38,7 @@ export type {
   RebalanceReply,
   RecordHeader,
   RecordTrace,
+  RemedyStep,
   ReplicaDescription,
   RunningHandler,
   Scale,

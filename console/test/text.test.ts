@@ -6,15 +6,9 @@ import { gzipSync } from 'node:zlib'
 import type { Diagnosis } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { command, parseCommand, shellWord } from '../src/text/command.ts'
 import { shownFindings } from '../src/text/findings.ts'
-import {
-  exactAmount,
-  formatBytes,
-  formatDuration,
-  parseAmount,
-  sentence,
-} from '../src/text/format.ts'
+import { formatBytes, formatDuration, sentence } from '../src/text/format.ts'
+import { command, visibleShellWord } from '../src/text/shell.ts'
 import { beginning, indentJson, visible, visibleLine } from '../src/text/user-text.ts'
 
 test('indented JSON is what JSON.stringify gives, without parsing a value', () => {
@@ -53,43 +47,19 @@ test('the overview leaves out the findings that ask for no action', () => {
 
 test('a shell reads each quoted word as it was given', () => {
   const words = ["it's", '$(false)', '`x`', 'a b', '', '*', '\\', '!x', 'größe']
-  const script = `printf '%s\\n' ${words.map(shellWord).join(' ')}`
+  const script = `printf '%s\\n' ${words.map(visibleShellWord).join(' ')}`
   expect(execFileSync('sh', ['-c', script], { encoding: 'utf8' })).toBe(`${words.join('\n')}\n`)
-  expect(shellWord("a\n'\u202e")).toBe("$'a\\x0a\\x27\\xe2\\x80\\xae'")
+  expect(visibleShellWord("a\n'\u202e")).toBe("$'a\\x0a\\x27\\xe2\\x80\\xae'")
 })
 
-test('a command is parsed back into its names and options', () => {
-  fc.assert(
-    fc.property(
-      fc.string({ minLength: 1 }),
-      fc.array(fc.string(), { minLength: 1 }),
-      (name, keys) => {
-        expect(
-          parseCommand(command('group park', [name], { '--key': keys, '--yes': true })),
-        ).toEqual({
-          verbs: 'group park',
-          names: [name],
-          options: new Map([
-            ['--key', keys],
-            ['--yes', []],
-          ]),
-        })
-      },
-    ),
+test('a name or a value that begins with a dash is not read as an option', () => {
+  const flags = { '--key': ['a b', '-c'], '--to': undefined, '--all': false, '--yes': true }
+  expect(command('group park', ['-g'], flags)).toBe(
+    "quorate group park --key 'a b' --key=-c --yes -- -g",
   )
 })
 
-test('durations and sizes are written exactly, and rounded for reading', () => {
-  fc.assert(
-    fc.property(
-      fc.constantFrom('duration' as const, 'size' as const),
-      fc.nat(),
-      fc.constantFrom(1, 1024, 60_000),
-      (kind, count, unit) => {
-        expect(parseAmount(kind, exactAmount(kind, count * unit))).toBe(count * unit)
-      },
-    ),
-  )
+test('durations and sizes are rounded for reading', () => {
   expect([0.25, 1500, 600_000, 90_000_000].map(formatDuration)).toEqual([
     '0.25 ms',
     '1.5 s',

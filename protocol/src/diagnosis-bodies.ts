@@ -54,6 +54,35 @@ export const diagnoseRequest = request<DiagnoseRequest>(
   'DiagnoseRequest',
 )
 
+// The schema is not an enumeration, so that generated clients accept the routes that a later version adds.
+const route: Schema<
+  'resumeGroup' | 'createTopic' | 'parkRecords' | 'forwardRecords' | 'replayParked'
+> = {
+  type: 'string',
+  description: 'the operationId of a route',
+}
+const stepRequestFields = {
+  group: optional(text),
+  topic: optional(text),
+  /** Selects records by message id. The routes take an id such as `orders/3/17` as `partition` and `offsets`. */
+  ids: optional(texts),
+  keys: optional(texts),
+  attempts: optional(count),
+  untilMs: optional(count),
+  to: optional(text),
+  partitions: optional(count),
+  replicas: optional(count),
+  retentionMs: optional(integer),
+}
+const stepFields = {
+  /** The `operationId` of a route of the HTTP API. A later version may use further routes. */
+  route,
+  /** The parameters of the route's path and the fields of its body. If the path has a partition, visit each one. */
+  request: object<Shape<typeof stepRequestFields>>(stepRequestFields),
+}
+/** One command of a remedy, as a call of the HTTP API. */
+export interface RemedyStep extends Shape<typeof stepFields> {}
+
 const findingFields = {
   verdict,
   /** A code such as `'D07'`, which never changes between versions. */
@@ -68,6 +97,8 @@ const findingFields = {
    * the broker.
    */
   remediable: flag,
+  /** Has one step for each of `commands` if `remediable` is true. Older nodes leave it out. */
+  steps: optional(list(object<RemedyStep>(stepFields, 'RemedyStep'))),
 }
 /** One cause of a backlog, with advice on how to fix it. */
 export interface Finding extends Shape<typeof findingFields> {}

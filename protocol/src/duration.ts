@@ -1,13 +1,6 @@
-// Parses and formats durations such as `'10s'`, and parses times, for the client and the nodes alike.
+// Parses durations such as `'10s'` and times, for the client and the nodes alike.
 import { invalid, shown } from './arguments.ts'
-
-export const unitsMs: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-}
+import { durationUnits, parseAmount } from './units.ts'
 
 /**
  * Whether a number is a timestamp from the years 2020 to 2065. As a duration it would be 50 to 95
@@ -18,30 +11,17 @@ export function looksLikeTimestamp(duration: unknown): boolean {
 }
 
 export function timestampText(name: string, ms: number): string {
-  const years = Math.floor(ms / (365.25 * unitsMs['d']!))
+  const years = Math.floor(ms / (365.25 * durationUnits.get('d')!))
   return `${name} is ${ms}, which looks like a timestamp but is taken as a duration of ${years} years.`
 }
 
 /** Converts the option `name` to milliseconds. It does not warn about a number that looks like a timestamp. */
 export function quietDurationMs(name: string, duration: string | number): number {
-  const ms = typeof duration === 'number' ? duration : parse(duration)
+  const ms = typeof duration === 'string' ? parseAmount(durationUnits, duration) : duration
   if (Number.isFinite(ms) && ms >= 0 && ms <= Number.MAX_SAFE_INTEGER) return Math.round(ms)
   throw invalid(
     `${name} is ${shown(duration)}, not milliseconds or a string like '250ms', '10s' or '7d'`,
   )
-}
-
-/** Formats a duration in the largest unit that needs no fraction. */
-export function durationText(ms: number): string {
-  const whole = Object.entries(unitsMs).findLast(([, unitMs]) => ms % unitMs === 0)
-  const [unit, unitMs] = whole ?? ['ms', 1]
-  return `${ms / unitMs}${unit}`
-}
-
-function parse(text: unknown): number {
-  if (typeof text !== 'string') return Number.NaN
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text)
-  return match === null ? Number.NaN : Number(match[1]) * unitsMs[match[2]!]!
 }
 
 const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](?:[01]\d|2[0-3]):\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i

@@ -1,6 +1,7 @@
 // The defaults and syntax of group names and settings, on which the client and the node must agree.
 // The types of the settings are in group-bodies.ts.
 import type { RetryPolicy } from './group-bodies.ts'
+import { durationUnits } from './units.ts'
 
 /** The default retry policy, which outlasts an outage of about half an hour. */
 export const defaultRetry: RetryPolicy = {
@@ -15,11 +16,9 @@ export function validGroupName(name: string): boolean {
   return /^[A-Za-z0-9_-]{1,64}$/.test(name)
 }
 
-const unitMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }
-
 /** Returns the interval between messages at a rate such as `200/s`, or undefined if it is invalid. */
 export function rateStepMs(rate: string): number | undefined {
   const found = /^(\d{1,9}(?:\.\d{1,6})?)\/([smh])$/.exec(rate)
   const count = Number(found?.[1])
-  return count > 0 ? unitMs[found![2]!]! / count : undefined
+  return count > 0 ? durationUnits.get(found![2]!)! / count : undefined
 }

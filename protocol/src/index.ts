@@ -90,6 +90,7 @@ export type {
   Finding,
   MemberEvidence,
   Rates,
+  RemedyStep,
   Scale,
 } from './diagnosis-bodies.ts'
 export type { ErrorBody, ErrorCode, ErrorRow, Outcome, QuorateErrorOptions } from './error.ts'

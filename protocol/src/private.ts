@@ -47,12 +47,10 @@ export { cronLengthMax } from './cron-expression.ts'
 export { deadLetter } from './dead-letter-bodies.ts'
 export { type DelayedName, delayedId, parseDelayedId } from './delayed-id.ts'
 export {
-  durationText,
   looksLikeTimestamp,
   quietDurationMs,
   rfc3339Ms,
   timestampText,
-  unitsMs,
 } from './duration.ts'
 export { FabricAcceptor } from './fabric/acceptor.ts'
 export {
@@ -245,3 +243,15 @@ export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.
 export { withExpiry } from './expiry.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
+export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'
+export { topicOptionText } from './topic-options.ts'
+export {
+  counted,
+  durationText,
+  durationUnits,
+  inLargestUnit,
+  parseAmount,
+  sizeText,
+  sizeUnits,
+  type Units,
+} from './units.ts'

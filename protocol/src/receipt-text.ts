@@ -3,8 +3,9 @@
 import type { BundleResult } from './api-codec.ts'
 import { shown } from './arguments.ts'
 import type { BundledRecord } from './bundle-codec.ts'
-import { durationText, looksLikeTimestamp, timestampText } from './duration.ts'
+import { looksLikeTimestamp, timestampText } from './duration.ts'
 import type { ErrorCode } from './error.ts'
+import { durationText } from './units.ts'
 
 /** The maximum number of idempotency keys that a partition remembers. */
 const keysMax = 1_000_000

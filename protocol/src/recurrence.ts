@@ -3,8 +3,8 @@
 import { invalid, shown } from './arguments.ts'
 import type { Recurrence } from './bundle-codec.ts'
 import { cronExpression } from './cron-expression.ts'
-import { durationText } from './duration.ts'
 import { type ToMs, ttlMsOf } from './send-terms.ts'
+import { durationText } from './units.ts'
 
 /** The maximum number of schedules in a partition. */
 export const schedulesMax = 10_000

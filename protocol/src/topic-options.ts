@@ -4,6 +4,7 @@
 import { backlogLevel, firstLevel, groupsLevel, heldLevel } from './feature-levels.ts'
 import { type Intake, importances } from './intake.ts'
 import { anyOf, count, type Fields, integer, type JsonSchema, oneOf } from './schema.ts'
+import { durationText, sizeText } from './units.ts'
 
 /** The options of a topic, by the names that they have in requests, replies and the metadata. */
 export interface TopicOptionValues extends Intake {
@@ -239,4 +240,14 @@ function fieldsOf<Values>(
   return Object.fromEntries(
     topicOptionList.map((option) => [option.name, field(option)]),
   ) as Fields<Values>
+}
+
+/** Formats the value of a topic option in the syntax that its command-line flag accepts. */
+export function topicOptionText(
+  { kind }: Pick<TopicOption, 'kind'>,
+  value: number | string,
+): string {
+  if (value === unlimited) return 'unlimited'
+  if (typeof value === 'string' || kind === 'count') return String(value)
+  return kind === 'size' ? sizeText(value) : durationText(value)
 }

@@ -1,7 +1,6 @@
 // `quorate acl explain` says whether a user has a right. It prints the grant that allows the request, or the
 // command that would. The node answers with the same decision that it applies to requests.
 
-import { shellWord } from '@quorate/node/text/shell'
 import { isLetterTopic } from '@quorate/protocol'
 import {
   callOperation,
@@ -9,6 +8,7 @@ import {
   type Explanation,
   grantRights,
   roles,
+  shellWord,
 } from '@quorate/protocol/private'
 import { oneOf } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'

@@ -3,7 +3,6 @@
 
 import type { Client } from '@quorate/client'
 import { grantFlag, grantProblem } from '@quorate/node/access/rights'
-import { shellWord } from '@quorate/node/text/shell'
 import {
   backupGrant,
   type Grant,
@@ -11,6 +10,7 @@ import {
   grantRights,
   type Role,
   roles,
+  shellWord,
 } from '@quorate/protocol/private'
 import { optionalOneOf } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'

@@ -2,11 +2,11 @@
 
 import type { Client } from '@quorate/client'
 import { allowedBy, permissionText } from '@quorate/node/access/rights'
-import { shellWord } from '@quorate/node/text/shell'
 import { QuorateError } from '@quorate/protocol'
 import {
   type AccessChange,
   callOperation,
+  shellWord,
   type UserDescription,
   type UserSetRequest,
 } from '@quorate/protocol/private'

@@ -8,7 +8,9 @@ const kindsOfLines = traceKinds.join(', ')
 const pageHelp = 'write a timeline of the run to this HTML file, whose name must end in .html'
 
 export function define(chaos: CliCommand): void {
-  chaos.example('quorate chaos sim --minutes 10')
+  chaos
+    .description('test quorate itself: inject faults into a test cluster and check its guarantees')
+    .example('quorate chaos sim --minutes 10')
   addSimulations(chaos)
   chaos
     .command('run')

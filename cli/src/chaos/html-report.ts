@@ -11,7 +11,7 @@ import {
 import { dirname } from 'node:path'
 import type { RunReport } from '@quorate/laboratory/simulator/report/model'
 import { reportPage } from '@quorate/laboratory/simulator/report/page'
-import { shellLine } from '@quorate/node/text/shell'
+import { shellLine } from '@quorate/protocol/private'
 import { UsageError } from '../common/errors.ts'
 
 const htmlName = /\.html?$/i

@@ -11,14 +11,13 @@ import {
 } from '@quorate/node/storage/folder/plan'
 import { parseGivenAddress } from '@quorate/node/text/address'
 import { majorityRunbook } from '@quorate/node/text/no-quorum'
-import { shellWord } from '@quorate/node/text/shell'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
+import { shellWord } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { fabricText } from '../common/fabric-flags.ts'
 import { printResult, printRows, rowFormat } from '../common/output.ts'
 import {
   pendingNode,
@@ -30,6 +29,7 @@ import {
   writePlanFile,
 } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
+import { fabricText } from '../common/text.ts'
 import { replacementRefusal, riskOfLosing } from './partition-quorums.ts'
 import { type ClusterWaitOptions, checkWait, waiting, waitUntilDone } from './wait.ts'
 

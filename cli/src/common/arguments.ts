@@ -2,9 +2,9 @@
 // wrong value is a usage error. These checks need no connection, so a command can report a mistake even if no node
 // is running.
 
-import { durationUnits, sizeUnits, type Units } from '@quorate/node/text/units'
 import { zonePattern, zoneRule } from '@quorate/node/text/zone-name'
 import { groupNameRule, validGroupName } from '@quorate/protocol'
+import { durationUnits, parseAmount, sizeUnits, type Units } from '@quorate/protocol/private'
 import { UsageError } from './errors.ts'
 
 export function wholeNumber(
@@ -52,7 +52,7 @@ export function optionalOneOf<const Word extends string>(
 
 /** Returns a size in bytes. A number without a unit means bytes. */
 export function sizeBytes(flag: string, text: string): number {
-  return quantity(flag, text, [...sizeUnits, ['', 1]], 'a size such as 64MiB')
+  return quantity(flag, text, sizeUnits, 'a size such as 64MiB')
 }
 
 /**
@@ -63,11 +63,9 @@ export function durationMs(flag: string, text: string): number {
 }
 
 function quantity(flag: string, text: string, units: Units, form: string): number {
-  const match = /^(\d+)([A-Za-z]*)$/.exec(text)
-  const unit = units.find(([name]) => name === match?.[2])
-  const value = match === null || unit === undefined ? Number.NaN : Number(match[1]) * unit[1]
-  if (!Number.isSafeInteger(value)) {
-    const names = units.flatMap(([name]) => (name === '' ? [] : [name])).join(', ')
+  const value = parseAmount(units, units === sizeUnits && /^\d+$/.test(text) ? `${text}B` : text)
+  if (text.includes('.') || !Number.isSafeInteger(value)) {
+    const names = [...units.keys()].join(', ')
     throw new UsageError(
       `${flag} must be ${form}, not ${text}; use a whole number and one of ${names}`,
     )

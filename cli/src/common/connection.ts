@@ -4,8 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CallSettings, Client, Duration } from '@quorate/client'
-import { shellWord } from '@quorate/node/text/shell'
-import { needsProgress } from '@quorate/protocol/private'
+import { needsProgress, shellWord } from '@quorate/protocol/private'
 import { defaultServer } from './command.ts'
 import { fabricWords } from './fabric-flags.ts'
 import { explained, missingQuorum, sayWhenStuck, statusSource } from './quorum.ts'

@@ -2,7 +2,6 @@
 // command line loads this file, so it must not import anything heavy.
 
 import type { NatsSettings } from '@quorate/node/fabric/fabric-target'
-import { shellWord } from '@quorate/node/text/shell'
 import { Option } from 'commander'
 import { UsageError } from './errors.ts'
 
@@ -81,11 +80,4 @@ export function fabricWords(flags: Partial<FabricFlags>): string[] {
     if (typeof value === 'string') return [flag, value]
     return value === true ? [flag] : []
   })
-}
-
-/** Returns these flags as the end of a suggested command, each after a space. */
-export function fabricText(flags: Partial<FabricFlags>): string {
-  return fabricWords(flags)
-    .map((word) => ` ${shellWord(word)}`)
-    .join('')
 }

@@ -4,9 +4,8 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import type { ConnectOptions } from '@quorate/client'
-import { shellWord } from '@quorate/node/text/shell'
 import { QuorateError } from '@quorate/protocol'
-import { readCredentials } from '@quorate/protocol/private'
+import { readCredentials, shellWord } from '@quorate/protocol/private'
 import { GuidedError } from './errors.ts'
 import type { FabricFlags } from './fabric-flags.ts'
 

@@ -3,6 +3,8 @@
 import type { DeadLetter } from '@quorate/client'
 import { escaped, printable } from '@quorate/node/observe/printable'
 import { roughDurationText } from '@quorate/node/text/units'
+import { shellWord } from '@quorate/protocol/private'
+import { type FabricFlags, fabricWords } from './fabric-flags.ts'
 
 export { printable }
 
@@ -39,4 +41,11 @@ export function bar(share: number, columns = 30): string {
 export function percentBar(share: number): string {
   const part = Math.min(1, share)
   return `${bar(part)} ${String(Math.floor(part * 100)).padStart(3)} %`
+}
+
+/** Returns these flags as the end of a suggested command, each after a space. */
+export function fabricText(flags: Partial<FabricFlags>): string {
+  return fabricWords(flags)
+    .map((word) => ` ${shellWord(word)}`)
+    .join('')
 }

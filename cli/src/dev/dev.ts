@@ -45,6 +45,7 @@ const usualPort = 4222
 
 export function define(dev: CliCommand): void {
   dev
+    .description('run a local cluster for development, with one process per node; Ctrl-C stops it')
     .option(
       '--nodes <count>',
       'number of nodes: 1, 3 or 5 (default: the number in the data directory, or 3)',

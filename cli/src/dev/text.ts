@@ -2,9 +2,10 @@
 // log.
 import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { shellLine, shellWord } from '@quorate/node/text/shell'
 import { type ErrorCode, isErrorCode, QuorateError } from '@quorate/protocol'
-import { type FabricFlags, fabricText, fabricWords } from '../common/fabric-flags.ts'
+import { shellLine, shellWord } from '@quorate/protocol/private'
+import { type FabricFlags, fabricWords } from '../common/fabric-flags.ts'
+import { fabricText } from '../common/text.ts'
 import type { FaultAction, FaultOutcome } from './faults.ts'
 import type { AwayNode, DevNode } from './processes.ts'
 

@@ -35,7 +35,11 @@ interface TakeOptions extends FilterOptions {
 }
 
 export function define(dlq: CliCommand): void {
-  dlq.example('quorate dlq ls shipping')
+  dlq
+    .description(
+      'list, show, replay and remove dead letters: messages that failed their last attempt',
+    )
+    .example('quorate dlq ls shipping')
   filtered(dlq.command('ls <group>').clientOptions())
     .description(
       'list the dead letters of a group, newest first; -o json includes the values and full errors',

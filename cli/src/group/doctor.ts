@@ -20,6 +20,7 @@ const membersShown = 8
 
 export function define(doctor: CliCommand): void {
   doctor
+    .description('diagnose why a topic or a group has a backlog, and suggest a fix')
     .clientOptions()
     .option('--check', 'exit with 1 if anything needs attention')
     .example('quorate doctor billing')

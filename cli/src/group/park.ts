@@ -53,7 +53,9 @@ interface Action {
 }
 
 export function define(park: CliCommand): void {
-  park.example('quorate park ls')
+  park
+    .description('list, replay and drop records that were parked (set aside) for a group')
+    .example('quorate park ls')
   selecting(park.command('ls [group]').clientOptions())
     .description('list the parked records of a group, or count those of all groups')
     .option('--limit <count>', 'list at most this many', '100')

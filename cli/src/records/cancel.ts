@@ -16,6 +16,9 @@ interface CancelFlags extends ClientOptions {
 
 export function define(cancel: CliCommand): void {
   cancel
+    .description(
+      'cancel a delayed record, a timer or a schedule; fails if it has already been delivered',
+    )
     .clientOptions()
     .option('--topic <topic>', 'with --timer: the topic of the timer or schedule')
     .option('--timer <name>', 'cancel the timer or schedule with this name, instead of an id')

@@ -41,6 +41,9 @@ interface ConsumeOptions extends ClientOptions, PositionOptions {
 
 export function define(consume: CliCommand): void {
   consume
+    .description(
+      "print the records of a topic, or of all topics that match a pattern such as 'logs.*'",
+    )
     .clientOptions(['raw', 'jsonl'])
     .option(
       '--from <position>',

@@ -5,8 +5,8 @@
 // because the whole input can safely be sent again.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '@quorate/node/text/shell'
 import type { Outcome } from '@quorate/protocol'
+import { shellWord } from '@quorate/protocol/private'
 
 interface OpenLine {
   readonly number: number

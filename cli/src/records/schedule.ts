@@ -6,7 +6,9 @@ import { printList, rowFormat } from '../common/output.ts'
 import { listSchedules, scheduleRow } from '../common/schedules.ts'
 
 export function define(schedule: CliCommand): void {
-  schedule.example('quorate schedule ls')
+  schedule
+    .description('list the schedules of all topics; produce --timer sets one, and cancel ends one')
+    .example('quorate schedule ls')
   schedule
     .command('ls [topic]')
     .clientOptions()

@@ -21,6 +21,9 @@ type Words = readonly [name: string, partition: string | undefined, offset: stri
 
 export function define(trace: CliCommand): void {
   trace
+    .description(
+      'show who sent a record and what each group did with it; also takes an id such as orders/3/17',
+    )
     .clientOptions()
     .option('-k, --key <key>', 'trace the latest records with this key')
     .option('--limit <count>', 'with --key: trace at most this many records (default: 10)')

@@ -10,8 +10,8 @@ import { readIdentitySync } from '@quorate/node/storage/folder/identity'
 import { certificatePath } from '@quorate/node/storage/folder/layout'
 import { type Authority, authoritiesMax, type ClusterPlan } from '@quorate/node/storage/folder/plan'
 import { acceptedSecretsSync } from '@quorate/node/storage/folder/secret'
-import { shellWord } from '@quorate/node/text/shell'
 import { QuorateError } from '@quorate/protocol'
+import { shellWord } from '@quorate/protocol/private'
 import { isAuthorityOf, newAuthority, nodeLifetimeMs } from '../common/authority.ts'
 import {
   authorityPath,

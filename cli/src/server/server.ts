@@ -13,9 +13,9 @@ import {
 } from '@quorate/node/storage/folder/plan'
 import { formatNode } from '@quorate/node/storage/offline/format'
 import { parseGivenAddress } from '@quorate/node/text/address'
-import { shellLine, shellWord } from '@quorate/node/text/shell'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
+import { shellLine, shellWord } from '@quorate/protocol/private'
 import { checkZone } from '../common/arguments.ts'
 import { newAuthority } from '../common/authority.ts'
 import {
@@ -33,12 +33,12 @@ import {
   type FabricFlags,
   fabricFlagsOf,
   fabricOptions,
-  fabricText,
   natsLoginAdvice,
 } from '../common/fabric-flags.ts'
 import { folderError } from '../common/folder-error.ts'
 import { jsonText } from '../common/output.ts'
 import { randomPlan, readPlanFile } from '../common/plan-file.ts'
+import { fabricText } from '../common/text.ts'
 import { authorityOf, certificateReport } from './cert.ts'
 
 /** Asks the plan's other nodes about `node`. It rejects if one knows it already, and otherwise returns a note. */

@@ -4,9 +4,9 @@ import { type CreateRequest, QuorateError, type TopicSummary } from '@quorate/pr
 import {
   backlogLevel,
   collectTopicOptions,
+  durationUnits,
   type TopicOption,
   topicOptionList,
-  unitsMs,
   unlimited,
 } from '@quorate/protocol/private'
 import { checkOneOf, invalid, isGiven, shown, wholeNumber } from '../common/arguments.ts'
@@ -158,7 +158,7 @@ function writtenLike(given: unknown, value: unknown, option: TopicOption | undef
   if (option?.kind !== 'duration' || typeof value !== 'number' || typeof given !== 'string')
     return value
   const unit = /[a-z]+$/.exec(given)?.[0] ?? ''
-  const amount = value / (unitsMs[unit] ?? Number.NaN)
+  const amount = value / (durationUnits.get(unit) ?? Number.NaN)
   return Number.isInteger(amount) ? `${amount}${unit}` : durationText(value)
 }
 

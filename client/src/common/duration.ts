@@ -3,10 +3,10 @@
 
 import {
   durationText,
+  durationUnits,
   looksLikeTimestamp,
   quietDurationMs,
   timestampText,
-  unitsMs,
 } from '@quorate/protocol/private'
 import { warnOnce } from './warning.io.ts'
 
@@ -38,9 +38,9 @@ export function durationMs(name: string, duration: Duration): number {
  */
 export function pauseText(ms: number): string {
   const units = [
-    ['days', unitsMs['d']!],
-    ['hours', unitsMs['h']!],
-    ['minutes', unitsMs['m']!],
+    ['days', durationUnits.get('d')!],
+    ['hours', durationUnits.get('h')!],
+    ['minutes', durationUnits.get('m')!],
   ] as const
   const unit = units.find(([, unitMs]) => ms >= 2 * unitMs)
   return unit === undefined ? `${ms / 1000} s` : `${Number((ms / unit[1]).toFixed(1))} ${unit[0]}`

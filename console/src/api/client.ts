@@ -133,17 +133,21 @@ function errorOf(status: number, text: string, isRead: boolean): ApiError {
   }
 }
 
-/** Requests every page of a listing, and returns the items of all of them. */
-export async function allPages<Page extends { readonly next?: string }, Item>(
-  page: (after: string | undefined) => Promise<Page>,
-  itemsOf: (page: Page) => readonly Item[],
-): Promise<Item[]> {
-  const items: Item[] = []
+type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never
+
+/** Requests every page of a listing, and returns the items that the pages have in `field`. */
+export async function allPages<Id extends HttpRouteId, Field extends keyof Reply<Id>>(
+  id: Id,
+  field: Field,
+  given: Arguments<Id>,
+  signal?: AbortSignal,
+): Promise<ItemOf<Reply<Id>[Field]>[]> {
+  const items: ItemOf<Reply<Id>[Field]>[] = []
   let after: string | undefined
   do {
-    const reply: Page = await page(after)
-    items.push(...itemsOf(reply))
-    after = reply.next
+    const page = await call(id, { ...given, after }, signal)
+    items.push(...(page[field] as typeof items))
+    after = (page as { readonly next?: string }).next
   } while (after !== undefined)
   return items
 }

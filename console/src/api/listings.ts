@@ -17,48 +17,33 @@ export function useStatus(): Loaded<ClusterStatus> {
 
 export function useTopics(): Loaded<readonly TopicSummary[]> {
   const load = (signal: AbortSignal): Promise<TopicSummary[]> =>
-    allPages(
-      (after) => call('listTopics', { pattern: '>', after }, signal),
-      (page) => page.topics,
-    )
+    allPages('listTopics', 'topics', { pattern: '>' }, signal)
   return useLoad('topics', load, 5000)
 }
 
 export function useUsage(): Loaded<ReadonlyMap<string, TopicUsage>> {
   return useLoad('usage', async (signal) => {
-    const all = await allPages(
-      (after) => call('listUsage', { after }, signal),
-      (page) => page.topics,
-    )
+    const all = await allPages('listUsage', 'topics', {}, signal)
     return new Map(all.map((usage) => [usage.topic, usage]))
   })
 }
 
 export function useGroups(): Loaded<readonly GroupSummary[]> {
   return useLoad('groups', async (signal) => {
-    const all = await allPages(
-      (after) => call('listGroups', { after }, signal),
-      (page) => page.groups,
-    )
+    const all = await allPages('listGroups', 'groups', {}, signal)
     return all.sort((a, b) => compareNames(a.group, b.group) || compareNames(a.topic, b.topic))
   })
 }
 
 /** Returns one description for each topic of a group. */
 export function describeGroup(group: string, signal?: AbortSignal): Promise<GroupDescription[]> {
-  return allPages(
-    (after) => call('describeGroup', { group, after }, signal),
-    (page) => page.topics,
-  )
+  return allPages('describeGroup', 'topics', { group }, signal)
 }
 
 /** Loads the diagnoses of one topic or group, or of all of them. */
 export function useDiagnoses(name?: string): Loaded<readonly Diagnosis[]> {
   const load = (signal: AbortSignal): Promise<Diagnosis[]> =>
-    allPages(
-      (after) => call('diagnose', { name, after }, signal),
-      (page) => page.diagnoses,
-    )
+    allPages('diagnose', 'diagnoses', { name }, signal)
   return useLoad(`diagnoses ${name}`, load, 5000)
 }
 

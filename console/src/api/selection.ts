@@ -2,8 +2,7 @@
 // steps, so this file visits every partition and adds up the counts.
 import type { SelectionReply, Selector } from '@quorate/protocol'
 import { counted, sentence } from '../text/format.ts'
-import { ApiError, type Arguments, call } from './client.ts'
-import { describeGroup } from './listings.ts'
+import { ApiError, type Arguments, allPages, call } from './client.ts'
 
 export type SelectionRoute = 'parkRecords' | 'forwardRecords' | 'replayParked' | 'dropParked'
 
@@ -56,7 +55,7 @@ export async function countSelection(
   const places = ids?.map(placeOf)
   // This fails with the node's own words if the topic does not exist.
   if (needsTarget && to !== undefined) await call('describeTopic', { topic: to }, signal)
-  const parts = (await describeGroup(fields.group, signal))
+  const parts = (await allPages('describeGroup', 'topics', { group: fields.group }, signal))
     .filter(({ topic }) => (onlyTopic === undefined ? topic !== to : topic === onlyTopic))
     .flatMap(({ topic, partitions }) =>
       partitions.flatMap(({ partition, parked }) => {

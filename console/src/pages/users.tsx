@@ -6,7 +6,7 @@ import { useState } from 'preact/hooks'
 import { allPages, call } from '../api/client.ts'
 import { useLoad } from '../api/load.ts'
 import { session } from '../api/session.ts'
-import { command } from '../text/command.ts'
+import { command } from '../text/shell.ts'
 import { visible } from '../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../ui/action.tsx'
 import { CommandLine } from '../ui/code.tsx'
@@ -47,15 +47,7 @@ const columns: readonly Column<UserDescription>[] = [
 ]
 
 export function UsersPage(): VNode {
-  const loaded = useLoad(
-    'users',
-    (signal) =>
-      allPages(
-        (after) => call('listUsers', { after }, signal),
-        (page) => page.users,
-      ),
-    10_000,
-  )
+  const loaded = useLoad('users', (signal) => allPages('listUsers', 'users', {}, signal), 10_000)
   const matches = useFilter()
   const isLocked = session.value?.locked
   return (

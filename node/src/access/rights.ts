@@ -9,8 +9,8 @@ import {
   hasWildcard,
   type Role,
   roles,
+  shellWord,
 } from '@quorate/protocol/private'
-import { shellWord } from '../text/shell.ts'
 import type { User } from './table.ts'
 
 /**

@@ -53,6 +53,17 @@ describe('a locked node', () => {
     }
   })
 
+  test('offers the steps of a remedy only for what a user may describe', () => {
+    for (const group of ['hidden-group', 'billing']) {
+      rig.owner.call(`group-pause.${group}`)
+      onTestFinished(() => void rig.owner.call(`group-resume.${group}`))
+    }
+    const steps = [{ route: 'resumeGroup', request: { group: 'billing' } }]
+    expect(user.call('diagnose').diagnoses).toMatchObject([{ steps }, { steps }])
+    expect(user.ask('diagnose').text).not.toContain('hidden')
+    expect(monitor().ask('diagnose').text).toContain('"request":{"group":"hidden-group"}')
+  })
+
   test("leaves the topics that a user may not describe out of a group's lag", () => {
     rig.cluster.pass(4000)
     for (const by of [user, monitor()]) {

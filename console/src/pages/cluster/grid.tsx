@@ -2,7 +2,7 @@
 import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useRef } from 'preact/hooks'
-import { allPages, call } from '../../api/client.ts'
+import { allPages } from '../../api/client.ts'
 import { type Loaded, useLoad } from '../../api/load.ts'
 import { formatCount } from '../../text/format.ts'
 import { FilterField, Segments, useFilter, useQuery } from '../../ui/fields.tsx'
@@ -17,10 +17,7 @@ import { type Column, Table } from '../../ui/table.tsx'
 /** Loads the partitions of one topic, or of all of them. */
 export function usePartitions(topic?: string, everyMs = 3000): Loaded<readonly PartitionSummary[]> {
   const load = (signal: AbortSignal): Promise<PartitionSummary[]> =>
-    allPages(
-      (after) => call('listPartitions', { topic, after }, signal),
-      (page) => page.partitions,
-    )
+    allPages('listPartitions', 'partitions', { topic }, signal)
   return useLoad(`partitions ${topic}`, load, everyMs, { showsElections: true })
 }
 

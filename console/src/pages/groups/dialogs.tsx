@@ -1,11 +1,12 @@
 // The dialogs that pause, resume, reset and delete a group, and that select records to park or forward.
 import type { GroupDescription, GroupReset } from '@quorate/protocol'
+import { durationUnits, parseAmount } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { type Arguments, call } from '../../api/client.ts'
 import { sumOf } from '../../api/listings.ts'
-import { command } from '../../text/command.ts'
-import { counted, parseAmount } from '../../text/format.ts'
+import { counted } from '../../text/format.ts'
+import { command } from '../../text/shell.ts'
 import { ActionDialog } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { go, href } from '../../ui/location.ts'
@@ -116,9 +117,7 @@ function targetOf(
     }
   }
   const timeMs =
-    kind === 'age'
-      ? nowMs - (parseAmount('duration', text) ?? Number.NaN)
-      : new Date(text).getTime()
+    kind === 'age' ? nowMs - parseAmount(durationUnits, text) : new Date(text).getTime()
   if (Number.isNaN(timeMs)) return undefined
   return {
     to: { timeMs: Math.max(0, timeMs) },

@@ -59,8 +59,8 @@ function FindingItem({
   diagnosis: Diagnosis
   finding: Finding
 }): VNode {
-  const { verdict, code, cause, advice, commands, remediable } = finding
-  const steps = remediable ? stepsOf(commands) : undefined
+  const { verdict, code, cause, advice, commands } = finding
+  const steps = stepsOf(finding)
   const tab = /^(poison-message|handlers-fail|window-full|scheduled-only|hot-key)$/.test(verdict)
     ? 'in-flight'
     : 'members'

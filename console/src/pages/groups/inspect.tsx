@@ -1,7 +1,7 @@
 // Shows a dead letter's own copy of its record, which remains after retention has deleted the original.
 import type { ListedDeadLetter } from '@quorate/protocol'
 import type { VNode } from 'preact'
-import { command } from '../../text/command.ts'
+import { command } from '../../text/shell.ts'
 import { ActionButton, Dialog } from '../../ui/action.tsx'
 import { HeadersView, Preformatted, ValueView } from '../../ui/code.tsx'
 import { RecordLink } from '../../ui/links.tsx'

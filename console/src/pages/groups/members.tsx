@@ -3,8 +3,8 @@ import type { InFlightRecord, MemberDescription } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { allPages, call } from '../../api/client.ts'
 import { useLoad } from '../../api/load.ts'
-import { command } from '../../text/command.ts'
 import { counted, formatDuration } from '../../text/format.ts'
+import { command } from '../../text/shell.ts'
 import { headline } from '../../text/user-text.ts'
 import { ActionButton } from '../../ui/action.tsx'
 import { CommandLine, Preformatted } from '../../ui/code.tsx'
@@ -30,12 +30,7 @@ function durationColumn(
 }
 
 export function Members({ group }: { group: string }): VNode {
-  const loaded = useLoad(group, (signal) =>
-    allPages(
-      (after) => call('listMembers', { group, after }, signal),
-      (page) => page.members,
-    ),
-  )
+  const loaded = useLoad(group, (signal) => allPages('listMembers', 'members', { group }, signal))
   return (
     <>
       <Card title="Members">

@@ -5,8 +5,8 @@ import { call } from '../../api/client.ts'
 import { sumOf, useDiagnoses, useGroups, useStatus, useTopics } from '../../api/listings.ts'
 import { useLoad } from '../../api/load.ts'
 import type { Session } from '../../api/session.ts'
-import { shellWord } from '../../text/command.ts'
 import { counted } from '../../text/format.ts'
+import { visibleShellWord } from '../../text/shell.ts'
 import { ActionButton } from '../../ui/action.tsx'
 import { CommandLine } from '../../ui/code.tsx'
 import { Badge, Figure, type Tone } from '../../ui/figures.tsx'
@@ -168,7 +168,7 @@ function FirstSteps({ hasPlayground }: { hasPlayground: boolean }): VNode {
             text={`npx quorate topic create orders\necho '{"id":1}' | npx quorate produce orders`}
           />
           <CommandLine
-            text={`${curl} -X PUT ${shellWord(url)}\n${curl} -d '{"valueJson":{"id":1}}' ${shellWord(`${url}/records`)}`}
+            text={`${curl} -X PUT ${visibleShellWord(url)}\n${curl} -d '{"valueJson":{"id":1}}' ${visibleShellWord(`${url}/records`)}`}
           />
         </div>
       </Empty>

@@ -4,7 +4,7 @@ import type { ReadRecord } from '@quorate/protocol/private'
 import { useEffect, useState } from 'preact/hooks'
 import { type Arguments, call } from '../../api/client.ts'
 import { isRefusal } from '../../api/load.ts'
-import { command } from '../../text/command.ts'
+import { command } from '../../text/shell.ts'
 
 export type Search = Pick<
   Arguments<'readRecords'>,

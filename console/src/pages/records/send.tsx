@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
-import { command, shellWord } from '../../text/command.ts'
+import { command, visibleShellWord } from '../../text/shell.ts'
 import { isJson } from '../../text/user-text.ts'
 import { ActionDialog } from '../../ui/action.tsx'
 import { Segments, TextField } from '../../ui/fields.tsx'
@@ -112,7 +112,7 @@ function produceCommand(
     '--every': terms.every,
     '--ttl': terms.ttl,
   })
-  return `printf '%s\\n' ${shellWord(input)} | ${produce}`
+  return `printf '%s\\n' ${visibleShellWord(input)} | ${produce}`
 }
 
 interface TypedHeaders {

@@ -1,4 +1,6 @@
 // Lists the delayed records, timers and schedules of a topic, and cancels them.
+
+import { durationText } from '@quorate/protocol/browser'
 import type { DelayedRecord } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
@@ -6,8 +8,8 @@ import { call } from '../../api/client.ts'
 import { useUsage } from '../../api/listings.ts'
 import { usePagedLoad } from '../../api/paged.ts'
 import { useCancelRefusal } from '../../api/rights.ts'
-import { command } from '../../text/command.ts'
-import { counted, exactAmount } from '../../text/format.ts'
+import { counted } from '../../text/format.ts'
+import { command } from '../../text/shell.ts'
 import { visible } from '../../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
 import { TextField, useQuery } from '../../ui/fields.tsx'
@@ -177,7 +179,7 @@ const scheduleColumn: Column<DelayedRecord> = {
             <Bytes text={cron} base64={undefined} length={60} /> in <UserText text={timeZone} />
           </>
         ) : (
-          `Every ${exactAmount('duration', everyMs)}`
+          `Every ${durationText(everyMs)}`
         )}
         <div class="muted">
           {lastTickMs === undefined ? (
@@ -187,7 +189,7 @@ const scheduleColumn: Column<DelayedRecord> = {
               Last tick <Time ms={lastTickMs} />
             </>
           )}
-          {ttlMs !== undefined && `, time to live ${exactAmount('duration', ttlMs)}`}
+          {ttlMs !== undefined && `, time to live ${durationText(ttlMs)}`}
           {setBy !== undefined && `, set by ${setBy}`}
         </div>
       </>

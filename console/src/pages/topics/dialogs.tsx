@@ -1,12 +1,12 @@
 // The dialogs that create, alter and delete a topic.
 import type { TopicSummary } from '@quorate/protocol'
-import { type TopicOption, topicOptionList } from '@quorate/protocol/browser'
+import { type TopicOption, topicOptionList, topicOptionText } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { allPages, call } from '../../api/client.ts'
-import { command } from '../../text/command.ts'
 import { counted, formatBytes, sentence } from '../../text/format.ts'
-import { deletesData, optionLabel, optionText, optionValue } from '../../text/topic-options.ts'
+import { command } from '../../text/shell.ts'
+import { deletesData, optionLabel, optionValue } from '../../text/topic-options.ts'
 import { ActionDialog } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { go, href } from '../../ui/location.ts'
@@ -62,7 +62,7 @@ function OptionFields({
         const common = {
           label: optionLabel(option),
           hint: sentence(option.description.replace('--max-backlog', 'the maximum backlog')),
-          value: typed[option.name] ?? optionText(option, currentValue(option, topic)),
+          value: typed[option.name] ?? topicOptionText(option, currentValue(option, topic)),
           onInput: (text: string) => onInput({ ...typed, [option.name]: text }),
         }
         if (option.kind === 'choice')
@@ -77,7 +77,7 @@ function OptionFields({
           (change) => change.option === option && change.value === undefined,
         )
         const problem = isWrong
-          ? `Enter ${examples[option.kind]}${option.kind === 'count' ? '' : `, from ${optionText(option, option.min)} to ${optionText(option, option.max)}`}${option.allowsUnlimited ? ', or unlimited' : ''}.`
+          ? `Enter ${examples[option.kind]}${option.kind === 'count' ? '' : `, from ${topicOptionText(option, option.min)} to ${topicOptionText(option, option.max)}`}${option.allowsUnlimited ? ', or unlimited' : ''}.`
           : undefined
         return <TextField key={option.name} {...common} problem={problem} />
       })}
@@ -175,7 +175,7 @@ export function AlterTopic({ topic }: { topic: TopicSummary }): VNode {
         <Notice tone="neutral">
           {changes.map(
             ({ option, text }) =>
-              `${optionLabel(option)} changes from ${optionText(option, currentValue(option, topic))} to ${text}. `,
+              `${optionLabel(option)} changes from ${topicOptionText(option, currentValue(option, topic))} to ${text}. `,
           )}
           {isFinal && 'Data beyond the new limit is deleted.'}
         </Notice>
@@ -187,10 +187,7 @@ export function AlterTopic({ topic }: { topic: TopicSummary }): VNode {
 export function DeleteTopic({ topic }: { topic: string }): VNode {
   const [typed, setTyped] = useState('')
   const preview = async (signal: AbortSignal): Promise<string> => {
-    const all = await allPages(
-      (after) => call('listUsage', { after }, signal),
-      (page) => page.topics,
-    )
+    const all = await allPages('listUsage', 'topics', {}, signal)
     const { records, sizeBytes } = all.find((usage) => usage.topic === topic) ?? {}
     const amount =
       records === undefined || sizeBytes === undefined

@@ -1,13 +1,13 @@
 // Shows one topic, with tabs for its records, its partitions and its delayed records.
 import type { TopicSummary } from '@quorate/protocol'
-import { topicOptionList } from '@quorate/protocol/browser'
+import { topicOptionList, topicOptionText } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { useGroups, useUsage } from '../../api/listings.ts'
 import { useLoad } from '../../api/load.ts'
 import { useProduceRefusal } from '../../api/rights.ts'
 import { formatBytes, formatRate } from '../../text/format.ts'
-import { optionLabel, optionText } from '../../text/topic-options.ts'
+import { optionLabel } from '../../text/topic-options.ts'
 import { ActionButton } from '../../ui/action.tsx'
 import { Badge, Figure } from '../../ui/figures.tsx'
 import { History } from '../../ui/history.tsx'
@@ -81,7 +81,7 @@ function TopicOverview({ summary }: { summary: TopicSummary }): VNode {
   const usage = current(useUsage())?.get(topic)
   const options = topicOptionList.map((option) => [
     optionLabel(option),
-    optionText(option, summary[option.name] ?? option.default),
+    topicOptionText(option, summary[option.name] ?? option.default),
   ])
   return (
     <>

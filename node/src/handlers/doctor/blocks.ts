@@ -6,38 +6,27 @@
 // functions, and findings.ts orders their results.
 
 import type { Finding, MemberDescription } from '@quorate/protocol'
+import { unlimited } from '@quorate/protocol/private'
 import { ifDisksLost, noQuorum } from '../../text/no-quorum.ts'
 import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
+import { command, forwardTo, inline, park, replayParked, resume } from './commands.ts'
 import { type Facts, type GroupFacts, rounded } from './facts.ts'
 import { afterParking, failuresHaveStopped, noneSucceeds } from './failures.ts'
 import { most } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import {
-  behind,
-  command,
-  errorClause,
-  finding,
-  forwardTo,
-  idOf,
-  inline,
-  option,
-  park,
-  placeOf,
-  replayParked,
-  type Words,
-} from './verdicts.ts'
+import { behind, errorClause, finding, idOf, placeOf, type Words } from './verdicts.ts'
 
 export function paused({ group, memberCount, handlers }: GroupFacts): Finding | undefined {
   if (group.paused) {
     const words = { cause: 'the group is paused', advice: 'resume the group' }
-    return finding('paused', { ...words, run: [command('group resume', group.name)] })
+    return finding('paused', { ...words, run: [resume(group.name)] })
   }
   if (memberCount === 0 || handlers > 0) return undefined
   return finding('paused', {
     cause: 'all members of the group have paused themselves, or are closing',
     advice: 'find out why the program does not call consumer.resume()',
-    look: command('group describe', group.name, '--members'),
+    look: command('group describe', group.name, { '--members': true }),
   })
 }
 
@@ -84,7 +73,7 @@ export function diskSlow({ disk }: Facts): Finding | undefined {
   return finding('disk-slow', {
     cause: `a write with fsync on ${disk.node} takes ${roughDurationText(disk.diskMs)}`,
     advice: `check the disk of ${disk.node}, and what else is using it`,
-    look: ['cluster', 'status'],
+    look: command('cluster status'),
   })
 }
 
@@ -103,7 +92,7 @@ export function replicationSlow(facts: Facts): Finding | undefined {
 function leaderlessWords(facts: Facts): Words {
   const { topic, leaderless, unanswered, askedNode, away, hasQuorum } = facts
   const cause = `no leader answers for ${leaderless.length === 1 ? 'partition' : 'partitions'} ${some(leaderless)}`
-  const look = ['cluster', 'status']
+  const look = command('cluster status')
   if (!hasQuorum) {
     const missing = noQuorum(askedNode, away)
     return { cause: `${cause}; ${missing.cause}`, advice: missing.advice }
@@ -134,7 +123,7 @@ export function retentionHeld(facts: GroupFacts): Finding | undefined {
   if (isByParked) {
     const holding = parkedHolding || sums.parked
     const cause = `${counted(holding, 'parked record')} ${holding === 1 ? 'keeps' : 'keep'} ${held}`
-    const advice = `replay them, or discard them with ${inline(command('park drop', group.name, ...option('--topic', topic.name), '--all'))}`
+    const advice = `replay them, or discard them with ${inline(command('park drop', group.name, { '--topic': topic.name, '--all': true }))}`
     if (holding === sums.parked)
       return finding('retention-held', { cause, advice, run: [replayParked(facts)] })
     return finding('retention-held', {
@@ -144,12 +133,12 @@ export function retentionHeld(facts: GroupFacts): Finding | undefined {
       look: command('park ls', group.name),
     })
   }
-  const until = isByAge ? [`--until=-${Math.floor(retentionMs / 1000)}s`] : []
+  const ageSeconds = isByAge ? Math.floor(retentionMs / 1000) : undefined
   return finding('retention-held', {
     cause: `unsettled records keep ${held}`,
     advice:
       'forward them to a separate topic with unlimited retention, so that the old log can be deleted',
-    run: forwardTo(facts, 'held', ['--retention', 'unlimited'], until),
+    run: forwardTo(facts, 'held', { retentionMs: unlimited }, ageSeconds),
   })
 }
 
@@ -161,7 +150,7 @@ export function windowFull(facts: GroupFacts): Finding | undefined {
   if (stopped === undefined) return undefined
   const why = stopped.why.replace(/^window-full: /, '')
   const cause = `partition ${stopped.partition} delivers no new records to the group: ${why}`
-  const look = command('group describe', group.name, '--inflight', '--sort', 'age')
+  const look = command('group describe', group.name, { '--inflight': true, '--sort': 'age' })
   const isOver = failuresHaveStopped(facts) && progress.nextAttemptMs < thresholds.longBackoffMs
   if (sums.failing === 0 || isOver)
     return finding('window-full', {
@@ -177,7 +166,7 @@ export function windowFull(facts: GroupFacts): Finding | undefined {
   return finding('window-full', {
     cause: failed,
     advice: `park the failed records to make room, and repeat that if more fail; ${afterParking(facts)}`,
-    run: [park(facts, option('--attempts', 1))],
+    run: [park(facts, { attempts: 1 })],
   })
 }
 
@@ -195,7 +184,7 @@ export function slowMember({ group, members, sums }: GroupFacts): Finding | unde
   return finding('slow-handler', {
     cause: `the member in ${slowest.process} takes ${roughDurationText(msOf(slowest))} per record, while the others take ${rounded(msOf(next))} ms or less`,
     advice: `unless its records need more work, ${memberAdvice}`,
-    look: command('group describe', group.name, '--members'),
+    look: command('group describe', group.name, { '--members': true }),
   })
 }
 
@@ -262,12 +251,7 @@ export function stuckHandler(facts: GroupFacts): Finding | undefined {
     cause,
     advice:
       'if the handler hangs, park the record; this aborts message.signal and unblocks the key within 30 s',
-    run: [
-      park(
-        facts,
-        ids.flatMap((id) => option('--id', id)),
-      ),
-    ],
+    run: [park(facts, { ids })],
   })
 }
 

@@ -12,8 +12,9 @@ import {
   handlersToCatchUp,
   targetUtilization,
 } from '../../partition/delivery/scale.ts'
-import { counted, durationText, roughDurationText } from '../../text/units.ts'
+import { counted, roughDurationText } from '../../text/units.ts'
 import { storeLimit } from './blocks.ts'
+import { command, forwardTo, inline, park, type Remedy } from './commands.ts'
 import {
   busyShareOf,
   catchUpMsOf,
@@ -33,19 +34,7 @@ import {
 import { failuresHaveStopped, timeoutAdvice } from './failures.ts'
 import { most, neverMs, sum } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import {
-  type Command,
-  command,
-  errorClause,
-  finding,
-  forwardTo,
-  idOf,
-  inline,
-  option,
-  park,
-  placeOf,
-  reorder,
-} from './verdicts.ts'
+import { errorClause, finding, idOf, placeOf, reorder } from './verdicts.ts'
 
 function pilesUp(facts: GroupFacts): boolean {
   return hasBacklog(facts) || (hotKey(facts) ?? hotPartition(facts)) !== undefined
@@ -127,7 +116,7 @@ function producerBurst(facts: GroupFacts, advice: string, limit: Finding): Findi
     ? `records arrived at up to ${rounded(sums.peak)}/s${usually}`
     : 'the records arrived all at once'
   const cause = limit.verdict === 'too-few-members' ? `${came}; ${limit.cause}` : came
-  const look = command('group describe', group.name, '--watch')
+  const look = command('group describe', group.name, { '--watch': true })
   if (isCatchingUp(facts)) {
     const soon = `nothing to do: the group will catch up by itself in ${roughDurationText(catchUpMsOf(facts) ?? 0)}`
     return finding('producer-burst', { cause, advice: soon, look })
@@ -137,14 +126,10 @@ function producerBurst(facts: GroupFacts, advice: string, limit: Finding): Findi
   // The `topic alter` command appears only in the advice, and not among the remedies to run (`run`). A backlog
   // limit below the current lag would block all producers until their sends time out.
   const records = topic.partitions.length * Math.max(1, ...facts.lags.map(([, lag]) => lag))
-  const alter = command(
-    'topic alter',
-    topic.name,
-    '--max-backlog',
-    `${records}`,
-    '--when-full',
-    'slow',
-  )
+  const alter = command('topic alter', topic.name, {
+    '--max-backlog': records,
+    '--when-full': 'slow',
+  })
   return finding('producer-burst', {
     cause,
     advice: `${advice}. To stop the backlog from growing, make producers wait for the slowest group: ${inline(alter)}`,
@@ -248,7 +233,7 @@ function rateLimit(facts: GroupFacts): Bottleneck {
       cause: `${counted(flowing(facts), 'record')} arrived too fast for the group's rate limit of ${rate}${shared}`,
       advice:
         'raise the rate option, if the services that the handler calls can take more; adding handlers will not help',
-      look: command('group describe', name, '--watch'),
+      look: command('group describe', name, { '--watch': true }),
     }),
   }
 }
@@ -296,7 +281,7 @@ function failures(facts: GroupFacts): Bottleneck | undefined {
       advice:
         timeoutAdvice(facts, error) ??
         'fix this error first; if it signals overload, set the rate option instead of adding handlers',
-      look: command('group describe', facts.group.name, '--members'),
+      look: command('group describe', facts.group.name, { '--members': true }),
     }),
   }
 }
@@ -317,7 +302,7 @@ function orderLimit(facts: GroupFacts, occupied: number): Bottleneck | undefined
 
 function moreMembers(facts: GroupFacts, observed: string, advice: string): Bottleneck {
   const cause = `${throughputOf(facts)}; ${observed}`
-  const look = command('group describe', facts.group.name, '--members')
+  const look = command('group describe', facts.group.name, { '--members': true })
   return { limitedBy: 'members', finding: finding('too-few-members', { cause, advice, look }) }
 }
 
@@ -463,18 +448,12 @@ function hotKey(facts: GroupFacts): Finding | undefined {
     return finding('hot-key', {
       cause,
       advice,
-      look: command('group describe', facts.group.name, '--inflight'),
+      look: command('group describe', facts.group.name, { '--inflight': true }),
     })
-  const run = [
-    park(
-      facts,
-      keys.flatMap((key) => option('--key', key)),
-    ),
-  ]
   return finding('hot-key', {
     cause,
     advice: `${advice}. To clear the backlog for now, park these records`,
-    run,
+    run: [park(facts, { keys })],
   })
 }
 
@@ -486,7 +465,7 @@ function fewKeys(facts: GroupFacts): Finding | undefined {
   return finding('hot-key', {
     cause: `the ${sums.lag} unsettled records have only ${counted(keys, 'key')}, and only one handler at a time can work on a key`,
     advice: finerKeys(facts),
-    look: command('group describe', group.name, '--inflight'),
+    look: command('group describe', group.name, { '--inflight': true }),
   })
 }
 
@@ -503,7 +482,7 @@ function hotPartition(facts: GroupFacts): Finding | undefined {
   })
 }
 
-function morePartitions(facts: GroupFacts): { advice: string; run: Command[] } {
+function morePartitions(facts: GroupFacts): { advice: string; run: Remedy[] } {
   const { topic, sums, handlerMs = 0 } = facts
   const { retentionMs } = topic.config
   const wanted = Math.max(
@@ -511,14 +490,9 @@ function morePartitions(facts: GroupFacts): { advice: string; run: Command[] } {
     2 * Math.ceil(handlersFor(sums.work, handlerMs)),
   )
   const count = Math.min(wanted, limits.partitionsPerTopicMax)
-  const retention = retentionMs < 0 ? 'unlimited' : durationText(retentionMs)
   return {
     advice: `running more handlers than there are partitions will not help. If the records have many keys, ${reorder(facts, 'key')}. Or stop the producers, spread the backlog by key over a new topic with ${count} partitions, and switch producers and consumers to that topic`,
-    run: forwardTo(facts, `x${count}`, [
-      ...option('--partitions', count),
-      '--retention',
-      retention,
-    ]),
+    run: forwardTo(facts, `x${count}`, { partitions: count, retentionMs }),
   }
 }
 

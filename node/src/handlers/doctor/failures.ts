@@ -3,21 +3,13 @@
 // findings.ts orders them.
 
 import type { ErrorCode, Finding } from '@quorate/protocol'
-import { counted, durationUnits, roughDurationText } from '../../text/units.ts'
+import { durationUnits, parseAmount } from '@quorate/protocol/private'
+import { counted, roughDurationText } from '../../text/units.ts'
+import { command, inline, park, replayParked } from './commands.ts'
 import { type GroupFacts, hasBacklog, lastErrorOf, rounded } from './facts.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import {
-  behind,
-  command,
-  errorClause,
-  finding,
-  idOf,
-  inline,
-  option,
-  park,
-  replayParked,
-} from './verdicts.ts'
+import { behind, errorClause, finding, idOf } from './verdicts.ts'
 
 const timeoutCode: ErrorCode = 'QUORATE_HANDLER_TIMEOUT'
 
@@ -51,7 +43,7 @@ export function timeoutAdvice(facts: GroupFacts, error: string | undefined): str
   const { handlerMs } = facts
   // Older clients write the timeout in milliseconds, with a space before the unit.
   const [, amount, unit] = /after (\d+) ?(ms|s|m|h|d)\b/.exec(error) ?? []
-  const timeoutMs = Number(amount) * Number(durationUnits.find(([name]) => name === unit)?.[1])
+  const timeoutMs = parseAmount(durationUnits, `${amount}${unit}`)
   if (handlerMs !== undefined && thresholds.stuckFactor * handlerMs < timeoutMs)
     return `successful calls took only ${rounded(handlerMs)} ms, so check what the calls that time out are waiting for, such as a connection pool; raise the timeout option only if they really need that long`
   return 'raise the timeout option above the time that a call needs; if calls should be faster, check what they are waiting for'
@@ -87,7 +79,7 @@ export function outage(facts: GroupFacts): Finding | undefined {
   return finding('handlers-fail', {
     cause: `${sums.failing} records are failing, and ${succeed}${errorClause(worst.error)}`,
     advice: `${adviceFor(worst.error)}${retryClause(facts)}`,
-    look: command('group describe', group.name, '--members'),
+    look: command('group describe', group.name, { '--members': true }),
   })
 }
 
@@ -100,7 +92,7 @@ export function retryClause(facts: GroupFacts): string {
   if (nextAttemptMs < thresholds.ageMs || nextAttemptMs === neverMs) return ''
   const next = `; the next attempt is in ${roughDurationText(nextAttemptMs)}`
   if (nextAttemptMs < thresholds.longBackoffMs) return next
-  const both = [park(facts, option('--attempts', 1)), replayParked(facts)].map(inline)
+  const both = [park(facts, { attempts: 1 }), replayParked(facts)].map(inline)
   return `${next}. To retry immediately after a fix, run ${both.join(' and then ')}, which breaks per-key order`
 }
 
@@ -138,14 +130,14 @@ export function poisonMessage(facts: GroupFacts): Finding | undefined {
       cause,
       advice:
         timeout ??
-        `${known}. If the error turns out to be specific to this record, run ${inline(park(facts, option('--id', id)))}`,
-      look: command('group describe', group.name, '--inflight'),
+        `${known}. If the error turns out to be specific to this record, run ${inline(park(facts, { ids: [id] }))}`,
+      look: command('group describe', group.name, { '--inflight': true }),
     })
   }
   const { repeated, failingAlone } = progress.counts
   const { poisonAttempts } = thresholds
   const takesAll = failingAlone >= repeated
-  const selector = takesAll ? option('--attempts', poisonAttempts) : option('--id', id)
+  const selector = takesAll ? { attempts: poisonAttempts } : { ids: [id] }
   const which =
     takesAll && sums.failing > 1
       ? `the record, and every other that has failed ${poisonAttempts} times, to unblock their keys`
@@ -163,7 +155,7 @@ export function crashLoop(facts: GroupFacts): Finding | undefined {
   const [first, second] = progress.crashed
   const why =
     "check the members' logs and exit codes for the reason, such as running out of memory or a failed liveness probe"
-  const look = command('group describe', group.name, '--inflight')
+  const look = command('group describe', group.name, { '--inflight': true })
   if (first === undefined || first.crashes < thresholds.crashes) {
     const suffers = hasBacklog(facts) || (memberCount === 0 && sums.lag > 0)
     if (progress.sessionEnds < thresholds.sessionEnds || !suffers) return undefined
@@ -181,7 +173,7 @@ export function crashLoop(facts: GroupFacts): Finding | undefined {
   }
   const othersSucceed =
     progress.counts.everAcknowledged > 0 && progress.sinceAckMs < (first.failedAgoMs?.[0] ?? 0)
-  const parkIt = park(facts, option('--id', id))
+  const parkIt = park(facts, { ids: [id] })
   if (first.crashes === thresholds.crashes || !othersSucceed) {
     const advice = `${why}. If this record turns out to be the cause, run ${inline(parkIt)}`
     return finding('poison-message', { cause, advice, look })

@@ -24,6 +24,7 @@ import {
   windowFull,
 } from './blocks.ts'
 import { bottleneckOf, capacityFindings, noProgress, scaleOf } from './bottleneck.ts'
+import { command, inline, replayParked } from './commands.ts'
 import {
   busyShareOf,
   catchUpMsOf,
@@ -47,7 +48,7 @@ import {
 } from './failures.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
-import { command, errorClause, finding, inline, option, replayParked } from './verdicts.ts'
+import { errorClause, finding } from './verdicts.ts'
 
 interface Judgement {
   readonly findings: readonly Finding[]
@@ -200,7 +201,7 @@ function awaitingRetry(facts: GroupFacts): Finding | undefined {
   return finding('scheduled-only', {
     cause: `the group has ${counted(sums.waiting, 'record')} waiting for a retry${behind}${errorClause(worst?.error)}`,
     advice: `${advice}${retryClause(facts)}`,
-    look: command('group describe', group.name, '--inflight'),
+    look: command('group describe', group.name, { '--inflight': true }),
   })
 }
 
@@ -232,7 +233,7 @@ function scheduleAhead({ topic, ahead }: Facts): Finding | undefined {
     cause: `the schedule ${ahead.id} is ${roughDurationText(ahead.aheadMs)} ahead of the cluster's clock, and writes no tick until the clock catches up${others}`,
     advice:
       'the clock was too far ahead when the schedule last ticked or was set; make sure that the clock is correct, and then cancel each such schedule and set it again',
-    look: command('delayed ls', topic.name, ...option('--id', ahead.id)),
+    look: command('delayed ls', topic.name, { '--id': ahead.id }),
   })
 }
 
@@ -242,7 +243,7 @@ function restoredHalfMessages({ restoredHalves = 0 }: Facts): Finding | undefine
     cause: `${counted(restoredHalves, 'half message')} from a restored backup ${restoredHalves === 1 ? 'is' : 'are'} undecided`,
     advice:
       'a check can commit a restored half message, but only an operator can roll it back; compare each with your database, and then use txn commit or txn rollback',
-    look: ['txn', 'ls'],
+    look: command('txn ls'),
   })
 }
 

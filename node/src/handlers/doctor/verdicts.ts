@@ -1,16 +1,11 @@
-// The verdicts of `quorate doctor`, and the commands and phrases that its rules share. A verdict's code never changes.
+// The verdicts of `quorate doctor`, and the phrases that its rules share. A verdict's code never changes.
 // The table in docs/guides/backlogs.md is generated from this file. findings.ts runs the rules.
 
-import {
-  type BacklogVerdict,
-  type Finding,
-  maxTopicNameLength,
-  messageIdOf,
-} from '@quorate/protocol'
-import { wantedReplicas } from '../../metadata/state.ts'
-import { shellLine } from '../../text/shell.ts'
+import { type BacklogVerdict, type Finding, messageIdOf } from '@quorate/protocol'
+import { shellLine } from '@quorate/protocol/private'
 import { counted } from '../../text/units.ts'
 import { cutText } from '../common/page.ts'
+import { type Command, inline, type Remedy } from './commands.ts'
 import { type Facts, type GroupFacts, withoutStack } from './facts.ts'
 import { burstFactor } from './summary.ts'
 import { thresholds as from } from './thresholds.ts'
@@ -138,17 +133,15 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   ),
 }
 
-export type Command = readonly string[]
-
 export interface Words extends Pick<Finding, 'cause' | 'advice'> {
   /** The commands that clear the backlog, in the order in which to run them. */
-  readonly run?: readonly Command[]
+  readonly run?: readonly Remedy[]
   /** A command that shows more detail. It is used only if `run` is absent. */
   readonly look?: Command
 }
 
 export function finding(verdict: BacklogVerdict, { cause, advice, run, look }: Words): Finding {
-  const commands = (run ?? (look ? [look] : [])).map((words) => shellLine(['quorate', ...words]))
+  const commands = (run ?? (look ? [look] : [])).map(({ line }) => line)
   return {
     verdict,
     code: verdictTable[verdict].code,
@@ -156,25 +149,8 @@ export function finding(verdict: BacklogVerdict, { cause, advice, run, look }: W
     advice,
     commands,
     remediable: run !== undefined,
+    ...(run && { steps: run.map(({ step }) => step) }),
   }
-}
-
-/**
- * Formats a command in backticks, for use inside a sentence. The CLI looks for the backticks in order to add
- * `--server`.
- */
-export function inline(words: Command): string {
-  return `\`${shellLine(['quorate', ...words])}\``
-}
-
-/** Builds a command. A name that begins with `-` goes after `--`, so that it is not read as an option. */
-export function command(verbs: string, name: string, ...options: readonly string[]): Command {
-  const words = verbs.split(' ')
-  return name.startsWith('-') ? [...words, ...options, '--', name] : [...words, name, ...options]
-}
-
-export function option(flag: string, value: string | number): string[] {
-  return `${value}`.startsWith('-') ? [`${flag}=${value}`] : [flag, `${value}`]
 }
 
 export function idOf(
@@ -184,36 +160,10 @@ export function idOf(
   return messageIdOf({ topic: topic.name, partition: record.partition, record })
 }
 
-export function park({ group, topic }: GroupFacts, selector: readonly string[]): Command {
-  return command('group park', group.name, ...option('--topic', topic.name), ...selector, '--yes')
-}
-
-export function replayParked({ group, topic }: GroupFacts): Command {
-  return command('park replay', group.name, ...option('--topic', topic.name), '--yes')
-}
-
 export function behind(records: number): string {
   return records > 0
     ? `; ${counted(records, 'later record')} ${records === 1 ? 'is' : 'are'} blocked`
     : ''
-}
-
-/** Returns the commands that create the topic `<topic>-<ending>` and forward the group's records to it. */
-export function forwardTo(
-  { group, topic }: GroupFacts,
-  ending: string,
-  settings: readonly string[],
-  selector: readonly string[] = [],
-): Command[] {
-  const to = `${topic.name.replace('$', '').slice(0, maxTopicNameLength - ending.length - 1)}-${ending}`
-  const [from, replicas] = [
-    option('--topic', topic.name),
-    option('--replicas', wantedReplicas(topic)),
-  ]
-  return [
-    command('topic create', to, ...settings, ...replicas, '--if-not-exists'),
-    command('group forward', group.name, ...from, ...option('--to', to), ...selector, '--yes'),
-  ]
 }
 
 /** Returns the first frame of a stack trace, to be appended to a sentence. Returns '' if there is no stack trace. */
@@ -233,6 +183,6 @@ export function errorClause(error: string | undefined): string {
 export function reorder({ group, topic }: GroupFacts, order: 'key' | 'none'): string {
   const names = [group.name, topic.name]
   const ending = names.some((name) => name.startsWith('-')) ? ['--'] : []
-  const reset = ['group', 'reset', '--order-by', order, '--yes', ...ending, ...names]
-  return `stop the members, run ${inline(reset)}, and consume with orderBy: '${order}'`
+  const reset = ['quorate', 'group', 'reset', '--order-by', order, '--yes', ...ending, ...names]
+  return `stop the members, run ${inline({ line: shellLine(reset) })}, and consume with orderBy: '${order}'`
 }

@@ -165,6 +165,7 @@ test('a hot key is named, and quoted for the shell', async () => {
   expect(await clinic.verdict()).toMatchObject({
     verdict: 'hot-key',
     commands: [`quorate group park g --topic jobs '--key=-o'\\''clock' --yes`],
+    steps: [{ route: 'parkRecords', request: { group: 'g', topic: 'jobs', keys: ["-o'clock"] } }],
     scale: { limitedBy: 'keys' },
   })
 })
