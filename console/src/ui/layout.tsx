@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { visible } from '../text/user-text.ts'
-import type { Tone } from './figures.tsx'
+import { Figure, type Tone } from './figures.tsx'
 import { Icon } from './icon.tsx'
 
 export interface Link {
@@ -92,16 +92,18 @@ interface StatProps {
   readonly label: string
   readonly tone?: Tone | undefined
   readonly note?: ComponentChildren
-  readonly children: ComponentChildren
+  /** The count that is shown if there are no children. */
+  readonly value?: number | undefined
+  readonly children?: ComponentChildren
 }
 
 /** Shows one figure of a `<dl class="stats">`. */
-export function Stat({ label, tone, note, children }: StatProps): VNode {
+export function Stat({ label, tone, note, value, children }: StatProps): VNode {
   return (
     <div class="stat">
       <dt>{label}</dt>
       <dd class={`stat-value ${tone ?? ''}`}>
-        {children}
+        {children ?? <Figure value={value} />}
         {tone && <Icon name={tone} />}
       </dd>
       {note && <dd class="stat-note">{note}</dd>}

@@ -2,6 +2,7 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { compareNames, formatCount } from '../text/format.ts'
+import { Bytes, Figure } from './figures.tsx'
 
 export interface Column<Row> {
   readonly title: string
@@ -10,6 +11,27 @@ export interface Column<Row> {
   readonly kind?: 'number' | 'wide' | 'controls'
   /** Makes the column sortable. Numbers are sorted from the largest down, and unknown ones come first. */
   readonly sortBy?: (row: Row) => string | number | undefined
+}
+
+/** Makes a sortable column of figures, which may be unknown. */
+export function figureColumn<Row>(
+  title: string,
+  figureOf: (row: Row) => number | undefined,
+  format = formatCount,
+): Column<Row> {
+  const cell = (row: Row): VNode => <Figure value={figureOf(row)} format={format} />
+  return { title, kind: 'number', sortBy: figureOf, cell }
+}
+
+export const valueColumn: Column<{ value?: string; valueBase64?: string; large?: true }> = {
+  title: 'Value',
+  kind: 'wide',
+  cell: ({ value, valueBase64, large }) =>
+    large ? (
+      <span class="muted">Too large to list</span>
+    ) : (
+      <Bytes text={value} base64={valueBase64} />
+    ),
 }
 
 interface TableProps<Row> {

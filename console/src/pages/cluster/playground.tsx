@@ -12,7 +12,7 @@ import { refreshAll, useLoad } from '../../api/load.ts'
 import { counted, formatCount, sentence } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
 import { visible } from '../../text/user-text.ts'
-import { Badge, Figure, type Tone } from '../../ui/figures.tsx'
+import { Badge, type Tone } from '../../ui/figures.tsx'
 import { Icon } from '../../ui/icon.tsx'
 import { Page, Stat } from '../../ui/layout.tsx'
 import { GroupLink, TopicLink } from '../../ui/links.tsx'
@@ -102,9 +102,8 @@ function Counters({ load }: { load: DemoLoadState }): VNode {
         <Stat
           label="Sent"
           note={<>to {hasStarted ? <TopicLink topic={load.topic} /> : load.topic}</>}
-        >
-          <Figure value={load.sent} />
-        </Stat>
+          value={load.sent}
+        />
         <Stat
           label="Acknowledged"
           note={
@@ -112,9 +111,8 @@ function Counters({ load }: { load: DemoLoadState }): VNode {
               ? 'on disk at a quorum'
               : `${formatCount(load.unconfirmed)} more sends failed`
           }
-        >
-          <Figure value={load.acknowledged} />
-        </Stat>
+          value={load.acknowledged}
+        />
         <Stat
           label="Handled"
           note={
@@ -123,18 +121,16 @@ function Counters({ load }: { load: DemoLoadState }): VNode {
               {load.redelivered > 0 && `, ${formatCount(load.redelivered)} again`}
             </>
           }
-        >
-          <Figure value={load.handled} />
-        </Stat>
-        <Stat label="Dead letters" note="fail on purpose">
-          <Figure value={load.deadLettered} />
-        </Stat>
-        <Stat label="Lost" tone={toneOf(load.lost)} note={checked}>
-          <Figure value={load.lost} />
-        </Stat>
-        <Stat label="Duplicated" tone={toneOf(load.duplicated)} note={checked}>
-          <Figure value={load.duplicated} />
-        </Stat>
+          value={load.handled}
+        />
+        <Stat label="Dead letters" note="fail on purpose" value={load.deadLettered} />
+        <Stat label="Lost" tone={toneOf(load.lost)} note={checked} value={load.lost} />
+        <Stat
+          label="Duplicated"
+          tone={toneOf(load.duplicated)}
+          note={checked}
+          value={load.duplicated}
+        />
       </dl>
       {load.unconfirmed > 0 && (
         <Notice tone="neutral">

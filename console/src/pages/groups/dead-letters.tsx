@@ -13,7 +13,7 @@ import { Bytes, Time, UserText } from '../../ui/figures.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { RecordLink } from '../../ui/links.tsx'
 import { Await, Empty } from '../../ui/states.tsx'
-import { type Column, More, Table } from '../../ui/table.tsx'
+import { type Column, More, Table, valueColumn } from '../../ui/table.tsx'
 import { InspectDeadLetter } from './inspect.tsx'
 import { SelectionAction, TakeDeadLetters } from './set-aside.tsx'
 
@@ -50,16 +50,7 @@ const contentColumns: readonly Column<ParkedRecord>[] = [
     title: 'Key',
     cell: ({ key, keyBase64 }) => <Bytes text={key} base64={keyBase64} length={32} />,
   },
-  {
-    title: 'Value',
-    kind: 'wide',
-    cell: ({ value, valueBase64, large }) =>
-      large ? (
-        <span class="muted">Too large to list</span>
-      ) : (
-        <Bytes text={value} base64={valueBase64} />
-      ),
-  },
+  valueColumn,
 ]
 const idColumn: Column<ParkedRecord> = {
   title: 'Message',

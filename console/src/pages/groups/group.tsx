@@ -11,7 +11,7 @@ import { Card, Page, Properties, Stat, Tabs } from '../../ui/layout.tsx'
 import { TopicLink } from '../../ui/links.tsx'
 import { href } from '../../ui/location.ts'
 import { Await } from '../../ui/states.tsx'
-import { type Column, Table } from '../../ui/table.tsx'
+import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 import { DeadLetters, ParkedRecords } from './dead-letters.tsx'
 import { DeleteGroup, PauseGroup, ResetGroup, SelectRecords } from './dialogs.tsx'
 import { Findings } from './findings.tsx'
@@ -107,9 +107,7 @@ function Backlog({ group, topics }: { group: string; topics: readonly GroupDescr
   return (
     <>
       <dl class="stats">
-        <Stat label="Lag" note="unsettled records">
-          <Figure value={lag} />
-        </Stat>
+        <Stat label="Lag" note="unsettled records" value={lag} />
         <Stat label="Oldest" note="unsettled record">
           <Age
             lag={lag}
@@ -172,22 +170,13 @@ function DrainTime({ diagnoses }: { diagnoses: readonly Diagnosis[] | undefined 
   return <>{formatDuration(Math.max(...(times as number[])))}</>
 }
 
-const figureColumns = (
-  [
-    ['Lag', 'lag'],
-    ['Being handled', 'leased'],
-    ['Waiting for a retry', 'waiting'],
-    ['Blocked', 'blocked'],
-    ['Dead letters', 'deadLetters'],
-  ] as const
-).map(
-  ([title, name]): Column<GroupPartition> => ({
-    title,
-    kind: 'number',
-    sortBy: (row) => row[name],
-    cell: (row) => <Figure value={row[name]} />,
-  }),
-)
+const figureColumns: Column<GroupPartition>[] = [
+  figureColumn('Lag', (row) => row.lag),
+  figureColumn('Being handled', (row) => row.leased),
+  figureColumn('Waiting for a retry', (row) => row.waiting),
+  figureColumn('Blocked', (row) => row.blocked),
+  figureColumn('Dead letters', (row) => row.deadLetters),
+]
 
 function TopicProgress({ description }: { description: GroupDescription }): VNode {
   const { topic, orderBy, retry, rate, filter, partitions, unhandled } = description

@@ -9,7 +9,7 @@ import { Card, Page } from '../../ui/layout.tsx'
 import { GroupLink, TopicLink } from '../../ui/links.tsx'
 import { href } from '../../ui/location.ts'
 import { Await, Empty } from '../../ui/states.tsx'
-import { type Column, Table } from '../../ui/table.tsx'
+import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 
 export function GroupsPage(): VNode {
   const matches = useFilter()
@@ -161,7 +161,7 @@ const setAsideColumns = (
 
 export function GroupTable({ groups }: { groups: readonly GroupSummary[] }): VNode {
   return (
-    <Table
+    <Table<GroupSummary>
       label="Groups"
       rows={groups}
       keyOf={keyOf}
@@ -175,12 +175,7 @@ export function GroupTable({ groups }: { groups: readonly GroupSummary[] }): VNo
           sortBy: ({ members }) => members,
           cell: (row) => <Figure value={knownMembers(row)} />,
         },
-        {
-          title: 'Lag',
-          kind: 'number',
-          sortBy: ({ lag }) => lag,
-          cell: ({ lag }) => <Figure value={lag} />,
-        },
+        figureColumn('Lag', ({ lag }) => lag),
         {
           title: 'Oldest',
           kind: 'number',

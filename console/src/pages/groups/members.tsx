@@ -14,20 +14,8 @@ import { Card } from '../../ui/layout.tsx'
 import { RecordLink } from '../../ui/links.tsx'
 import { setQuery } from '../../ui/location.ts'
 import { Await, Empty } from '../../ui/states.tsx'
-import { type Column, Table } from '../../ui/table.tsx'
+import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 import { SelectionAction } from './set-aside.tsx'
-
-function durationColumn(
-  title: string,
-  valueIn: (member: MemberDescription) => number | undefined,
-): Column<MemberDescription> {
-  return {
-    title,
-    kind: 'number',
-    sortBy: valueIn,
-    cell: (member) => <Figure value={valueIn(member)} format={formatDuration} />,
-  }
-}
 
 export function Members({ group }: { group: string }): VNode {
   const loaded = useLoad(group, (signal) => allPages('listMembers', 'members', { group }, signal))
@@ -41,7 +29,7 @@ export function Members({ group }: { group: string }): VNode {
                 <p>Start a consumer with this group’s name.</p>
               </Empty>
             ) : (
-              <Table
+              <Table<MemberDescription>
                 label="Members"
                 rows={members}
                 keyOf={({ member, process }) => `${member} ${process}`}
@@ -69,9 +57,9 @@ export function Members({ group }: { group: string }): VNode {
                     sortBy: ({ working }) => working,
                     cell: ({ working, concurrency }) => `${working} of ${concurrency}`,
                   },
-                  durationColumn('Handler median', ({ handler }) => handler?.p50Ms),
-                  durationColumn('Handler p99', ({ handler }) => handler?.p99Ms),
-                  durationColumn('Event-loop delay', ({ loop }) => loop?.delayMs),
+                  figureColumn('Handler median', ({ handler }) => handler?.p50Ms, formatDuration),
+                  figureColumn('Handler p99', ({ handler }) => handler?.p99Ms, formatDuration),
+                  figureColumn('Event-loop delay', ({ loop }) => loop?.delayMs, formatDuration),
                 ]}
               />
             )

@@ -9,7 +9,7 @@ import { counted } from '../../text/format.ts'
 import { visibleShellWord } from '../../text/shell.ts'
 import { ActionButton } from '../../ui/action.tsx'
 import { CommandLine } from '../../ui/code.tsx'
-import { Badge, Figure, type Tone } from '../../ui/figures.tsx'
+import { Badge, type Tone } from '../../ui/figures.tsx'
 import { History } from '../../ui/history.tsx'
 import { Card, Page, Stat } from '../../ui/layout.tsx'
 import { Await, current, Empty, Notice } from '../../ui/states.tsx'
@@ -108,30 +108,27 @@ function Figures({
       <Stat label="Nodes up" tone={up < status.nodes.length ? 'warning' : undefined}>
         {up} of {status.nodes.length}
       </Stat>
-      <Stat label="Topics">
-        <Figure value={topics?.length} />
-      </Stat>
-      <Stat label="Leaderless" note="partitions" tone={leaderless ? 'bad' : undefined}>
-        <Figure value={leaderless} />
-      </Stat>
+      <Stat label="Topics" value={topics?.length} />
+      <Stat
+        label="Leaderless"
+        note="partitions"
+        tone={leaderless ? 'bad' : undefined}
+        value={leaderless}
+      />
       <Stat
         label="Under-replicated"
         note="partitions, including those of dead letters"
         tone={underReplicated ? 'warning' : undefined}
-      >
-        <Figure value={underReplicated} />
-      </Stat>
+        value={underReplicated}
+      />
       <Stat
         label="Lag"
         note={
           groups && `records in ${counted(new Set(groups.map(({ group }) => group)).size, 'group')}`
         }
-      >
-        <Figure value={groups && sumOf(groups, (group) => group.lag)} />
-      </Stat>
-      <Stat label="Dead letters" tone={deadLetters ? 'warning' : undefined}>
-        <Figure value={deadLetters} />
-      </Stat>
+        value={groups && sumOf(groups, (group) => group.lag)}
+      />
+      <Stat label="Dead letters" tone={deadLetters ? 'warning' : undefined} value={deadLetters} />
     </dl>
   )
 }

@@ -1,7 +1,7 @@
 // Lists the delayed records, timers and schedules of a topic, and cancels them.
 
 import { durationText } from '@quorate/protocol/browser'
-import type { DelayedRecord } from '@quorate/protocol/private'
+import type { DelayedRecord, TopicUsage } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
@@ -13,12 +13,12 @@ import { command } from '../../text/shell.ts'
 import { visible } from '../../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
 import { TextField, useQuery } from '../../ui/fields.tsx'
-import { Bytes, Figure, None, Time, UserText } from '../../ui/figures.tsx'
+import { Bytes, None, Time, UserText } from '../../ui/figures.tsx'
 import { Icon } from '../../ui/icon.tsx'
 import { Card, Page } from '../../ui/layout.tsx'
 import { go, href } from '../../ui/location.ts'
 import { Await, Empty } from '../../ui/states.tsx'
-import { type Column, More, Table } from '../../ui/table.tsx'
+import { type Column, figureColumn, More, Table, valueColumn } from '../../ui/table.tsx'
 import { SendRecord } from '../records/send.tsx'
 
 interface TopicProps {
@@ -50,7 +50,7 @@ export function DelayedPage(): VNode {
             const rows = [...usage.values()].filter(({ delayed }) => delayed !== 0)
             if (rows.length === 0) return <NothingDelayed />
             return (
-              <Table
+              <Table<TopicUsage>
                 label="Topics with delayed records"
                 rows={rows}
                 keyOf={({ topic }) => topic}
@@ -65,12 +65,7 @@ export function DelayedPage(): VNode {
                       </a>
                     ),
                   },
-                  {
-                    title: 'Delayed records',
-                    kind: 'number',
-                    sortBy: ({ delayed }) => delayed,
-                    cell: ({ delayed }) => <Figure value={delayed} />,
-                  },
+                  figureColumn('Delayed records', ({ delayed }) => delayed),
                 ]}
               />
             )
@@ -227,16 +222,7 @@ function columnsFor(
       ),
     },
     ...(records.some(({ schedule }) => schedule !== undefined) ? [scheduleColumn] : []),
-    {
-      title: 'Value',
-      kind: 'wide',
-      cell: ({ value, valueBase64, large }) =>
-        large ? (
-          <span class="muted">Too large to list</span>
-        ) : (
-          <Bytes text={value} base64={valueBase64} />
-        ),
-    },
+    valueColumn,
     {
       title: 'Actions',
       kind: 'controls',

@@ -11,7 +11,7 @@ import { Card, Page } from '../../ui/layout.tsx'
 import { GroupLink, TopicLink } from '../../ui/links.tsx'
 import { href } from '../../ui/location.ts'
 import { Await, current, Empty } from '../../ui/states.tsx'
-import { type Column, Table } from '../../ui/table.tsx'
+import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 import { CreateTopic } from './dialogs.tsx'
 
 export function TopicsPage(): VNode {
@@ -58,16 +58,6 @@ function columnsOf(
   usage: ReadonlyMap<string, TopicUsage> | undefined,
   groupsOf: ReadonlyMap<string, readonly GroupSummary[]> | undefined,
 ): Column<TopicSummary>[] {
-  const usageColumn = (
-    title: string,
-    name: 'records' | 'sizeBytes' | 'recordsPerSecond',
-    format?: (value: number) => string,
-  ): Column<TopicSummary> => ({
-    title,
-    kind: 'number',
-    sortBy: ({ topic }) => usage?.get(topic)?.[name],
-    cell: ({ topic }) => <Figure value={usage?.get(topic)?.[name]} {...(format && { format })} />,
-  })
   return [
     {
       title: 'Topic',
@@ -78,16 +68,11 @@ function columnsOf(
         </span>
       ),
     },
-    {
-      title: 'Partitions',
-      kind: 'number',
-      sortBy: ({ partitions }) => partitions,
-      cell: ({ partitions }) => <Figure value={partitions} />,
-    },
+    figureColumn('Partitions', ({ partitions }) => partitions),
     { title: 'Replicas', kind: 'number', cell: ({ replicas }) => replicas },
-    usageColumn('Records', 'records'),
-    usageColumn('Size', 'sizeBytes', formatBytes),
-    usageColumn('Rate', 'recordsPerSecond', formatRate),
+    figureColumn('Records', ({ topic }) => usage?.get(topic)?.records),
+    figureColumn('Size', ({ topic }) => usage?.get(topic)?.sizeBytes, formatBytes),
+    figureColumn('Rate', ({ topic }) => usage?.get(topic)?.recordsPerSecond, formatRate),
     {
       title: 'Groups and their lag',
       kind: 'wide',

@@ -14,7 +14,7 @@ import { History } from '../../ui/history.tsx'
 import { Card, Page, Properties, Stat, Tabs } from '../../ui/layout.tsx'
 import { href } from '../../ui/location.ts'
 import { Await, current, Empty } from '../../ui/states.tsx'
-import { Table } from '../../ui/table.tsx'
+import { figureColumn, Table } from '../../ui/table.tsx'
 import { GroupTable } from '../groups/list.tsx'
 import { RecordBrowser } from '../records/browser.tsx'
 import { SendRecord } from '../records/send.tsx'
@@ -86,18 +86,14 @@ function TopicOverview({ summary }: { summary: TopicSummary }): VNode {
   return (
     <>
       <dl class="stats">
-        <Stat label="Records">
-          <Figure value={usage?.records} />
-        </Stat>
+        <Stat label="Records" value={usage?.records} />
         <Stat label="Size">
           <Figure value={usage?.sizeBytes} format={formatBytes} />
         </Stat>
         <Stat label="Rate">
           <Figure value={usage?.recordsPerSecond} format={formatRate} />
         </Stat>
-        <Stat label="Partitions">
-          <Figure value={partitions} />
-        </Stat>
+        <Stat label="Partitions" value={partitions} />
         <Stat label="Replicas">{replicas}</Stat>
       </dl>
       <History
@@ -147,7 +143,7 @@ function Partitions({ topic }: { topic: string }): VNode {
     <Card>
       <Await loaded={loaded}>
         {(rows) => (
-          <Table
+          <Table<TopicDescription['partitions'][number]>
             label="Partitions"
             rows={rows}
             keyOf={({ partition }) => partition}
@@ -179,18 +175,8 @@ function Partitions({ topic }: { topic: string }): VNode {
                 kind: 'number',
                 cell: ({ log }) => <Figure value={log?.startOffset} />,
               },
-              {
-                title: 'End offset',
-                kind: 'number',
-                sortBy: ({ log }) => log?.endOffset,
-                cell: ({ log }) => <Figure value={log?.endOffset} />,
-              },
-              {
-                title: 'Size',
-                kind: 'number',
-                sortBy: ({ log }) => log?.sizeBytes,
-                cell: ({ log }) => <Figure value={log?.sizeBytes} format={formatBytes} />,
-              },
+              figureColumn('End offset', ({ log }) => log?.endOffset),
+              figureColumn('Size', ({ log }) => log?.sizeBytes, formatBytes),
             ]}
           />
         )}
