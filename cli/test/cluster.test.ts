@@ -36,6 +36,7 @@ import {
 } from '../src/common/plan-file.ts'
 import { withPlanLock } from '../src/common/plan-lock.ts'
 import { describeFailure } from '../src/failure.ts'
+import { createProgram } from '../src/program.ts'
 
 const plan = newPlan(
   [1, 2, 3].map((n) => ({ id: `n${n}`, address: `10.0.0.${n}:4222` })),
@@ -108,18 +109,25 @@ describe('a plan file', () => {
 })
 
 describe('joining', () => {
-  const options = () => ({ server: 'nats://127.0.0.1:1', output: 'table', plan: file })
+  const options = () => ({ server: 'nats://127.0.0.1:1', output: 'table' as const, plan: file })
 
   test.each([
     [{ address: undefined }, /--address/],
     [{ plan: undefined, address: 'h:4' }, /--plan/],
     [{ address: 'h' }, /h/],
     [{ address: 'h:0' }, /needs a port other than 0/],
-    [{ address: 'h:4', output: 'xml' }, /-o must be/],
   ])('with %j is a usage error before anything is done', async (wrong, text) => {
     const before = readFileSync(file, 'utf8')
     const run = runAddNode('n4', { ...options(), ...wrong } as never)
     await expect(run).rejects.toThrow(text)
+    expect(readFileSync(file, 'utf8')).toBe(before)
+  })
+
+  test('with an unknown output format is a usage error before anything is done', async () => {
+    const before = readFileSync(file, 'utf8')
+    const words = [...'cluster add-node n4 --address h:4 -o xml'.split(' '), '--plan', file]
+    const program = await createProgram({ QUORATE_SERVER: options().server }, undefined, words)
+    await expect(program.parseAsync(words, { from: 'user' })).rejects.toThrow(/-o must be/)
     expect(readFileSync(file, 'utf8')).toBe(before)
   })
 

@@ -13,7 +13,7 @@ import {
 import { oneOf } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import { printResult, rowFormat } from '../common/output.ts'
+import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { type ClientOptions, withClient } from './connection.ts'
 import { rightsText, userCommand } from './grants.ts'
@@ -55,7 +55,6 @@ async function runExplain(
   resource: readonly string[],
   options: ClientOptions,
 ): Promise<void> {
-  const format = rowFormat(options)
   checkUser(user)
   const body = { user, ...questionOf(right, resource) }
   const found = await withClient(options, ({ admin }) =>
@@ -65,7 +64,7 @@ async function runExplain(
   const text = found.allowed
     ? `allowed by ${rightsText(found) || 'the login'}`
     : `refused${command === undefined ? '' : `; to allow it: ${command}`}`
-  printResult(format, { ...found, command }, text)
+  printResult(options.output, { ...found, command }, text)
   process.stderr.write(topicNote(right, resource))
   if (found.allowed) return
   if (!found.enforced) {

@@ -6,7 +6,7 @@ import { type AccessChange, callOperation, type UserDescription } from '@quorate
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { GuidedError } from '../common/errors.ts'
-import { printResult, rowFormat, table } from '../common/output.ts'
+import { printResult, table } from '../common/output.ts'
 import type { Target } from '../common/target.ts'
 import { type ClientOptions, withClient } from './connection.ts'
 import { listUsers, userRow, warnOfUnconfirmed } from './requests.ts'
@@ -37,7 +37,6 @@ export function addLock(cluster: CliCommand): void {
 }
 
 async function runLock(options: LockOptions): Promise<void> {
-  const format = rowFormat(options)
   const { locked, users } = await withClient(options, (client, target) => {
     requireLogin(target)
     return listUsers(client)
@@ -53,7 +52,7 @@ async function runLock(options: LockOptions): Promise<void> {
     setLock(client, body).catch(adviseOnObstacle),
   )
   printResult(
-    format,
+    options.output,
     { locked: true, ...change },
     `the cluster ${locked ? 'was already' : 'is'} locked`,
   )
@@ -83,12 +82,11 @@ function adviseOnObstacle(error: unknown): never {
 }
 
 async function runUnlock(options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   const change = await withClient(options, (client, target) => {
     requireLogin(target)
     return setLock(client, { locked: false })
   })
-  printResult(format, { locked: false, ...change }, 'the cluster is open')
+  printResult(options.output, { locked: false, ...change }, 'the cluster is open')
   process.stderr.write(
     'note: a node that listens beyond loopback without --insecure still requires logins and enforces rights\n',
   )

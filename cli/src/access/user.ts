@@ -13,7 +13,7 @@ import {
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { failWithoutReader, printList, printResult, rowFormat } from '../common/output.ts'
+import { failWithoutReader, printList, printResult } from '../common/output.ts'
 import { listSchedules } from '../common/schedules.ts'
 import type { Target } from '../common/target.ts'
 import { type ClientOptions, withClient } from './connection.ts'
@@ -97,7 +97,6 @@ export function define(user: CliCommand): void {
 }
 
 async function runAdd(name: string, options: IssueOptions & RightsOptions): Promise<void> {
-  rowFormat(options)
   checkUser(name)
   const { role, grants } = rightsOf(options)
   checkOut(options.out)
@@ -118,7 +117,6 @@ async function runAdd(name: string, options: IssueOptions & RightsOptions): Prom
 }
 
 async function runRotate(name: string, options: RotateOptions): Promise<void> {
-  rowFormat(options)
   checkUser(name)
   if (options.finish || options.cancel) return endRotation(name, options)
   checkOut(options.out)
@@ -151,7 +149,7 @@ async function endRotation(name: string, options: RotateOptions): Promise<void> 
   const request = finish ? { name, finishRotation: true } : { name, cancelRotation: true }
   const change = await withClient(options, (client) => setUser(client, request))
   const text = `dropped the ${finish ? 'older' : 'newer'} credential of ${name}`
-  printResult(rowFormat(options), change, text)
+  printResult(options.output, change, text)
   warnOfUnconfirmed(change)
 }
 
@@ -178,7 +176,7 @@ async function issue(
     ...Object.entries(shown).map(([kind, value]) => `${kind}: ${value}`),
   ]
   const result = { ...change, ...shown, ...(out !== undefined && { file: out }) }
-  printResult(rowFormat(options), result, lines.join('\n'))
+  printResult(options.output, result, lines.join('\n'))
   if (out === undefined && isGenerated) {
     process.stderr.write(`note: store the ${verifier.kind} now, because it cannot be shown again\n`)
   } else if (out !== undefined && verifier.kind === 'nkey') {
@@ -192,9 +190,8 @@ async function issue(
 }
 
 async function runList(options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   const { locked, users } = await withClient(options, listUsers)
-  printList(format, users, userRow)
+  printList(options.output, users, userRow)
   if (users.length === 0) process.stderr.write('the cluster has no users\n')
   else if (!locked) {
     process.stderr.write(
@@ -204,10 +201,9 @@ async function runList(options: ClientOptions): Promise<void> {
 }
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   checkUser(name)
   const user = await withClient(options, (client) => describeUser(client, name))
-  printResult(format, user, userText(user))
+  printResult(options.output, user, userText(user))
 }
 
 function userText({ name, role, credentials, grants }: UserDescription): string {
@@ -269,7 +265,6 @@ function checkHeld(user: UserDescription, { role, grants }: Rights, options: Cli
 }
 
 function someRights(name: string, options: ClientOptions & RightsOptions): Rights {
-  rowFormat(options)
   checkUser(name)
   const rights = rightsOf(options)
   if (rights.role !== undefined || rights.grants.length > 0) return rights
@@ -277,7 +272,7 @@ function someRights(name: string, options: ClientOptions & RightsOptions): Right
 }
 
 function printChange(change: AccessChange, options: ClientOptions): void {
-  printResult(rowFormat(options), change, change.user && userText(change.user))
+  printResult(options.output, change, change.user && userText(change.user))
   warnOfUnconfirmed(change)
 }
 
@@ -294,7 +289,6 @@ async function runRemove(
   name: string,
   options: ClientOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  const format = rowFormat(options)
   checkUser(name)
   const question = `remove the user ${name}? Its clients will no longer be able to log in.`
   if (options.yes !== true) await confirmByName(question, name, 'nothing was removed')
@@ -306,7 +300,7 @@ async function runRemove(
     change: await callOperation(admin, { verb: 'user-remove', body: { name } }),
   }))
   const result = schedules instanceof Error ? change : { ...change, schedules }
-  printResult(format, result, `removed user ${name}`)
+  printResult(options.output, result, `removed user ${name}`)
   process.stderr.write(remainingText(name, schedules, options))
   warnOfUnconfirmed(change)
 }

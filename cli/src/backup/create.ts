@@ -14,7 +14,7 @@ import { durationMs, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
-import { printResult, rowFormat } from '../common/output.ts'
+import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { targetFolderOf } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
@@ -74,7 +74,6 @@ async function runCreate(
   command: CliCommand,
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
-  const format = rowFormat(options)
   const settings = {
     folder: targetFolderOf(folder),
     keep: optionalWholeNumber('--keep', options.keep, 1),
@@ -108,7 +107,7 @@ async function runCreate(
   ]
   const removed = pruned?.removedBackups ?? []
   const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
-  printResult(format, json, lines.map(printable).join('\n'))
+  printResult(options.output, json, lines.map(printable).join('\n'))
   failIfNotPruned(pruned)
 }
 
@@ -128,7 +127,6 @@ async function runSalvage(
   options: CreateOptions,
   command: CliCommand,
 ): Promise<void> {
-  const format = rowFormat(options)
   const ofCluster = command.options.find(
     (option) =>
       !salvageFlags.includes(option.name()) &&
@@ -146,8 +144,9 @@ async function runSalvage(
   const summary = summaryOf(backup.manifest)
   const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
   const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
-  printResult(format, json, lines.map(printable).join('\n'))
-  if (format !== 'table') for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
+  printResult(options.output, json, lines.map(printable).join('\n'))
+  if (options.output !== 'table')
+    for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
   failIfNotPruned(pruned)
 }
 

@@ -11,7 +11,7 @@ import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import type { CliCommand } from '../common/command.ts'
-import { printList, rowFormat } from '../common/output.ts'
+import { type OutputFormat, printList } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { backupFolderOf } from './folder.ts'
 
@@ -41,13 +41,12 @@ export function defineList(backup: CliCommand): void {
     .description('list the backups in a directory, oldest first; exits with 1 if one is unreadable')
     .outputOption()
     .example('quorate backup ls /backups/prod')
-    .action((folder: string, options: { readonly output: string }) => {
-      const format = rowFormat(options)
+    .action((folder: string, options: { readonly output: OutputFormat }) => {
       const from = { disk: createNodeDisk(), folder: backupFolderOf(folder) }
       // This fails if there is no backup, so that a mistyped path does not look like an empty list.
       chooseBackup(from)
       const backups = backupIds(from).map((id) => describe(from, id))
-      printList(format, backups, (each) => {
+      printList(options.output, backups, (each) => {
         const known = each.kind === 'unreadable' ? undefined : each
         const { time, topics, partitions } = known ?? {}
         const size = known && roughSizeText(known.sizeBytes)

@@ -9,7 +9,7 @@ import { counted, roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import type { CliCommand } from '../common/command.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { failWithoutReader, printResult, rowFormat } from '../common/output.ts'
+import { failWithoutReader, type OutputFormat, printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { backupFolderOf } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
@@ -19,7 +19,7 @@ import { reportLines } from './report-text.ts'
 interface VerifyOptions {
   readonly backupId?: string
   readonly all?: true
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 /** The result for one backup. It has the fields of the summary unless the manifest is unreadable. */
@@ -45,7 +45,6 @@ export function defineVerify(backup: CliCommand): void {
 }
 
 async function runVerify(folder: string, options: VerifyOptions): Promise<void> {
-  const format = rowFormat(options)
   if (options.all && options.backupId !== undefined)
     throw new UsageError('--all and --backup-id both choose the backups to check; give only one')
   const from = { disk: createNodeDisk(), folder: backupFolderOf(folder) }
@@ -70,7 +69,11 @@ async function runVerify(folder: string, options: VerifyOptions): Promise<void> 
     [...problems, ...backups.flatMap((each) => each.problems)].map(({ file }) => file),
   )
   const lines = [...backups.flatMap(linesOf), ...problems.map(({ message }) => message)]
-  printResult(format, { ok: files.size === 0, backups, problems }, lines.map(printable).join('\n'))
+  printResult(
+    options.output,
+    { ok: files.size === 0, backups, problems },
+    lines.map(printable).join('\n'),
+  )
   if (files.size > 0) throw failure([...files], backups)
 }
 

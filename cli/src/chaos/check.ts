@@ -10,7 +10,7 @@ import {
 import { type Anomaly, isFatal } from '@quorate/laboratory/simulator/history/anomaly'
 import { HistoryError, type HistoryHeader } from '@quorate/laboratory/simulator/history/event'
 import { UsageError } from '../common/errors.ts'
-import { outputFormat, printResult, table } from '../common/output.ts'
+import { type OutputFormat, printResult, table } from '../common/output.ts'
 
 interface HistoryReport {
   readonly source: string
@@ -19,11 +19,10 @@ interface HistoryReport {
   readonly anomalies: readonly Anomaly[]
 }
 
-export function runCheck(file: string, options: { readonly output: string }): void {
-  const format = outputFormat(options.output, ['table', 'json'])
+export function runCheck(file: string, options: { readonly output: OutputFormat }): void {
   const report = reportOn(file)
   if (report.anomalies.some(isFatal)) process.exitCode = 1
-  printResult(format, report, historyLines(report).join('\n'))
+  printResult(options.output, report, historyLines(report).join('\n'))
 }
 
 function reportOn(file: string): HistoryReport {

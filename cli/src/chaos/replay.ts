@@ -30,7 +30,7 @@ import { counted } from '@quorate/node/text/units'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { isVerbose } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import { Output, outputFormat, printResult } from '../common/output.ts'
+import { Output, type OutputFormat, printResult } from '../common/output.ts'
 import { preparePage, simulationReplay, writePage } from './html-report.ts'
 import { namedPlan } from './plan.ts'
 import { verdictLine } from './summary.ts'
@@ -41,13 +41,12 @@ interface ReplayOptions extends TraceFilterOptions {
   readonly history?: string
   /** The file to which the HTML report is written. */
   readonly report?: string
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 export async function runReplay(name: string, options: ReplayOptions): Promise<void> {
-  const format = outputFormat(options.output, ['table', 'json'])
   const filter = traceFilter(options)
-  if (options.trace === true && format === 'json') {
+  if (options.trace === true && options.output === 'json') {
     throw new UsageError('--trace cannot be combined with -o json')
   }
   const plan = namedPlan(name, options.kind)
@@ -60,7 +59,7 @@ export async function runReplay(name: string, options: ReplayOptions): Promise<v
   if (options.history !== undefined) keep(options.history, result)
   if (summary.violations.length > 0) process.exitCode = 1
   if (options.trace !== true)
-    printResult(format, summary, summaryLines(summary, isVerbose()).join('\n'))
+    printResult(options.output, summary, summaryLines(summary, isVerbose()).join('\n'))
   if (pageFile === undefined || report === undefined) return
   writePage(pageFile, {
     ...report,

@@ -16,13 +16,13 @@ import { counted } from '@quorate/node/text/units'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { isVerbose } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import { outputFormat, printResult, table } from '../common/output.ts'
+import { type OutputFormat, printResult, table } from '../common/output.ts'
 import { slicesOf } from './plan.ts'
 import { plansLine, shownFaults, verdictLine } from './summary.ts'
 
 interface ReportOptions {
   readonly verify?: string
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 /** A seed from the report that was run again. `today` is the new run's hash, to compare with the recorded `hash`. */
@@ -33,7 +33,6 @@ interface Verified extends Recorded {
 const verifyMax = 10_000
 
 export async function runReport(file: string, options: ReportOptions): Promise<void> {
-  const format = outputFormat(options.output, ['table', 'json'])
   const count = optionalWholeNumber('--verify', options.verify, 1, verifyMax)
   if (!existsSync(file)) throw new UsageError(`there is no file ${file}`)
   const slices = slicesOf(file)
@@ -41,7 +40,7 @@ export async function runReport(file: string, options: ReportOptions): Promise<v
   const verified = count === undefined ? undefined : await verify(slices, count)
   if (verified?.some(differs) === true) process.exitCode = 1
   const lines = [...sumLines(sum, isVerbose()), ...(verified ?? []).map(verifiedLine)]
-  printResult(format, verified === undefined ? sum : { ...sum, verified }, lines.join('\n'))
+  printResult(options.output, verified === undefined ? sum : { ...sum, verified }, lines.join('\n'))
 }
 
 /** Reruns a random sample of the seeds that were recorded at the current commit. */

@@ -29,7 +29,7 @@ import { counted } from '@quorate/node/text/units'
 import { shellLine } from '@quorate/protocol/private'
 import { wholeNumber } from '../common/arguments.ts'
 import { UsageError } from '../common/errors.ts'
-import { outputFormat, printResult, table } from '../common/output.ts'
+import { type OutputFormat, printResult, table } from '../common/output.ts'
 import { bar } from '../common/text.ts'
 import { preparePage, writePage } from './html-report.ts'
 import { planOfFile, seedMax } from './plan.ts'
@@ -47,7 +47,7 @@ export interface RunOptions {
   readonly history?: string
   readonly report?: string
   readonly keep?: boolean
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 const partitions = 6
@@ -56,7 +56,6 @@ const rateMax = 20_000
 const versionTimeoutMs = 30_000
 
 export async function runChaos(options: RunOptions): Promise<void> {
-  const format = outputFormat(options.output, ['table', 'json'])
   const plan = options.plan === undefined ? drawnPlan(options) : processPlanOfFile(options.plan)
   const rate = wholeNumber('--rate', options.rate, 1, rateMax)
   const fabric = options.natsServer === undefined ? undefined : fabricOf(options.natsServer)
@@ -84,7 +83,7 @@ export async function runChaos(options: RunOptions): Promise<void> {
     ...(kept === undefined ? {} : { history: kept }),
     ...(folder === undefined ? {} : { folder }),
   }
-  printResult(format, { ...report, ...files }, reportLines(report, files).join('\n'))
+  printResult(options.output, { ...report, ...files }, reportLines(report, files).join('\n'))
   if (violated) process.exitCode = 1
   if (options.report === undefined || page === undefined) return
   writePage(options.report, {

@@ -21,7 +21,7 @@ import { counted, durationText } from '@quorate/node/text/units'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { isVerbose } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import { outputFormat, printResult, table } from '../common/output.ts'
+import { type OutputFormat, printResult, table } from '../common/output.ts'
 import { bar } from '../common/text.ts'
 import { isPageFile, preparePage, writePage } from './html-report.ts'
 import { planKind, seedMax, slicesOf, writePlan } from './plan.ts'
@@ -37,7 +37,7 @@ interface SimOptions {
   readonly workers?: string
   readonly report?: string | undefined
   readonly keepGoing?: boolean
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 const usualSeeds = 100
@@ -46,7 +46,6 @@ const minutesMax = 1440
 const shrinkLimitMs = 120_000
 
 export async function runSim(options: SimOptions): Promise<void> {
-  const format = outputFormat(options.output, ['table', 'json'])
   const { report: file } = options
   const pageFile = file !== undefined && isPageFile(file) ? file : undefined
   const resultsFile = pageFile === undefined ? file : undefined
@@ -76,7 +75,7 @@ export async function runSim(options: SimOptions): Promise<void> {
   }
   const kept = first === undefined ? undefined : await keepFailing(sim.kind, first, signal)
   const report = simReport(tally, { commit, wallSeconds, plan: kept?.file })
-  printResult(format, report, simReportLines(report, isVerbose()).join('\n'))
+  printResult(options.output, report, simReportLines(report, isVerbose()).join('\n'))
   if (first !== undefined) process.exitCode = 1
   if (pageFile !== undefined && tally.plans > 0)
     writePage(pageFile, await simPage(tally, commit, kept))

@@ -12,7 +12,7 @@ import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
-import { type OutputRow, printResult, printRows, rowFormat } from '../common/output.ts'
+import { type OutputRow, printResult, printRows } from '../common/output.ts'
 import { missingQuorum } from '../common/quorum.ts'
 import { reducedLines } from '../common/reduced-lines.ts'
 import { outOfDateFindings, refusalsOf, refusalWarnings } from '../common/refusal-warnings.ts'
@@ -55,7 +55,7 @@ export function define(cluster: CliCommand): void {
 }
 
 async function runStatus(options: CheckOptions): Promise<void> {
-  const format = rowFormat(options)
+  const format = options.output
   const { status, addresses, found } = await withClient(options, async ({ admin }) => {
     const status = await admin.clusterStatus()
     const isJudged = format === 'table' || options.check === true
@@ -316,14 +316,13 @@ async function runDegrade(
   word: string | undefined,
   options: ClientOptions & { readonly below?: string },
 ): Promise<void> {
-  const format = rowFormat(options)
   if (word !== undefined && (word !== 'off' || options.below !== undefined))
     throw new UsageError('degrade takes --below normal, --below high, or off')
   const below = optionalOneOf('--below', word ?? options.below, ['normal', 'high', 'off'])
   await withClient(options, async ({ admin }) => {
     const { degraded } = await (below ? admin.degrade({ below }) : admin.clusterStatus())
     const row = degraded === undefined ? {} : { degraded }
-    if (format !== 'table') printResult(format, row)
+    if (options.output !== 'table') printResult(options.output, row)
     else if (degraded === undefined)
       process.stdout.write('not degraded: all topics accept records\n')
     else {

@@ -13,7 +13,7 @@ import { checkTopic, checkZone, wholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { type OutputRow, printResult, printRows, rowFormat } from '../common/output.ts'
+import { type OutputRow, printResult, printRows } from '../common/output.ts'
 import { reducedLines } from '../common/reduced-lines.ts'
 import { type ClusterWaitOptions, checkWait, waiting, waitUntilDone } from './wait.ts'
 
@@ -49,7 +49,6 @@ export function addMoves(cluster: CliCommand): void {
 }
 
 async function runMove(topic: string, text: string, options: MoveOptions): Promise<void> {
-  const format = rowFormat(options)
   checkWait(options)
   await checkTopic(topic)
   const partition = wholeNumber('the partition', text, 0, 1023)
@@ -71,7 +70,7 @@ async function runMove(topic: string, text: string, options: MoveOptions): Promi
     }
     return begun
   })
-  printResult(format, move)
+  printResult(options.output, move)
 }
 
 /**
@@ -125,7 +124,6 @@ interface RebalanceOptions extends ClientOptions, ClusterWaitOptions {
 }
 
 async function runRebalance(options: RebalanceOptions): Promise<void> {
-  const format = rowFormat(options)
   checkWait(options)
   const dryRun = options.dryRun === true
   const { moves, status } = await withClient(options, async (client) => {
@@ -143,7 +141,7 @@ async function runRebalance(options: RebalanceOptions): Promise<void> {
         : await client.admin.clusterStatus().catch(() => undefined)
     return { ...planned, status }
   })
-  printRows(format, moves.map(moveRow), { moves })
+  printRows(options.output, moves.map(moveRow), { moves })
   if (moves.length === 0) process.stderr.write(`${noMovesText(status)}\n`)
 }
 
@@ -162,7 +160,6 @@ async function runCanStop(
   node: string | undefined,
   options: ClientOptions & { readonly zone?: string },
 ): Promise<void> {
-  const format = rowFormat(options)
   const { zone } = options
   const name = node ?? zone
   if (name === undefined || (node !== undefined && zone !== undefined))
@@ -175,7 +172,7 @@ async function runCanStop(
     group: shardText({ topic, partition }),
     reason,
   }))
-  printRows(format, rows, reply)
+  printRows(options.output, rows, reply)
   process.stderr.write(`${stopText(reply)}\n`)
   process.exitCode = reply.canStop ? 0 : 1
 }

@@ -18,7 +18,7 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { printResult, printRows, rowFormat } from '../common/output.ts'
+import { printResult, printRows } from '../common/output.ts'
 import {
   pendingNode,
   readPlanFile,
@@ -167,7 +167,6 @@ async function join(
   ask: (client: Client) => Promise<NodeAddReply>,
   refusal?: Refusal,
 ): Promise<void> {
-  const format = rowFormat(options)
   const { plan: file } = options
   if (!isNodeId(node.id))
     throw new UsageError(`${node.id} is not a valid node id; use only A-Z a-z 0-9 -`)
@@ -181,7 +180,7 @@ async function join(
   const { members } = reply
   writePlanFile(file, withMembers(withPending(plan, node), members))
   const row = members.find(({ id }) => id === node.id)!
-  printResult(format, row)
+  printResult(options.output, row)
   process.stderr.write(
     `recorded ${node.id} in ${file}\n` +
       `next, on its machine: quorate server format --plan ${shellWord(file)} --node ${node.id} --data DIR${fabricText(options)}\n`,
@@ -246,7 +245,6 @@ interface RemoveOptions extends ClientOptions, ClusterWaitOptions {
 }
 
 async function runRemoveNode(id: string, options: RemoveOptions): Promise<void> {
-  const format = rowFormat(options)
   checkWait(options)
   const { plan: file } = options
   const plan = file === undefined ? undefined : readPlanFile(file)
@@ -263,7 +261,7 @@ async function runRemoveNode(id: string, options: RemoveOptions): Promise<void> 
       await withPlanLock(file, () => writePlanFile(file, withoutNode(readPlanFile(file), id)))
     }
   }
-  printResult(format, { node: id, state: options.wait ? 'removed' : 'leaving' })
+  printResult(options.output, { node: id, state: options.wait ? 'removed' : 'leaving' })
   const next = options.wait
     ? `stop ${id} and remove its data directory`
     : `quorate cluster status shows when ${id} has left; then stop it and remove its data directory`
@@ -317,7 +315,6 @@ interface GiveUpOptions extends ClientOptions {
  * cannot elect a leader without that node.
  */
 async function runGiveUp(node: string, options: GiveUpOptions): Promise<void> {
-  const format = rowFormat(options)
   // Read the incarnation before asking for confirmation, so that a replacement that joins in the meantime is not
   // declared lost by mistake.
   const { nodes } = await withClient(options, async ({ admin }) => {
@@ -336,7 +333,7 @@ async function runGiveUp(node: string, options: GiveUpOptions): Promise<void> {
   const reply = await withClient(options, ({ admin }) => admin.giveUpNode(node, meant))
   const { by, unreached, ...row } = reply
   const texts = { by: by.join(' '), unreached: unreached.join(' ') }
-  printRows(format, [{ ...row, ...texts }], reply)
+  printRows(options.output, [{ ...row, ...texts }], reply)
   const again =
     unreached.length === 0 ? '' : `when ${unreached.join(', ')} is back, run this again; `
   process.stderr.write(`next: ${again}quorate cluster replace-node ${node} --plan FILE\n`)

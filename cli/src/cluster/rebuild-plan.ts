@@ -18,7 +18,7 @@ import { type ClientOptions, withClient } from '../common/connection.ts'
 import { createSecretFile } from '../common/create-file.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
-import { jsonText, printResult, rowFormat } from '../common/output.ts'
+import { jsonText, printResult } from '../common/output.ts'
 import { withMembers } from '../common/plan-file.ts'
 import { replaceFile } from '../common/replace-file.ts'
 
@@ -38,7 +38,6 @@ export function addRebuildPlan(cluster: CliCommand): void {
 }
 
 export async function runRebuildPlan(file: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   if (options.data === undefined)
     throw new UsageError("give a node's data directory with --data DIR")
   if (existsSync(file)) throw planExists(file)
@@ -71,7 +70,7 @@ export async function runRebuildPlan(file: string, options: ClientOptions): Prom
   const nodes = membersOfPlan(plan).nodes.map(({ nodeId }) => nodeId)
   const text = `wrote the cluster plan for ${nodes.join(', ')} to ${file}; keep it private, because it holds the cluster secret`
   const membersFrom = reported === undefined ? 'data' : 'cluster'
-  printResult(format, { clusterId, nodes: nodes.join(' '), membersFrom }, text)
+  printResult(options.output, { clusterId, nodes: nodes.join(' '), membersFrom }, text)
   process.stderr.write(nextSteps(file, plan, caPath))
 }
 

@@ -12,7 +12,7 @@ import { callOperation, type SecretLogin, secretLogin } from '@quorate/protocol/
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, targetFlags, withTarget } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { printResult, rowFormat } from '../common/output.ts'
+import { printResult } from '../common/output.ts'
 import { readPlanFile, requiredPlanFile, writePlanFile } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
 import { type Target, withLoginAdvice } from '../common/target.ts'
@@ -39,7 +39,6 @@ type Round = keyof typeof progress
 const unencrypted = 'the node offers no TLS, and the new secret must not travel unencrypted'
 
 async function runRotateSecret(options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   const file = requiredPlanFile(options)
   const nodes = await withTarget(options, (target) => {
     if (target.source !== file) {
@@ -50,7 +49,7 @@ async function runRotateSecret(options: ClientOptions): Promise<void> {
     return withPlanLock(file, () => rotate(file, target, options))
   })
   const text = `rotated the cluster secret on ${counted(nodes, 'node')}, and saved it in ${file}`
-  printResult(format, { nodes }, text)
+  printResult(options.output, { nodes }, text)
   process.stderr.write(
     `next: replace every copy of ${file}, because the copies can no longer log in\n`,
   )

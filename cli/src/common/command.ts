@@ -3,7 +3,7 @@
 import { Command, Option } from 'commander'
 import { UsageError } from './errors.ts'
 import { fabricFlagsOf, fabricOptions } from './fabric-flags.ts'
-import { rowFormats } from './output.ts'
+import { type OutputFormat, outputFormat, rowFormats } from './output.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -36,13 +36,14 @@ export class CliCommand extends Command {
     return this.addHelpText('after', `\nExample:\n  ${line}`)
   }
 
-  /** Adds `-o`. The first format is the default. */
-  outputOption(formats: readonly string[] = rowFormats): this {
-    return this.option('-o, --output <format>', `output format: ${formats.join(', ')}`, formats[0])
+  /** Adds `-o`, and checks its value before the action runs. The first format is the default. */
+  outputOption(formats: readonly OutputFormat[] = rowFormats): this {
+    this.option('-o, --output <format>', `output format: ${formats.join(', ')}`, formats[0])
+    return this.hook('preAction', () => void outputFormat(this.getOptionValue('output'), formats))
   }
 
   /** Adds `--server`, `--fabric`, the options that log in, and `-o`, which every command that talks to a cluster has. */
-  clientOptions(formats?: readonly string[]): this {
+  clientOptions(formats?: readonly OutputFormat[]): this {
     const text = 'address of any node, or several addresses separated by commas (QUORATE_SERVER)'
     const server = defaultServer(this.#environment)
     // QUORATE_SERVER may hold a password, which the help must not print.

@@ -9,11 +9,7 @@ export type OutputRow = Readonly<Record<string, unknown>>
 
 export const rowFormats = ['table', 'json', 'jsonl'] as const
 
-/** Checks the value of `-o` for a command that prints rows. */
-export function rowFormat({ output }: { readonly output: string }): (typeof rowFormats)[number] {
-  return outputFormat(output, rowFormats)
-}
-
+/** Checks the value of `-o`. */
 export function outputFormat<Format extends OutputFormat>(
   value: string,
   allowed: readonly Format[],

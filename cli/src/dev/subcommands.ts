@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { QuorateError } from '@quorate/protocol'
 import type { CliCommand } from '../common/command.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { printRows, rowFormat } from '../common/output.ts'
+import { type OutputFormat, printRows } from '../common/output.ts'
 import { askDev, type ControlReply, type ControlRequest } from './control.ts'
 import type { FaultAction } from './faults.ts'
 import { commandName, type DevHint, devHint, nextText } from './text.ts'
@@ -74,8 +74,10 @@ async function suggestOtherNode(id: string | undefined, options: DataOption): Pr
   process.stderr.write(`  until then, send commands to another node: --server ${other.nats}\n`)
 }
 
-async function runDevStatus(options: DataOption & { readonly output: string }): Promise<void> {
-  const format = rowFormat(options)
+async function runDevStatus(
+  options: DataOption & { readonly output: OutputFormat },
+): Promise<void> {
+  const format = options.output
   const { nodes = [], console: url } = await ask(options, { action: 'status' })
   const rows = format === 'table' ? nodes.map(({ id, ...rest }) => ({ node: id, ...rest })) : nodes
   printRows(format, rows, { nodes, console: url })

@@ -6,14 +6,7 @@ import { type CliCommand, collect } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import {
-  type OutputRow,
-  outputFormat,
-  printList,
-  printResult,
-  rowFormat,
-  rowFormats,
-} from '../common/output.ts'
+import { type OutputRow, printList, printResult, rowFormats } from '../common/output.ts'
 import { errorLine, keyText, printable, shortened, timeText } from '../common/text.ts'
 
 interface FilterOptions extends ClientOptions {
@@ -88,7 +81,6 @@ function filtered(command: CliCommand): CliCommand {
 }
 
 async function runList(name: string, options: ListOptions): Promise<void> {
-  const format = rowFormat(options)
   const limit = wholeNumber('--limit', options.limit, 1, 100_000)
   checkGroup(name)
   const filter = filterOf(options)
@@ -98,7 +90,7 @@ async function runList(name: string, options: ListOptions): Promise<void> {
   const found = await withClient(options, ({ admin }) =>
     admin.listDeadLetters(name, { ...filter, limit: limit + 1, ...searchSettings(timeout) }),
   )
-  printList(format, found.slice(0, limit), deadLetterRow)
+  printList(options.output, found.slice(0, limit), deadLetterRow)
   if (found.length > limit)
     process.stderr.write('there are older dead letters; raise --limit to see them\n')
   if (found.length === 0) {
@@ -108,7 +100,7 @@ async function runList(name: string, options: ListOptions): Promise<void> {
 }
 
 async function runShow(name: string, id: string, options: ClientOptions): Promise<void> {
-  const format = outputFormat(options.output, [...rowFormats, 'raw'])
+  const format = options.output
   checkGroup(name)
   if (!/^[^/]+\/\d+\/\d+$/.test(id)) {
     throw new UsageError(`the id must be TOPIC/PARTITION/OFFSET, such as parcels/3/17, not ${id}`)
@@ -145,7 +137,6 @@ async function take(
   [verb, done]: readonly [string, string],
 ): Promise<void> {
   const { dryRun = false, yes = false } = options
-  const format = rowFormat(options)
   checkGroup(name)
   const filter = filterOf(options)
   const { count } = await withClient(options, async ({ admin }) => {
@@ -156,7 +147,7 @@ async function take(
     return admin[call](name, filter)
   })
   const text = `${dryRun ? `would ${verb}` : done} ${counted(count, 'dead letter')} of ${name}`
-  printResult(format, { group: name, count, dryRun }, text)
+  printResult(options.output, { group: name, count, dryRun }, text)
 }
 
 function filterOf({ id: ids, topic, key, error, errorLine }: FilterOptions): DeadLetterFilter {

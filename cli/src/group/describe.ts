@@ -23,7 +23,6 @@ import {
   type OutputFormat,
   type OutputRow,
   printList,
-  rowFormat,
   table,
 } from '../common/output.ts'
 import { errorLine, keyText, printable, spanText, timeText } from '../common/text.ts'
@@ -69,10 +68,9 @@ export function addViews(group: CliCommand): void {
 }
 
 async function runList(options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   const groups = await withClient(options, (client) => client.admin.listGroups())
   const nowMs = Date.now()
-  printList(format, groups, (group) => summaryRow(group, nowMs))
+  printList(options.output, groups, (group) => summaryRow(group, nowMs))
   if (groups.length === 0) {
     process.stderr.write(
       'there are no groups; consuming creates one: quorate consume orders --group audit\n',
@@ -92,16 +90,15 @@ interface DescribeOptions extends ClientOptions {
 type View = (client: Client, settings: CallSettings) => Promise<string>
 
 async function runDescribe(name: string, options: DescribeOptions): Promise<void> {
-  const format = rowFormat(options)
   checkGroup(name)
-  const view = viewOf(name, options, format)
+  const view = viewOf(name, options, options.output)
   if (options.watch !== true) {
     process.stdout.write(await withClient(options, (client) => view(client, {})))
     return
   }
   const signal = interruption()
   try {
-    await withClient(options, (client) => watch(client, view, format, signal), signal)
+    await withClient(options, (client) => watch(client, view, options.output, signal), signal)
   } catch (error) {
     if (!signal.aborted) throw error
   }
@@ -134,7 +131,7 @@ function membersView(name: string, format: OutputFormat, textOf: typeof membersT
 }
 
 async function runStacks(name: string, options: ClientOptions): Promise<void> {
-  const view = membersView(name, rowFormat(options), stacksText)
+  const view = membersView(name, options.output, stacksText)
   checkGroup(name)
   process.stdout.write(await withClient(options, (client) => view(client, {})))
 }
@@ -198,8 +195,8 @@ export function descriptionText(description: GroupDescription, nowMs: number): s
   }))
   const disagree = connected.some(({ settings }) => settings !== undefined)
   const memberRows = connected.map(({ member, process, working, concurrency, settings }) => ({
-    member: printable(member),
-    process: printable(process),
+    member,
+    process,
     working,
     concurrency,
     ...(disagree && { settings: settings ? settingsText(settings) : 'those of the group' }),
@@ -342,8 +339,8 @@ const silentMsMax = 5000
 function membersText(members: readonly MemberDescription[], nowMs: number): string {
   const rows = members.map(
     ({ member, process, working, concurrency, handler, loop, silentMs, paused }) => ({
-      member: printable(member),
-      process: printable(process),
+      member,
+      process,
       working,
       concurrency,
       p50: spanText(handler?.p50Ms),
@@ -440,7 +437,7 @@ export function inFlightRow(record: InFlightRecord): OutputRow {
     attempt,
     age: spanText(ageMs),
     nextAttempt: nextMs === undefined ? '' : timeText(nextMs),
-    member: printable(member),
+    member,
     error: errorLine(error),
   }
 }

@@ -7,7 +7,7 @@ import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, searchSettings, targetFlags, withClient } from '../common/connection.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
-import { printRows, rowFormat, table } from '../common/output.ts'
+import { printRows, table } from '../common/output.ts'
 import { statusSource } from '../common/quorum.ts'
 import { reducedLines } from '../common/reduced-lines.ts'
 import { refusalWarnings } from '../common/refusal-warnings.ts'
@@ -28,7 +28,7 @@ export function define(doctor: CliCommand): void {
 }
 
 async function runDoctor(name: string | undefined, options: CheckOptions): Promise<void> {
-  const format = rowFormat(options)
+  const format = options.output
   const [found, warnings] = await withClient(options, (client, target) =>
     Promise.all([
       client.admin.diagnose(name, searchSettings('1m')),
@@ -161,8 +161,8 @@ function groupLines(evidence: Evidence): string[] {
     return { '': when, arrival, settle, failure, handler: ms === undefined ? unknown : `${ms}ms` }
   }
   const rows = members.slice(0, membersShown).map((each) => ({
-    member: printable(each.member),
-    process: printable(each.process),
+    member: each.member,
+    process: each.process,
     concurrency: each.concurrency,
     p50: spanText(each.p50Ms),
     p99: spanText(each.p99Ms),

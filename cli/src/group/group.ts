@@ -4,7 +4,7 @@ import { checkGroup } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
-import { printResult, rowFormat } from '../common/output.ts'
+import { printResult } from '../common/output.ts'
 import { addViews } from './describe.ts'
 import { addSelections } from './park.ts'
 import { addReset } from './reset.ts'
@@ -36,23 +36,21 @@ export function define(group: CliCommand): void {
 }
 
 async function runPause(name: string, paused: boolean, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   checkGroup(name)
   await withClient(options, ({ admin }) =>
     paused ? admin.pauseGroup(name) : admin.resumeGroup(name),
   )
-  printResult(format, { group: name, paused })
+  printResult(options.output, { group: name, paused })
 }
 
 async function runRemove(
   name: string,
   options: ClientOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  const format = rowFormat(options)
   checkGroup(name)
   const ofStore = 'if the group is created again, a consumer with a store repeats its database work'
   const question = `${ofStore}\nremove group ${name} with its positions and dead letters?`
   if (options.yes !== true) await confirmByName(question, name, `group ${name} was not removed`)
   await withClient(options, (client) => client.admin.deleteGroup(name))
-  printResult(format, { group: name, removed: true })
+  printResult(options.output, { group: name, removed: true })
 }

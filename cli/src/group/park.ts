@@ -30,7 +30,7 @@ import {
   withClient,
 } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
-import { type OutputRow, printList, printResult, printRows, rowFormat } from '../common/output.ts'
+import { type OutputRow, printList, printResult, printRows } from '../common/output.ts'
 import { keyText, percentBar, printable, shortened, timeText } from '../common/text.ts'
 
 interface TakeOptions extends ClientOptions, SelectorOptions {
@@ -186,7 +186,6 @@ function runDrop(name: string, options: TakeOptions & { readonly all?: boolean }
 async function take(name: string, options: TakeOptions, action: Action): Promise<void> {
   const { dryRun = false, yes = false } = options
   const { verb, done, noun, where = '' } = action
-  const format = rowFormat(options)
   checkGroup(name)
   const selector = selectorOf(options)
   const what = (count: number): string => `${counted(count, noun)} of ${name}${where}`
@@ -209,8 +208,8 @@ async function take(name: string, options: TakeOptions, action: Action): Promise
     }
   })
   const text = `${dryRun ? `would ${verb}` : done} ${what(count)}`
-  printResult(format, { group: name, count, dryRun }, text)
-  if (format === 'table' && action.leavesOut)
+  printResult(options.output, { group: name, count, dryRun }, text)
+  if (options.output === 'table' && action.leavesOut)
     process.stderr.write(
       `note: this count leaves out any records that have expired or that the group's filter does not match\n`,
     )
@@ -235,7 +234,7 @@ async function runList(
   name: string | undefined,
   options: ClientOptions & SelectorOptions & { readonly limit: string },
 ): Promise<void> {
-  const format = rowFormat(options)
+  const format = options.output
   const limit = wholeNumber('--limit', options.limit, 1, 100_000)
   const selector = selectorOf(options)
   if (name === undefined) {

@@ -14,7 +14,7 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { printRows, rowFormat } from '../common/output.ts'
+import { printRows } from '../common/output.ts'
 
 interface WishOptions {
   readonly to?: string
@@ -61,7 +61,6 @@ export function addReset(group: CliCommand): void {
 }
 
 async function runReset(group: string, name: string, options: ResetOptions): Promise<void> {
-  const format = rowFormat(options)
   checkGroup(group)
   await checkTopic(name)
   let wish = resetWish(options)
@@ -79,7 +78,7 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
     if (wish.to === 'latest') wish = { ...wish, to: { offsets } }
   }
   const done = await reset(dryRun)
-  printRows(format, done.partitions, done)
+  printRows(options.output, done.partitions, done)
   process.stderr.write(
     `${effect(done, wish)}${storeNote(done, group)}\n${dryRun ? 'dry run: nothing was changed' : `group ${group} was reset`}\n`,
   )

@@ -6,7 +6,7 @@ import { checkText } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { printResult, rowFormat } from '../common/output.ts'
+import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 
 interface CancelFlags extends ClientOptions {
@@ -35,22 +35,20 @@ function runCancel(id: string | undefined, options: CancelFlags): Promise<void> 
 }
 
 async function cancelId(id: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   const cancelled = await withClient(options, (client) => client.producer().cancel(id))
-  if (format !== 'table') printResult(format, { id, cancelled })
+  if (options.output !== 'table') printResult(options.output, { id, cancelled })
   else if (cancelled) process.stdout.write(`cancelled ${id}\n`)
   if (!cancelled) reportFailure(id, 'record')
 }
 
 async function cancelTimer(name: string, timer: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   checkText('--timer', timer)
   const target = (await import('@quorate/client')).topic(name)
   const cancelled = await withClient(options, (client) =>
     client.producer().cancel(target, { timer }),
   )
   const what = `${printable(timer)} in ${name}`
-  if (format !== 'table') printResult(format, { topic: name, timer, cancelled })
+  if (options.output !== 'table') printResult(options.output, { topic: name, timer, cancelled })
   else if (cancelled) process.stdout.write(`cancelled ${what}\n`)
   if (!cancelled) reportFailure(what, 'timer')
 }

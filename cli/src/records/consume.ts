@@ -28,11 +28,12 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { Output, outputFormat, whenReaderGoes } from '../common/output.ts'
+import { Output, whenReaderGoes } from '../common/output.ts'
 import { onReaderGone } from './reader-watch.ts'
 import { separatorBytes } from './record-line.ts'
 
 interface ConsumeOptions extends ClientOptions, PositionOptions {
+  readonly output: 'raw' | 'jsonl'
   readonly group?: string
   readonly yes?: boolean
   readonly max?: string
@@ -68,9 +69,8 @@ export function define(consume: CliCommand): void {
 }
 
 async function runConsume(name: string, options: ConsumeOptions): Promise<void> {
-  const format = outputFormat(options.output, ['raw', 'jsonl'])
   const max = optionalWholeNumber('--max', options.max, 1) ?? Number.MAX_SAFE_INTEGER
-  const print = printer(format, options.keySeparator)
+  const print = printer(options.output, options.keySeparator)
   const { topic, topics } = await import('@quorate/client')
   const source = hasWildcard(name)
     ? topics(name, { codec: 'bytes' })

@@ -5,7 +5,7 @@ import { checkText, checkTopic, givenOnly, optionalWholeNumber } from '../common
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { type OutputRow, printList, rowFormat } from '../common/output.ts'
+import { type OutputRow, printList } from '../common/output.ts'
 import { scheduleText } from '../common/schedules.ts'
 import { keyText, printable, shortened, timeText } from '../common/text.ts'
 
@@ -31,7 +31,6 @@ export function define(delayed: CliCommand): void {
 }
 
 async function runList(topic: string, options: ListFlags): Promise<void> {
-  const format = rowFormat(options)
   const { id, timer } = options
   const limit = optionalWholeNumber('--limit', options.limit, 1, 100_000) ?? 100
   checkText('--id', id)
@@ -42,7 +41,7 @@ async function runList(topic: string, options: ListFlags): Promise<void> {
   const records = await withClient(options, ({ admin }) =>
     admin.listDelayed(topic, { ...givenOnly({ id, timer }), limit, ...searchSettings() }),
   )
-  printList(format, records, rowsFor(records))
+  printList(options.output, records, rowsFor(records))
   if (records.length === 0) {
     const delayed = id === undefined ? 'delayed records' : 'delayed record with this id'
     const what = timer === undefined ? delayed : 'pending timer or schedule with this name'

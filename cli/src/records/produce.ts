@@ -12,7 +12,7 @@ import { optionalWholeNumber } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
 import { type ClientOptions, interruption, targetFlags, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { failWithoutReader, rowFormat } from '../common/output.ts'
+import { failWithoutReader } from '../common/output.ts'
 import { LineNotes, lines } from './lines.ts'
 import { type LineOptions, type LineReader, type LineRecord, lineReader } from './record-line.ts'
 import { lineTerms, ProgressLine, Sending } from './sending.ts'
@@ -85,7 +85,6 @@ export function define(produce: CliCommand): void {
 }
 
 async function runTimer(name: string, options: ProduceOptions, timer: Timer): Promise<void> {
-  const format = rowFormat(options)
   const read = lineReader(options)
   const { topic } = await import('@quorate/client')
   const target = topic(name, { codec: 'bytes' })
@@ -93,7 +92,7 @@ async function runTimer(name: string, options: ProduceOptions, timer: Timer): Pr
   const stored = await withClient(options, (client) =>
     setTimer(client.producer(), target, record, timer),
   )
-  printTimer(format, name, timer, stored)
+  printTimer(options.output, name, timer, stored)
 }
 
 /** Reads the whole input, which must have exactly one record, because a second one would replace the first. */
@@ -116,7 +115,7 @@ async function onlyRecord(
 }
 
 async function runProduce(name: string, options: ProduceOptions): Promise<void> {
-  const perRecord = rowFormat(options) !== 'table'
+  const perRecord = options.output !== 'table'
   const partition = optionalWholeNumber('--partition', options.partition, 0, 1023)
   const firstLine = optionalWholeNumber('--from-line', options.fromLine, 1) ?? 1
   const read = lineReader(options)

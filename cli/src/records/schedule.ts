@@ -2,7 +2,7 @@
 import { checkText, checkTopic } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
-import { printList, rowFormat } from '../common/output.ts'
+import { printList } from '../common/output.ts'
 import { listSchedules, scheduleRow } from '../common/schedules.ts'
 
 export function define(schedule: CliCommand): void {
@@ -22,11 +22,10 @@ async function runList(
   topic: string | undefined,
   options: ClientOptions & { readonly setBy?: string },
 ): Promise<void> {
-  const format = rowFormat(options)
   const { setBy } = options
   checkText('--set-by', setBy)
   if (topic !== undefined) await checkTopic(topic)
   const schedules = await withClient(options, ({ admin }) => listSchedules(admin, { topic, setBy }))
-  printList(format, schedules, scheduleRow)
+  printList(options.output, schedules, scheduleRow)
   if (schedules.length === 0) process.stderr.write('no schedules were found\n')
 }

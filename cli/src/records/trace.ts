@@ -6,7 +6,7 @@ import { checkText, checkTopic, givenOnly, optionalWholeNumber } from '../common
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { printRows, rowFormat } from '../common/output.ts'
+import { printRows } from '../common/output.ts'
 import { scheduleText } from '../common/schedules.ts'
 import { errorLine, keyText, printable, timeText } from '../common/text.ts'
 
@@ -34,14 +34,13 @@ export function define(trace: CliCommand): void {
 }
 
 async function runTrace(words: Words, options: TraceFlags): Promise<void> {
-  const format = rowFormat(options)
   const [name = '', ...place] = words.flatMap((word) => word?.split('/') ?? [])
   const wanted = wantedOf(name, place, options)
   await checkTopic(name)
   const traces = await withClient(options, ({ admin }) =>
     admin.trace(name, { ...wanted, ...searchSettings() }),
   )
-  if (format !== 'table') printRows(format, traces)
+  if (options.output !== 'table') printRows(options.output, traces)
   else process.stdout.write(traces.map(traceText).join('\n'))
   if (traces.length > 0) return
   process.stderr.write(`${name} ${absenceText(wanted)}\n`)

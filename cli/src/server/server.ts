@@ -175,7 +175,7 @@ export function addressList(text: string, isRestore = false): string[] {
 }
 
 /** Names the nodes of a new cluster. `zones` is the value of `--zones`. */
-export function foundingNodes(addresses: readonly string[], zones: string | undefined): NewNode[] {
+function foundingNodes(addresses: readonly string[], zones: string | undefined): NewNode[] {
   const names = zones?.split(',').map((name) => name.trim())
   if (names !== undefined && names.length !== addresses.length) {
     const wanted = counted(addresses.length, 'name')

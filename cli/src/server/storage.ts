@@ -12,19 +12,12 @@ import type { Verification } from '@quorate/node/storage/offline/verify'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { UsageError } from '../common/errors.ts'
-import {
-  formatRows,
-  Output,
-  type OutputFormat,
-  type OutputRow,
-  outputFormat,
-  rowFormat,
-} from '../common/output.ts'
+import { formatRows, Output, type OutputFormat, type OutputRow } from '../common/output.ts'
 
 interface DumpOptions {
   readonly topic?: string
   readonly partition?: string
-  readonly output: string
+  readonly output: OutputFormat
 }
 
 /** Name of the metadata shard's log, which belongs to no topic. */
@@ -49,7 +42,6 @@ export function define(storage: CliCommand): void {
 }
 
 async function runDump(data: string, options: DumpOptions): Promise<void> {
-  const format = outputFormat(options.output, ['table', 'jsonl'])
   const partition = optionalWholeNumber('--partition', options.partition, 0, 1023)
   if (partition !== undefined && options.topic === undefined) {
     throw new UsageError('--partition needs --topic')
@@ -57,13 +49,13 @@ async function runDump(data: string, options: DumpOptions): Promise<void> {
   const folder = resolve(data)
   const lock = await lockDataFolder(folder)
   try {
-    await print(folder, format, { topic: options.topic, partition })
+    await print(folder, options.output, { topic: options.topic, partition })
   } finally {
     lock.release()
   }
 }
 
-async function print(folder: string, format: 'table' | 'jsonl', wanted: Wanted): Promise<void> {
+async function print(folder: string, format: OutputFormat, wanted: Wanted): Promise<void> {
   const { dumpStorage } = await import('@quorate/node/storage/offline/dump')
   const disk = createNodeDisk()
   const dump = dumpStorage(disk, folder)
@@ -204,14 +196,13 @@ async function topicNames(shards: readonly DumpedShard[], { plan }: Identity): P
 }
 
 /** Checks all files of a stopped node, and exits with 1 if one is damaged or missing. */
-async function runVerify(data: string, options: { readonly output: string }): Promise<void> {
+async function runVerify(data: string, options: { readonly output: OutputFormat }): Promise<void> {
   const { verifyStorage } = await import('@quorate/node/storage/offline/verify')
-  const format = rowFormat(options)
   const folder = resolve(data)
   const lock = await lockDataFolder(folder)
   try {
     const found = verifyStorage(createNodeDisk(), folder)
-    process.stdout.write(verificationText(found, folder, format))
+    process.stdout.write(verificationText(found, folder, options.output))
     if (!found.clean) process.exitCode = 1
   } finally {
     lock.release()

@@ -24,13 +24,7 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, targetFlags, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import {
-  type OutputFormat,
-  type OutputRow,
-  printResult,
-  printRows,
-  rowFormat,
-} from '../common/output.ts'
+import { type OutputFormat, type OutputRow, printResult, printRows } from '../common/output.ts'
 
 type TopicSettings = Omit<CreateTopicOptions, keyof CallSettings>
 
@@ -110,11 +104,10 @@ function addTopicOptions(command: CliCommand, showDefaults: boolean): CliCommand
 }
 
 async function runCreate(name: string, options: CreateOptions): Promise<void> {
-  const format = rowFormat(options)
   const settings = createSettings(options)
   await checkTopic(name)
   const created = await withClient(options, (client) => client.admin.createTopic(name, settings))
-  printSummary(format, created)
+  printSummary(options.output, created)
 }
 
 export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>): TopicSettings {
@@ -136,7 +129,7 @@ function flagValue(option: TopicOption, text: string | undefined): number | stri
 }
 
 async function runList(options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
+  const format = options.output
   const topics = await withClient(options, async (client) => {
     const found = await client.admin.listTopics()
     const sizes = await sizesOf(client, found)
@@ -202,15 +195,14 @@ function printSummary(format: OutputFormat, topic: TopicSummary): void {
 }
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   await checkTopic(name)
   const topic = await withClient(options, (client) => client.admin.describeTopic(name))
   const rows = topic.partitionStates.flatMap(({ partition, replicas }) =>
     replicas.map((replica) =>
-      format === 'table' ? replicaRow(partition, replica) : { partition, ...replica },
+      options.output === 'table' ? replicaRow(partition, replica) : { partition, ...replica },
     ),
   )
-  printRows(format, rows, topic)
+  printRows(options.output, rows, topic)
   noteClosing(topic)
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
@@ -254,7 +246,6 @@ interface RemoveOptions extends ClientOptions {
 }
 
 async function runRemove(name: string, options: RemoveOptions): Promise<void> {
-  const format = rowFormat(options)
   await checkTopic(name)
   const undone = `topic ${name} was not removed`
   const { force = false } = options
@@ -264,8 +255,8 @@ async function runRemove(name: string, options: RemoveOptions): Promise<void> {
   const removed = await withClient(options, (client) => client.admin.deleteTopic(name, { force }))
   // The table shows the topic's short id, which `topic create` and `topic ls` also print.
   const { topicId } = removed
-  const isShort = format === 'table' && topicId !== undefined
-  printResult(format, isShort ? { ...removed, topicId: topicIndexOf(topicId) } : removed)
+  const isShort = options.output === 'table' && topicId !== undefined
+  printResult(options.output, isShort ? { ...removed, topicId: topicIndexOf(topicId) } : removed)
 }
 
 interface AlterOptions extends CreateOptions {
@@ -277,7 +268,6 @@ interface AlterOptions extends CreateOptions {
  * because deleted data cannot be restored and a user may mistake `30m` for 30 months.
  */
 async function runAlter(name: string, options: AlterOptions): Promise<void> {
-  const format = rowFormat(options)
   if (options.partitions !== undefined) {
     throw new UsageError(
       '--partitions is fixed when a topic is created; a group can have more members than partitions',
@@ -295,7 +285,10 @@ async function runAlter(name: string, options: AlterOptions): Promise<void> {
     const question = `alter topic ${name} (${less})? Data beyond the new limits will be deleted.`
     if (less !== '') await confirmByName(question, name, undone)
   }
-  printSummary(format, await withClient(options, ({ admin }) => admin.alterTopic(name, settings)))
+  printSummary(
+    options.output,
+    await withClient(options, ({ admin }) => admin.alterTopic(name, settings)),
+  )
   if (settings.replicas === undefined) return
   process.stderr.write(
     `the partitions are changed a few at a time; to see the progress: quorate topic describe ${name}\n`,

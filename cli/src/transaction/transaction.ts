@@ -4,7 +4,7 @@ import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
-import { type OutputRow, printList, printResult, rowFormat } from '../common/output.ts'
+import { type OutputRow, printList, printResult } from '../common/output.ts'
 import { errorLine, printable, shortened, timeText } from '../common/text.ts'
 
 export function define(txn: CliCommand): void {
@@ -45,7 +45,7 @@ export function define(txn: CliCommand): void {
 }
 
 async function runList(options: ClientOptions & { readonly unanswered?: boolean }): Promise<void> {
-  const format = rowFormat(options)
+  const format = options.output
   const filter = options.unanswered === true ? ({ state: 'unanswered' } as const) : {}
   const found = await withClient(options, ({ admin }) => admin.listTransactions(filter))
   printList(format, found, rowOf)
@@ -64,13 +64,12 @@ async function runList(options: ClientOptions & { readonly unanswered?: boolean 
 }
 
 async function runCheck(id: string, options: ClientOptions): Promise<void> {
-  const format = rowFormat(options)
   checkId(id)
   // The timeout is longer than the time that a producer has to answer a check.
   const decision = await withClient(options, ({ admin }) =>
     admin.checkTransaction(id, { timeout: '20s' }).catch(guided),
   )
-  printResult(format, { id, decision })
+  printResult(options.output, { id, decision })
   if (decision === 'unknown')
     process.stderr.write('the half message is still undecided; to see why: quorate txn ls\n')
 }
@@ -80,7 +79,6 @@ async function runDecide(
   wanted: 'commit' | 'rollback',
   options: ClientOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  const format = rowFormat(options)
   checkId(id)
   const question = `${wanted === 'commit' ? 'deliver' : 'drop'} half message ${id}, whether or not its local transaction committed?`
   if (options.yes !== true) await confirmByName(question, id, `half message ${id} was not decided`)
@@ -96,7 +94,7 @@ async function runDecide(
       next: 'the first decision is final; make your own data consistent with it',
     })
   }
-  printResult(format, { id, decision })
+  printResult(options.output, { id, decision })
 }
 
 /**
