@@ -7,7 +7,7 @@ import type { CallSettings, Client, Duration } from '@quorate/client'
 import { needsProgress, shellWord } from '@quorate/protocol/private'
 import { defaultServer } from './command.ts'
 import { fabricWords } from './fabric-flags.ts'
-import { type OutputFormat } from './output.ts'
+import type { OutputFormat } from './output.ts'
 import { explained, missingQuorum, sayWhenStuck, statusSource } from './quorum.ts'
 import {
   fabricAdvice,
