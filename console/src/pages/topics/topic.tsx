@@ -1,5 +1,5 @@
 // Shows one topic, with tabs for its records, its partitions and its delayed records.
-import type { PartitionDescription, TopicSummary } from '@quorate/protocol'
+import type { TopicSummary } from '@quorate/protocol'
 import { topicOptionList, topicOptionText } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
@@ -143,7 +143,7 @@ function Partitions({ topic }: { topic: string }): VNode {
     <Card>
       <Await loaded={loaded}>
         {(rows) => (
-          <Table<PartitionDescription>
+          <Table<(typeof rows)[number]>
             label="Partitions"
             rows={rows}
             keyOf={({ partition }) => partition}
