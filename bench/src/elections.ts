@@ -3,7 +3,7 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import type { LocalNode } from '@quorate/cluster-tests'
 
-export interface Election {
+export interface LoggedElection {
   readonly shard: string
   readonly term: number
   readonly node: string
@@ -17,7 +17,7 @@ export class Elections {
   /** Bytes of each log that were read, all of them whole lines. */
   readonly #read = new Map<string, number>()
   /** The latest one of each partition. */
-  readonly #latest = new Map<string, Election>()
+  readonly #latest = new Map<string, LoggedElection>()
   won = 0
 
   constructor(nodes: readonly LocalNode[]) {
@@ -25,7 +25,7 @@ export class Elections {
   }
 
   /** Returns the elections won since the previous call. */
-  look(): Election[] {
+  look(): LoggedElection[] {
     const found = this.#nodes.flatMap((node) => this.#news(node))
     this.won += found.length
     for (const election of found) {
@@ -43,7 +43,7 @@ export class Elections {
     return new Set(led.map(({ shard }) => shard))
   }
 
-  #news({ id, logFile }: LocalNode): Election[] {
+  #news({ id, logFile }: LocalNode): LoggedElection[] {
     return this.#lines(logFile)
       .filter((line) => line.includes('"raft.leader-elected"'))
       .map((line) => JSON.parse(line) as { group: string; term: number; time: string })

@@ -11,7 +11,7 @@ import {
   PlannedCluster,
   SteadyProducer,
 } from '@quorate/cluster-tests'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { median, thousands } from './statistics.ts'
 
 interface Fault {
@@ -68,7 +68,7 @@ const faults: readonly Fault[] = [
   },
 ]
 
-export async function failover(): Promise<Outcome> {
+export async function failover(): Promise<BenchmarkResult> {
   const runs: Run[] = []
   for (const proxies of [false, true]) {
     const cluster = await PlannedCluster.start({ proxies })
@@ -120,7 +120,7 @@ async function settle(cluster: LocalCluster, client: Client, topic: string): Pro
   )
 }
 
-function summary(runs: readonly Run[]): Table {
+function summary(runs: readonly Run[]): ReportTable {
   return {
     title: 'Write gap',
     columns: ['fault', 'median', 'goal', 'each', 'acknowledged records lost'],

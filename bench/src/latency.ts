@@ -3,7 +3,7 @@
 import type { Client } from '@quorate/client'
 import { PlannedCluster } from '@quorate/cluster-tests'
 import { LimitCluster } from './limit/limit-cluster.ts'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { sendAtRate, streamAtRate } from './send-load.ts'
 import { median, newHistogram, type Percentiles, percentiles, rounded } from './statistics.ts'
 import { whileNodesRun } from './while-nodes-run.ts'
@@ -25,7 +25,7 @@ const rates = [200, 1000]
 const bytes = 1024
 const topicName = 'bench'
 
-export async function latency(options: LatencyOptions): Promise<Outcome> {
+export async function latency(options: LatencyOptions): Promise<BenchmarkResult> {
   const cluster = await PlannedCluster.start()
   const limit = await LimitCluster.start(options.dataFolder)
   try {
@@ -72,7 +72,7 @@ function run(name: string, round: number, bare: Times, own: Times): Run {
   return result
 }
 
-function summary(runs: readonly Run[]): Table {
+function summary(runs: readonly Run[]): ReportTable {
   const names = [...new Set(runs.map(({ name }) => name))]
   return {
     title: 'Latency of 1 KiB, 3 replicas, 6 partitions',

@@ -1,10 +1,10 @@
 // Runs only the limit program, which shows this machine's current upper bound: three processes that
 // just forward, write, fsync and count a quorum.
 import { LimitCluster } from './limit/limit-cluster.ts'
-import type { Outcome } from './report.ts'
+import type { BenchmarkResult } from './report.ts'
 import { newHistogram, percentiles, rounded, thousands } from './statistics.ts'
 
-export async function limit(seconds: number, dataFolder: string): Promise<Outcome> {
+export async function limit(seconds: number, dataFolder: string): Promise<BenchmarkResult> {
   const cluster = await LimitCluster.start(dataFolder)
   const rows: string[][] = []
   const raw: Record<string, unknown> = {}

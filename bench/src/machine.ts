@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import os from 'node:os'
 import { fileURLToPath } from 'node:url'
 
-export interface Machine {
+export interface MachineDescription {
   readonly cpu: string
   readonly cores: number
   readonly memoryGiB: number
@@ -17,7 +17,7 @@ export interface Machine {
   readonly commit: string
 }
 
-export function machine(): Machine {
+export function machine(): MachineDescription {
   const cpus = os.cpus()
   return {
     cpu: cpus[0]?.model.trim() ?? 'unknown',

@@ -17,7 +17,7 @@ import { limit } from './limit.ts'
 import { manyPartitions } from './partitions.ts'
 import { fabric } from './peers/fabric.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
-import { defaultFile, newReport, type Outcome, tableText, writeReport } from './report.ts'
+import { type BenchmarkResult, defaultFile, newReport, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
 import { simulation } from './simulation.ts'
 import { steady } from './steady.ts'
@@ -89,10 +89,10 @@ async function main(): Promise<number> {
   const startedAt = new Date()
   const file = values.out ?? defaultFile(what, startedAt)
   const dataFolder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
-  const save = (outcome: Outcome) => writeReport(newReport(what, startedAt, outcome), file)
+  const save = (outcome: BenchmarkResult) => writeReport(newReport(what, startedAt, outcome), file)
   const options = { seconds, rounds, dataFolder }
   const records = (normal: number): number => Math.ceil(Number(values.records ?? normal))
-  const benchmarks: Readonly<Record<string, () => Promise<Outcome>>> = {
+  const benchmarks: Readonly<Record<string, () => Promise<BenchmarkResult>>> = {
     limit: () => limit(seconds, dataFolder),
     throughput: () => throughput({ ...options, profile: values.profile }),
     latency: () => latency(options),
@@ -184,7 +184,9 @@ function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'>
   return { sizes, parts: values.parts?.split(',') }
 }
 
-function joined(parts: readonly (readonly [name: string, outcome: Outcome])[]): Outcome {
+function joined(
+  parts: readonly (readonly [name: string, outcome: BenchmarkResult])[],
+): BenchmarkResult {
   return {
     tables: parts.flatMap(([, { tables }]) => tables),
     raw: Object.fromEntries(parts.map(([name, { raw }]) => [name, raw])),

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { type LocalNode, PlannedCluster } from '@quorate/cluster-tests'
 import { Elections } from './elections.ts'
 import { type ProcessorTime, processorTime } from './processor-time.ts'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { median, rounded, thousands } from './statistics.ts'
 
 /** One of the four figures of a round. */
@@ -33,7 +33,7 @@ const goals = {
   'all nodes started': { unit: 'ms', goal: 5000 },
 } as const
 
-export async function manyPartitions(rounds: number): Promise<Outcome> {
+export async function manyPartitions(rounds: number): Promise<BenchmarkResult> {
   const figures: Figure[] = []
   for (let round = 1; round <= rounds; round++) {
     const cluster = await PlannedCluster.start()
@@ -132,7 +132,7 @@ function print(round: number, figure: Figure): void {
   process.stderr.write(`${round}. ${name}: ${amount} ${unit}, ${cpu}${votes}\n`)
 }
 
-function summary(figures: readonly Figure[]): Table {
+function summary(figures: readonly Figure[]): ReportTable {
   const columns = ['', 'median', 'goal', 'each', 'CPU of all nodes', 'elections per partition']
   return {
     title: `${thousands(partitions)} partitions with 3 replicas`,

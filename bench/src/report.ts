@@ -2,9 +2,9 @@
 // Markdown, both with machine, versions, commit and command.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { type Machine, machine } from './machine.ts'
+import { type MachineDescription, machine } from './machine.ts'
 
-export interface Table {
+export interface ReportTable {
   readonly title: string
   readonly columns: readonly string[]
   readonly rows: readonly (readonly string[])[]
@@ -13,22 +13,22 @@ export interface Table {
 }
 
 /** What a benchmark hands over. */
-export interface Outcome {
-  readonly tables: readonly Table[]
+export interface BenchmarkResult {
+  readonly tables: readonly ReportTable[]
   /** Every single run. */
   readonly raw: Readonly<Record<string, unknown>>
   /** What ran where on the machine; default: the three nodes and the client of a real cluster. */
   readonly place?: string
 }
 
-export interface Report extends Outcome {
+export interface Report extends BenchmarkResult {
   readonly what: string
   readonly startedAt: string
   readonly command: string
-  readonly machine: Machine
+  readonly machine: MachineDescription
 }
 
-export function newReport(what: string, startedAt: Date, outcome: Outcome): Report {
+export function newReport(what: string, startedAt: Date, outcome: BenchmarkResult): Report {
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ')
   return { what, startedAt: startedAt.toISOString(), command, machine: machine(), ...outcome }
 }
@@ -48,7 +48,7 @@ export function defaultFile(what: string, startedAt: Date): string {
   return join(import.meta.dirname, '..', 'results', `${day}-${what}`)
 }
 
-export function tableText({ title, columns, rows, note }: Table): string {
+export function tableText({ title, columns, rows, note }: ReportTable): string {
   const widths = columns.map((name, column) =>
     Math.max(name.length, ...rows.map((row) => row[column]!.length)),
   )

@@ -3,7 +3,7 @@
 // Everything happens in this process, on one thread; what is counted is CPU time, as others may use
 // the machine.
 import { type Plan, planOfSeed, type RunResult, runPlan } from 'quorate/laboratory'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { median, rounded, thousands } from './statistics.ts'
 
 interface Run {
@@ -75,7 +75,7 @@ const cases: Readonly<Record<string, () => readonly Plan[]>> = {
     Array.from({ length: ordinaryPlans }, (_, number) => planOfSeed(number + 1)),
 }
 
-export function simulation(rounds: number): Promise<Outcome> {
+export function simulation(rounds: number): Promise<BenchmarkResult> {
   const runs: Run[] = []
   for (let round = 1; round <= rounds; round += 1) {
     for (const [name, plans] of Object.entries(cases)) {
@@ -119,7 +119,7 @@ function perCore({ simulatedSeconds, cpuSeconds }: Run): number {
   return simulatedSeconds / cpuSeconds
 }
 
-function summary(runs: readonly Run[]): Table {
+function summary(runs: readonly Run[]): ReportTable {
   return {
     title: 'Simulated time, all checks on',
     columns: [

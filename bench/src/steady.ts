@@ -3,7 +3,7 @@
 // its report, so that a run that was cut off goes on where it stopped.
 import { existsSync, readFileSync } from 'node:fs'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { rounded, thousands } from './statistics.ts'
 import { smallRetention } from './throughput.ts'
 import { whileNodesRun } from './while-nodes-run.ts'
@@ -13,7 +13,7 @@ export interface SteadyOptions {
   readonly minutes: number
   /** The report file. Slices that an earlier run wrote there count toward this run. */
   readonly reportFile: string
-  save(outcome: Outcome): void
+  save(outcome: BenchmarkResult): void
 }
 
 interface Slice {
@@ -34,7 +34,7 @@ const windowBatches = 16
 const part = 0.8
 const topicName = 'bench'
 
-export async function steady(options: SteadyOptions): Promise<Outcome> {
+export async function steady(options: SteadyOptions): Promise<BenchmarkResult> {
   const cluster = await PlannedCluster.start()
   try {
     return outcomeOf(await whileNodesRun(cluster, () => measured(cluster, options)))
@@ -93,15 +93,15 @@ async function elections(cluster: LocalCluster): Promise<number> {
 
 function slicesOf(reportFile: string): Slice[] {
   if (!existsSync(reportFile)) return []
-  const { raw } = JSON.parse(readFileSync(reportFile, 'utf8')) as Outcome
+  const { raw } = JSON.parse(readFileSync(reportFile, 'utf8')) as BenchmarkResult
   return [...((raw['slices'] as Slice[] | undefined) ?? [])]
 }
 
-function outcomeOf(slices: readonly Slice[]): Outcome {
+function outcomeOf(slices: readonly Slice[]): BenchmarkResult {
   return { tables: [summary(slices)], raw: { slices } }
 }
 
-function summary(slices: readonly Slice[]): Table {
+function summary(slices: readonly Slice[]): ReportTable {
   const sittings = [...new Set(slices.map(({ session: sitting }) => sitting))]
   return {
     title: 'Leaders under 80 % of the highest produce rate',

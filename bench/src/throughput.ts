@@ -5,7 +5,7 @@ import type { Client } from '@quorate/client'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
 import { LimitCluster } from './limit/limit-cluster.ts'
 import { ProfiledCluster } from './profile.ts'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { sendAsFastAsPossible, streamAsFastAsPossible } from './send-load.ts'
 import { median, rounded, thousands } from './statistics.ts'
 import { whileNodesRun } from './while-nodes-run.ts'
@@ -56,7 +56,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 }
 
-export async function throughput(options: ThroughputOptions): Promise<Outcome> {
+export async function throughput(options: ThroughputOptions): Promise<BenchmarkResult> {
   const profiled = options.profile ? await ProfiledCluster.start() : undefined
   const cluster: LocalCluster = profiled?.cluster ?? (await PlannedCluster.start())
   const limit = await LimitCluster.start(options.dataFolder)
@@ -121,7 +121,7 @@ function print({ name, round, limit, quorate, unit, errors }: Run): void {
   )
 }
 
-function summary(runs: readonly Run[]): Table {
+function summary(runs: readonly Run[]): ReportTable {
   const rows = Object.keys(cases).map((name) => {
     const own = runs.filter((run) => run.name === name)
     const ratios = own.map(({ limit, quorate }) => quorate / limit)

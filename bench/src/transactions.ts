@@ -2,7 +2,7 @@
 // time of a call. In each round the two take turns on the same partitions.
 import { type Producer, topic } from '@quorate/client'
 import { PlannedCluster } from '@quorate/cluster-tests'
-import type { Outcome, Table } from './report.ts'
+import type { BenchmarkResult, ReportTable } from './report.ts'
 import { median, rounded, thousands } from './statistics.ts'
 import { whileNodesRun } from './while-nodes-run.ts'
 
@@ -21,7 +21,7 @@ const recordsOfCall = 10
 const recordsInFlight = 2_000
 const widths = [1, 3]
 
-export async function transactions(rounds: number, seconds: number): Promise<Outcome> {
+export async function transactions(rounds: number, seconds: number): Promise<BenchmarkResult> {
   await using cluster = await PlannedCluster.start()
   const client = await cluster.connect()
   const runs: Run[] = []
@@ -101,7 +101,7 @@ async function medianTimes(calls: Pair<Call>, seconds: number): Promise<Pair<num
   return { plain: median(times.plain), transaction: median(times.transaction) }
 }
 
-function table(title: string, runs: readonly Run[], figure: 'perSecond' | 'p50Ms'): Table {
+function table(title: string, runs: readonly Run[], figure: 'perSecond' | 'p50Ms'): ReportTable {
   const text = figure === 'perSecond' ? thousands : rounded
   const rows = widths.map((width) => {
     const pairs = runs.filter(({ partitions }) => partitions === width).map((run) => run[figure])

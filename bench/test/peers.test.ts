@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { chartOf } from '../src/peers/chart/svg.ts'
 import { type Figures, type SystemResult, summary } from '../src/peers/figures.ts'
-import type { Topic } from '../src/peers/system.ts'
+import type { BenchmarkTopic } from '../src/peers/system.ts'
 import { measure } from '../src/peers/workload.ts'
 import type { Report } from '../src/report.ts'
 
@@ -40,7 +40,7 @@ test('the chart draws bars in proportion, says what each acknowledgement means, 
   expect(svg).not.toContain('limit')
 })
 
-test.each<[string, Partial<Topic>, string]>([
+test.each<[string, Partial<BenchmarkTopic>, string]>([
   ['fails a send', { send: () => Promise.reject(new Error('refused')) }, 'refused'],
   ['drops a record', { stored: async () => 0 }, 'but the topic holds 0'],
   ['delivers too few records', { drain: async (_records, handled) => handled() }, 'got 1 of'],

@@ -155,6 +155,7 @@ export {
   type DelayedRecord,
   delayedRecord,
   errorReply,
+  type ListedSchedule,
   listedSchedule,
   type SendRecord,
   type SendRequest,

@@ -17,7 +17,7 @@ export interface CutLog {
   readonly logStartIndex: number
 }
 
-export interface Cut {
+export interface BackupCut {
   readonly timeMs: number
   readonly level: number
   readonly plan: PublicPlan
@@ -39,7 +39,7 @@ export interface CutOptions {
   readonly pauseMs?: number | undefined
 }
 
-export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task<Cut> {
+export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task<BackupCut> {
   function* attempt(waitedMs: number): Task<CallResult<BackupCutReply>> {
     const body = {
       ...(partial && waitedMs >= electionMs && { partial }),
@@ -58,7 +58,7 @@ export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task
   return cutOf(yield* run.retry('no cut was possible', attempt, delayMs))
 }
 
-function cutOf({ timeMs, level, plan, topics }: BackupCutReply): Cut {
+function cutOf({ timeMs, level, plan, topics }: BackupCutReply): BackupCut {
   const logs: CutLog[] = []
   const leaderless: ShardId[] = []
   for (const [topicId, ...numbers] of topics) {

@@ -17,7 +17,7 @@ import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
-import { type Cut, type CutLog, type CutOptions, takeCut } from './cut.ts'
+import { type BackupCut, type CutLog, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
 import { LogCopy, retentionTriesMax } from './log-copy.ts'
 import { BackupRun, type BackupRunOptions, giveUpMs, incomplete, retryMs } from './run.ts'
@@ -34,7 +34,7 @@ export interface OnlineBackupOptions
   /** Called often, whenever the copy has got further. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
   /** Called with each valid cut. The last one is that of the backup. */
-  cutTaken?(cut: Cut): void
+  cutTaken?(cut: BackupCut): void
 }
 
 export interface BackupResult {
@@ -172,7 +172,7 @@ class OnlineBackup {
    * Copies logs up to the cut, and retries those that cannot be read for as long as any of them gets further. Returns
    * the unread logs if one of them was deleted, or if a partial backup can do without them.
    */
-  *#copyToCut(cut: Cut): Task<Unread[]> {
+  *#copyToCut(cut: BackupCut): Task<Unread[]> {
     let unread = yield* this.#copyAll(cut.logs)
     let stall = { missing: Number.POSITIVE_INFINITY, sinceMs: 0 }
     while (unread.length > 0) {
@@ -212,7 +212,11 @@ class OnlineBackup {
     return this.#copyOf(shard).writer.start.index > logStartIndex
   }
 
-  #finish(cut: Cut, whole: readonly CutLog[], short: ReadonlyMap<ShardKey, string>): BackupResult {
+  #finish(
+    cut: BackupCut,
+    whole: readonly CutLog[],
+    short: ReadonlyMap<ShardKey, string>,
+  ): BackupResult {
     // A follower may have supplied entries that the leader had not applied at the cut.
     for (const { shard, index } of whole) this.#copyOf(shard).writer.endAt(index)
     const logs = [...cut.logs.map(({ shard }) => shard), ...cut.leaderless]
@@ -225,7 +229,7 @@ class OnlineBackup {
     return this.#publish(cut, shards, short)
   }
 
-  #keepBestPrefixes({ plan }: Cut, partitions: readonly ShardId[]): void {
+  #keepBestPrefixes({ plan }: BackupCut, partitions: readonly ShardId[]): void {
     const { disk, folder } = this.#writer
     const shards = [this.#copyOf(metadataShard).writer.finish()]
     const { topics } = replayMetadata({ disk, folder, manifest: { plan, shards } }).state
@@ -238,7 +242,7 @@ class OnlineBackup {
   }
 
   #publish(
-    cut: Cut,
+    cut: BackupCut,
     shards: readonly BackupShard[],
     short: ReadonlyMap<ShardKey, string>,
   ): BackupResult {

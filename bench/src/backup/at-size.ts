@@ -3,7 +3,7 @@
 import { readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { createBackup, type Measured, measure } from './command.ts'
@@ -23,7 +23,7 @@ interface Increment {
 
 const mebibyte = 1024 ** 2
 
-export async function backupAtSize(bytes: number, dataFolder: string): Promise<Outcome> {
+export async function backupAtSize(bytes: number, dataFolder: string): Promise<BenchmarkResult> {
   const cluster = await PlannedCluster.start({ nodes: 1 })
   try {
     const raw = await whileNodesRun(cluster, () => measured(cluster, bytes, dataFolder))
@@ -84,7 +84,7 @@ function sizeOfTree(folder: string): number {
   return names.reduce((sum, name) => sum + statSync(join(folder, name)).size, 0)
 }
 
-function stepTable(steps: readonly Step[]): Table {
+function stepTable(steps: readonly Step[]): ReportTable {
   return {
     title: 'Backup and restore of one node, without a rate limit',
     columns: ['step', 'MiB', 'seconds', 'MiB/s', 'peak memory in MiB'],
@@ -99,7 +99,7 @@ function stepTable(steps: readonly Step[]): Table {
   }
 }
 
-function incrementTable(increments: readonly Increment[]): Table {
+function incrementTable(increments: readonly Increment[]): ReportTable {
   return {
     title: 'A second backup after 1% more records',
     columns: ['MiB in all', 'bytes added', 'bytes read', 'ratio', 'seconds'],

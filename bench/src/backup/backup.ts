@@ -1,7 +1,7 @@
 // The backup benchmark. Its part `load` measures what a backup costs producers, and its part `size` measures the rates
 // and the memory of the commands.
 import { chosen } from '../chosen.ts'
-import type { Outcome } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
 import { backupUnderLoad } from './under-load.ts'
 
@@ -17,10 +17,10 @@ export interface BackupOptions {
 /** A backup of this size takes a few seconds at the default rate, so that many rounds fit into a run. */
 const underLoadBytesMax = 256 * 1024 ** 2
 
-export async function backup(options: BackupOptions): Promise<Outcome> {
+export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
   const bytes = options.gibibytes * 1024 ** 3
   const storedBytes = Math.min(bytes, underLoadBytesMax)
-  const outcomes: Outcome[] = []
+  const outcomes: BenchmarkResult[] = []
   for (const part of chosen('part', ['load', 'size'], options.parts)) {
     outcomes.push(
       part === 'load'

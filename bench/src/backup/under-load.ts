@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, topic } from '@quorate/client'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import {
   median,
   medianInterval,
@@ -46,7 +46,7 @@ const value = new Uint8Array(1024).fill(0x78)
 const inFlightMax = 2000
 const loadTopic = topic('load', { codec: 'bytes' })
 
-export async function backupUnderLoad(options: UnderLoadOptions): Promise<Outcome> {
+export async function backupUnderLoad(options: UnderLoadOptions): Promise<BenchmarkResult> {
   const cluster = await PlannedCluster.start()
   try {
     const pairs = await whileNodesRun(cluster, () => measured(cluster, options))
@@ -133,7 +133,7 @@ async function turn(
   return { seconds, perSecond: rate, failed, p99Ms: percentiles(latencies).p99Ms }
 }
 
-function summary(pairs: readonly Pair[], rate: string | undefined): Table {
+function summary(pairs: readonly Pair[], rate: string | undefined): ReportTable {
   const rows = [...Map.groupBy(pairs, ({ load }) => load)].map(([load, own]) => {
     const middle = (of: (pair: Pair) => number): number => median(own.map(of))
     const ratios = own.map(({ during, without }) => during.perSecond / without.perSecond)

@@ -1,14 +1,14 @@
 // Measures the memory that the leader of one partition needs for each delayed record and each idempotency key.
 import { type SendOptions, topic } from '@quorate/client'
 import { memoryArguments, memoryInUse, PlannedCluster } from '@quorate/cluster-tests'
-import type { Outcome } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { rounded, thousands } from '../statistics.ts'
 import { scattered, sendAll, value } from './sends.ts'
 
 const bench = topic('bench', { codec: 'bytes' })
 const dayMs = 86_400_000
 
-export async function delay(records: number): Promise<Outcome> {
+export async function delay(records: number): Promise<BenchmarkResult> {
   const firstMs = Date.now() + dayMs
   const delayed = await remembered('delayed', records, (record) => ({
     delay: new Date(firstMs + scattered(record, records)),

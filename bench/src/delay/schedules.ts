@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type ScheduleOptions, topic } from '@quorate/client'
 import { PlannedCluster } from '@quorate/cluster-tests'
 import { cpuSeconds, pidsOf } from '../process-usage.ts'
-import type { Outcome } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { sendAll, value } from './sends.ts'
@@ -25,7 +25,7 @@ function scheduleOf(number: number): ScheduleOptions {
   return { timer, cron, timeZone: timeZones[Math.floor(index / minutesPerDay) % timeZones.length]! }
 }
 
-export async function schedules(count: number, seconds: number): Promise<Outcome> {
+export async function schedules(count: number, seconds: number): Promise<BenchmarkResult> {
   await using empty = await PlannedCluster.start()
   await using loaded = await PlannedCluster.start()
   const clients = [await empty.connect(), await loaded.connect()] as const

@@ -8,7 +8,7 @@ import {
   memoryInUse,
   PlannedCluster,
 } from '@quorate/cluster-tests'
-import type { Outcome } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { scattered, sendAll, value } from './sends.ts'
@@ -28,7 +28,7 @@ const cacheValue = new Uint8Array(4096)
 const memoryReadings = 2
 const readingPauseMs = 1000
 
-export async function timers(count: number): Promise<Outcome> {
+export async function timers(count: number): Promise<BenchmarkResult> {
   await using cluster = await PlannedCluster.start({ runtimeArguments: memoryArguments })
   const { plainPerSecond, steps } = await whileNodesRun(cluster, () => measure(cluster, count))
   // A clean stop would write checkpoints that nobody reads.

@@ -1,10 +1,10 @@
 // `npm run bench -- growth`: checks that cost grows no faster than the work. It runs each workload at its usual size
 // and at ten times that, alternately on one warm cluster, and compares the costs per unit of work.
 import { chosen } from '../chosen.ts'
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { median, rounded, thousands } from '../statistics.ts'
 import { Meter, startMeteredCluster } from './meter.ts'
-import { type Run, type Workload, workloads } from './workloads.ts'
+import { type GrowthRun, type GrowthWorkload, workloads } from './workloads.ts'
 
 type Part = keyof typeof workloads
 
@@ -23,7 +23,7 @@ interface Sample {
   readonly costs: Readonly<Record<string, number>>
 }
 
-export async function growth(options: GrowthOptions): Promise<Outcome> {
+export async function growth(options: GrowthOptions): Promise<BenchmarkResult> {
   const parts = chosen('part', Object.keys(workloads) as Part[], options.parts)
   const sizesOf = (part: Part): number[] => [options.sizes[part] / 10, options.sizes[part]]
   const odd = parts.find((part) => !sizesOf(part).every(Number.isInteger))
@@ -62,13 +62,13 @@ export async function growth(options: GrowthOptions): Promise<Outcome> {
   return { tables: parts.map((part) => tableOf(part, sizesOf(part), samples)), raw: { samples } }
 }
 
-async function createAndUse(workload: Workload, run: Run): Promise<void> {
+async function createAndUse(workload: GrowthWorkload, run: GrowthRun): Promise<void> {
   const use = await workload.create(run)
   await use()
 }
 
 /** Measures the time from the start of a killed node until it is ready. */
-async function createAndRestart(workload: Workload, run: Run): Promise<void> {
+async function createAndRestart(workload: GrowthWorkload, run: GrowthRun): Promise<void> {
   const { cluster, meter, size } = run
   await workload.create(run)
   // The costs of creating do not count here, because a node may be cold by now.
@@ -78,7 +78,7 @@ async function createAndRestart(workload: Workload, run: Run): Promise<void> {
   await meter.time(`${workload.storedUnit} to restart a node`, size, () => cluster.restart(node.id))
 }
 
-function tableOf(part: Part, sizes: readonly number[], all: readonly Sample[]): Table {
+function tableOf(part: Part, sizes: readonly number[], all: readonly Sample[]): ReportTable {
   const samples = all.filter((sample) => sample.part === part)
   const titles = new Set(samples.flatMap(({ costs }) => Object.keys(costs)))
   const medianAt = (title: string, size: number): number =>

@@ -5,7 +5,7 @@ import type { PlannedCluster } from '@quorate/cluster-tests'
 import { drain, sendKeyed } from '../keyed-load.ts'
 import type { Meter } from './meter.ts'
 
-export interface Run {
+export interface GrowthRun {
   readonly cluster: PlannedCluster
   readonly client: Client
   readonly meter: Meter
@@ -14,9 +14,9 @@ export interface Run {
   readonly name: string
 }
 
-export interface Workload {
+export interface GrowthWorkload {
   /** Creates the units. */
-  create(run: Run): Promise<Use>
+  create(run: GrowthRun): Promise<Use>
   /** The name of a unit, for workloads whose units are stored and so can slow down a restart. */
   readonly storedUnit?: string
 }
@@ -31,7 +31,7 @@ const value = new Uint8Array(1024).fill(0x78)
 const bytesTopic = (name: string) => topic(name, { codec: 'bytes' })
 const keyed = (records: number) => ({ records, bytes: value.length, keyOf: String })
 
-async function partitions({ client, meter, size, name }: Run): Promise<Use> {
+async function partitions({ client, meter, size, name }: GrowthRun): Promise<Use> {
   const places = Array.from({ length: size }, (_, index) => ({
     target: bytesTopic(`${name}-${Math.floor(index / partitionsPerTopic)}`),
     partition: index % partitionsPerTopic,
@@ -60,7 +60,7 @@ async function partitions({ client, meter, size, name }: Run): Promise<Use> {
   }
 }
 
-async function connections({ cluster, client, meter, size, name }: Run): Promise<Use> {
+async function connections({ cluster, client, meter, size, name }: GrowthRun): Promise<Use> {
   await client.admin.createTopic(name, { partitions: 3 })
   const clients: Client[] = []
   const producers: ReturnType<Client['producer']>[] = []
@@ -79,7 +79,7 @@ async function connections({ cluster, client, meter, size, name }: Run): Promise
   }
 }
 
-async function groups({ cluster, client, meter, size, name }: Run): Promise<Use> {
+async function groups({ cluster, client, meter, size, name }: GrowthRun): Promise<Use> {
   const records = 500
   await client.admin.createTopic(name, { partitions: partitionsPerTopic })
   const members = await cluster.connect()
@@ -104,7 +104,7 @@ async function groups({ cluster, client, meter, size, name }: Run): Promise<Use>
   }
 }
 
-async function backlog({ client, meter, size, name }: Run): Promise<Use> {
+async function backlog({ client, meter, size, name }: GrowthRun): Promise<Use> {
   await client.admin.createTopic(name, { partitions: 6 })
   await meter.cpu('record sent', size, () => sendKeyed(client, name, keyed(size)))
   return async () => {
@@ -119,7 +119,7 @@ export const workloads = {
   connections: { create: connections },
   groups: { create: groups },
   backlog: { create: backlog, storedUnit: 'stored record' },
-} as const satisfies Record<string, Workload>
+} as const satisfies Record<string, GrowthWorkload>
 
 /** Calls `work` for each index below `count`, with at most `concurrency` calls in flight. */
 async function concurrently(

@@ -1,6 +1,6 @@
 // `npm run bench -- large-cluster`: takes a simulated cluster through the steps of cluster.ts, and reports what each
 // step costs. Compare two sizes to see which costs grow faster than the cluster.
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { thousands } from '../statistics.ts'
 import { type ClusterCounts, type ClusterSize, LargeCluster } from './cluster.ts'
 
@@ -19,7 +19,7 @@ const steps: Readonly<Record<string, (cluster: LargeCluster) => void>> = {
   'restart the node': (cluster) => cluster.restartNode(),
 }
 
-export function largeCluster(size: ClusterSize): Outcome {
+export function largeCluster(size: ClusterSize): BenchmarkResult {
   if (!Number.isInteger(size.nodes) || size.nodes < 3 || !Number.isInteger(size.partitions)) {
     throw new Error('--nodes and --partitions must be whole numbers, with at least 3 nodes.')
   }
@@ -56,7 +56,7 @@ function measured(
   }
 }
 
-function tableOf({ nodes, partitions }: ClusterSize, costs: readonly StepCost[]): Table {
+function tableOf({ nodes, partitions }: ClusterSize, costs: readonly StepCost[]): ReportTable {
   return {
     title: `${nodes} simulated nodes with ${thousands(partitions)} partitions of 3 replicas`,
     columns: ['step', 'simulated ms', 'elections', 'frames', 'bytes', 'events', 'CPU s'],

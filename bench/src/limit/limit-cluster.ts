@@ -9,7 +9,7 @@ import { disownProcess, ownProcess } from 'quorate/laboratory'
 
 const nodePath = join(import.meta.dirname, './limit-node.ts')
 
-export interface Throughput {
+export interface LimitThroughput {
   readonly frames: number
   readonly bytes: number
   readonly seconds: number
@@ -72,7 +72,7 @@ export class LimitCluster {
   }
 
   /** Keeps `window` frames of `bytes` in flight for `seconds`. */
-  async throughput(bytes: number, window: number, seconds: number): Promise<Throughput> {
+  async throughput(bytes: number, window: number, seconds: number): Promise<LimitThroughput> {
     const payload = Buffer.alloc(bytes, 7)
     const start = performance.now()
     const first = this.#acked

@@ -7,10 +7,10 @@ import { PlannedCluster, startNats } from '@quorate/cluster-tests'
 import type { NatsCluster } from '@quorate/laboratory/self-test/processes/nats-cluster'
 import { chosen } from '../chosen.ts'
 import { pidsOf } from '../process-usage.ts'
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { compare, type PeersOptions } from './peers.ts'
 import { killServers } from './processes.ts'
-import { partitions, type System, type Topic } from './system.ts'
+import { type BenchmarkTopic, partitions, type System } from './system.ts'
 import { checkNatsServer, jetStream, jetStreamVersions, openStream } from './systems/jetstream.ts'
 import { openTopic, ownVersion, quorate } from './systems/quorate.ts'
 
@@ -21,7 +21,7 @@ export interface Disturbances {
   slowConsumers: number
 }
 
-export async function fabric(options: PeersOptions): Promise<Outcome> {
+export async function fabric(options: PeersOptions): Promise<BenchmarkResult> {
   const names = chosen('system', ['fabric', 'direct', 'jetstream'], options.systems)
   checkNatsServer()
   if (names.includes('jetstream')) jetStream.checkInstalled?.()
@@ -58,7 +58,7 @@ async function openCounted(
   nats: NatsCluster,
   name: string,
   total: Disturbances,
-): Promise<Topic> {
+): Promise<BenchmarkTopic> {
   const connection = await connectNats({ servers: nats.urls[0]!, noAsyncTraces: true })
   const topic = await connect(connection)
     .then(async (client) => {
@@ -125,7 +125,7 @@ function jetStreamOn(nats: NatsCluster): System {
   return { ...jetStream, start }
 }
 
-function disturbancesTable({ turns, elections, slowConsumers }: Disturbances): Table {
+function disturbancesTable({ turns, elections, slowConsumers }: Disturbances): ReportTable {
   return {
     title: 'Disturbances under load over the fabric',
     columns: ['turns', 'elections', 'slow consumers'],

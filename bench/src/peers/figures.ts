@@ -1,5 +1,5 @@
 // Names the figures of the `peers` benchmark, and summarizes the rounds as medians, ranges and ratios.
-import type { Table } from '../report.ts'
+import type { ReportTable } from '../report.ts'
 import { median, rounded, thousands } from '../statistics.ts'
 import type { Description } from './system.ts'
 
@@ -58,19 +58,19 @@ export function figureText(value: number): string {
   return value >= 100 ? thousands(value) : rounded(value, value >= 10 ? 1 : 2)
 }
 
-export function summary(systems: readonly SystemResult[]): Table[] {
+export function summary(systems: readonly SystemResult[]): ReportTable[] {
   // The other systems that ratios refer to are JetStream, the baseline program and other checkouts.
   const references = systems.filter(({ name, charted }) => name === 'jetstream' || !charted)
   const figures = (Object.keys(figureTitles) as Figure[]).map((figure) =>
     figureTable(figure, systems, references),
   )
-  const failures: Table = {
+  const failures: ReportTable = {
     title: 'Failures',
     columns: ['system', 'error'],
     rows: systems.flatMap(({ label, failure }) => (failure ? [[label, failure]] : [])),
     note: 'A system takes no further part after an error, and the failed round gives no figures.',
   }
-  const meanings: Table = {
+  const meanings: ReportTable = {
     title: 'What an acknowledgement means',
     columns: ['system', 'versions', 'to a producer', 'from a consumer'],
     rows: systems.map((each) => [each.label, each.versions, each.sendAck, each.consumerAck]),
@@ -83,7 +83,7 @@ function figureTable(
   figure: Figure,
   systems: readonly SystemResult[],
   allReferences: readonly SystemResult[],
-): Table {
+): ReportTable {
   const [title, unit] = figureTitles[figure]
   const measured = systems.filter((system) => spreadOf(system, figure))
   const references = allReferences.filter((system) => measured.includes(system))

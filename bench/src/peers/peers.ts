@@ -7,15 +7,15 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { chosen } from '../chosen.ts'
 import { cpuSeconds, signalAll } from '../process-usage.ts'
-import type { Outcome } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { type Figures, figureText, type SystemResult, summary } from './figures.ts'
-import type { Servers, System, Topic } from './system.ts'
+import type { BenchmarkTopic, BrokerServers, System } from './system.ts'
 import { bullMq } from './systems/bullmq.ts'
 import { jetStream } from './systems/jetstream.ts'
 import { kafka } from './systems/kafka.ts'
 import { limitProgram } from './systems/limit.ts'
 import { quorate, quorateCheckout } from './systems/quorate.ts'
-import { allParts, measure, type Part, sendUntilWarm, writeGap } from './workload.ts'
+import { allParts, measure, sendUntilWarm, type WorkloadPart, writeGap } from './workload.ts'
 
 export interface PeersOptions {
   readonly rounds: number
@@ -35,7 +35,7 @@ interface Entrant {
   readonly system: System
   readonly result: SystemResult
   /** The paused servers. It is undefined before they start and after they stop. */
-  servers?: Servers | undefined
+  servers?: BrokerServers | undefined
   readonly folder: string
   /** The time after which a turn counts as stuck. */
   readonly turnSecondsMax: number
@@ -45,7 +45,7 @@ interface Entrant {
 
 const knownSystems = [quorate, jetStream, kafka(false), kafka(true), bullMq, limitProgram]
 
-export async function peers(options: PeersOptions): Promise<Outcome> {
+export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
   return compare(chosenSystems(options), options)
 }
 
@@ -53,7 +53,7 @@ export async function peers(options: PeersOptions): Promise<Outcome> {
 export async function compare(
   compared: readonly System[],
   options: PeersOptions,
-): Promise<Outcome> {
+): Promise<BenchmarkResult> {
   const parts = chosen('part', allParts, options.parts)
   const entrants = compared.map(
     (system): Entrant => ({
@@ -71,7 +71,8 @@ export async function compare(
     for (const entrant of entrants) await warmUp(entrant, measured, options)
     for (let round = 0; round < rounds && measured.length > 0; round += 1) {
       for (const entrant of rotated(entrants, round)) {
-        const work = (topic: Topic, pids: number[]) => measure(topic, pids, measured, seconds)
+        const work = (topic: BenchmarkTopic, pids: number[]) =>
+          measure(topic, pids, measured, seconds)
         record(entrant, round, await turn(entrant, work, seconds))
       }
     }
@@ -79,7 +80,7 @@ export async function compare(
     for (let round = 0; round < kills; round += 1) {
       for (const entrant of rotated(entrants, round)) {
         const single = entrant.system.single === true
-        const work = async (topic: Topic): Promise<Figures> =>
+        const work = async (topic: BenchmarkTopic): Promise<Figures> =>
           topic.leader ? { gap: await writeGap(topic, single) } : {}
         record(entrant, round, await turn(entrant, work, seconds))
       }
@@ -114,7 +115,11 @@ function rotated(entrants: readonly Entrant[], round: number): Entrant[] {
 }
 
 /** Starts the servers, warms them up with lone sends, and repeats a short form of the workload for the warm-up time. */
-async function warmUp(entrant: Entrant, parts: Part[], options: PeersOptions): Promise<void> {
+async function warmUp(
+  entrant: Entrant,
+  parts: WorkloadPart[],
+  options: PeersOptions,
+): Promise<void> {
   mkdirSync(entrant.folder)
   const servers = await entrant.system.start(entrant.folder)
   entrant.servers = servers
@@ -135,7 +140,7 @@ async function warmUp(entrant: Entrant, parts: Part[], options: PeersOptions): P
 /** Gives a system the machine and a new topic. Its servers get up to half of `seconds` to come to rest. */
 function turn(
   entrant: Entrant,
-  work: (topic: Topic, pids: number[]) => Promise<Figures>,
+  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Figures>,
   seconds: number,
 ): Promise<Figures | undefined> {
   return awake(entrant, async (servers) => {
@@ -151,7 +156,7 @@ function turn(
 /** Lets the servers run during `work`. If it fails, the report gets the error and the servers stop for good. */
 async function awake<Result>(
   entrant: Entrant,
-  work: (servers: Servers) => Promise<Result>,
+  work: (servers: BrokerServers) => Promise<Result>,
 ): Promise<Result | undefined> {
   const { servers } = entrant
   if (servers === undefined) return undefined
@@ -173,7 +178,7 @@ async function awake<Result>(
 
 async function withTopic<Result>(
   entrant: Entrant,
-  work: (topic: Topic, pids: number[]) => Promise<Result>,
+  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Result>,
 ): Promise<Result> {
   const servers = entrant.servers!
   entrant.topics += 1

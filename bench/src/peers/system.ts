@@ -22,19 +22,19 @@ export interface System extends Description {
   /** Throws an error that names the command to run if a program or a library is missing. */
   checkInstalled?(): void
   /** Starts the servers, with all their files below `folder`. */
-  start(folder: string): Promise<Servers>
+  start(folder: string): Promise<BrokerServers>
 }
 
-export interface Servers {
+export interface BrokerServers {
   /** The versions of the server and of the client library. */
   readonly versions: string
   pids(): number[]
   /** Connects a client and creates an empty topic. It resolves when all replicas are ready. */
-  open(name: string): Promise<Topic>
+  open(name: string): Promise<BenchmarkTopic>
   stop(): Promise<void>
 }
 
-export interface Topic {
+export interface BenchmarkTopic {
   /** Sends one record, and resolves with its acknowledgement. */
   send(): Promise<unknown>
   /** Replaces `send` at fixed rates, for a client that needs other settings for low latency. */
@@ -47,12 +47,12 @@ export interface Topic {
    */
   drain?(records: number, handled: () => void): Promise<void>
   /** Finds the leader of one partition. */
-  leader?(): Promise<Leader>
+  leader?(): Promise<KillableLeader>
   /** Deletes the topic and closes the client. */
   close(): Promise<void>
 }
 
-export interface Leader {
+export interface KillableLeader {
   /** Sends one record to the partition that this server leads. */
   send(): Promise<unknown>
   /** Ends the server with SIGKILL. */

@@ -5,10 +5,10 @@ import { waitUntil } from '@quorate/cluster-tests'
 import { cpuSeconds, peakResidentBytes } from '../process-usage.ts'
 import { newHistogram, type Percentiles, percentiles } from '../statistics.ts'
 import type { Figures } from './figures.ts'
-import type { Topic } from './system.ts'
+import type { BenchmarkTopic } from './system.ts'
 
 export const allParts = ['latency', 'load', 'drain', 'kill'] as const
-export type Part = (typeof allParts)[number]
+export type WorkloadPart = (typeof allParts)[number]
 
 const inFlight = 2000
 const rates = [200, 1000] as const
@@ -17,9 +17,9 @@ const timerSlackMs = 2
 
 /** Runs the parts other than `kill` on an empty topic. Each run at a fixed rate lasts `seconds`. */
 export async function measure(
-  topic: Topic,
+  topic: BenchmarkTopic,
   pids: readonly number[],
-  parts: readonly Part[],
+  parts: readonly WorkloadPart[],
   seconds: number,
 ): Promise<Figures> {
   const figures: Figures = {}
@@ -68,7 +68,7 @@ export async function measure(
  * 24 periods. A just-in-time compiler needs many calls and spare CPU time, and a heavy load gives it neither.
  */
 export async function sendUntilWarm(
-  topic: Topic,
+  topic: BenchmarkTopic,
   pids: readonly number[],
   periodSeconds: number,
 ): Promise<void> {
@@ -91,7 +91,7 @@ export async function sendUntilWarm(
  * Kills a leader while it gets 200 sends a second, and returns the longest time in milliseconds between two
  * acknowledgements. Sends may fail meanwhile, but the topic must hold as many records as were acknowledged.
  */
-export async function writeGap(topic: Topic, single: boolean): Promise<number> {
+export async function writeGap(topic: BenchmarkTopic, single: boolean): Promise<number> {
   const leader = await topic.leader!()
   let acknowledged = 0
   let lastAckMs = 0
@@ -127,7 +127,11 @@ export async function writeGap(topic: Topic, single: boolean): Promise<number> {
  * `timerSlackMs` after the scheduled time if the call is later than that. A stalled client therefore cannot hide a
  * delay, while the timer's own error, which is as large as the latencies, stays out.
  */
-async function sendAtRate(topic: Topic, perSecond: number, seconds: number): Promise<Percentiles> {
+async function sendAtRate(
+  topic: BenchmarkTopic,
+  perSecond: number,
+  seconds: number,
+): Promise<Percentiles> {
   const send = topic.sendPromptly ?? topic.send
   const histogram = newHistogram()
   const failures: unknown[] = []
@@ -148,7 +152,7 @@ async function sendAtRate(topic: Topic, perSecond: number, seconds: number): Pro
 }
 
 /** Keeps `inFlight` sends outstanding for `seconds`, waits for the last ones, and returns their number. */
-async function sendUnderLoad(topic: Topic, seconds: number): Promise<number> {
+async function sendUnderLoad(topic: BenchmarkTopic, seconds: number): Promise<number> {
   const untilMs = performance.now() + 1000 * seconds
   let records = 0
   const sendInTurn = async (): Promise<void> => {
@@ -162,7 +166,7 @@ async function sendUnderLoad(topic: Topic, seconds: number): Promise<number> {
 }
 
 /** Returns records per second. The time starts with the first delivery, so it leaves out joining the group. */
-async function drain(topic: Topic, records: number): Promise<number> {
+async function drain(topic: BenchmarkTopic, records: number): Promise<number> {
   let startMs = 0
   let handled = 0
   await topic.drain!(records, () => {

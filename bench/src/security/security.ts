@@ -3,7 +3,7 @@
 import { type Client, topic } from '@quorate/client'
 import { cpuSeconds, pidsOf } from '../process-usage.ts'
 import { processorTime } from '../processor-time.ts'
-import type { Outcome, Table } from '../report.ts'
+import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { sendAsFastAsPossible } from '../send-load.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
@@ -71,7 +71,7 @@ const measures: Readonly<Record<string, (run: Run) => number>> = {
 /** The shares of the whole duration. Rights get the most, because their cost is the hardest to tell from noise. */
 const shares = { warmUp: 0.1, tls: 0.2, rights: 0.7 }
 
-export async function security({ minutes, seconds }: SecurityOptions): Promise<Outcome> {
+export async function security({ minutes, seconds }: SecurityOptions): Promise<BenchmarkResult> {
   const msOf = (part: keyof typeof shares): number => shares[part] * minutes * 60_000
   await using plain = await SecuredCluster.start({ tls: false })
   const open = { nodes: plain, locked: false, tls: false }
@@ -163,7 +163,11 @@ function batches(bytes: number, window: number): Workload {
   }
 }
 
-function table(title: string, securedName: string, { rounds, othersPercent }: Comparison): Table {
+function table(
+  title: string,
+  securedName: string,
+  { rounds, othersPercent }: Comparison,
+): ReportTable {
   const figure = (value: number): string => (value < 1000 ? rounded(value) : thousands(value))
   const rows = Object.keys(workloads).flatMap((workload) =>
     Object.entries(measures).map(([unit, measure]) => {

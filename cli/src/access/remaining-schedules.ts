@@ -3,9 +3,10 @@
 
 import { counted } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
+import type { ListedSchedule } from '@quorate/protocol/private'
 import { type ClientOptions, targetFlags } from '../common/connection.ts'
 import { table } from '../common/output.ts'
-import { type ListedSchedule, scheduleRow } from '../common/schedules.ts'
+import { scheduleRow } from '../common/schedules.ts'
 
 const shownMax = 20
 

@@ -1,11 +1,9 @@
 // Lists and formats schedules for the commands that show them.
 import type { Client } from '@quorate/client'
 import { durationText } from '@quorate/node/text/units'
-import { callOperation, type ReplyOf } from '@quorate/protocol/private'
+import { callOperation, type ListedSchedule } from '@quorate/protocol/private'
 import type { OutputRow } from './output.ts'
 import { printable, timeText } from './text.ts'
-
-export type ListedSchedule = ReplyOf<'schedule-list'>['schedules'][number]
 
 /** Returns the schedules of all pages, by topic and name. `timeout` applies to each page. */
 export async function listSchedules(

@@ -4,7 +4,7 @@
 
 import type { Respond } from '../api/request.ts'
 import type { MetadataLog } from '../handlers/common/context.ts'
-import { type MetadataChange, withRequestId } from '../handlers/common/metadata.ts'
+import { type MetadataProposal, withRequestId } from '../handlers/common/metadata.ts'
 import { limits } from '../limits/limits.ts'
 import type { ProposalResult } from '../metadata/metadata-message.ts'
 import type { ReplicasNow } from '../replication/places.ts'
@@ -101,7 +101,7 @@ export class Registrar {
   }
 
   /** Proposes a change until it is answered. All attempts share one request id, so the change is applied only once. */
-  #tell(change: MetadataChange, committed?: (index: number) => void): void {
+  #tell(change: MetadataProposal, committed?: (index: number) => void): void {
     const request = withRequestId(this.#parts.open.context(), change)
     this.#untilAnswered<ProposalResult>(
       (log, deadlineMs, done) => log.propose(request, deadlineMs, done),

@@ -2,8 +2,8 @@
 
 import { remainingText } from '@quorate/cli/access/remaining-schedules'
 import type { ClientOptions } from '@quorate/cli/common/connection'
-import type { ListedSchedule } from '@quorate/cli/common/schedules'
 import { chunksOf, encodeBundle, encodeWriteRequest } from '@quorate/protocol'
+import type { ListedSchedule } from '@quorate/protocol/private'
 import { noProducer } from '@quorate/protocol/private'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'

@@ -7,7 +7,7 @@ import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
 import { killServers, newServer, startServer } from '../processes.ts'
-import { countdown, recordValue, type System, type Topic } from '../system.ts'
+import { type BenchmarkTopic, countdown, recordValue, type System } from '../system.ts'
 
 interface Closable extends EventEmitter {
   close(): Promise<void>
@@ -57,7 +57,7 @@ export const bullMq: System = {
   },
 }
 
-async function open(server: LocalNode, port: number, name: string): Promise<Topic> {
+async function open(server: LocalNode, port: number, name: string): Promise<BenchmarkTopic> {
   const { Queue, Worker } = library<Library>('bullmq')
   // BullMQ waits at least a second before it reconnects, which would hide how long Redis takes to restart.
   const connection = {

@@ -14,7 +14,7 @@ import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { pidsOf } from '../../process-usage.ts'
 import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
 import { killServers, newServer, startServer } from '../processes.ts'
-import { countdown, partitions, recordValue, type System, type Topic } from '../system.ts'
+import { type BenchmarkTopic, countdown, partitions, recordValue, type System } from '../system.ts'
 
 interface Replicated {
   readonly cluster: { readonly leader?: string; readonly replicas: { readonly current: boolean }[] }
@@ -104,7 +104,10 @@ export async function startJetStreamServers(
   return servers
 }
 
-export async function openStream(servers: readonly LocalNode[], name: string): Promise<Topic> {
+export async function openStream(
+  servers: readonly LocalNode[],
+  name: string,
+): Promise<BenchmarkTopic> {
   const { jetstream, jetstreamManager } = library<Library>(libraryName)
   const connections: NatsConnection[] = []
   const connectTo = async (id: string | undefined): Promise<NatsConnection> => {

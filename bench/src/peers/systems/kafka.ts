@@ -17,12 +17,12 @@ import {
 } from '../installed.ts'
 import { killServers, newServer, startServer } from '../processes.ts'
 import {
+  type BenchmarkTopic,
   countdown,
-  type Leader,
+  type KillableLeader,
   partitions,
   recordValue,
   type System,
-  type Topic,
 } from '../system.ts'
 
 interface Connection {
@@ -151,7 +151,11 @@ async function startBrokers(folder: string): Promise<LocalNode[]> {
   return servers
 }
 
-async function open(servers: readonly LocalNode[], topic: string, flush: boolean): Promise<Topic> {
+async function open(
+  servers: readonly LocalNode[],
+  topic: string,
+  flush: boolean,
+): Promise<BenchmarkTopic> {
   const brokers = servers.map(({ address }) => address)
   const client = new (library<Library>(libraryName).KafkaJS.Kafka)({
     kafkaJS: { brokers, logLevel: 0 },
@@ -175,7 +179,7 @@ async function open(servers: readonly LocalNode[], topic: string, flush: boolean
   const first = await ends()
   const total = (offsets: { high: string }[]) =>
     offsets.reduce((sum, { high }) => sum + Number(high), 0)
-  const leader = async (): Promise<Leader> => {
+  const leader = async (): Promise<KillableLeader> => {
     const server = servers[leaders[0]!]!
     const send = () => prompt.send({ topic, messages: [{ value: recordValue, partition: 0 }] })
     return { send, kill: () => server.kill(), restart: () => startServer(server) }

@@ -10,12 +10,12 @@ import { machine } from '../../machine.ts'
 import { pidsOf } from '../../process-usage.ts'
 import { killServers } from '../processes.ts'
 import {
+  type BenchmarkTopic,
+  type BrokerServers,
   countdown,
   partitions,
   recordValue,
-  type Servers,
   type System,
-  type Topic,
 } from '../system.ts'
 
 type Library = typeof ownLibrary
@@ -41,7 +41,7 @@ export function ownVersion(): string {
 /** Takes the value of `--checkout`, which is `NAME=DIR`. */
 export function quorateCheckout(given: string): System {
   const { name, root, script } = parseCheckout(given)
-  const start = async (folder: string): Promise<Servers> => {
+  const start = async (folder: string): Promise<BrokerServers> => {
     const library: Library = await import(pathToFileURL(join(root, 'client/src/index.ts')).href)
     const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
     return serversOf(await PlannedCluster.start({ folder, script }), library, version)
@@ -49,7 +49,7 @@ export function quorateCheckout(given: string): System {
   return { ...quorate, name, label: name, charted: false, start }
 }
 
-function serversOf(cluster: PlannedCluster, library: Library, versions: string): Servers {
+function serversOf(cluster: PlannedCluster, library: Library, versions: string): BrokerServers {
   return {
     versions,
     pids: () => pidsOf(cluster.nodes),
@@ -64,7 +64,7 @@ export async function openTopic(
   client: ownLibrary.Client,
   name: string,
   library: Library = ownLibrary,
-): Promise<Topic> {
+): Promise<BenchmarkTopic> {
   const describe = () => client.admin.describeTopic(name)
   await client.admin.createTopic(name, { partitions, replicas: 3 })
   const isReady = async () => differences(await describe(), 3).length === 0

@@ -65,7 +65,7 @@ function tailPauseMs({ ended, next = '', records }: ReplyOf<'read'>): number {
 /** How long a stream waits after a retriable error, and how long a browser should wait before it reconnects. */
 const retryMs = 1000
 
-export interface StreamOptions {
+export interface EventStreamOptions {
   readonly heartbeatMs: number
   /** Runs one operation. It rejects as soon as the stream's login ends. */
   call(invocation: Invocation): Promise<unknown>
@@ -80,7 +80,7 @@ export interface StreamOptions {
 export async function openStream(
   exchange: Exchange,
   invocation: Invocation,
-  options: StreamOptions,
+  options: EventStreamOptions,
 ): Promise<void> {
   const { incoming, outgoing } = exchange
   const feed = feeds[invocation.verb] as Feed<Verb>
@@ -113,11 +113,16 @@ export function retryAnswer({ incoming }: Exchange, error: QuorateError): ApiAns
 class EventStream {
   readonly #exchange: Exchange
   readonly #feed: Feed<Verb>
-  readonly #options: StreamOptions
+  readonly #options: EventStreamOptions
   /** The request for the next reply. */
   #next: Invocation
 
-  constructor(exchange: Exchange, feed: Feed<Verb>, first: Invocation, options: StreamOptions) {
+  constructor(
+    exchange: Exchange,
+    feed: Feed<Verb>,
+    first: Invocation,
+    options: EventStreamOptions,
+  ) {
     this.#exchange = exchange
     this.#feed = feed
     this.#next = first

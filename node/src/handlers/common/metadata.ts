@@ -34,12 +34,12 @@ export function synchronized(
 }
 
 type WithoutId<Request> = Request extends unknown ? Omit<Request, 'requestId'> : never
-export type MetadataChange = WithoutId<MetadataRequest>
+export type MetadataProposal = WithoutId<MetadataRequest>
 
 /** Gives a change a new request id. Proposing the result again does not apply the change twice. */
 export function withRequestId(
   { metadataLog }: Needs<'metadataLog'>,
-  change: MetadataChange,
+  change: MetadataProposal,
 ): MetadataRequest {
   return Object.assign({ kind: change.kind, requestId: metadataLog.requestId() }, change)
 }
@@ -51,7 +51,7 @@ export function withRequestId(
 export function commitChange(
   context: Needs<'host' | 'metadataLog'>,
   request: AnyRequest,
-  change: MetadataChange,
+  change: MetadataProposal,
   committed: (reply: CommandReply, deadlineMs: number) => void,
   explained: (error: QuorateError) => QuorateError = (error) => error,
 ): void {
@@ -73,7 +73,7 @@ export function commitChange(
 export function afterChange(
   context: Needs<'host' | 'metadataLog'>,
   request: AnyRequest,
-  change: MetadataChange,
+  change: MetadataProposal,
   changed: (reply: CommandReply) => void,
   explained?: (error: QuorateError) => QuorateError,
 ): void {

@@ -18,7 +18,7 @@ import { isMajorityUp } from '../common/metadata.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
 import { seesAll, seesGroup, seesTopic, shownRefusal } from '../common/visibility.ts'
 import { shownMember } from '../groups/members.ts'
-import { type Facts, factsOf, type Round } from './facts.ts'
+import { type DiagnosisContext, type Facts, factsOf } from './facts.ts'
 import { diagnosisOf } from './findings.ts'
 import { factsMethod, type NodeFacts } from './node-facts.ts'
 import { finding } from './verdicts.ts'
@@ -57,7 +57,7 @@ function handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): void
   context.metadataLog.synchronize(context.host.monotonicMs() + synchronizeMs, request.guard(goOn))
 }
 
-function roundOf(context: Context, unanswered: number): Round {
+function roundOf(context: Context, unanswered: number): DiagnosisContext {
   const nodes = context.cluster.nodeIds()
   const away = nodes.filter((node) => !context.cluster.isUp(node))
   const leader = context.cluster.metadataLeader().node
@@ -113,7 +113,7 @@ function replyOf(
   request: AnyRequest,
   left: readonly Subject[],
   answers: readonly NodeFacts[],
-  round: Round,
+  round: DiagnosisContext,
 ): DiagnoseReply {
   const told = left.slice(0, Math.min(...answers.map(({ facts }) => facts.length)))
   const diagnoses = firstWithin(

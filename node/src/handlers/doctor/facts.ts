@@ -14,14 +14,22 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerMsOf } from '../../partition/delivery/scale.ts'
 import { latestOf } from '../groups/members.ts'
 import type { FactsHere, NodeFacts } from './node-facts.ts'
-import { most, noOldestMs, type Progress, progressOf, type Summary, sum, sumOf } from './summary.ts'
+import {
+  type GroupProgress,
+  most,
+  noOldestMs,
+  progressOf,
+  type Summary,
+  sum,
+  sumOf,
+} from './summary.ts'
 import { thresholds } from './thresholds.ts'
 
 /**
  * The state of the cluster at the time of a diagnosis, as seen by the node that serves the request and collects the
  * facts from the others.
  */
-export interface Round {
+export interface DiagnosisContext {
   readonly nowMs: number
   readonly askedNode: string
   /** The number of nodes that are up but did not answer. */
@@ -31,10 +39,13 @@ export interface Round {
   readonly hasQuorum: boolean
 }
 
-export interface Facts extends Round, Summary, Omit<FactsHere, 'led' | 'summary' | 'letters'> {
+export interface Facts
+  extends DiagnosisContext,
+    Summary,
+    Omit<FactsHere, 'led' | 'summary' | 'letters'> {
   readonly topic: TopicMetadata
   readonly group: GroupRecord | undefined
-  readonly progress: Progress
+  readonly progress: GroupProgress
   readonly pooledRate: number
   readonly deadLetters: number | undefined
   /** The partitions for which no leader answered. If there are any, the totals may be too low. */
@@ -55,7 +66,7 @@ export function factsOf(
   topic: TopicMetadata,
   group: GroupRecord | undefined,
   answers: readonly Answer[],
-  round: Round,
+  round: DiagnosisContext,
 ): Facts {
   const { nowMs } = round
   const all = answers.map(({ here }) => here)

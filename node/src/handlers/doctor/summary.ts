@@ -76,7 +76,7 @@ export const summarySchema = s.inline({
 })
 
 export type Summary = ValueOf<typeof summarySchema>
-export type Progress = ValueOf<typeof progressSchema>
+export type GroupProgress = ValueOf<typeof progressSchema>
 
 export const neverMs = Number.MAX_SAFE_INTEGER
 /** The value of `oldestTimestampMs` for a partition without lag. It is so large that it never affects a minimum. */
@@ -122,7 +122,7 @@ export function summaryOf(state: GroupPartition, flow: FlowFacts, obstacles: Obs
   }
 }
 
-function progressHere(state: GroupPartition, flow: FlowFacts, obstacles: Obstacles): Progress {
+function progressHere(state: GroupPartition, flow: FlowFacts, obstacles: Obstacles): GroupProgress {
   const { partition, lag = 0, heldBytes = 0 } = state
   const { keys, keyedRecords, parkedHolding } = obstacles
   const { outcomes, totals } = flow
@@ -189,7 +189,7 @@ export function sumOf(all: readonly Summary[]): Summary {
  * Returns the summary's `progress`. Older nodes do not send that field, so for them it is estimated from the rates of
  * the last 10 seconds.
  */
-export function progressOf({ progress, now }: Summary): Progress {
+export function progressOf({ progress, now }: Summary): GroupProgress {
   const { settle, failure } = now ?? still
   return (
     progress ?? {
@@ -204,7 +204,7 @@ export function progressOf({ progress, now }: Summary): Progress {
   )
 }
 
-function sumOfProgress(all: readonly Progress[]): Progress {
+function sumOfProgress(all: readonly GroupProgress[]): GroupProgress {
   // Keep one acknowledgement time per second. That is enough to tell whether other records succeeded while one kept
   // failing.
   const acks = all.flatMap(({ acksAgoMs }) => acksAgoMs).sort((one, other) => one - other)
@@ -224,8 +224,8 @@ function sumOfProgress(all: readonly Progress[]): Progress {
   }
 }
 
-function countsOf(count: (name: (typeof counts)[number]) => number): Progress['counts'] {
-  return Object.fromEntries(counts.map((name) => [name, count(name)])) as Progress['counts']
+function countsOf(count: (name: (typeof counts)[number]) => number): GroupProgress['counts'] {
+  return Object.fromEntries(counts.map((name) => [name, count(name)])) as GroupProgress['counts']
 }
 
 function sumOfRates(all: readonly (Rates | null)[]): Rates | null {

@@ -8,7 +8,7 @@ import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
-import { catchUpMethod, commitChange, type MetadataChange } from '../common/metadata.ts'
+import { catchUpMethod, commitChange, type MetadataProposal } from '../common/metadata.ts'
 import { firstWithin, some } from '../common/page.ts'
 import { boundedMember } from './states.ts'
 
@@ -89,7 +89,7 @@ export function withoutMembers(
 export function changeGroup(
   context: Context,
   request: AnyRequest,
-  command: MetadataChange,
+  command: MetadataProposal,
   changed: () => void,
   explained?: (error: QuorateError) => QuorateError,
 ): void {

@@ -14,7 +14,7 @@ import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
 import { recordsBytesMax } from '../common/record-replies.ts'
-import { PartitionWalk, type Walk } from './browse-partition.ts'
+import { type BrowseScan, PartitionWalk } from './browse-partition.ts'
 import { fittedRecord } from './browse-record.ts'
 
 type Context = Needs<'host' | 'shares' | 'replicas' | 'held' | 'longPolls'>
@@ -129,7 +129,7 @@ class Merge {
   readonly #context: Context
   readonly #wanted: PageWanted
   readonly #done: Respond<NodePage>
-  readonly #walk: Walk
+  readonly #walk: BrowseScan
   readonly #partitions: readonly PartitionWalk[]
   readonly #records: NodePage['records'][number][] = []
   readonly #untilMs: number

@@ -12,7 +12,7 @@ import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
 
 /** What all partitions of one request share. */
-export interface Walk {
+export interface BrowseScan {
   readonly backwards: boolean
   readonly key: Uint8Array | undefined
   /** The cluster time, which decides whether a record has expired. */
@@ -53,7 +53,7 @@ export class PartitionWalk {
   /** True once anything has been decoded. */
   hasBegun = false
   readonly #log: LogBrowser
-  readonly #walk: Walk
+  readonly #walk: BrowseScan
   /** The position at which the walk ends. */
   readonly #end: number
   /** The batches that were read and not passed yet. The last one contains the next record. */
@@ -63,7 +63,7 @@ export class PartitionWalk {
   /** How many records the next backward read covers. It adapts to their size. */
   #span: number
 
-  constructor(log: LogBrowser, partition: number, position: number, walk: Walk) {
+  constructor(log: LogBrowser, partition: number, position: number, walk: BrowseScan) {
     this.#log = log
     this.partition = partition
     this.position = position

@@ -49,7 +49,7 @@ export interface CheckedRecord extends RecordInput {
 }
 
 /** Consecutive records of one partition, which one write stores. */
-export type Run = readonly CheckedRecord[]
+export type RecordRun = readonly CheckedRecord[]
 
 /** Validates the records, and throws for the first one that is invalid. `nowMs` becomes their timestamp. */
 export function* checkRecords(
@@ -160,7 +160,7 @@ function needsBundle(record: CheckedRecord): boolean {
 }
 
 /** Splits the records of one partition into runs that each fit into one batch or bundle. */
-export function runsOf(records: readonly CheckedRecord[]): Run[] {
+export function runsOf(records: readonly CheckedRecord[]): RecordRun[] {
   const runs: CheckedRecord[][] = []
   let open = { sizeBytes: 0, isBundle: false, isDelayed: false }
   for (const record of records) {
@@ -188,7 +188,7 @@ export function runsOf(records: readonly CheckedRecord[]): Run[] {
 }
 
 /** Encodes a run without a producer id, so that the partition's producer table does not grow. */
-export function encodeRun(run: Run): { readonly batch: Chunks; readonly bundle?: true } {
+export function encodeRun(run: RecordRun): { readonly batch: Chunks; readonly bundle?: true } {
   const timed = run.map((record) => timedRecord(record, record.terms, record.timestampMs, 0))
   const batchOf = (records: RecordInput[]): Chunks => chunksOf(encodeBatch(records, noProducer))
   if (!run.some(needsBundle)) return { batch: batchOf(timed.map(({ record }) => record)) }

@@ -35,7 +35,7 @@ import {
   type CheckedRecord,
   checkRecords,
   encodeRun,
-  type Run,
+  type RecordRun,
   runsOf,
 } from './send-plan.ts'
 import { failing, type WriteContext, writeBatch } from './write.ts'
@@ -83,7 +83,7 @@ class Send {
   }
 
   /** Writes the runs of a partition one after another, until a record fails. */
-  store(partition: number, [run, ...later]: readonly Run[], done: () => void): void {
+  store(partition: number, [run, ...later]: readonly RecordRun[], done: () => void): void {
     if (run === undefined) {
       done()
       return
@@ -116,7 +116,7 @@ class Send {
    * Writes one run, and calls `done` with a result for each record. A write whose answer is missing is repeated only
    * if the partition would recognize each of its records by an idempotency key.
    */
-  #write(partition: number, run: Run, done: (results: Result[]) => void): void {
+  #write(partition: number, run: RecordRun, done: (results: Result[]) => void): void {
     const item = { topicId: this.#topic.id, partition, ...encodeRun(run) }
     const isRepeatable =
       run.every(({ terms }) => terms.idempotency !== undefined) &&
@@ -178,7 +178,7 @@ class Send {
     return new QuorateError(code, shown, { outcome: error.outcome })
   }
 
-  #resultsOf(run: Run, { partition, offset, bundle }: WriteResult): Result[] {
+  #resultsOf(run: RecordRun, { partition, offset, bundle }: WriteResult): Result[] {
     const topic = this.#topic.name
     if (bundle === undefined)
       return run.map((_, index) => storedAt(topic, partition, offset + index, false))
