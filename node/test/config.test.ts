@@ -92,6 +92,10 @@ describe('options of server start', () => {
     [{ heartbeatMs: 5 }, 'allowed: 10 to 10000'],
     [{ heartbeatMs: 300 }, '--election-timeout-min-ms 600 must be at least 3 × --heartbeat-ms 300'],
     [{ electionTimeoutMinMs: 900 }, '--election-timeout-max-ms 900 must be greater than'],
+    ...['127.1', '10.0.0.09', '256.0.0.1', '1::2::3', '::1%lo'].map((httpProxy) => [
+      { httpProxy },
+      `${httpProxy} is not an IP address`,
+    ]),
     [{ colour: 'red' }, 'colour'],
   ] as [Flags, string][])('that are wrong are refused by name: %j', (flags, text) => {
     const error = errorOf(() => parse(flags))

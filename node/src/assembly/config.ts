@@ -2,8 +2,14 @@
 // variable, which overrides the default. An invalid value throws QUORATE_INVALID_ARGUMENT, which
 // names both the flag and the variable. config-table.ts has the names and descriptions.
 import { QuorateError } from '@quorate/protocol'
-import { fabricNamePattern, userNamePattern } from '@quorate/protocol/private'
-import { z } from 'zod'
+import {
+  fabricNamePattern,
+  matches,
+  ruleOf,
+  type Schema,
+  s,
+  userNamePattern,
+} from '@quorate/protocol/private'
 import { parseFabricUrls } from '../fabric/fabric-urls.ts'
 import { firstLevel, latestLevel } from '../limits/level.ts'
 import {
@@ -18,7 +24,7 @@ import { logLevels, optionTable } from './config-table.ts'
 
 export { type LogLevel, logLevels, type OptionRow, optionTable } from './config-table.ts'
 
-export type ServerConfig = Readonly<Omit<z.infer<typeof schema>, 'peer'>> & {
+export type ServerConfig = Omit<Options, 'peer'> & {
   /**
    * The addresses given with `--peer`, by node id. They override the addresses in the cluster plan and the
    * metadata.
@@ -35,83 +41,93 @@ export interface AddressRange {
   readonly family: 'ipv4' | 'ipv6'
 }
 
-/** Builds a zod error message that starts with the rejected value. */
-const refusal = (text: string) => ({
-  error: ({ input }: { readonly input?: unknown }) => `${String(input)} ${text}`,
-})
-const address = z.string().transform(addressFrom)
-/**
- * The schema of a boolean option. Its value is a string if it comes from an environment variable, and a boolean if
- * it comes from a flag.
- */
-const toggle = z.preprocess(
-  (value) =>
-    value === 'true' || value === '1' ? true : value === 'false' || value === '0' ? false : value,
-  z.boolean(refusal('is neither true nor false')),
-)
-const wholeNumber = (min: number, max: number) =>
-  z.preprocess(
-    (value) => (typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value),
-    z
-      .int(refusal('is not a whole number'))
-      .min(min, refusal('is too small'))
-      .max(max, refusal('is too large')),
-  )
-const repeated = z.union([z.array(z.string()), z.string().transform((text) => text.split(','))])
-/** A variable is easily given a key instead of its path, and a later error would then show the key. */
-const filePath = z
-  .string()
-  .min(1, 'must not be empty')
-  .refine(
-    (text) => !/-----BEGIN|^LS0tLS1CRUdJTi|\n/.test(text),
-    "takes a file's path, not its content",
-  )
+/** Converts the value of a flag or a variable, which is undefined if neither is given. Throws if it is invalid. */
+type Parser<Value> = (given: unknown) => Value
 
-const schema = z.strictObject({
-  data: z.string({ error: 'must be given' }).min(1),
+function refuse(problem: string): never {
+  throw new Error(problem)
+}
+
+function optional<Value>(parse: Parser<Value>): Parser<Value | undefined> {
+  return (given) => (given === undefined ? undefined : parse(given))
+}
+
+function withDefault<Value>(parse: Parser<Value>, fallback: unknown): Parser<Value> {
+  return (given = fallback) => parse(given)
+}
+
+function checked<Value>(schema: Schema<Value>): Parser<Value> {
+  return (given) => (matches(schema, given) ? given : refuse(`${given} is not ${ruleOf(schema)}`))
+}
+
+/** The value is a string if it comes from an environment variable, and a boolean if it comes from a flag. */
+function toggle(given: unknown): boolean {
+  if (matches(s.oneOf(true, 'true', '1'), given)) return true
+  return matches(s.oneOf(false, 'false', '0'), given)
+    ? false
+    : refuse(`${given} is neither true nor false`)
+}
+
+function wholeNumber(min: number, max: number): Parser<number> {
+  return (given) => {
+    const value = checked(s.integer)(/^\d+$/.test(String(given)) ? Number(given) : given)
+    if (value < min) refuse(`${value} is too small`)
+    return value > max ? refuse(`${value} is too large`) : value
+  }
+}
+
+/** Returns the values of a repeated flag, or of a variable that separates them with commas. */
+function repeated(given: unknown): readonly string[] {
+  return matches(s.list(s.text), given) ? given : String(given).split(',')
+}
+
+/** A variable is easily given a key instead of its path, and a later error would then show the key. */
+function filePath(given: unknown): string {
+  const path = String(given)
+  if (/-----BEGIN|^LS0tLS1CRUdJTi|\n/.test(path)) refuse("takes a file's path, not its content")
+  return path || refuse('must not be empty')
+}
+
+const parsers = {
+  data: (given: unknown) => (given ? String(given) : refuse('must be given')),
   /** The address to listen on. Without a fabric, the default is this node's address in its cluster plan. */
-  listen: address.optional(),
+  listen: optional(address),
   /** The address that clients and peers should connect to. The default is the address that the node listens on. */
-  advertise: address
-    .refine(({ port }) => port > 0, 'needs a port above 0')
-    .transform(({ host, port }) => formatAddress(host, port))
-    .optional(),
+  advertise: optional(advertised),
   /** The address of the HTTP door, or undefined if the node serves no HTTP. */
-  http: z
-    .string()
-    .default('127.0.0.1:8222')
-    .transform((text, context) => (text === 'off' ? undefined : addressFrom(text, context))),
-  peer: repeated.transform(peersOf).default(new Map()),
-  zone: z.string().regex(zonePattern, refusal('is not a valid name')).optional(),
-  autoCreateTopics: toggle.default(false),
-  insecure: toggle.default(false),
-  tlsCert: filePath.optional(),
-  tlsKey: filePath.optional(),
+  http: withDefault((given) => (given === 'off' ? undefined : address(given)), '127.0.0.1:8222'),
+  peer: withDefault(peersOf, []),
+  zone: optional(checked(s.matching(zonePattern, 'a valid name'))),
+  autoCreateTopics: withDefault(toggle, false),
+  insecure: withDefault(toggle, false),
+  tlsCert: optional(filePath),
+  tlsKey: optional(filePath),
   /** The addresses of the reverse proxies in front of the HTTP door. */
-  httpProxy: repeated.transform(rangesOf).default([]),
+  httpProxy: withDefault(rangesOf, []),
   /** The URLs under which browsers reach the HTTP door by a name other than the advertised host. */
-  httpUrl: repeated.transform(urlsOf).default([]),
+  httpUrl: withDefault(urlsOf, []),
   /** The URLs of the NATS servers, which may contain a password. It is absent unless the node uses a fabric. */
-  fabric: repeated.superRefine(checkFabricUrls).optional(),
-  fabricCreds: filePath.optional(),
-  fabricCa: filePath.optional(),
-  fabricCert: filePath.optional(),
-  fabricKey: filePath.optional(),
-  fabricTlsFirst: toggle.optional(),
-  fabricName: z.string().regex(fabricNamePattern, refusal('is not a valid name')).optional(),
-  fabricUser: z.string().regex(userNamePattern, refusal('is not a user name')).optional(),
-  logLevel: z.enum(logLevels).default('info'),
-  levelMax: wholeNumber(firstLevel, latestLevel).default(latestLevel),
-  heartbeatMs: wholeNumber(10, 10_000).default(100),
-  electionTimeoutMinMs: wholeNumber(50, 60_000).default(600),
-  electionTimeoutMaxMs: wholeNumber(50, 120_000).default(900),
-  scrubBytesPerSecond: wholeNumber(65_536, 1_073_741_824).default(4_194_304),
-  scrubCycleMs: wholeNumber(1000, 1_209_600_000).default(86_400_000),
-  diskReserveBytes: wholeNumber(0, 1_099_511_627_776).default(268_435_456),
-  degradeDiskBytes: wholeNumber(0, 1_099_511_627_776).optional(),
-  degradeMemoryBytes: wholeNumber(0, 1_099_511_627_776).optional(),
-  degradeLagMs: wholeNumber(0, 86_400_000).default(60_000),
-})
+  fabric: optional(fabricUrls),
+  fabricCreds: optional(filePath),
+  fabricCa: optional(filePath),
+  fabricCert: optional(filePath),
+  fabricKey: optional(filePath),
+  fabricTlsFirst: optional(toggle),
+  fabricName: optional(checked(s.matching(fabricNamePattern, 'a valid name'))),
+  fabricUser: optional(checked(s.matching(userNamePattern, 'a user name'))),
+  logLevel: withDefault(checked(s.oneOf(...logLevels)), 'info'),
+  levelMax: withDefault(wholeNumber(firstLevel, latestLevel), latestLevel),
+  heartbeatMs: withDefault(wholeNumber(10, 10_000), 100),
+  electionTimeoutMinMs: withDefault(wholeNumber(50, 60_000), 600),
+  electionTimeoutMaxMs: withDefault(wholeNumber(50, 120_000), 900),
+  scrubBytesPerSecond: withDefault(wholeNumber(65_536, 1_073_741_824), 4_194_304),
+  scrubCycleMs: withDefault(wholeNumber(1000, 1_209_600_000), 86_400_000),
+  diskReserveBytes: withDefault(wholeNumber(0, 1_099_511_627_776), 268_435_456),
+  degradeDiskBytes: optional(wholeNumber(0, 1_099_511_627_776)),
+  degradeMemoryBytes: optional(wholeNumber(0, 1_099_511_627_776)),
+  degradeLagMs: withDefault(wholeNumber(0, 86_400_000), 60_000),
+}
+type Options = { readonly [Name in keyof typeof parsers]: ReturnType<(typeof parsers)[Name]> }
 
 export interface ConfigInput {
   /** The flags by name. A flag that was not given is undefined. */
@@ -137,19 +153,10 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
     const value = input.environment[variable]
     if (given[name] === undefined && value !== undefined && value !== '') given[name] = value
   }
-  const parsed = schema.safeParse(given)
-  if (!parsed.success) throw invalid(parsed.error.issues[0]!)
-  const { peer, listen, advertise, http, ...rest } = parsed.data
+  const { peer, ...rest } = parseOptions(given)
   const isElectionTimeoutFixed =
     given['electionTimeoutMinMs'] !== undefined || given['electionTimeoutMaxMs'] !== undefined
-  const config: ServerConfig = {
-    ...rest,
-    listen,
-    advertise,
-    http,
-    peers: peer,
-    isElectionTimeoutFixed,
-  }
+  const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed }
   checkRelations(config)
   return config
 }
@@ -235,75 +242,79 @@ function checkRelations(config: ServerConfig): void {
   }
 }
 
-function checkFabricUrls(urls: readonly string[], context: z.RefinementCtx): void {
-  try {
-    parseFabricUrls(urls)
-  } catch (error) {
-    context.addIssue({ code: 'custom', message: (error as QuorateError).message })
-  }
+function fabricUrls(given: unknown): readonly string[] {
+  parseFabricUrls(repeated(given))
+  return repeated(given)
 }
 
 function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }
 
-function addressFrom(text: string, context: z.RefinementCtx): HostAndPort {
+function address(given: unknown, problem = `${given} is not host:port`): HostAndPort {
   try {
-    return parseGivenAddress(text)
+    return parseGivenAddress(String(given))
   } catch {
-    context.addIssue({ code: 'custom', message: `${text} is not host:port` })
-    return z.NEVER
+    return refuse(problem)
   }
 }
 
-function peersOf(texts: readonly string[], context: z.RefinementCtx): Map<string, string> {
+function advertised(given: unknown, problem?: string): string {
+  const { host, port } = address(given, problem)
+  return port > 0 ? formatAddress(host, port) : refuse(problem ?? 'needs a port above 0')
+}
+
+function peersOf(given: unknown): Map<string, string> {
   const peers = new Map<string, string>()
-  for (const text of texts) {
-    const parts = /^([A-Za-z0-9-]{1,32})=(.+)$/.exec(text)
-    const found = parts === null ? undefined : address.safeParse(parts[2])
-    if (parts === null || found?.success !== true || found.data.port === 0) {
-      context.addIssue({ code: 'custom', message: `${text} is not ID=host:port` })
-      return z.NEVER
-    }
-    if (peers.has(parts[1]!)) {
-      context.addIssue({ code: 'custom', message: `node ${parts[1]} is given twice` })
-      return z.NEVER
-    }
-    peers.set(parts[1]!, formatAddress(found.data.host, found.data.port))
+  for (const text of repeated(given)) {
+    const [, id = '', rest = ''] = /^([A-Za-z0-9-]{1,32})=(.+)$/.exec(text) ?? []
+    const found = advertised(rest, `${text} is not ID=host:port`)
+    if (peers.has(id)) refuse(`node ${id} is given twice`)
+    peers.set(id, found)
   }
   return peers
 }
 
-function rangesOf(texts: readonly string[], context: z.RefinementCtx): AddressRange[] {
-  return texts.map((text) => {
+function rangesOf(given: unknown): AddressRange[] {
+  return repeated(given).map((text) => {
     const [, address = '', length] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
     const [family, bits] = address.includes(':')
       ? (['ipv6', 128] as const)
       : (['ipv4', 32] as const)
     const prefix = length === undefined ? bits : Number(length)
-    if (z[family]().safeParse(address).success && prefix <= bits) return { address, prefix, family }
-    context.addIssue({ code: 'custom', message: `${text} is not an IP address or a CIDR range` })
-    return z.NEVER
+    if (isIpAddress(address) && prefix <= bits) return { address, prefix, family }
+    return refuse(`${text} is not an IP address or a CIDR range`)
   })
 }
 
-function urlsOf(texts: readonly string[], context: z.RefinementCtx): string[] {
-  return texts.map((text) => {
+/** The URL parser also takes forms such as `127.1`, so an IPv4 address must come out of it unchanged. */
+function isIpAddress(text: string): boolean {
+  if (/^\d+(\.\d+){3}$/.test(text)) return URL.parse(`http://${text}`)?.hostname === text
+  return /^[\da-f:.]+$/i.test(text) && URL.canParse(`http://[${text}]`)
+}
+
+function urlsOf(given: unknown): string[] {
+  return repeated(given).map((text) => {
     const url = /^https?:\/\/[^*@\s]+$/i.test(text.trim()) ? URL.parse(text) : null
     if (url !== null) return url.href
     // The text is not repeated if it may contain a password.
-    const given = text.includes('@') ? 'a URL with a login' : text
-    context.addIssue({
-      code: 'custom',
-      message: `${given} is not the http or https URL of one host`,
-    })
-    return z.NEVER
+    const shown = text.includes('@') ? 'a URL with a login' : text
+    return refuse(`${shown} is not the http or https URL of one host`)
   })
 }
 
-function invalid(issue: z.core.$ZodIssue): QuorateError {
-  const option = optionTable.find(({ name }) => name === issue.path[0])
-  const where = option === undefined ? '' : `${option.flag} (${option.variable}): `
-  const range = option === undefined ? '' : `; allowed: ${option.range}`
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', `${where}${issue.message}${range}`)
+function parseOptions(given: Readonly<Record<string, unknown>>): Options {
+  const unknown = Object.keys(given).find((name) => !Object.hasOwn(parsers, name))
+  if (unknown !== undefined)
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', `there is no option ${unknown}`)
+  const entries = Object.entries(parsers).map(([name, parse]) => {
+    try {
+      return [name, parse(given[name])]
+    } catch (error) {
+      const { flag, variable, range } = optionTable.find((row) => row.name === name)!
+      const detail = `${flag} (${variable}): ${(error as Error).message}; allowed: ${range}`
+      throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+    }
+  })
+  return Object.fromEntries(entries)
 }
