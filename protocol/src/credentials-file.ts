@@ -1,8 +1,11 @@
 // Reads a credentials file, as `quorate user add --out` writes it. The client library and the command line both
 // use it. No error quotes the content of the file, because any part of it may be a secret.
+
 import { QuorateError } from './error.ts'
 import { decodeNkeySeed } from './nkey.ts'
 import { splitPem, whyNoCertificate } from './pem.ts'
+import { s } from './schema.ts'
+import { Mismatch, matches, readJson } from './schema-check.ts'
 
 /** Identifies a user. Invariant: at most one of the three secrets is present, and a password has a user. */
 export interface Login {
@@ -42,8 +45,8 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   if (text.includes('NATS USER JWT')) {
     throw refused(`is a NATS .creds file, and quorate does not support JWTs; ${remedy}`)
   }
-  const fields = objectIn(text)
-  if (fields === undefined) {
+  const fields = readJson(s.dictionary(s.anything), text)
+  if (fields instanceof Mismatch) {
     const isPem = text.trimStart().startsWith('-----BEGIN')
     throw refused(`${isPem ? 'is a PEM file, not JSON' : 'is not a JSON object'}; ${remedy}`)
   }
@@ -53,7 +56,7 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   const { servers, ca, clusterId } = fields
   const login = loginOf(fields, (problem) => refused(`is not valid: ${problem}`))
   if (login === undefined) throw refused(`has no password, token or nkeySeed; ${remedy}`)
-  if (isGiven(servers) && !(Array.isArray(servers) && servers.every(isText))) {
+  if (isGiven(servers) && !matches(s.list(someText), servers)) {
     throw refused('is not valid: servers must be an array of addresses')
   }
   // The client decodes the certificates when it needs them, and then reports a damaged one.
@@ -63,7 +66,7 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   }
   return {
     ...login,
-    ...(Array.isArray(servers) && servers.length > 0 && { servers }),
+    ...(matches(s.nonEmpty(someText), servers) && { servers }),
     ...(isText(ca) && { ca }),
     ...(isText(clusterId) && { clusterId }),
   }
@@ -120,17 +123,7 @@ function textOf(bytes: Uint8Array): string {
   )
 }
 
-function objectIn(text: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
-    return isObject ? (value as Record<string, unknown>) : undefined
-  } catch {
-    // The parser's error is dropped, because it quotes the text.
-    return undefined
-  }
-}
-
+const someText = s.refined(s.text, { minLength: 1 })
 const invalid = (detail: string) => new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 const isGiven = (value: unknown): boolean => value !== undefined && value !== null
-const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
+const isText = (value: unknown): value is string => matches(someText, value)

@@ -102,6 +102,7 @@ export const number: Schema<number> = { type: 'number' }
 export const integer: Schema<number> = { type: 'integer' }
 /** A whole number that is not negative. */
 export const count: Schema<number> = { type: 'integer', minimum: 0 }
+export const positive: Schema<number> = { type: 'integer', minimum: 1 }
 
 /** A whole number within bounds, which are inclusive. */
 export function between(minimum: number, maximum: number): Schema<number> {
@@ -187,6 +188,14 @@ export function lenient<Value>(schema: Schema<Value>): Schema<Value> {
   return { ...schema, ignoreInvalid: true }
 }
 
+export function hex(digits: number): Schema<string> {
+  return matching(new RegExp(`^[0-9a-f]{${digits}}$`), `${digits} lowercase hex digits`)
+}
+
+export function nonEmpty<Item>(items: Schema<Item>, maxItems?: number): Schema<readonly Item[]> {
+  return { ...list(items, maxItems), minItems: 1 }
+}
+
 export function argument<Value>(schema: Schema<Value>): Schema<Value> {
   return { ...schema, isArgument: true }
 }
@@ -241,17 +250,20 @@ export const s = {
   count,
   dictionary,
   flag,
+  hex,
   inline,
   integer,
   lenient,
   list,
   matching,
+  nonEmpty,
   number,
   object,
   oneOf,
   optional,
   optionalOrUndefined,
   orNull,
+  positive,
   refined,
   satisfying,
   strict,

@@ -2,20 +2,18 @@
 // Without that list, the loss of the newest manifest would go unnoticed, and a restore would silently use an older
 // backup. A manifest is added to the catalog after it is written, and removed from the catalog before it is deleted.
 import { encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
+import { Mismatch, readValue, s, type ValueOf } from '@quorate/protocol/private'
 import {
   type BackupFolder,
   backupFormatVersion,
   catalogPath,
   DamagedFileError,
-  isBackupId,
   reading,
 } from './layout.ts'
-import { checkedBackupFields, isClusterId } from './manifest.ts'
+import { backupIdSchema, checkedBackupFields } from './manifest.ts'
 
-export interface Catalog {
-  readonly clusterId: string
-  readonly backups: readonly string[]
-}
+const catalogSchema = s.inline({ clusterId: s.hex(16), backups: s.list(backupIdSchema) })
+export interface Catalog extends ValueOf<typeof catalogSchema> {}
 
 const magic = 'quorate-backup-catalog'
 
@@ -27,9 +25,11 @@ export function encodeCatalog({ clusterId, backups }: Catalog): Uint8Array {
 export function readCatalog(from: BackupFolder): Catalog | DamagedFileError {
   const path = catalogPath(from)
   return orDamage(() => {
-    const { clusterId, backups } = checkedBackupFields(readWhole(from, path), path, magic)
-    if (isClusterId(clusterId) && Array.isArray(backups) && backups.every(isBackupId))
-      return { clusterId, backups }
+    const catalog = readValue(
+      catalogSchema,
+      checkedBackupFields(readWhole(from, path), path, magic),
+    )
+    if (!(catalog instanceof Mismatch)) return catalog
     throw new DamagedFileError(path, 'is not a valid catalog')
   })
 }

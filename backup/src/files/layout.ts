@@ -31,16 +31,16 @@ export function dataPath({ folder }: BackupFolder, sha256: string): string {
   return `${folder}/${dataName}/${sha256}`
 }
 
-export function isSha256(name: unknown): name is string {
-  return typeof name === 'string' && /^[0-9a-f]{64}$/.test(name)
+export function isSha256(name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(name)
 }
 
 export function isLockName(name: string): boolean {
   return /^lock-[0-9a-f]{16}$/.test(name)
 }
 
-export function isBackupId(name: unknown): name is string {
-  return typeof name === 'string' && /^\d{6,15}-\d{8}T\d{6}Z$/.test(name)
+export function isBackupId(name: string): boolean {
+  return /^\d{6,15}-\d{8}T\d{6}Z$/.test(name)
 }
 
 /**

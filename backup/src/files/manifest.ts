@@ -2,18 +2,13 @@
 // manifest does. The manifest holds only the public part of the cluster plan, so it contains no secret and no key.
 import { latestLevel, levelIn } from '@quorate/node/limits/level'
 import { decodeCheckedText, encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
-import { type PublicPlan, parsePlanNodes, publicPlanOf } from '@quorate/node/storage/folder/plan'
+import { type PublicPlan, parsePublicFields, publicPlanOf } from '@quorate/node/storage/folder/plan'
 import { chainText, parseChainText, sameChain } from '@quorate/node/storage/log/chain'
 import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { isJsonObject } from '@quorate/node/text/shown-json'
-import {
-  backupFormatVersion,
-  DamagedFileError,
-  isBackupId,
-  isSha256,
-  newerFormat,
-} from './layout.ts'
+import { Mismatch, matches, readValue, s, type ValueOf } from '@quorate/protocol/private'
+import { backupFormatVersion, DamagedFileError, isBackupId, newerFormat } from './layout.ts'
 
 export interface DataFile {
   /** The SHA-256 of the whole file, which is also its name. */
@@ -62,6 +57,31 @@ export interface BackupManifest extends BackupContents {
 }
 
 const magic = 'quorate-backup'
+
+export const backupIdSchema = s.satisfying(s.text, isBackupId, 'a backup id')
+const fileItems = [s.hex(64), s.count] as const
+const markItems = [s.count, s.count, s.hex(16), s.count, s.count] as const
+const markSchema = s.tuple(...markItems)
+type MarkRow = ValueOf<typeof markSchema>
+const shardSchema = s.inline({
+  topicId: s.count,
+  partition: s.count,
+  topic: s.optional(s.text),
+  start: markSchema,
+  state: s.optional(s.tuple(...fileItems)),
+  files: s.list(s.tuple(...fileItems, ...markItems)),
+  end: markSchema,
+})
+const manifestSchema = s.inline({
+  id: backupIdSchema,
+  clusterId: s.hex(16),
+  level: s.positive,
+  timeMs: s.count,
+  kind: s.oneOf('consistent', 'salvaged'),
+  shards: s.list(shardSchema),
+  plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
+  report: s.optional(s.anything),
+})
 
 export function shardName({ shard, topic }: Pick<BackupShard, 'shard' | 'topic'>): string {
   if (shardKey(shard) === metadataKey) return 'the metadata'
@@ -125,7 +145,7 @@ export function checkedBackupFields(
   const fields = decodeCheckedText(bytes)
   if (!isJsonObject(fields)) throw new DamagedFileError(path, 'does not match its checksum')
   const { magic: found, formatVersion } = fields
-  if (found !== expectedMagic || !isCount(formatVersion))
+  if (found !== expectedMagic || !matches(s.count, formatVersion))
     throw new DamagedFileError(path, 'is another kind of file')
   if (formatVersion > backupFormatVersion)
     throw newerFormat(path, `backup format ${formatVersion}`, backupFormatVersion)
@@ -139,80 +159,43 @@ export function decodeManifest(bytes: Uint8Array, path: string): BackupManifest 
   if (level !== undefined && level > latestLevel)
     throw newerFormat(path, `feature level ${level}`, latestLevel)
   try {
-    const { id, clusterId, timeMs, kind, plan, report } = fields
-    expect(level !== undefined, 'level')
-    expect(isBackupId(id), 'id')
-    expect(isClusterId(clusterId), 'cluster id')
-    expect(isCount(timeMs), 'time')
-    expect(kind === 'consistent' || kind === 'salvaged', 'kind')
-    expect(isJsonObject(plan) && plan['clusterId'] === clusterId, 'cluster plan')
-    parsePlanNodes(plan['nodes'])
-    const shards = listOf(fields['shards']).map(shardOf)
+    const found = readValue(manifestSchema, fields)
+    if (found instanceof Mismatch) throw new Error(found.describe())
+    expect(found.plan.clusterId === found.clusterId, 'cluster plan')
+    parsePublicFields({ nodes: found.plan.nodes })
+    const shards = found.shards.map(shardOf)
+    for (const { start, state, files, end } of shards) {
+      expect((state === undefined) === (start.index === 0), 'state at a log start')
+      expect(isSameMark(files.at(-1)?.last ?? start, end), 'end of a log')
+    }
     const keys = new Set(shards.map(({ shard }) => shardKey(shard)))
     expect(keys.size === shards.length && keys.has(metadataKey), 'list of shards')
-    const known = { id, clusterId, level, timeMs, kind, shards } as const
-    return {
-      ...known,
-      plan: plan as unknown as PublicPlan,
-      ...(report !== undefined && { report }),
-    }
+    return { ...found, shards, plan: found.plan as PublicPlan }
   } catch (cause) {
     throw new DamagedFileError(path, `is not a valid manifest: ${(cause as Error).message}`)
   }
 }
 
-export function isClusterId(value: unknown): value is string {
-  return typeof value === 'string' && /^[0-9a-f]{16}$/.test(value)
+function expect(isValid: boolean, what: string): void {
+  if (!isValid) throw new Error(`it has an invalid ${what}`)
 }
 
-function shardOf(found: unknown): BackupShard {
-  expect(isJsonObject(found), 'shard')
-  const { topicId, partition, topic, state } = found
-  expect(isCount(topicId) && isCount(partition), 'shard id')
-  expect(topic === undefined || typeof topic === 'string', 'topic name')
-  const [start, end] = [markOf(found['start']), markOf(found['end'])]
-  const files = listOf(found['files']).map((row) => {
-    return { ...fileOf(row), last: markOf(listOf(row).slice(2)) }
-  })
-  expect((state === undefined) === (start.index === 0), 'state at a log start')
-  expect(isSameMark(files.at(-1)?.last ?? start, end), 'end of a log')
+function shardOf(found: ValueOf<typeof shardSchema>): BackupShard {
+  const { topicId, partition, topic, start, state, files, end } = found
   return {
     shard: { topicId, partition },
     ...(topic !== undefined && { topic }),
-    start,
-    ...(state !== undefined && { state: fileOf(state) }),
-    files,
-    end,
+    start: markOf(start),
+    ...(state !== undefined && { state: { sha256: state[0], sizeBytes: state[1] } }),
+    files: files.map(([sha256, sizeBytes, ...last]) => ({ sha256, sizeBytes, last: markOf(last) })),
+    end: markOf(end),
   }
 }
 
-function fileOf(row: unknown): DataFile {
-  const [sha256, sizeBytes] = listOf(row)
-  expect(isSha256(sha256) && isCount(sizeBytes), 'data file')
-  return { sha256, sizeBytes }
-}
-
-function markRow({ index, term, chain, endOffset, appendTimeMs }: LogMark): unknown[] {
+function markRow({ index, term, chain, endOffset, appendTimeMs }: LogMark): MarkRow {
   return [index, term, chainText(chain), endOffset, appendTimeMs]
 }
 
-function markOf(row: unknown): LogMark {
-  const [index, term, text, endOffset, appendTimeMs] = listOf(row)
-  const chain = typeof text === 'string' ? parseChainText(text) : undefined
-  expect(chain !== undefined && isCount(index) && isCount(term), 'log position')
-  expect(isCount(endOffset) && isCount(appendTimeMs), 'log position')
-  return { index, term, chain, endOffset, appendTimeMs }
-}
-
-function listOf(found: unknown): readonly unknown[] {
-  expect(Array.isArray(found), 'list')
-  return found
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-function expect(isValid: boolean, what: string): asserts isValid {
-  if (!isValid) throw new Error(`it has an invalid ${what}`)
+function markOf([index, term, chain, endOffset, appendTimeMs]: MarkRow): LogMark {
+  return { index, term, chain: parseChainText(chain)!, endOffset, appendTimeMs }
 }

@@ -1,14 +1,16 @@
 // Defines the access table as JSON. The metadata's checkpoints, the file `access` and the transfer between nodes
 // all use this form.
 
-import { grant, roles, type Schema, s, userNamePattern, verifier } from '@quorate/protocol/private'
+import {
+  grant,
+  roles,
+  type Schema,
+  s,
+  userNamePattern,
+  type ValueOf,
+  verifier,
+} from '@quorate/protocol/private'
 import type { AccessTable, User } from './table.ts'
-
-export interface StoredTable {
-  readonly index: number
-  readonly locked: boolean
-  readonly users: readonly User[]
-}
 
 /** The fields are listed in the order in which the metadata creates them, so that equal tables have equal bytes. */
 const userSchema: Schema<User> = s.strict({
@@ -18,11 +20,12 @@ const userSchema: Schema<User> = s.strict({
   credentials: s.list(s.strict({ id: s.integer, verifier: s.verbatim(verifier) })),
 })
 
-export const storedTableSchema: Schema<StoredTable> = s.strict({
+export const storedTableSchema = s.strict({
   index: s.count,
   locked: s.flag,
   users: s.list(userSchema),
 })
+export interface StoredTable extends ValueOf<typeof storedTableSchema> {}
 
 /** Returns the table with its users sorted by name. */
 export function toStored({ index, locked, users }: AccessTable): StoredTable {

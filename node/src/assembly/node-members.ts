@@ -12,11 +12,11 @@ import type { Needs } from '../handlers/common/context.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import { placesOf } from '../metadata/views.ts'
-import { membersOf } from '../storage/folder/members-file.ts'
 import {
   type ClusterPlan,
   type Members,
   membersOfPlan,
+  membersSchema,
   type PlanMember,
 } from '../storage/folder/plan.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
@@ -135,11 +135,7 @@ export class NodeMembers {
 export const clusterMembersMethod: PeerMethod<object, Members, Needs<'cluster'>> = {
   name: 'members',
   request: s.inline({}),
-  reply: s.satisfying<unknown, Members>(
-    s.anything,
-    (members) => membersOf(Object(members)) !== undefined,
-    'members',
-  ),
+  reply: membersSchema,
   serve: ({ cluster }, _body, done) => done({ value: cluster.members() }),
 }
 

@@ -3,18 +3,20 @@
 // The age alone cannot show that for long: a directory that was formatted again, or restored from a copy, grows older
 // too and passes the age that its peers remember. A directory therefore also records which run of its process took it
 // to each age. If two descriptions name different runs for the same age, the directory's history has forked.
-import { type AgeRun, agesIn, type FolderAge } from '../storage/folder/age-file.ts'
+import { Mismatch, readValue, s, type ValueOf } from '@quorate/protocol/private'
+import { type AgeRun, ageSchema, agesSchema, type FolderAge } from '../storage/folder/age-file.ts'
 
-/** What a node says in a handshake about its own data directory and those of others. */
-export interface HistoryClaim {
-  readonly own: FolderAge
+const claimSchema = s.inline({
+  own: s.verbatim(ageSchema),
   /** What the sender has seen of the receiver and of a few other nodes. */
-  readonly seen: readonly FolderAge[]
+  seen: agesSchema,
   /** The incarnation under which the sender knows the receiver, if the receiver is a member. */
-  readonly registered?: string
+  registered: s.optional(s.lenient(s.text)),
   /** True if the sender is `server format`, which wants the receiver's claim but no link. */
-  readonly isQuestion?: boolean
-}
+  isQuestion: s.optional(s.withDefault(s.lenient(s.flag), false)),
+})
+/** What a node says in a handshake about its own data directory and those of others. */
+export interface HistoryClaim extends ValueOf<typeof claimSchema> {}
 
 /** The number of latest runs that a data directory remembers, besides its first one. */
 const runsMax = 14
@@ -61,9 +63,6 @@ function runAt({ age: latest, runs = [] }: FolderAge, age: number): number {
 
 /** Returns the claim in a JSON value, or undefined if it has none. */
 export function historyClaimIn(value: unknown): HistoryClaim | undefined {
-  const { own: claimed, seen, registered, isQuestion } = Object(value) as Record<string, unknown>
-  const [own] = agesIn([claimed])
-  if (own === undefined) return undefined
-  const known = typeof registered === 'string' ? { registered } : {}
-  return { own, seen: agesIn(seen), ...known, isQuestion: isQuestion === true }
+  const claim = readValue(claimSchema, value)
+  return claim instanceof Mismatch ? undefined : claim
 }

@@ -20,10 +20,10 @@
 // must also prove its age and use TLS where it is offered, so neither can be stripped on the way.
 // The histories of the data directories (folder-history.ts) have a proof of their own as well.
 import { QuorateError } from '@quorate/protocol'
-import { accessLevel } from '@quorate/protocol/private'
+import { accessLevel, Mismatch, matches, readValue, s } from '@quorate/protocol/private'
 import type { ClusterSecrets } from '../access/owner.ts'
 import { equalSecrets, signClaims } from '../access/verifiers.ts'
-import { firstLevel, levelIn } from '../limits/level.ts'
+import { firstLevel } from '../limits/level.ts'
 import { outOfDateText } from '../text/out-of-date.ts'
 import { type HistoryClaim, historyClaimIn } from './folder-history.ts'
 
@@ -149,7 +149,32 @@ const nonceLengthMin = 16
  * The valid form of a text field in the handshake. These fields appear in logs and errors, so only
  * printable ASCII without spaces or quotes is allowed.
  */
-const claimText = /^[!#-&(-~]{1,256}$/
+const claimText = s.matching(/^[!#-&(-~]{1,256}$/, 'printable ASCII')
+const nonceSchema = s.refined(claimText, { minLength: nonceLengthMin })
+const proofOrEmpty = s.withDefault(s.anyOf(claimText, s.oneOf('')), '')
+/** A peer that sends no feature level is at the first one. */
+const levelSchema = s.withDefault(s.refined(s.positive, { nullable: true }), firstLevel)
+const answerSchema = s.inline({
+  clusterId: claimText,
+  nodeId: claimText,
+  incarnation: claimText,
+  session: s.between(1, 0xffff_ffff),
+  proof: claimText,
+  level: levelSchema,
+  folderLevel: levelSchema,
+  levelProof: proofOrEmpty,
+  age: s.optional(s.lenient(s.integer)),
+  continues: s.optional(s.lenient(claimText)),
+  linkProof: proofOrEmpty,
+  history: s.optional(s.anything),
+  historyProof: s.optional(s.lenient(claimText)),
+})
+const helloSchema = s.inline({
+  address: claimText,
+  target: claimText,
+  channel: s.oneOf(...meshChannels),
+  nonce: nonceSchema,
+})
 
 /** `exporter` is the exporter value of the connection's TLS session, or empty without TLS. */
 export function makeHello(
@@ -339,7 +364,7 @@ function levelProblem(
 /** Returns the nonce of the first INFO, or undefined if it is missing or not usable. */
 export function doorNonceOf(info: Readonly<Record<string, unknown>>): string | undefined {
   const nonce = info['nonce']
-  return isText(nonce) && nonce.length >= nonceLengthMin ? nonce : undefined
+  return matches(nonceSchema, nonce) ? nonce : undefined
 }
 
 /** Returns true if the node that sent this first INFO has a channel for core messaging. */
@@ -444,58 +469,22 @@ function isProof(secret: string, claimed: MeshAnswer, wanted: string): boolean {
     : equalSecrets(claimed.levelProof, levelProofOf(secret, claimed))
 }
 
-function fieldsOf(claimed: unknown): Readonly<Record<string, unknown>> {
-  return typeof claimed === 'object' && claimed !== null ? { ...claimed } : {}
-}
-
 function versionOf(claimed: unknown): unknown {
-  return fieldsOf(claimed)['version']
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && claimText.test(value)
-}
-
-function isBootId(value: unknown): value is number {
-  return Number.isInteger(value) && (value as number) > 0 && (value as number) <= 0xffff_ffff
+  return Object(claimed).version
 }
 
 /** Returns what a hello claims, without verifying it, or undefined if it is malformed. */
 export function readHello(claimed: unknown): MeshHello | undefined {
-  const fields = fieldsOf(claimed)
-  const { address, target, channel, nonce } = fields
-  const common = readAnswer(claimed)
-  if (common === undefined || !isText(address) || !isText(target) || !isText(nonce))
-    return undefined
-  const known = meshChannels.find((each) => each === channel)
-  if (nonce.length < nonceLengthMin || known === undefined) return undefined
-  return { ...common, address, target, channel: known, nonce }
+  const [common, hello] = [readAnswer(claimed), readValue(helloSchema, claimed)]
+  return common === undefined || hello instanceof Mismatch ? undefined : { ...common, ...hello }
 }
 
 function readAnswer(claimed: unknown): MeshAnswer | undefined {
-  const { clusterId, nodeId, incarnation, session: bootId, proof } = fieldsOf(claimed)
-  if (!isText(clusterId) || !isText(nodeId) || !isText(incarnation)) return undefined
-  if (!isText(proof) || !isBootId(bootId)) return undefined
-  const levels = readLevels(fieldsOf(claimed))
-  if (levels === undefined) return undefined
-  const { age, continues, linkProof = '', history, historyProof } = fieldsOf(claimed)
-  if (linkProof !== '' && !isText(linkProof)) return undefined
-  const aged = Number.isSafeInteger(age) ? { age: age as number } : {}
-  const claims = { version: meshVersion, clusterId, nodeId, incarnation, session: bootId, proof }
-  const told = { ...aged, ...(isText(continues) && { continues }), linkProof }
-  return { ...claims, ...levels, ...told, ...(isText(historyProof) && { history, historyProof }) }
-}
-
-/** Reads a peer's feature levels. A peer that sends none is at the first level. */
-function readLevels(
-  fields: Readonly<Record<string, unknown>>,
-): (MeshLevels & { readonly levelProof: string }) | undefined {
-  const { levelProof = '' } = fields
-  const level = levelIn(fields['level'] ?? firstLevel)
-  const folderLevel = levelIn(fields['folderLevel'] ?? firstLevel)
-  if (level === undefined || folderLevel === undefined) return undefined
-  if (levelProof !== '' && !isText(levelProof)) return undefined
-  return { level, folderLevel, levelProof }
+  const answer = readValue(answerSchema, claimed)
+  if (answer instanceof Mismatch) return undefined
+  // A history without its proof is dropped.
+  const { history, ...claims } = answer
+  return { version: meshVersion, ...claims, ...(claims.historyProof !== undefined && { history }) }
 }
 
 function otherVersion(version: unknown): QuorateError {

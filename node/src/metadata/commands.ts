@@ -8,6 +8,7 @@
 //
 // `requestId` has the form `<node id>/<anything>` and is never reused for another request. A proposer that
 // does not know the outcome of its command proposes it again with the same id, and receives the first reply.
+
 import { isLetterTopic, QuorateError, validGroupName, validTopicPattern } from '@quorate/protocol'
 import {
   type AnyFields,
@@ -21,10 +22,11 @@ import {
   type ValueOf,
   verifier,
 } from '@quorate/protocol/private'
+import { incarnationFields } from '../text/node-id.ts'
 import { zonePattern } from '../text/zone-name.ts'
 import { orderBySchema, settingsSchema, startSchema } from './group-settings.ts'
 import { fromReleasedCommand, toReleasedCommand } from './released-forms.ts'
-import { type JoinContext, setStateSchema } from './settings-history.ts'
+import { joinContextSchema, setStateSchema } from './settings-history.ts'
 import { topicConfigSchema } from './topic-config.ts'
 
 /** Unlike `maxLength`, this counts code points. All versions must agree on which commands are valid. */
@@ -48,8 +50,7 @@ export function withKind<const Kind extends string, Fields extends AnyFields>(
 
 const { count } = s
 const topicId = count
-const nodeId = s.matching(/^[A-Za-z0-9-]{1,32}$/, 'a node id')
-const incarnation = s.matching(/^[0-9a-f]{16}$/, '16 hexadecimal digits')
+const { nodeId, incarnation } = incarnationFields
 /** `host:port`. The address of the HTTP API is empty if the node has none. */
 const address = textUpTo(261)
 /**
@@ -202,11 +203,6 @@ const setLevel = withKind('set-level', {
 // ── groups ─────────────────────────────────────────────────────────────────────────────────────
 
 const name = s.satisfying(s.text, validGroupName, 'a group name')
-const joinContext: Schema<JoinContext> = s.strict({
-  reversible: s.flag,
-  unused: s.list(s.integer),
-  askedRevision: s.integer,
-})
 
 const joinFields = {
   name,
@@ -219,7 +215,7 @@ const joinFields = {
   /** If true, the join does not change the settings at topics where the group is already registered. */
   keepSettings: s.flag,
   /** What the proposing node knew about the group's members. Needs feature level 6. */
-  context: s.optional(joinContext),
+  context: s.optional(joinContextSchema),
 }
 
 /**

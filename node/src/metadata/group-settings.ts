@@ -23,9 +23,7 @@ export const startSchema: Schema<GroupStart> = s.anyOf(
 const description =
   `1 to ${limits.backoffStepsMax} pauses in whole milliseconds, ` +
   `each at most ${limits.backoffMsMax / 86_400_000} days`
-const pauses = s.refined(s.list(s.between(0, limits.backoffMsMax), limits.backoffStepsMax), {
-  minItems: 1,
-})
+const pauses = s.nonEmpty(s.between(0, limits.backoffMsMax), limits.backoffStepsMax)
 const retrySchema = s.strict({
   attempts: s.anyOf(s.between(1, limits.attemptsMax), s.oneOf('unlimited')),
   // With `anyOf`, an invalid pause is reported with the rule of the whole list.
@@ -37,7 +35,7 @@ const rateSchema = s.satisfying(
   'a number above 0 followed by /s, /m or /h, such as "200/s"',
 )
 export const filterSchema: Schema<HeaderFilter> = s.satisfying(
-  s.dictionary(s.anyOf(s.text, s.refined(s.list(s.text), { minItems: 1 }))),
+  s.dictionary(s.anyOf(s.text, s.nonEmpty(s.text))),
   (filter) => jsonBytes(filter) <= limits.filterBytesMax,
   'a map from each header to a string or a non-empty list of strings, ' +
     `in at most ${limits.filterBytesMax} bytes of JSON`,

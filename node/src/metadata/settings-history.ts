@@ -2,7 +2,7 @@
 // lets the cluster restore earlier settings when the newest member leaves, and protect a filter that
 // members still use. The functions here are pure; execute-join.ts and execute-groups.ts apply them.
 import { type HeaderFilter, type MemberSettings, murmur2 } from '@quorate/protocol'
-import { type Schema, s } from '@quorate/protocol/private'
+import { s, type ValueOf } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import type { CommandPosition } from './execution.ts'
 import { memberSettingsOf, memberSettingsShape } from './group-settings.ts'
@@ -13,83 +13,63 @@ import { memberSettingsOf, memberSettingsShape } from './group-settings.ts'
  * - `left`: its last member has left, and its filter is still protected.
  * - `gone`: it is kept only to recognize a member that comes back.
  */
-export type SetState = 'live' | 'left' | 'gone'
+export type SetState = ValueOf<typeof setStateSchema>
+export const setStateSchema = s.oneOf('live', 'left', 'gone')
 
-/** One combination of `retry`, `rate` and `filter`, exactly as a member asked for it. */
-export interface SettingsSet extends MemberSettings {
+/** The fields are in the order in which `newSet` creates them, so that equal states are encoded as identical bytes. */
+const setSchema = s.strict({
   /** A hash of the settings and the pattern, so a set has the same id at every topic. */
-  readonly id: number
+  id: s.integer,
+  ...memberSettingsShape,
   /** The wildcard pattern that the members with these settings consume. Absent if they consume the topic by name. */
-  readonly pattern?: string
+  pattern: s.optional(s.text),
   /** The index of the latest metadata entry in which a member joined with these settings. */
-  readonly joinedRevision: number
-  readonly joinedAtMs: number
+  joinedRevision: s.integer,
+  joinedAtMs: s.integer,
   /**
    * True if these settings may have come from a plain NATS client. Such a client consumes through the `next` operation,
    * so all consumers that use `next` then count as members of this set.
    */
-  readonly plain: boolean
-  readonly state: SetState
+  plain: s.flag,
+  state: setStateSchema,
   /** The append time of the entry that changed `state` to `left`. It is 0 in the other states. */
-  readonly leftAtMs: number
-}
+  leftAtMs: s.integer,
+})
+/** One combination of `retry`, `rate` and `filter`, exactly as a member asked for it. */
+export interface SettingsSet extends ValueOf<typeof setSchema> {}
 
-export interface SettingsHistory {
+export const historySchema = s.strict({
   /**
    * The sets of settings that members have asked for. The last one is current, and the others are superseded.
    * Invariant: the list is not empty, and its ids are unique.
    */
-  readonly sets: readonly SettingsSet[]
+  sets: s.nonEmpty(setSchema),
   /**
    * True if the current set comes from a join that did not set `JoinContext.reversible`. The set then applies in full,
    * with no rate limit carried over from earlier sets, and stays current after its members have left.
    */
-  readonly pinned: boolean
+  pinned: s.flag,
   /**
    * Records which set became current at which revision of the group record. Older clients send no set id, so their set
-   * is looked up here by the revision at which they joined.
+   * is looked up here by the revision at which they joined. Each item is `[revision, setId]`.
    */
-  readonly timeline: readonly (readonly [revision: number, setId: number])[]
-}
+  timeline: s.list(s.tuple(s.integer, s.integer)),
+})
+export interface SettingsHistory extends ValueOf<typeof historySchema> {}
 
-/** What a node learned about the members of a group before it proposed a join. */
-export interface JoinContext {
+export const joinContextSchema = s.strict({
   /** True if the client allows the cluster to restore the group's earlier settings after this member has left. */
-  readonly reversible: boolean
+  reversible: s.flag,
   /** The ids of the `SettingsSet`s that no member was using. The join leaves the `state` of all other sets as it is. */
-  readonly unused: readonly number[]
+  unused: s.list(s.integer),
   /**
    * The metadata index at the time when the node checked which sets were in use. A set that a member joined after this
    * index counts as used, even if `unused` lists it.
    */
-  readonly askedRevision: number
-}
-
-export const setStateSchema: Schema<SetState> = s.oneOf('live', 'left', 'gone')
-
-/**
- * The schema of a stored settings history. The fields are in the order in which `newSet` creates them, so that equal
- * states are encoded as identical bytes.
- */
-export const historySchema: Schema<SettingsHistory> = s.strict({
-  sets: s.refined(
-    s.list(
-      s.strict({
-        id: s.integer,
-        ...memberSettingsShape,
-        pattern: s.optional(s.text),
-        joinedRevision: s.integer,
-        joinedAtMs: s.integer,
-        plain: s.flag,
-        state: setStateSchema,
-        leftAtMs: s.integer,
-      }),
-    ),
-    { minItems: 1 },
-  ),
-  pinned: s.flag,
-  timeline: s.list(s.tuple(s.integer, s.integer)),
+  askedRevision: s.integer,
 })
+/** What a node learned about the members of a group before it proposed a join. */
+export interface JoinContext extends ValueOf<typeof joinContextSchema> {}
 
 const timelineMax = 32
 const encoder = new TextEncoder()

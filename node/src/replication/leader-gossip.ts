@@ -3,28 +3,40 @@
 // itself to every peer, and a peer whose link comes up receives all leaderships of this node. Gossip is only a hint,
 // so a lost message is harmless: the next one replaces it, or the client asks for the leader itself.
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { Mismatch, readJson, s, type ValueOf } from '@quorate/protocol/private'
 import type { KnownLeader } from './leader-table.ts'
 
-/** Reports that a node is short of a resource, which can make the cluster shed load. */
-export interface ResourcePressure {
-  readonly severe: boolean
+const pressureSchema = s.inline({
+  severe: s.flag,
   /** A human-readable description of the cause. */
-  readonly cause: string
-}
+  cause: s.text,
+})
+/** Reports that a node is short of a resource, which can make the cluster shed load. */
+export interface ResourcePressure extends ValueOf<typeof pressureSchema> {}
 
-export interface Gossip {
-  readonly hints: readonly KnownLeader[]
+const hintSchema = s.verbatim(
+  s.object<KnownLeader>({
+    topicId: s.count,
+    partition: s.count,
+    node: s.optional(s.text),
+    term: s.count,
+  }),
+)
+
+const gossipSchema = s.inline({
+  hints: s.list(s.lenient(hintSchema)),
   /** The sender's wall clock. */
-  readonly wallMs: number
+  wallMs: s.integer,
   /** The time that the sender knows the cluster to have reached. It is present only while clocks disagree. */
-  readonly reachedMs?: number | undefined
+  reachedMs: s.optionalOrUndefined(s.lenient(s.count)),
   /** True while the sender's disk is full, so that it should not lead. */
-  readonly diskFull?: true | undefined
+  diskFull: s.optionalOrUndefined(s.lenient(s.oneOf(true))),
   /** Present if the sender is short of a resource. The name `strain` is part of the wire format and must not change. */
-  readonly strain?: ResourcePressure | undefined
+  strain: s.optionalOrUndefined(s.lenient(s.verbatim(pressureSchema))),
   /** The index of the sender's access table, if the table has ever changed. */
-  readonly accessIndex?: number | undefined
-}
+  accessIndex: s.optionalOrUndefined(s.lenient(s.count)),
+})
+export interface Gossip extends ValueOf<typeof gossipSchema> {}
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -38,42 +50,7 @@ export function encodeGossip(gossip: Gossip): Chunks {
  * than the sender are dropped, so that a peer's mistake does not reach clients.
  */
 export function decodeGossip(bytes: Chunks, fromNode: string): Gossip | undefined {
-  let body: unknown
-  try {
-    body = JSON.parse(decoder.decode(joinChunks(bytes)))
-  } catch {
-    return undefined
-  }
-  if (typeof body !== 'object' || body === null) return undefined
-  const fields = body as Record<string, unknown>
-  const { hints, wallMs, reachedMs, diskFull, strain, accessIndex } = fields
-  if (!Array.isArray(hints) || !Number.isSafeInteger(wallMs)) return undefined
-  return {
-    hints: hints.filter((hint) => isHintOf(hint, fromNode)),
-    wallMs: wallMs as number,
-    ...(isPosition(reachedMs) && { reachedMs: reachedMs as number }),
-    ...(diskFull === true && { diskFull }),
-    ...(isPressure(strain) && { strain }),
-    ...(isPosition(accessIndex) && { accessIndex: accessIndex as number }),
-  }
-}
-
-function isPressure(value: unknown): value is ResourcePressure {
-  const { severe, cause } = Object(value) as Record<string, unknown>
-  return typeof severe === 'boolean' && typeof cause === 'string'
-}
-
-function isHintOf(value: unknown, node: string): value is KnownLeader {
-  if (typeof value !== 'object' || value === null) return false
-  const hint = value as Record<string, unknown>
-  return (
-    isPosition(hint['topicId']) &&
-    isPosition(hint['partition']) &&
-    isPosition(hint['term']) &&
-    hint['node'] === node
-  )
-}
-
-function isPosition(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0
+  const gossip = readJson(gossipSchema, decoder.decode(joinChunks(bytes)))
+  if (gossip instanceof Mismatch) return undefined
+  return { ...gossip, hints: gossip.hints.filter(({ node }) => node === fromNode) }
 }

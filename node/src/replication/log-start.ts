@@ -2,6 +2,7 @@
 // (see retention.ts), and every replica applies it once it is committed. The payload is JSON, because the
 // entry is rare and `storage dump` displays it.
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { Mismatch, readJson, s } from '@quorate/protocol/private'
 import type { Chain } from '@quorate/raft'
 import { chainText, parseChainText } from '../storage/log/chain.ts'
 
@@ -24,6 +25,14 @@ export interface LogStart {
   readonly calendarJumpMs?: number
 }
 
+const payloadSchema = s.inline({
+  index: s.count,
+  offset: s.count,
+  chain: s.hex(16),
+  roll: s.optional(s.oneOf(true)),
+  calendarJumpMs: s.optional(s.count),
+})
+
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
@@ -41,27 +50,7 @@ export function encodeLogStart(logStart: LogStart): Chunks {
 
 /** Decodes a log-start entry. An invalid payload throws a plain Error: hashes rule out damage, so it means a bug. */
 export function decodeLogStart(payload: Chunks): LogStart {
-  const fields: unknown = JSON.parse(decoder.decode(joinChunks(payload)))
-  if (typeof fields !== 'object' || fields === null)
-    throw new Error('the log start is not an object')
-  const { index, offset, chain, roll, calendarJumpMs } = fields as Record<string, unknown>
-  if (!isPosition(index) || !isPosition(offset))
-    throw new Error('the log start has no valid index or offset')
-  if (roll !== undefined && roll !== true) throw new Error('the log start has an invalid roll')
-  if (calendarJumpMs !== undefined && !isPosition(calendarJumpMs)) {
-    throw new Error('the log start has an invalid calendarJumpMs')
-  }
-  const parsedChain = typeof chain === 'string' ? parseChainText(chain) : undefined
-  if (parsedChain === undefined) throw new Error('the log start has no valid chain hash')
-  return {
-    index,
-    offset,
-    chain: parsedChain,
-    ...(roll === true ? { roll } : {}),
-    ...(calendarJumpMs === undefined ? {} : { calendarJumpMs }),
-  }
-}
-
-function isPosition(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
+  const fields = readJson(payloadSchema, decoder.decode(joinChunks(payload)))
+  if (fields instanceof Mismatch) throw new Error(`invalid log start: ${fields.describe()}`)
+  return { ...fields, chain: parseChainText(fields.chain)! }
 }

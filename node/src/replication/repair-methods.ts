@@ -33,7 +33,7 @@ export const entriesMethod: RepairMethod<EntriesWanted> = {
   request: s.satisfying(
     s.inline({
       group: s.text,
-      fromIndex: s.refined(s.integer, { minimum: 1 }),
+      fromIndex: s.positive,
       lastIndex: s.count,
     }),
     ({ fromIndex, lastIndex }) => fromIndex <= lastIndex,

@@ -98,9 +98,9 @@ describe('a plan with nodes that joined later', () => {
   })
 
   test.each([
-    ['joined nodes', 'x'],
-    ['incarnation', [{ ...added, incarnation: 'x' }]],
-    ['joined node', [{ ...added, sinceIndex: -1 }]],
+    ['joined', 'x'],
+    ['joined.0.incarnation', [{ ...added, incarnation: 'x' }]],
+    ['joined.0.sinceIndex', [{ ...added, sinceIndex: -1 }]],
     ['joined node ids', [added, added]],
   ])('with no valid %s is refused', (what, joined) => {
     expect(() => parsePlan(JSON.stringify({ ...threeNodes(), joined }))).toThrow(

@@ -1,15 +1,19 @@
 // The answer to a request on the `who` subject, from which a client learns which cluster is on the fabric and what
 // its nodes are called. Anybody on the fabric can send such an answer, so it is only a hint: TLS and the login inside
 // the stream decide whom the client talks to.
+import { s, type ValueOf } from '../schema.ts'
+import { Mismatch, readJson } from '../schema-check.ts'
 import { readUtf8, utf8Bytes } from '../utf8.ts'
 
-export interface WhoAnswer {
-  readonly clusterId: string
+const name = s.matching(/^[!-~]{1,300}$/, 'printable ASCII')
+const answerSchema = s.inline({
+  clusterId: name,
   /** The advertised addresses of the cluster's nodes, beginning with the node that answers. */
-  readonly addresses: readonly string[]
+  addresses: s.nonEmpty(name),
   /** The id of another cluster that answers on the same subjects, if the node has heard one. */
-  readonly otherClusterId?: string
-}
+  otherClusterId: s.optional(s.lenient(name)),
+})
+export interface WhoAnswer extends ValueOf<typeof answerSchema> {}
 
 export function encodeWho(answer: WhoAnswer): Uint8Array {
   return utf8Bytes(JSON.stringify(answer))
@@ -17,18 +21,6 @@ export function encodeWho(answer: WhoAnswer): Uint8Array {
 
 /** Returns undefined if the payload is not such an answer. */
 export function decodeWho(payload: Uint8Array): WhoAnswer | undefined {
-  try {
-    const { clusterId, addresses, otherClusterId } = JSON.parse(
-      readUtf8(payload, 0, payload.byteLength),
-    )
-    if (!isName(clusterId) || !Array.isArray(addresses)) return undefined
-    if (addresses.length === 0 || !addresses.every(isName)) return undefined
-    return { clusterId, addresses, ...(isName(otherClusterId) && { otherClusterId }) }
-  } catch {
-    return undefined
-  }
-}
-
-function isName(value: unknown): value is string {
-  return typeof value === 'string' && /^[!-~]{1,300}$/.test(value)
+  const answer = readJson(answerSchema, readUtf8(payload, 0, payload.byteLength))
+  return answer instanceof Mismatch ? undefined : answer
 }

@@ -3,33 +3,28 @@
 // payload is JSON, because the entry is rare.
 
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
-import { Mismatch, readJson, s } from '@quorate/protocol/private'
+import { Mismatch, readJson, s, type ValueOf } from '@quorate/protocol/private'
 
-export interface Restore {
-  /** The offset of the next record. The offsets between the previous end of the log and this one form a gap. */
-  readonly offset: number
-  /** The number of the next delayed record. */
-  readonly delayedNumber: number
-  /** The time between the backup and the restore. It counts as a jump of the wall clock, so that nothing expires. */
-  readonly calendarJumpMs: number
-  /** The corrections that make the cursors of a salvaged backup agree with their dead-letter queues. */
-  readonly moved: readonly MovedCount[]
-}
-
-export interface MovedCount {
-  readonly groupId: number
+const movedSchema = s.strict({
+  groupId: s.count,
   /** The new value of `Cursor.moved`. */
-  readonly count: number
+  count: s.count,
   /** Where the group starts if its cursor did not survive. */
-  readonly startOffset: number
-}
+  startOffset: s.count,
+})
+export interface MovedCount extends ValueOf<typeof movedSchema> {}
 
 const restoreSchema = s.strict({
+  /** The offset of the next record. The offsets between the previous end of the log and this one form a gap. */
   offset: s.count,
+  /** The number of the next delayed record. */
   delayedNumber: s.count,
+  /** The time between the backup and the restore. It counts as a jump of the wall clock, so that nothing expires. */
   calendarJumpMs: s.count,
-  moved: s.list(s.strict({ groupId: s.count, count: s.count, startOffset: s.count })),
+  /** The corrections that make the cursors of a salvaged backup agree with their dead-letter queues. */
+  moved: s.list(movedSchema),
 })
+export interface Restore extends ValueOf<typeof restoreSchema> {}
 
 export function encodeRestore(restore: Restore): Chunks {
   return chunksOf(new TextEncoder().encode(JSON.stringify(restore)))

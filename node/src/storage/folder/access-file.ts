@@ -2,7 +2,7 @@
 // applied can be older than before, until there is a leader. Without this file, removed users would come back
 // during that time, and a locked cluster would be open. The file is replaced by rename, and read at start-up.
 
-import { Mismatch, readValue } from '@quorate/protocol/private'
+import { s } from '@quorate/protocol/private'
 import { fromStored, storedTableSchema, toStored } from '../../access/stored-table.ts'
 import type { AccessTable } from '../../access/table.ts'
 import type { Disk } from '../disk/disk.ts'
@@ -10,6 +10,7 @@ import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked
 import { formatVersion } from './layout.ts'
 
 const magic = 'quorate-access'
+const fileSchema = s.inline({ clusterId: s.text, table: storedTableSchema })
 
 export function accessPath(folder: string): string {
   return `${folder}/access`
@@ -27,9 +28,6 @@ export function readAccessSync(
 ): AccessTable | 'missing' | 'damaged' {
   const bytes = readCheckedFileSync(disk, accessPath(folder))
   if (bytes === undefined) return 'missing'
-  const fields = checkedFields(bytes, { magic, formatVersion })
-  const data = readValue(storedTableSchema, fields?.['table'])
-  return data instanceof Mismatch || fields?.['clusterId'] !== clusterId
-    ? 'damaged'
-    : fromStored(data)
+  const fields = checkedFields(bytes, magic, fileSchema)
+  return fields?.clusterId === clusterId ? fromStored(fields.table) : 'damaged'
 }

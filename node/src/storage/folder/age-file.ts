@@ -5,38 +5,47 @@
 // by rename one after the other. If both are missing, the directory counts as new. node-age.ts
 // reads them.
 
-import { s } from '@quorate/protocol/private'
+import { s, type ValueOf } from '@quorate/protocol/private'
+import { incarnationFields, nodeIdSchema } from '../../text/node-id.ts'
 import type { Disk, Done } from '../disk/disk.ts'
 import { replaceBoth } from '../disk/replace-file.ts'
 import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked-text.ts'
 import { formatVersion } from './layout.ts'
-import { isMember, isNodeId } from './plan.ts'
 
+const runsSchema = s.list<AgeRun>(s.tuple(s.count, s.count))
+
+export const ageSchema = s.inline({
+  ...incarnationFields,
+  age: s.count,
+  /** The runs of the node's process that made the directory older, oldest first. Older versions record none. */
+  runs: s.optional(runsSchema),
+})
 /**
  * The age counter of one data directory, identified by node id and incarnation. A replacement
  * node's counter starts from the beginning.
  */
-export interface FolderAge {
-  readonly nodeId: string
-  readonly incarnation: string
-  readonly age: number
-  /** The runs of the node's process that made the directory older, oldest first. Older versions record none. */
-  readonly runs?: readonly AgeRun[]
-}
+export interface FolderAge extends ValueOf<typeof ageSchema> {}
+
+/** Keeps the valid ages in a list, and ignores anything else. */
+export const agesSchema = s.withDefault(s.lenient(s.list(s.lenient(s.verbatim(ageSchema)))), [])
 
 /** One run of a node's process: the first age to which it took the directory, and its boot id. */
 export type AgeRun = readonly [fromAge: number, bootId: number]
 
+const objectionSchema = s.inline({
+  nodeId: nodeIdSchema,
+  reason: s.text,
+})
 /** A peer's refusal of this directory as out of date. */
-export interface Objection {
-  readonly nodeId: string
-  readonly reason: string
-}
+export interface Objection extends ValueOf<typeof objectionSchema> {}
 
-export interface SavedAges extends Pick<FolderAge, 'age' | 'runs'> {
-  readonly peers: readonly FolderAge[]
-  readonly objections?: readonly Objection[]
-}
+const savedSchema = s.inline({
+  age: s.count,
+  runs: s.optional(s.lenient(runsSchema)),
+  peers: agesSchema,
+  objections: s.optional(s.lenient(s.list(s.lenient(s.verbatim(objectionSchema))))),
+})
+export interface SavedAges extends ValueOf<typeof savedSchema> {}
 
 const magic = 'quorate-age'
 
@@ -61,46 +70,8 @@ export function readAgesSync(disk: Disk, folder: string): SavedAges {
 export function agesFrom(copies: readonly (Uint8Array | undefined)[]): SavedAges {
   let found: SavedAges | undefined
   for (const bytes of copies) {
-    const fields = bytes === undefined ? undefined : checkedFields(bytes, { magic, formatVersion })
-    const { age, runs, peers, objections } = fields ?? {}
-    if (!isAge(age) || (found !== undefined && age <= found.age)) continue
-    found = {
-      age,
-      ...(areRuns(runs) && { runs }),
-      peers: agesIn(peers),
-      ...(Array.isArray(objections) && { objections: objections.filter(isObjection) }),
-    }
+    const copy = checkedFields(bytes, magic, savedSchema)
+    if (copy !== undefined && (found === undefined || copy.age > found.age)) found = copy
   }
   return found ?? { age: 0, peers: [] }
-}
-
-function isObjection(value: unknown): value is Objection {
-  const { nodeId, reason } = Object(value) as Record<string, unknown>
-  return isNodeId(nodeId) && typeof reason === 'string'
-}
-
-function areRuns(value: unknown): value is readonly AgeRun[] {
-  const isRun = (run: unknown): boolean =>
-    Array.isArray(run) && run.length === 2 && run.every(isAge)
-  return Array.isArray(value) && value.every(isRun)
-}
-
-export function isAge(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-export const agesSchema = s.withDefault(
-  s.lenient(s.list(s.lenient(s.satisfying(s.anything, isFolderAge, 'an age')))),
-  [],
-)
-
-/** Returns the valid ages in a JSON value, and ignores anything else. */
-export function agesIn(value: unknown): readonly FolderAge[] {
-  return Array.isArray(value) ? value.filter(isFolderAge) : []
-}
-
-function isFolderAge(value: unknown): value is FolderAge {
-  if (typeof value !== 'object' || value === null) return false
-  const { age, runs = [] } = value as Record<string, unknown>
-  return isMember({ ...value, address: 'host:1' }) && isAge(age) && areRuns(runs)
 }

@@ -3,8 +3,10 @@
 // is detected.
 
 import { crc32c } from '@quorate/protocol'
+import { Mismatch, matches, readValue, type Schema, s } from '@quorate/protocol/private'
 import { type Disk, folderOf } from '../disk/disk.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
+import { formatVersion } from './layout.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
@@ -31,18 +33,18 @@ export function decodeCheckedText(bytes: Uint8Array): unknown {
 }
 
 /**
- * Decodes a checksummed JSON file and returns its fields. Returns undefined if it is damaged, or
- * has another `magic` or `formatVersion`.
+ * Decodes a checksummed JSON file and returns its fields. Returns undefined if it is missing or damaged, has another
+ * `magic` or `formatVersion`, or does not match the schema.
  */
-export function checkedFields(
-  bytes: Uint8Array,
-  { magic, formatVersion }: { readonly magic: string; readonly formatVersion: number },
-): Readonly<Record<string, unknown>> | undefined {
-  const found = decodeCheckedText(bytes)
-  if (typeof found !== 'object' || found === null) return undefined
-  const fields = found as Readonly<Record<string, unknown>>
-  const isIt = fields['magic'] === magic && fields['formatVersion'] === formatVersion
-  return isIt ? fields : undefined
+export function checkedFields<Value>(
+  bytes: Uint8Array | undefined,
+  magic: string,
+  schema: Schema<Value>,
+): Value | undefined {
+  const found = bytes && decodeCheckedText(bytes)
+  const header = s.inline({ magic: s.oneOf(magic), formatVersion: s.oneOf(formatVersion) })
+  const fields = matches(header, found) ? readValue(schema, found) : undefined
+  return fields instanceof Mismatch ? undefined : fields
 }
 
 /** Reads a whole file, or returns undefined if it is missing. Unreadable bytes become zeros. */

@@ -4,7 +4,9 @@
 // level, the higher one wins; any other difference is damage. format.ts writes it, and
 // node-level.ts raises the level before the node stores data in a new format.
 import { QuorateError } from '@quorate/protocol'
+import { Mismatch, readValue, s } from '@quorate/protocol/private'
 import { firstLevel, latestLevel, levelIn } from '../../limits/level.ts'
+import { isJsonObject } from '../../text/shown-json.ts'
 import type { Disk, Done } from '../disk/disk.ts'
 import { replaceBoth } from '../disk/replace-file.ts'
 import type { DamageReport } from '../log/damage.ts'
@@ -15,15 +17,7 @@ import {
   replaceFileSync,
   writeNewFileSync,
 } from './checked-text.ts'
-import {
-  type PublicPlan,
-  parseJoined,
-  parseLeft,
-  parseLocked,
-  parsePlanNodes,
-  publicPlanOf,
-} from './plan.ts'
-import { parseRestore } from './plan-restore.ts'
+import { type PublicPlan, parsePublicFields, publicPlanOf } from './plan.ts'
 
 export interface Identity {
   /**
@@ -39,6 +33,12 @@ export interface Identity {
 }
 
 const magic = 'quorate-identity'
+const fileSchema = s.inline({
+  clusterId: s.text,
+  nodeId: s.text,
+  incarnation: s.text,
+  plan: s.inline({ formatVersion: s.withDefault(s.positive, firstLevel) }),
+})
 
 /** Returns true if the directory belongs to one of the cluster's first nodes, and not to an added or replaced one. */
 export function isFounder({ plan, nodeId, incarnation }: Identity): boolean {
@@ -148,9 +148,8 @@ const bystanders: ReadonlySet<string> = new Set(['pid', 'lock', 'lost+found', '.
 
 /** Returns the identity, or a string that describes the damage. Throws QUORATE_FORMAT_VERSION. */
 function parse(bytes: Uint8Array, path: string): Identity | string {
-  const found = decodeCheckedText(bytes)
-  if (typeof found !== 'object' || found === null) return `bytes 0..${bytes.byteLength}`
-  const fields = found as Record<string, unknown>
+  const fields = decodeCheckedText(bytes)
+  if (!isJsonObject(fields)) return `bytes 0..${bytes.byteLength}`
   if (fields['magic'] !== magic) return 'it is not an identity file'
   const formatVersion = levelIn(fields['formatVersion'])
   if (formatVersion === undefined || formatVersion > latestLevel) {
@@ -158,33 +157,10 @@ function parse(bytes: Uint8Array, path: string): Identity | string {
     const known = `this version of quorate supports ${firstLevel} to ${latestLevel}`
     throw new QuorateError('QUORATE_FORMAT_VERSION', `${found}, but ${known}; use a newer version`)
   }
-  const { clusterId, nodeId, incarnation } = fields
-  const plan = fields['plan'] as Record<string, unknown> | undefined
-  const planned = levelIn(plan?.['formatVersion'] ?? firstLevel)
-  if (
-    typeof clusterId !== 'string' ||
-    typeof nodeId !== 'string' ||
-    typeof incarnation !== 'string' ||
-    plan === undefined ||
-    planned === undefined
-  ) {
-    return 'a field is missing'
-  }
-  return {
-    formatVersion,
-    clusterId,
-    nodeId,
-    incarnation,
-    plan: {
-      formatVersion: planned,
-      clusterId,
-      nodes: parsePlanNodes(plan['nodes']),
-      ...parseJoined(plan['joined']),
-      ...parseLeft(plan['left']),
-      ...parseLocked(plan['locked']),
-      ...parseRestore(plan['restore']),
-    },
-  }
+  const file = readValue(fileSchema, fields)
+  if (file instanceof Mismatch) return file.describe()
+  const plan = { ...file.plan, clusterId: file.clusterId, ...parsePublicFields(fields['plan']) }
+  return { formatVersion, ...file, plan }
 }
 
 function damaged(path: string, what: string): QuorateError {

@@ -8,7 +8,7 @@ import type { Disk, Done } from '../disk/disk.ts'
 import { replaceFile } from '../disk/replace-file.ts'
 import { checkedFields, encodeCheckedText, readCheckedFileSync } from './checked-text.ts'
 import { formatVersion } from './layout.ts'
-import { isMember, type Members } from './plan.ts'
+import { type Members, membersSchema } from './plan.ts'
 
 const magic = 'quorate-members'
 
@@ -23,16 +23,5 @@ export function saveMembers(disk: Disk, folder: string, members: Members, done: 
 }
 
 export function readMembersSync(disk: Disk, folder: string): Members | undefined {
-  const bytes = readCheckedFileSync(disk, membersPath(folder))
-  const fields = bytes === undefined ? undefined : checkedFields(bytes, { magic, formatVersion })
-  return fields === undefined ? undefined : membersOf(fields)
-}
-
-/** Returns undefined unless the fields hold a list of members and its metadata index. */
-export function membersOf(fields: Readonly<Record<string, unknown>>): Members | undefined {
-  const { index, nodes } = fields
-  if (typeof index !== 'number' || !Number.isSafeInteger(index) || !Array.isArray(nodes)) {
-    return undefined
-  }
-  return nodes.length > 0 && nodes.every(isMember) ? { index, nodes } : undefined
+  return checkedFields(readCheckedFileSync(disk, membersPath(folder)), magic, membersSchema)
 }

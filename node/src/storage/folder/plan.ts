@@ -3,63 +3,90 @@
 // nodes that joined or were replaced later, which do not affect that initial state. The addresses
 // in the plan may be outdated.
 import { QuorateError } from '@quorate/protocol'
+import {
+  Mismatch,
+  matches,
+  readJson,
+  readValue,
+  type Schema,
+  s,
+  type ValueOf,
+} from '@quorate/protocol/private'
 import type { Configuration, ReplicaId } from '@quorate/raft'
 import { accessLevel, firstLevel, latestLevel, levelIn, zonesLevel } from '../../limits/level.ts'
-import { isJsonObject, shownJson } from '../../text/shown-json.ts'
+import { incarnationFields, nodeIdSchema } from '../../text/node-id.ts'
+import { shownJson } from '../../text/shown-json.ts'
 import { zonePattern, zoneRule } from '../../text/zone-name.ts'
-import { isHex, type PlanRestore, parseRestore } from './plan-restore.ts'
+import { type PlanRestore, restoreSchema } from './plan-restore.ts'
 
-export interface PlanNode {
-  readonly id: string
-  /** 16 random hex digits that distinguish this node from others formatted with the same id. */
-  readonly incarnation: string
-  /** The node's initial `host:port`. */
-  readonly address: string
-  /** True if the node is one of the first voters of the metadata shard. */
-  readonly voter: boolean
-  /** The node's initial zone, which is also the default of `server start --zone`. */
-  readonly zone?: string
+/** The maximum number of certificates in an authority. */
+export const authoritiesMax = 8
+
+export const nodesMax = 64
+const votersMax = 5
+
+const addressSchema = s.matching(/^.{1,255}:\d{1,5}$/, 'HOST:PORT')
+
+/** Matches exactly one PEM block with this label. */
+function pemSchema(label: string): Schema<string> {
+  const block = new RegExp(`^-----BEGIN ${label}-----[A-Za-z0-9+/=\\s]+-----END ${label}-----\\s*$`)
+  return s.matching(block, `a ${label.toLowerCase()} in PEM form`)
 }
+
+const nodeSchema = s.inline({
+  id: nodeIdSchema,
+  /** 16 random hex digits that distinguish this node from others formatted with the same id. */
+  incarnation: s.hex(16),
+  /** The node's initial `host:port`. */
+  address: addressSchema,
+  /** True if the node is one of the first voters of the metadata shard. */
+  voter: s.flag,
+  /** The node's initial zone, which is also the default of `server start --zone`. */
+  zone: s.optional(s.matching(zonePattern, zoneRule)),
+})
+export interface PlanNode extends ValueOf<typeof nodeSchema> {}
 
 export type NewNode = Pick<PlanNode, 'id' | 'address' | 'zone'>
 
-/** A node that was added later, or a new incarnation that replaces one of the founding nodes. */
-export interface JoinedNode {
-  readonly id: string
-  readonly incarnation: string
-  readonly address: string
+const joinedSchema = s.inline({
+  id: nodeIdSchema,
+  incarnation: s.hex(16),
+  address: addressSchema,
   /**
    * The id of the node's metadata replica, which starts as a learner. It is 0 until the cluster has
    * accepted the node.
    */
-  readonly metadataReplicaId: number
+  metadataReplicaId: s.count,
   /** The index of the metadata entry that added this incarnation, or 0 if there is none yet. */
-  readonly sinceIndex: number
-}
+  sinceIndex: s.count,
+})
+/** A node that was added later, or a new incarnation that replaces one of the founding nodes. */
+export interface JoinedNode extends ValueOf<typeof joinedSchema> {}
 
+const memberSchema = s.inline({ ...incarnationFields, address: addressSchema })
 /** The identity and address that other nodes need in order to connect to a node. */
-export interface PlanMember {
-  readonly nodeId: string
-  readonly incarnation: string
-  readonly address: string
-}
+export interface PlanMember extends ValueOf<typeof memberSchema> {}
 
-export interface Members {
+export const membersSchema = s.inline({
   /** The metadata index at which this list of members was current. */
-  readonly index: number
-  readonly nodes: readonly PlanMember[]
-}
+  index: s.integer,
+  nodes: s.nonEmpty(s.verbatim(memberSchema)),
+})
+export interface Members extends ValueOf<typeof membersSchema> {}
 
-/** The certificate authority that signs the certificates of a cluster's nodes. */
-export interface Authority {
+const authoritySchema = s.inline({
   /**
    * The certificates that clients should trust, in PEM form and oldest first. There are several while the authority
    * is being replaced. Invariant: the last one belongs to `key`.
    */
-  readonly certificates: readonly string[]
+  certificates: s.refined(s.anyOf(s.nonEmpty(pemSchema('CERTIFICATE'), authoritiesMax)), {
+    description: `1 to ${authoritiesMax} certificates in PEM form`,
+  }),
   /** The private key that signs new node certificates, in PEM form (PKCS#8). */
-  readonly key: string
-}
+  key: pemSchema('PRIVATE KEY'),
+})
+/** The certificate authority that signs the certificates of a cluster's nodes. */
+export interface Authority extends ValueOf<typeof authoritySchema> {}
 
 /** The part of a cluster plan that holds no secret. The identity file of each data directory has a copy. */
 export interface PublicPlan {
@@ -86,11 +113,19 @@ export interface ClusterPlan extends PublicPlan {
   readonly authority?: Authority
 }
 
-/** The maximum number of certificates in an authority. */
-export const authoritiesMax = 8
-
-export const nodesMax = 64
-const votersMax = 5
+const publicFields = {
+  nodes: s.nonEmpty(nodeSchema, nodesMax),
+  joined: s.optional(s.list(joinedSchema, nodesMax)),
+  left: s.optional(s.list(nodeIdSchema)),
+  locked: s.optional(s.flag),
+  restore: s.optional(restoreSchema),
+}
+const asObject = { description: 'a JSON object' }
+const headSchema = s.inline({
+  clusterId: s.hex(16),
+  secret: s.hex(64),
+  nextSecret: s.optional(s.hex(64)),
+})
 
 /**
  * Creates the plan of a new cluster at feature level `level`. `randomHex` must return the requested
@@ -127,49 +162,48 @@ export function votersAmong(nodes: number): number {
  * QUORATE_FORMAT_VERSION if its feature level is not supported.
  */
 export function parsePlan(text: string): ClusterPlan {
-  let found: unknown
-  try {
-    found = JSON.parse(text)
-  } catch {
-    // The parser's error is left out, because it quotes the text around the mistake, which may be a secret.
+  const found = readJson(s.anything, text)
+  if (found instanceof Mismatch)
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', 'the plan is not JSON')
-  }
-  const fields = fieldsOf(found, 'content')
-  const { formatVersion: version, clusterId, secret, nextSecret, nodes, locked } = fields
-  if (version === undefined && ['user', 'token', 'nkeySeed'].some((name) => name in fields)) {
+  const fields = partOf(found, s.refined(s.dictionary(s.anything), asObject))
+  if (
+    !('formatVersion' in fields) &&
+    ['user', 'token', 'nkeySeed'].some((name) => name in fields)
+  ) {
     const detail =
       'the file of --plan is a credentials file, which commands take with --credentials'
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
+  const version = partOf(found, s.inline({ formatVersion: s.number })).formatVersion
   const formatVersion = levelIn(version)
-  if (typeof version !== 'number') throw invalid('formatVersion', 'a number', version)
   if (formatVersion === undefined || formatVersion > latestLevel) {
     const known = `this version of quorate supports ${firstLevel} to ${latestLevel}`
     const detail = `the plan has version ${version}, but ${known}`
     throw new QuorateError('QUORATE_FORMAT_VERSION', detail)
   }
-  if (!isHex(clusterId, 16)) throw invalid('clusterId', '16 lowercase hex digits', clusterId)
-  // Leave the value out of the error, because even a damaged secret must not be printed.
-  if (!isHex(secret, 64)) throw invalid('secret', '64 lowercase hex digits')
-  if (nextSecret !== undefined && !isHex(nextSecret, 64))
-    throw invalid('nextSecret', '64 lowercase hex digits')
-  if (locked === true && formatVersion < accessLevel)
-    throw invalid('formatVersion', `at least ${accessLevel} for a locked cluster`, formatVersion)
-  const founders = parsePlanNodes(nodes)
-  if (formatVersion < zonesLevel && founders.some(({ zone }) => zone !== undefined))
-    throw invalid('formatVersion', `at least ${zonesLevel} for a plan with zones`, formatVersion)
-  return {
+  const plan = {
     formatVersion,
-    clusterId,
-    secret,
-    ...(nextSecret !== undefined && { nextSecret }),
-    nodes: founders,
-    ...parseJoined(fields['joined']),
-    ...parseLeft(fields['left']),
-    ...parseLocked(locked),
-    ...parseRestore(fields['restore']),
-    ...parseAuthority(fields['authority']),
+    ...partOf(found, headSchema),
+    ...parsePublicFields(found),
+    ...partOf(found, s.inline({ authority: s.optional(s.refined(authoritySchema, asObject)) })),
   }
+  if (plan.locked && formatVersion < accessLevel)
+    throw invalid('formatVersion', `at least ${accessLevel} for a locked cluster`, formatVersion)
+  if (formatVersion < zonesLevel && plan.nodes.some(({ zone }) => zone !== undefined))
+    throw invalid('formatVersion', `at least ${zonesLevel} for a plan with zones`, formatVersion)
+  return plan
+}
+
+/** Reads the fields that a plan and its copy in the identity file share. Throws QUORATE_INVALID_ARGUMENT. */
+export function parsePublicFields(plan: unknown): Omit<PublicPlan, 'formatVersion' | 'clusterId'> {
+  const { locked, restore, ...lists } = partOf(plan, s.inline(publicFields))
+  const repeatsId = (nodes: readonly NewNode[] = []): boolean =>
+    new Set(nodes.map(({ id }) => id)).size < nodes.length
+  if (repeatsId(lists.nodes)) throw invalid('node ids', 'each id only once')
+  if (repeatsId(lists.joined)) throw invalid('joined node ids', 'each id only once')
+  const voters = lists.nodes.filter(({ voter }) => voter).length
+  if (![1, 3, votersMax].includes(voters)) throw invalid('number of voters', '1, 3 or 5', voters)
+  return { ...lists, ...(locked && { locked }), ...(restore && { restore }) }
 }
 
 /** Returns only the fields that hold no secret. They are listed, so that a new field is left out by default. */
@@ -189,56 +223,6 @@ export function publicPlanOf(plan: PublicPlan): PublicPlan {
 /** Returns the text of `ca.pem`, which clients need to verify the nodes, or undefined if the plan has no authority. */
 export function authorityPem({ authority }: Pick<ClusterPlan, 'authority'>): string | undefined {
   return authority?.certificates.map((certificate) => `${certificate.trim()}\n`).join('')
-}
-
-export function parseLocked(found: unknown): Pick<ClusterPlan, 'locked'> {
-  if (found === undefined || found === false) return {}
-  if (found !== true) throw invalid('locked', 'true or false', found)
-  return { locked: true }
-}
-
-/** No error shows a value, because any of them might be the private key. */
-function parseAuthority(found: unknown): Pick<ClusterPlan, 'authority'> {
-  if (found === undefined) return {}
-  if (!isJsonObject(found)) throw invalid('authority', 'a JSON object')
-  const { certificates, key } = found
-  const list: readonly unknown[] = Array.isArray(certificates) ? certificates : []
-  const isCertificate = (each: unknown) => isPem(each, 'CERTIFICATE')
-  if (list.length < 1 || list.length > authoritiesMax || !list.every(isCertificate))
-    throw invalid('authority', `1 to ${authoritiesMax} certificates in PEM form`)
-  if (!isPem(key, 'PRIVATE KEY')) throw invalid('authority', 'a private key in PEM form')
-  return { authority: { certificates: list, key } }
-}
-
-/** Returns true if the value is exactly one PEM block with this label. */
-function isPem(value: unknown, label: string): value is string {
-  const block = new RegExp(`^-----BEGIN ${label}-----[A-Za-z0-9+/=\\s]+-----END ${label}-----\\s*$`)
-  return typeof value === 'string' && block.test(value)
-}
-
-export function parseLeft(found: unknown): Pick<ClusterPlan, 'left'> {
-  if (found === undefined) return {}
-  if (!Array.isArray(found) || !found.every(isNodeId))
-    throw invalid('nodes that left', 'an array with only node ids')
-  return { left: found }
-}
-
-export function parseJoined(found: unknown): Pick<ClusterPlan, 'joined'> {
-  if (found === undefined) return {}
-  if (!Array.isArray(found) || found.length > nodesMax)
-    throw invalid('joined nodes', `an array of at most ${nodesMax} nodes`)
-  const joined = found.map(parseJoinedNode)
-  if (new Set(joined.map(({ id }) => id)).size !== joined.length)
-    throw invalid('joined node ids', 'each id only once')
-  return { joined }
-}
-
-function parseJoinedNode(found: unknown): JoinedNode {
-  const { metadataReplicaId: replica, sinceIndex } = fieldsOf(found)
-  const node = parseMember(found)
-  if (!isCount(replica) || !isCount(sinceIndex))
-    throw invalid('joined node', 'whole numbers for metadataReplicaId and sinceIndex')
-  return { ...node, metadataReplicaId: replica, sinceIndex }
 }
 
 /**
@@ -274,49 +258,11 @@ export function membersOfPlan({
 
 /** Returns true if a JSON value, such as one from a peer's reply, is a valid member. */
 export function isMember(found: unknown): found is PlanMember {
-  const { nodeId, incarnation, address } = (found ?? {}) as Record<string, unknown>
-  return isNodeId(nodeId) && isHex(incarnation, 16) && isAddress(address)
-}
-
-export function parsePlanNodes(found: unknown): PlanNode[] {
-  if (!Array.isArray(found) || found.length < 1 || found.length > nodesMax)
-    throw invalid('nodes', `an array of 1 to ${nodesMax} nodes`)
-  const nodes = found.map(parseNode)
-  if (new Set(nodes.map((node) => node.id)).size !== nodes.length)
-    throw invalid('node ids', 'each id only once')
-  const voters = nodes.filter((node) => node.voter).length
-  if (voters !== 1 && voters !== 3 && voters !== votersMax)
-    throw invalid('number of voters', '1, 3 or 5', voters)
-  return nodes
-}
-
-function parseNode(found: unknown): PlanNode {
-  const { voter, zone } = fieldsOf(found)
-  const node = parseMember(found)
-  if (typeof voter !== 'boolean') throw invalid('voter', 'true or false', voter)
-  if (zone === undefined) return { ...node, voter }
-  if (typeof zone !== 'string' || !zonePattern.test(zone)) throw invalid('zone', zoneRule, zone)
-  return { ...node, voter, zone }
-}
-
-function parseMember(found: unknown): Omit<PlanNode, 'voter' | 'zone'> {
-  const { id, incarnation, address } = fieldsOf(found)
-  if (!isNodeId(id)) throw invalid('node id', 'a string of 1 to 32 letters, digits and dashes', id)
-  if (!isHex(incarnation, 16)) throw invalid('incarnation', '16 lowercase hex digits', incarnation)
-  if (!isAddress(address)) throw invalid('address', 'HOST:PORT', address)
-  return { id, incarnation, address }
+  return matches(memberSchema, found)
 }
 
 export function isNodeId(value: unknown): value is string {
-  return typeof value === 'string' && /^[A-Za-z0-9-]{1,32}$/.test(value)
-}
-
-function isAddress(value: unknown): value is string {
-  return typeof value === 'string' && /^.{1,255}:\d{1,5}$/.test(value)
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
+  return matches(nodeIdSchema, value)
 }
 
 /**
@@ -336,9 +282,22 @@ export function metadataConfiguration(nodes: readonly PlanNode[]): Configuration
   return { voters: nodes.filter((node) => node.voter).map((_, position) => position + 1) }
 }
 
-function fieldsOf(found: unknown, what = 'node'): Readonly<Record<string, unknown>> {
-  if (isJsonObject(found)) return found
-  throw invalid(what, 'a JSON object', typeof found === 'string' ? undefined : found)
+/** The fields whose invalid value an error shows. Any other may hold a secret, which must not be printed even if damaged. */
+const shownFields = /^(formatVersion|clusterId|id|incarnation|address|voter|zone|locked)$/
+
+/** Reads the fields of the plan that the schema lists. Throws QUORATE_INVALID_ARGUMENT. */
+function partOf<Value>(plan: unknown, schema: Schema<Value>): Value {
+  const part = readValue(schema, plan)
+  if (!(part instanceof Mismatch)) return part
+  const { path, problem } = part
+  const found = path.reduce<unknown>((parent, step) => Object(parent)[step], plan)
+  const isShown =
+    path.length === 0 ? typeof found !== 'string' : shownFields.test(String(path.at(-1)))
+  throw invalid(
+    path.join('.') || 'content',
+    problem.replace('must be ', ''),
+    isShown ? found : undefined,
+  )
 }
 
 function invalid(what: string, expected: string, found?: unknown): QuorateError {

@@ -2,8 +2,11 @@
 // voters during a change, and the learners. Each has its node id, so that a replica can find its
 // peers from its own log. It is JSON, because such entries are rare and `storage dump` shows them.
 // entry-run.ts creates them, and the raft package decides which changes are allowed.
+
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { Mismatch, readJson, s, type ValueOf } from '@quorate/protocol/private'
 import type { Configuration, ReplicaId } from '@quorate/raft'
+import { nodeIdSchema } from '../../text/node-id.ts'
 
 export type NodeOf = (replica: ReplicaId) => string | undefined
 
@@ -12,14 +15,16 @@ export interface DecodedConfiguration {
   readonly nodes: ReadonlyMap<ReplicaId, string>
 }
 
-interface Member {
-  readonly replicaId: ReplicaId
-  readonly nodeId: string
-}
+const memberSchema = s.strict({ replicaId: s.positive, nodeId: nodeIdSchema })
+type Member = ValueOf<typeof memberSchema>
+const payloadSchema = s.strict({
+  voters: s.nonEmpty(memberSchema),
+  outgoing: s.list(memberSchema),
+  learners: s.list(memberSchema),
+})
 
 const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { fatal: true })
-const nodeIdPattern = /^[A-Za-z0-9-]{1,32}$/
+const decoder = new TextDecoder()
 
 /**
  * Encodes the payload of a configuration entry. Throws a plain Error if a replica's node is
@@ -43,19 +48,13 @@ export function encodeConfiguration(configuration: Configuration, nodeOf: NodeOf
 
 /** Returns undefined if the payload is not a valid configuration in this version's format. */
 export function decodeConfiguration(payload: Chunks): DecodedConfiguration | undefined {
-  let fields: unknown
-  try {
-    fields = JSON.parse(decoder.decode(joinChunks(payload)))
-  } catch {
-    return undefined
-  }
-  if (!hasExactly(fields, ['voters', 'outgoing', 'learners'])) return undefined
+  const fields = readJson(payloadSchema, decoder.decode(joinChunks(payload)))
+  if (fields instanceof Mismatch) return undefined
   const nodes = new Map<ReplicaId, string>()
-  const voters = replicasOf(fields['voters'], nodes)
-  const outgoing = replicasOf(fields['outgoing'], nodes)
-  const learners = replicasOf(fields['learners'], nodes)
+  const voters = replicasOf(fields.voters, nodes)
+  const outgoing = replicasOf(fields.outgoing, nodes)
+  const learners = replicasOf(fields.learners, nodes)
   if (voters === undefined || outgoing === undefined || learners === undefined) return undefined
-  if (voters.length === 0) return undefined
   return { configuration: configurationOf(voters, outgoing, learners), nodes }
 }
 
@@ -73,35 +72,19 @@ export function configurationOf(
 }
 
 /**
- * Parses a list of members, records each replica's node in `nodes`, and returns the replica ids.
- * Returns undefined if the list is invalid or contradicts `nodes`.
+ * Records each replica's node in `nodes`, and returns the replica ids.
+ * Returns undefined if the list repeats a replica or contradicts `nodes`.
  */
-function replicasOf(value: unknown, nodes: Map<ReplicaId, string>): ReplicaId[] | undefined {
-  if (!Array.isArray(value)) return undefined
+function replicasOf(
+  members: readonly Member[],
+  nodes: Map<ReplicaId, string>,
+): ReplicaId[] | undefined {
   const replicas: ReplicaId[] = []
-  for (const member of value) {
-    if (!isMember(member)) return undefined
-    const { replicaId, nodeId } = member
+  for (const { replicaId, nodeId } of members) {
     if (replicas.includes(replicaId)) return undefined
     if ((nodes.get(replicaId) ?? nodeId) !== nodeId) return undefined
     nodes.set(replicaId, nodeId)
     replicas.push(replicaId)
   }
   return replicas
-}
-
-function isMember(value: unknown): value is Member {
-  if (!hasExactly(value, ['replicaId', 'nodeId'])) return false
-  const { replicaId, nodeId } = value
-  const isReplica = Number.isSafeInteger(replicaId) && (replicaId as number) > 0
-  return isReplica && typeof nodeId === 'string' && nodeIdPattern.test(nodeId)
-}
-
-function hasExactly<Name extends string>(
-  value: unknown,
-  names: readonly Name[],
-): value is Record<Name, unknown> {
-  if (typeof value !== 'object' || value === null) return false
-  const keys = Object.keys(value)
-  return keys.length === names.length && names.every((name) => keys.includes(name))
 }
