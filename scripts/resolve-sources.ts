@@ -18,9 +18,9 @@ registerHooks({
       return nextResolve(specifier, context)
     const parent = parentURL.slice(clone.length)
     if (specifier.startsWith('.')) {
-      const format = formatOf(specifier, parent)
-      if (format === undefined) return nextResolve(specifier, context)
-      return { url: new URL(specifier, parentURL).href, format, shortCircuit: true }
+      if (!specifier.endsWith('.ts')) return nextResolve(specifier, context)
+      const url = new URL(specifier, parentURL).href
+      return { url, format: 'module-typescript', shortCircuit: true }
     }
     const workspace = sourcePath.exec(parent)?.[1]
     if (workspace === undefined) return nextResolve(specifier, context)
@@ -30,9 +30,3 @@ registerHooks({
     return found
   },
 })
-
-/** Returns the format of a relative import if it is known to be the exact path of an ES module. */
-function formatOf(specifier: string, parent: string): string | undefined {
-  if (specifier.endsWith('.ts')) return 'module-typescript'
-  return parent.startsWith('node_modules/zod/') ? 'module' : undefined
-}
