@@ -10,7 +10,7 @@ import type { EventLog } from '../observe/log.ts'
 import { certificatePath } from '../storage/folder/layout.ts'
 import type { ServerConfig } from './config.ts'
 
-type Paths = Pick<ServerConfig, 'data' | 'tlsCert' | 'tlsKey'>
+type Paths = Pick<ServerConfig, 'data'> & Partial<Pick<ServerConfig, 'tlsCert' | 'tlsKey'>>
 
 const reloadIntervalMs = 10_000
 const fileBytesMax = 1024 * 1024
