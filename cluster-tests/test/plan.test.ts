@@ -1,3 +1,4 @@
+import { tameFabric } from '@quorate/laboratory/simulator/plan/plan-fabric'
 import { aim, type Plan, parsePlan, parseTarget, planOfSeed } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 
@@ -10,6 +11,14 @@ describe('plans', () => {
       expect(parsePlan(JSON.parse(JSON.stringify(plan)))).toEqual(plan)
       expect(planOfSeed(seed)).toEqual(plan)
     }
+  })
+
+  test.each([
+    ['fabric', 'pendingBytesMax', tameFabric],
+    ['combined', 'retentionMs', planOfSeed(1, 'sim-combined').combined],
+  ])('%s.%s may be omitted, as in released versions', (name, field, section) => {
+    const plan = { ...drawn(), steps: [], [name]: { ...section, [field]: undefined } }
+    expect(parsePlan(plan)).toEqual(plan)
   })
 
   const wrong: readonly [string, (plan: Plan) => object, string][] = [
@@ -40,6 +49,11 @@ describe('plans', () => {
       'a time that is no number',
       (plan) => ({ ...plan, steps: [{ atMs: '0', fault: 'kill', target: 'all', forMs: 0 }] }),
       'steps[0].atMs',
+    ],
+    [
+      'a maximum below its minimum',
+      (plan) => ({ ...plan, settings: { ...plan.settings, diskMinMs: 5, diskMaxMs: 4 } }),
+      'settings.diskMaxMs cannot be 4; expected at least 5',
     ],
   ]
   test.each(wrong)('%s is refused by name', (_, change, name) => {
