@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Outcome } from '@quorate/protocol'
 import { afterAll, describe, expect, test } from 'vitest'
-import { Load, type LoadSettings, rangesText } from '../src/records/load.ts'
+import { LoadProgress, type LoadSettings, rangesText } from '../src/records/load.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'quorate-load-'))
 afterAll(() => rmSync(root, { recursive: true, force: true }))
@@ -13,7 +13,7 @@ const settings = { topic: 't', firstLine: 1, consumeOptions: '', startedMs: 1_70
 
 /** `s`: stored, `n`: not stored, `u`: unknown, `-`: no record; what is said, and the files. */
 function after(lines: string, options: Partial<LoadSettings> = {}, ended = false) {
-  const load = new Load({ ...settings, ...options })
+  const load = new LoadProgress({ ...settings, ...options })
   const outcomes: Readonly<Record<string, Outcome>> = { n: 'not-applied', u: 'unknown' }
   for (const [index, what] of [...lines].entries()) {
     const number = index + (options.firstLine ?? 1)
@@ -82,7 +82,7 @@ describe('how to go on with a load that was cut off', () => {
   })
 
   test('never writes over a file', () => {
-    const load = new Load(settings)
+    const load = new LoadProgress(settings)
     const bytes = Buffer.from('x')
     load.failed({ number: 1, bytes, outcome: 'not-applied' })
     load.stored(2)

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { rowsFor } from '../src/records/delayed.ts'
-import { Load } from '../src/records/load.ts'
+import { LoadProgress } from '../src/records/load.ts'
 import { lineTerms } from '../src/records/sending.ts'
 import { type TimerFlags, timerOf } from '../src/records/timer.ts'
 
@@ -61,7 +61,7 @@ test('the first line has the key as a program would give it, and each other one 
 })
 
 test('a keyed load with a hole goes on by the same command, which keeps the numbers of its lines', () => {
-  const load = new Load({
+  const load = new LoadProgress({
     topic: 't',
     firstLine: 1,
     consumeOptions: '',

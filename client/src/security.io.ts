@@ -6,7 +6,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import {
   type CredentialsFile,
-  type Login,
+  type LoginCredentials,
   loginOf,
   readCredentials,
   readPem,
@@ -22,7 +22,9 @@ import { credentialLogin } from './host/login.io.ts'
 import type { ClusterClues } from './meant-cluster.io.ts'
 import type { LinkSecurity, TlsSettings } from './transport/handshake.ts'
 
-type SecurityOptions = { readonly [Name in keyof Login | 'credentials' | 'tls']?: unknown }
+type SecurityOptions = {
+  readonly [Name in keyof LoginCredentials | 'credentials' | 'tls']?: unknown
+}
 
 interface Credentials {
   readonly file: CredentialsFile

@@ -1,7 +1,7 @@
 // Holds a value that several components share, and renders them again when it changes.
 import { useLayoutEffect, useState } from 'preact/hooks'
 
-export class Store<Value> {
+export class StateStore<Value> {
   #value: Value
   readonly #listeners = new Set<() => void>()
 
@@ -26,7 +26,7 @@ export class Store<Value> {
   }
 }
 
-export function useStore<Value>(store: Store<Value>): Value {
+export function useStore<Value>(store: StateStore<Value>): Value {
   const [, setSeen] = useState({})
   useLayoutEffect(() => store.subscribe(() => setSeen({})), [store])
   return store.value

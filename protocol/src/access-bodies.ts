@@ -21,7 +21,7 @@ import {
 
 /** The roles, from the weakest to the strongest. Each includes the rights of those before it. */
 export const roles = ['metrics', 'monitor', 'operator', 'admin'] as const
-export type Role = (typeof roles)[number]
+export type RoleName = (typeof roles)[number]
 
 /** The rights that a grant can give. Each is named like its flag of `quorate user grant`. */
 export const grantRights = [

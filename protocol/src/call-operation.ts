@@ -34,7 +34,7 @@ export function callOperation<Each extends Verb>(
 }
 
 /** One attempt of an operation that has a JSON request and names no topic or group. */
-export interface NodeRequest {
+export interface OperationAttempt {
   /** The address of the node. If it is undefined, the request goes to any node that the client is connected to. */
   readonly address: string | undefined
   readonly verb: Verb
@@ -44,7 +44,7 @@ export interface NodeRequest {
 
 /** Sends a request once. `done` gets either an error or the bytes of the reply, and is never called synchronously. */
 export type RequestNode = (
-  request: NodeRequest,
+  request: OperationAttempt,
   done: (error: QuorateError | undefined, reply: Chunks | undefined) => void,
 ) => void
 

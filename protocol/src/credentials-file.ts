@@ -8,7 +8,7 @@ import { s } from './schema.ts'
 import { Mismatch, matches, readJson } from './schema-check.ts'
 
 /** Identifies a user. Invariant: at most one of the three secrets is present, and a password has a user. */
-export interface Login {
+export interface LoginCredentials {
   readonly user?: string
   readonly password?: string
   readonly token?: string
@@ -16,7 +16,7 @@ export interface Login {
 }
 
 /** The content of a credentials file. It has exactly one secret. */
-export interface CredentialsFile extends Login {
+export interface CredentialsFile extends LoginCredentials {
   readonly servers?: readonly string[]
   /** The certificates of the authorities to trust, in PEM format. */
   readonly ca?: string
@@ -74,10 +74,10 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
 
 /** Returns the login among `fields`, or undefined if they name neither a user nor a secret. */
 export function loginOf(
-  fields: { readonly [Name in keyof Login]?: unknown },
+  fields: { readonly [Name in keyof LoginCredentials]?: unknown },
   refused: (problem: string) => Error,
-): Login | undefined {
-  const login: { -readonly [Name in keyof Login]: string } = {}
+): LoginCredentials | undefined {
+  const login: { -readonly [Name in keyof LoginCredentials]: string } = {}
   for (const name of ['user', ...secretNames] as const) {
     const value = fields[name]
     if (isText(value)) login[name] = value

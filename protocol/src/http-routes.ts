@@ -1,6 +1,6 @@
 // Maps the table of operations to the routes of the HTTP API. The node's HTTP door, its OpenAPI document and the
 // console's client are all derived from this table. It imports only types, so that the console can bundle it.
-import type { Role } from './access-bodies.ts'
+import type { RoleName } from './access-bodies.ts'
 import type { Verb } from './operations.ts'
 
 /** The path below which the routes are served. */
@@ -126,7 +126,7 @@ export interface HttpSession {
   readonly locked: boolean
   /** The user who has logged in. It is absent if nobody has. */
   readonly user?: string
-  readonly role?: Role
+  readonly role?: RoleName
   /** The id of the answering node. Like `version`, it is absent if the caller still has to log in. */
   readonly node?: string
   readonly version?: string

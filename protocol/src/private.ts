@@ -11,7 +11,7 @@ export {
   grant,
   grantRights,
   ownerName,
-  type Role,
+  type RoleName,
   roles,
   type UserDescription,
   type UserSetRequest,
@@ -34,15 +34,20 @@ export { requestLimits } from './body-fields.ts'
 export { noProducer, type Recurrence, readRecurrence, writeRecurrence } from './bundle-codec.ts'
 export {
   callOperation,
-  type NodeRequest,
   nodeRequester,
+  type OperationAttempt,
   operationSender,
   type RequestBody,
   type RequestNode,
   requesterOf,
 } from './call-operation.ts'
 export { nearExpiry } from './certificate-life.ts'
-export { type CredentialsFile, type Login, loginOf, readCredentials } from './credentials-file.ts'
+export {
+  type CredentialsFile,
+  type LoginCredentials,
+  loginOf,
+  readCredentials,
+} from './credentials-file.ts'
 export { cronLengthMax } from './cron-expression.ts'
 export { deadLetter } from './dead-letter-bodies.ts'
 export { type DelayedName, delayedId, parseDelayedId } from './delayed-id.ts'

@@ -5,7 +5,7 @@ import type { CallResult } from '@quorate/node/api/request'
 import { sleep, type Task, type TaskHost, waitFor } from '@quorate/node/api/task'
 import { type Chunks, type ErrorCode, joinChunks, QuorateError } from '@quorate/protocol'
 import {
-  type NodeRequest,
+  type OperationAttempt,
   operationOf,
   type ReplyOf,
   type RequestNode,
@@ -33,7 +33,7 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_UNSUPPORTED',
 ])
 
-type Target = Omit<NodeRequest, 'timeoutMs'>
+type Target = Omit<OperationAttempt, 'timeoutMs'>
 
 export class BackupRun implements TaskHost {
   readonly #options: BackupRunOptions

@@ -13,7 +13,7 @@ import {
 import { deadlineOf, isLetterTopic } from '@quorate/protocol'
 import type { BackupShard } from '../files/manifest.ts'
 import { hasTransactions, matchTransactions } from './matching.ts'
-import type { Mismatch } from './mismatch.ts'
+import type { TransactionMismatch } from './mismatch.ts'
 import { partitionsOf, type ReplaySource, replayMetadata, replayPartition } from './replay.ts'
 import {
   type LogOrigin,
@@ -72,7 +72,10 @@ function placeOf(metadata: MetadataMachine, { topicId, partition }: ShardId): Re
   return { topic: metadata.topicById(topicId)?.name ?? `#${topicId}`, topicId, partition }
 }
 
-function transactionOf(metadata: MetadataMachine, mismatch: Mismatch): ReportedTransaction {
+function transactionOf(
+  metadata: MetadataMachine,
+  mismatch: TransactionMismatch,
+): ReportedTransaction {
   const { id, isHalf, problem, lacking, having, released, participants } = mismatch
   const named = (key: ShardKey): ReportedPlace => placeOf(metadata, parseShardKey(key))
   const isMove = participants.some((key) => isLetterTopic(named(key).topic))

@@ -16,9 +16,9 @@ import { LogStartView, type ShareEvidence, type TransactionEvidence } from './ev
 import {
   isCommitGone,
   isShareGone,
-  type Mismatch,
   mismatchOf,
   type Partitions,
+  type TransactionMismatch,
 } from './mismatch.ts'
 import { partitionsOf, type ReplaySource } from './replay.ts'
 
@@ -35,7 +35,7 @@ export interface MatchOptions {
 
 export interface Matched {
   /** The mismatches, sorted by id. An id starts with the deadline, so the oldest comes first. */
-  readonly mismatches: readonly Mismatch[]
+  readonly mismatches: readonly TransactionMismatch[]
   /** True if there are more than `mismatchesMax`. */
   readonly isTruncated: boolean
 }
@@ -59,7 +59,7 @@ export function matchTransactions(
 ): Matched {
   const { isConsistent, mismatchesMax, evidenceMax = defaultEvidenceMax } = options
   const matcher = new Matcher(source, metadata, options.idle ?? new Set())
-  const found: Mismatch[] = []
+  const found: TransactionMismatch[] = []
   // Transactions come first, so that half messages that are merely suspected cannot fill the list.
   for (const isHalf of isConsistent ? [false] : [false, true]) {
     for (const buckets of matcher.rounds(isHalf, evidenceMax)) {
@@ -160,7 +160,7 @@ class Matcher implements Partitions {
   }
 
   /** Reads the logs again, and judges every transaction in these buckets. */
-  judge(buckets: ReadonlySet<number>): Mismatch[] {
+  judge(buckets: ReadonlySet<number>): TransactionMismatch[] {
     const byId = new Map<string, TransactionEvidence[]>()
     for (const view of this.#involved) {
       view.read(this.#source, (evidence) => {

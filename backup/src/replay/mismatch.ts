@@ -13,7 +13,7 @@ import type {
 } from './evidence.ts'
 import type { TransactionProblem } from './report.ts'
 
-export interface Mismatch {
+export interface TransactionMismatch {
   readonly id: string
   readonly isHalf: boolean
   readonly problem: TransactionProblem
@@ -57,7 +57,7 @@ export function mismatchOf(
   id: string,
   evidence: readonly TransactionEvidence[],
   partitions: Partitions,
-): Mismatch | undefined {
+): TransactionMismatch | undefined {
   if (evidence.some((each) => 'isInherited' in each && each.isInherited)) return undefined
   const commit = evidence.find((each) => each.kind === 'commit')
   const shares = evidence.filter((each) => each.kind === 'share')
@@ -75,7 +75,7 @@ export function mismatchOf(
   return { id, isHalf, isOfCut: false, ...verdict, having, released, participants }
 }
 
-type Verdict = Pick<Mismatch, 'problem' | 'lacking'> & { readonly isOfCut?: boolean }
+type Verdict = Pick<TransactionMismatch, 'problem' | 'lacking'> & { readonly isOfCut?: boolean }
 
 function judgeTransaction(
   id: string,

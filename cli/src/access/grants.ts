@@ -8,7 +8,7 @@ import {
   type Grant,
   type GrantRight,
   grantRights,
-  type Role,
+  type RoleName,
   roles,
   shellWord,
 } from '@quorate/protocol/private'
@@ -27,7 +27,7 @@ export type RightsOptions = { readonly [Name in Attribute]?: readonly string[] }
 }
 
 export interface Rights {
-  readonly role?: Role | undefined
+  readonly role?: RoleName | undefined
   readonly grants: readonly Grant[]
 }
 

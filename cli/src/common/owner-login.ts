@@ -19,7 +19,7 @@ import { certificatesIn } from './certificate-files.ts'
 import { GuidedError } from './errors.ts'
 import { folderError } from './folder-error.ts'
 import { readPlanFile } from './plan-file.ts'
-import type { Login, TargetOptions } from './target.ts'
+import type { TargetLogin, TargetOptions } from './target.ts'
 
 /**
  * A plan without an authority may belong to nodes of an older version, which have no logins. The command then
@@ -28,7 +28,7 @@ import type { Login, TargetOptions } from './target.ts'
 export function planLogin(
   file: string,
   { mustLogIn, keepsDefaultServer }: Pick<TargetOptions, 'mustLogIn' | 'keepsDefaultServer'>,
-): Login {
+): TargetLogin {
   const plan = readPlanFile(file)
   const { secret, nextSecret, authority, locked } = plan
   const secrets = nextSecret === undefined ? [secret] : [secret, nextSecret]
@@ -40,7 +40,7 @@ export function planLogin(
 }
 
 /** Only reads the directory, so its node may be running. That node's address comes first. */
-export function dataLogin(data: string, isRequired = false): Login {
+export function dataLogin(data: string, isRequired = false): TargetLogin {
   const [disk, folder] = [createNodeDisk(), resolve(data)]
   try {
     const { clusterId, nodeId, plan } = readIdentitySync(disk, folder)
@@ -68,7 +68,7 @@ function secretsLogin(
   clusterId: string,
   secrets: readonly string[],
   isOptional: boolean,
-): Login {
+): TargetLogin {
   const prove = ownerLogin(secrets, () => randomBytes(16).toString('hex'), isOptional)
   /** The cluster ids in the nodes' greetings. Nothing proves them, so they only explain a login that has failed. */
   const greetedIds = new Set<string>()

@@ -49,7 +49,9 @@ export interface Target {
 }
 
 /** A way to log in, with the servers that it names. */
-export type Login = Omit<Target, 'servers'> & { readonly servers?: readonly string[] | undefined }
+export type TargetLogin = Omit<Target, 'servers'> & {
+  readonly servers?: readonly string[] | undefined
+}
 
 /** Matches the scheme and the credentials at the start of an address. Both are optional. */
 const urlPrefix = /^\s*(\w+:\/\/)?(?:.*@)?/s
@@ -73,7 +75,7 @@ async function plannedClusterId({ plan, overFabric }: TargetOptions): Promise<st
   return (await import('./plan-file.ts')).readPlanFile(plan).clusterId
 }
 
-async function loginOf(options: TargetOptions): Promise<Login | undefined> {
+async function loginOf(options: TargetOptions): Promise<TargetLogin | undefined> {
   const { credentials, data, plan, defaultCredentials, mustLogIn } = options
   if (credentials !== undefined) return fileLogin(credentials)
   if (data !== undefined) return (await import('./owner-login.ts')).dataLogin(data, mustLogIn)
@@ -81,7 +83,7 @@ async function loginOf(options: TargetOptions): Promise<Login | undefined> {
   return defaultCredentials === undefined ? undefined : fileLogin(defaultCredentials)
 }
 
-function fileLogin(file: string): Login {
+function fileLogin(file: string): TargetLogin {
   const { servers, user, ca, clusterId } = readCredentials(file, { readFileSync, statSync })
   // The client gets the path, so that a command which runs for a long time notices when the file is replaced.
   return { kind: 'file', login: { credentials: file }, source: file, servers, user, ca, clusterId }

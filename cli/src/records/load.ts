@@ -34,7 +34,7 @@ export interface LoadSettings {
   readonly isKeyed?: boolean
 }
 
-export class Load {
+export class LoadProgress {
   readonly #settings: LoadSettings
   /** The number of the first line that has been neither sent nor skipped. */
   #next: number

@@ -16,7 +16,7 @@ import { failWithoutReader } from '../common/output.ts'
 import { LineNotes, lines } from './lines.ts'
 import { type LineOptions, type LineReader, type LineRecord, lineReader } from './record-line.ts'
 import { lineTerms, ProgressLine, Sending } from './sending.ts'
-import { printTimer, setTimer, type Timer, type TimerFlags, timerOf } from './timer.ts'
+import { printTimer, setTimer, type TimerFlags, type TimerSendOptions, timerOf } from './timer.ts'
 
 interface ProduceOptions extends ClientOptions, LineOptions, TimerFlags {
   readonly file?: string
@@ -84,7 +84,11 @@ export function define(produce: CliCommand): void {
     })
 }
 
-async function runTimer(name: string, options: ProduceOptions, timer: Timer): Promise<void> {
+async function runTimer(
+  name: string,
+  options: ProduceOptions,
+  timer: TimerSendOptions,
+): Promise<void> {
   const read = lineReader(options)
   const { topic } = await import('@quorate/client')
   const target = topic(name, { codec: 'bytes' })

@@ -6,7 +6,7 @@ import { checkText, durationMs, timeOfText } from '../common/arguments.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { Output } from '../common/output.ts'
 import { percentBar } from '../common/text.ts'
-import { Load, type LoadSettings } from './load.ts'
+import { LoadProgress, type LoadSettings } from './load.ts'
 import type { LineRecord } from './record-line.ts'
 
 const recordsInFlightMax = 20_000
@@ -31,7 +31,7 @@ export class Sending {
   readonly #producer: Producer
   readonly #topic: Topic<Uint8Array>
   readonly #settings: SendingSettings
-  readonly #load: Load
+  readonly #load: LoadProgress
   readonly #output = new Output()
   #sent = 0
   #acknowledged = 0
@@ -46,7 +46,7 @@ export class Sending {
     this.#producer = producer
     this.#topic = target
     this.#settings = settings
-    this.#load = new Load(settings)
+    this.#load = new LoadProgress(settings)
   }
 
   /** Notes a line that holds no record, such as a blank one. */
@@ -60,7 +60,7 @@ export class Sending {
   }
 
   /**
-   * Sends a record. `line` is the original input, which `Load` keeps if the send fails, so that it can be saved to
+   * Sends a record. `line` is the original input, which `LoadProgress` keeps if the send fails, so that it can be saved to
    * a file.
    */
   send(number: number, line: Uint8Array, { value, options }: LineRecord): void {

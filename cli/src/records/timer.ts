@@ -18,14 +18,14 @@ export interface TimerFlags extends SendFlags {
   readonly fromLine?: string
 }
 
-export type Timer = { readonly timer: string; readonly ttl?: number } & (
+export type TimerSendOptions = { readonly timer: string; readonly ttl?: number } & (
   | { readonly delay: number | Date }
   | { readonly cron: string; readonly timeZone?: string }
   | { readonly every: number }
 )
 
 /** Returns the timer or schedule that the flags describe, or undefined if they describe none. */
-export function timerOf(flags: TimerFlags): Timer | undefined {
+export function timerOf(flags: TimerFlags): TimerSendOptions | undefined {
   const { timer, cron, every, timeZone } = flags
   const rules = givenFlags({ '--delay': flags.delay, '--cron': cron, '--every': every })
   if (timeZone !== undefined && cron === undefined) throw new UsageError('--time-zone needs --cron')
@@ -54,7 +54,7 @@ export function timerOf(flags: TimerFlags): Timer | undefined {
  * Validates the schedule as the library will, but earlier, so that a mistake is reported before the user types the
  * input.
  */
-function checked(schedule: Timer): Timer {
+function checked(schedule: TimerSendOptions): TimerSendOptions {
   recurrenceOf<number>(schedule, (_name, ms) => ms)
   return schedule
 }
@@ -67,7 +67,7 @@ export function setTimer(
   producer: Producer,
   target: Topic<Uint8Array>,
   { value, options }: LineRecord,
-  timer: Timer,
+  timer: TimerSendOptions,
 ): Promise<DelayedSendResult> {
   if (options.key !== undefined && !Buffer.from(options.key).equals(Buffer.from(timer.timer)))
     throw new UsageError("the name of a timer is its record's key, so give no other key")
@@ -81,7 +81,7 @@ export function setTimer(
 export function printTimer(
   format: OutputFormat,
   topic: string,
-  timer: Timer,
+  timer: TimerSendOptions,
   stored: DelayedSendResult,
 ): void {
   const result = { topic, timer: timer.timer, ...stored, duplicate: undefined }

@@ -1,6 +1,6 @@
 // Parses the `servers` argument of `connect` into addresses, and the login and TLS that its URLs ask for.
 // No error shows a part of a URL that may be a secret.
-import { type Login, loginOf } from '@quorate/protocol/private'
+import { type LoginCredentials, loginOf } from '@quorate/protocol/private'
 import { invalid, shown } from './arguments.ts'
 
 export interface ServerList {
@@ -9,13 +9,13 @@ export interface ServerList {
   /** Whether any URL begins with `tls://`. */
   readonly isTls: boolean
   /** The credentials in the URLs. They are used for every node. */
-  readonly login: Login | undefined
+  readonly login: LoginCredentials | undefined
 }
 
 interface Server {
   readonly address: string
   readonly isTls: boolean
-  readonly login: Login | undefined
+  readonly login: LoginCredentials | undefined
 }
 
 const defaultPort = 4222
@@ -85,7 +85,10 @@ function parseServer(server: string, given: string): Server {
 }
 
 /** Parses `user:password`, or a token on its own. */
-function loginIn(credentials: string, refused: (why: string) => Error): Login | undefined {
+function loginIn(
+  credentials: string,
+  refused: (why: string) => Error,
+): LoginCredentials | undefined {
   const decoded = (text: string): string => {
     try {
       return decodeURIComponent(text)

@@ -1,14 +1,14 @@
 // Turns a password, a token or an NKey seed into the fields of CONNECT. The secret stays in a closure, so
 // that inspecting a client cannot show it.
 import { createPrivateKey, createPublicKey, sign } from 'node:crypto'
-import { decodeNkeySeed, encodePublicNkey, type Login } from '@quorate/protocol/private'
+import { decodeNkeySeed, encodePublicNkey, type LoginCredentials } from '@quorate/protocol/private'
 import type { CredentialLogin, Info } from '../transport/handshake.ts'
 
 /** The PKCS#8 encoding of an Ed25519 private key, up to its 32 key bytes. */
 const keyPrefix = Buffer.from('302e020100300506032b657004220420', 'hex')
 
 /** `login` must have passed `loginOf`. `origin` says where it came from, as in "in shop.json". */
-export function credentialLogin(login: Login, origin: string): CredentialLogin {
+export function credentialLogin(login: LoginCredentials, origin: string): CredentialLogin {
   const { user, password, token, nkeySeed } = login
   if (nkeySeed !== undefined) {
     return { name: `the NKey ${origin}`, fields: (info) => nkeyFields(nkeySeed, info) }

@@ -1,13 +1,13 @@
 // Follows the changes of the cluster, such as elections. A change makes the open view load its data again soon.
 import type { ClusterChange } from '@quorate/protocol/private'
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 import { refreshSoon } from './load.ts'
 import { useStream } from './stream.ts'
 
 /** The latest changes, newest first. */
-export const recentChanges: Store<readonly ClusterChange[]> = new Store<readonly ClusterChange[]>(
-  [],
-)
+export const recentChanges: StateStore<readonly ClusterChange[]> = new StateStore<
+  readonly ClusterChange[]
+>([])
 
 const changesMax = 200
 

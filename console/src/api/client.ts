@@ -1,7 +1,7 @@
 // Calls the HTTP API. The paths and the types of all requests and replies come from the table of routes.
 import { type HttpRouteId, httpApiPrefix, httpRoutes } from '@quorate/protocol/browser'
 import type { ReplyOf, RequestOf } from '@quorate/protocol/private'
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 import { addCost } from './cost.ts'
 
 type Route<Id extends HttpRouteId> = (typeof httpRoutes)[Id]
@@ -54,9 +54,9 @@ export class ApiError extends Error {
 }
 
 /** False from a request that got no answer until the next one that gets any. */
-export const isConnected: Store<boolean> = new Store(true)
+export const isConnected: StateStore<boolean> = new StateStore(true)
 /** Counts the requests that were refused for lack of a login. */
-export const loginRefusals: Store<number> = new Store(0)
+export const loginRefusals: StateStore<number> = new StateStore(0)
 
 /** How long a request may take. A node answers sooner unless it is frozen or unreachable. */
 const timeoutMs = { read: 12_000, change: 40_000 }

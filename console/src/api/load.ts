@@ -1,7 +1,7 @@
 // Keeps the data of a view up to date. Nothing is requested while the page is hidden, and a request that keeps the
 // node busy is repeated less often, so that an open console costs a large cluster little.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 import { takeCost } from './cost.ts'
 import { earlyPauseMs, regularPauseMs } from './pauses.ts'
 
@@ -16,8 +16,8 @@ export interface LoadOptions {
   readonly showsElections?: boolean
 }
 
-const refreshes = new Store(0)
-const clusterChanges = new Store(0)
+const refreshes = new StateStore(0)
+const clusterChanges = new StateStore(0)
 
 /** Makes every view that repeats its request do so now, because something has changed. */
 export function refreshAll(): void {
@@ -29,7 +29,7 @@ export function refreshSoon(): void {
   clusterChanges.set(clusterChanges.value + 1)
 }
 
-export const isVisible: Store<boolean> = new Store(!document.hidden)
+export const isVisible: StateStore<boolean> = new StateStore(!document.hidden)
 document.addEventListener('visibilitychange', () => isVisible.set(!document.hidden))
 
 const retryMs = 1000

@@ -1,6 +1,6 @@
 // Knows who has logged in, and whether the console runs in the playground of `quorate dev`.
 import type { HttpSession } from '@quorate/protocol/private'
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 import { call, fetchJson } from './client.ts'
 
 export interface Session extends HttpSession {
@@ -10,7 +10,9 @@ export interface Session extends HttpSession {
   readonly seesCluster: boolean
 }
 
-export const session: Store<Session | undefined> = new Store<Session | undefined>(undefined)
+export const session: StateStore<Session | undefined> = new StateStore<Session | undefined>(
+  undefined,
+)
 
 export async function loadSession(): Promise<Session> {
   const found = await fetchJson<HttpSession>('GET', 'api/session')

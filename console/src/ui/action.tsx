@@ -5,20 +5,20 @@ import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hook
 import { ApiError } from '../api/client.ts'
 import { refreshAll, useLoad } from '../api/load.ts'
 import { session } from '../api/session.ts'
-import { Store, useStore } from '../store.ts'
+import { StateStore, useStore } from '../store.ts'
 import { CommandLine } from './code.tsx'
 import { Icon, type IconName } from './icon.tsx'
 import { address } from './location.ts'
 import { errorText, Notice } from './states.tsx'
 
-const dialog = new Store<VNode | undefined>(undefined)
-const outcome = new Store<{ readonly message: ComponentChildren } | undefined>(undefined)
+const dialog = new StateStore<VNode | undefined>(undefined)
+const outcome = new StateStore<{ readonly message: ComponentChildren } | undefined>(undefined)
 const outcomeMs = 6000
 /** A preview may scan a backlog, so it starts only when the user has stopped typing for this long. */
 const typingMs = 200
 
 /** Counts the actions that have succeeded. */
-export const completedActions: Store<number> = new Store(0)
+export const completedActions: StateStore<number> = new StateStore(0)
 
 address.subscribe(() => dialog.set(undefined))
 

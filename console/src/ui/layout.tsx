@@ -5,7 +5,7 @@ import { visible } from '../text/user-text.ts'
 import { Figure, type Tone } from './figures.tsx'
 import { Icon } from './icon.tsx'
 
-export interface Link {
+export interface NavigationLink {
   readonly label: string
   readonly href: string
 }
@@ -13,7 +13,7 @@ export interface Link {
 interface PageProps {
   readonly title: string
   /** The pages above this one, from the top down. */
-  readonly parents?: readonly Link[]
+  readonly parents?: readonly NavigationLink[]
   readonly badge?: ComponentChildren
   readonly description?: ComponentChildren
   readonly actions?: ComponentChildren
@@ -50,7 +50,7 @@ export function Page({ title, parents, badge, description, actions, children }: 
   )
 }
 
-export interface Tab extends Link {
+export interface Tab extends NavigationLink {
   readonly isCurrent: boolean
   readonly count?: string | undefined
 }

@@ -1,6 +1,6 @@
 // Reads and writes the address of the current view. It is kept in the URL's fragment, so that the node serves a
 // single page, and the console works below any path of a reverse proxy.
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 
 export interface ViewAddress {
   readonly path: readonly string[]
@@ -23,7 +23,7 @@ function decoded(segment: string): string {
   }
 }
 
-export const address: Store<ViewAddress> = new Store(current())
+export const address: StateStore<ViewAddress> = new StateStore(current())
 addEventListener('hashchange', () => address.set(current()))
 
 /** Returns the link to a view. Parameters that are undefined or empty are left out. */

@@ -1,5 +1,5 @@
 // Switches between the light and the dark theme. The system's setting applies until the user chooses one.
-import { Store } from '../store.ts'
+import { StateStore } from '../store.ts'
 
 type Theme = 'light' | 'dark'
 
@@ -16,7 +16,7 @@ function preferred(): Theme {
   return systemIsDark.matches ? 'dark' : 'light'
 }
 
-export const theme: Store<Theme> = new Store(preferred())
+export const theme: StateStore<Theme> = new StateStore(preferred())
 
 function apply(next: Theme): void {
   document.documentElement.style.colorScheme = next

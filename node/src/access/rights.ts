@@ -7,7 +7,7 @@ import {
   type Grant,
   type GrantRight,
   hasWildcard,
-  type Role,
+  type RoleName,
   roles,
   shellWord,
 } from '@quorate/protocol/private'
@@ -19,13 +19,13 @@ import type { User } from './table.ts'
  */
 export type Permission =
   | { readonly right: GrantRight | 'describe' | 'describe-group'; readonly on: string }
-  | { readonly right: Role }
+  | { readonly right: RoleName }
 
 type NamedRight = Extract<Permission, { on: string }>['right']
 type Grants = readonly [smallest: GrantRight, ...GrantRight[]]
 
 /** For each right, the grants that include it and the weakest role that has it on every resource. */
-const sources: Readonly<Record<NamedRight, { grants: Grants; role: Role }>> = {
+const sources: Readonly<Record<NamedRight, { grants: Grants; role: RoleName }>> = {
   describe: { grants: ['consume', 'produce', 'manage'], role: 'monitor' },
   produce: { grants: ['produce'], role: 'admin' },
   consume: { grants: ['consume'], role: 'admin' },
@@ -42,7 +42,7 @@ const sources: Readonly<Record<NamedRight, { grants: Grants; role: Role }>> = {
 export function allowedBy(
   user: Pick<User, 'role' | 'grants'>,
   permission: Permission,
-): Role | Grant | undefined {
+): RoleName | Grant | undefined {
   if (!('on' in permission)) return hasRole(user, permission.right) ? user.role : undefined
   const { grants, role } = sources[permission.right]
   if (hasRole(user, role)) return user.role
@@ -56,14 +56,14 @@ export function hasAnywhere(user: Pick<User, 'role' | 'grants'>, right: NamedRig
 }
 
 /** Returns the smallest grant or role that would give a user the permission. */
-export function remedyFor(permission: Permission): Role | Grant {
+export function remedyFor(permission: Permission): RoleName | Grant {
   if (!('on' in permission)) return permission.right
   const { grants, role } = sources[permission.right]
   const grant = { right: grants[0], on: permission.on }
   return grantProblem(grant) === undefined ? grant : role
 }
 
-export function hasRole({ role }: Pick<User, 'role'>, needed: Role): boolean {
+export function hasRole({ role }: Pick<User, 'role'>, needed: RoleName): boolean {
   return role !== undefined && roles.indexOf(role) >= roles.indexOf(needed)
 }
 

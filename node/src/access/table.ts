@@ -1,7 +1,7 @@
 // Defines the access table, which holds the users and says whether the cluster is locked. Logins and rights
 // are checked against a node's own copy of it, so they need no quorum.
 
-import type { Grant, Role, Verifier } from '@quorate/protocol/private'
+import type { Grant, RoleName, Verifier } from '@quorate/protocol/private'
 
 export interface Credential {
   /** The metadata index of the entry that added the credential. It is never reused, even by another user. */
@@ -12,7 +12,7 @@ export interface Credential {
 /** A user is never modified. A change replaces the object, so results can be cached by its identity. */
 export interface User {
   readonly name: string
-  readonly role?: Role
+  readonly role?: RoleName
   readonly grants: readonly Grant[]
   /** Holds one credential, or two during a rotation, oldest first. */
   readonly credentials: readonly Credential[]

@@ -24,7 +24,7 @@ export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> 
   /** The caller's deadline as a monotonic time, if it gave one. After that time, nobody is waiting for the reply. */
   readonly deadlineMs: number | undefined
   /** True if the caller has given no deadline but is likely to time out soon, as standard NATS clients do. */
-  readonly impatient: boolean
+  readonly hasShortTimeout: boolean
   /**
    * Sends the reply. Either `respond` or `fail` must be called, even if nobody waits, because until then the
    * request counts against the limits of its connection. Only the first call has an effect.

@@ -204,7 +204,7 @@ export class BrokerNode {
   }
 
   /** Throws unless the node serves this request. A node that is out of date still lets an operator find that out. */
-  #admit(request: Pick<WireRequest, 'verb' | 'impatient'>): void {
+  #admit(request: Pick<WireRequest, 'verb' | 'hasShortTimeout'>): void {
     if (this.#refuses(request)) throw new QuorateError('QUORATE_SHUTTING_DOWN')
     const { standing } = this.#parts.health
     if (standing.isFenced && request.verb !== 'status' && request.verb !== 'explain')
@@ -214,11 +214,13 @@ export class BrokerNode {
   /**
    * Returns true if the node is stopping and no longer serves this request. quorate's own client and HTTP clients are
    * served until the consumers have finished their records in flight, because their handlers may still send. Standard
-   * NATS clients (`impatient`) are served until they are disconnected.
+   * NATS clients (`hasShortTimeout`) are served until they are disconnected.
    */
-  #refuses({ verb, impatient }: Pick<WireRequest, 'verb' | 'impatient'>): boolean {
+  #refuses({ verb, hasShortTimeout }: Pick<WireRequest, 'verb' | 'hasShortTimeout'>): boolean {
     if (verb === 'status') return false
-    return impatient ? this.#deserted : this.#stopping && !this.#parts.shared.groups.isDraining
+    return hasShortTimeout
+      ? this.#deserted
+      : this.#stopping && !this.#parts.shared.groups.isDraining
   }
 
   /** Returns the shards that this node leads and that a peer could lead instead. */

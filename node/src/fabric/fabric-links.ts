@@ -11,7 +11,7 @@ import {
   type FabricSubjects,
   type StreamHandlers,
 } from '@quorate/protocol/private'
-import type { ByteLink, DialOptions, FabricHooks, LinkHandlers } from '../mesh/network.ts'
+import type { DialOptions, FabricHooks, LinkHandlers, NetworkLink } from '../mesh/network.ts'
 import type { EventLog } from '../observe/log.ts'
 import type { FabricOptions, StreamLink } from './fabric-options.ts'
 
@@ -54,7 +54,7 @@ export class FabricLinks {
    */
   accept(
     address: string,
-    accept: (link: ByteLink) => LinkHandlers,
+    accept: (link: NetworkLink) => LinkHandlers,
     log: Pick<EventLog, 'warn'>,
   ): () => void {
     const { fabric, subjects, limits, clusterId } = this.#options
@@ -79,7 +79,7 @@ export class FabricLinks {
   connect(
     address: string,
     handlers: LinkHandlers,
-    open: (link: ByteLink) => void,
+    open: (link: NetworkLink) => void,
     { timeoutMs, isControl = false }: DialOptions = {},
   ): void {
     const { subjects, clusterId } = this.#options

@@ -1,7 +1,7 @@
 // Describes a node's place on a fabric, which is an external NATS system that carries the node's connections. main.ts
 // provides real NATS connections, and the simulator provides its own.
 import type { Bus, FabricLimits, FabricStream, StreamHandlers } from '@quorate/protocol/private'
-import type { ByteLink, LinkHandlers } from '../mesh/network.ts'
+import type { LinkHandlers, NetworkLink } from '../mesh/network.ts'
 
 /** A node has three NATS connections, so that neither appends nor a flood of requests delay its heartbeats. */
 export interface FabricBuses {
@@ -15,7 +15,7 @@ export interface FabricBuses {
 
 /** A stream as a link for the mesh or the NATS listener. */
 export interface StreamLink {
-  readonly link: ByteLink
+  readonly link: NetworkLink
   /** Returns the stream's handlers, which report to those of the link. It must be called exactly once. */
   attach(handlers: LinkHandlers): StreamHandlers
 }

@@ -3,7 +3,7 @@
 // succeed is used. A direct attempt succeeds only when the peer's greeting arrives, because a proxy may accept a
 // connection for a port on which no node listens any more.
 import type { FabricHost } from '@quorate/protocol/private'
-import type { ByteLink, LinkHandlers, Network } from '../mesh/network.ts'
+import type { LinkHandlers, Network, NetworkLink } from '../mesh/network.ts'
 
 export interface DialWays {
   readonly direct: Pick<Network, 'connect'>
@@ -24,10 +24,10 @@ export function dialWithFallback(
   const failures: Partial<Record<Way, Error>> = {}
   let winner: Way | undefined
   /** The direct link, from when it is connected until its greeting arrives or it is given up. */
-  let silentLink: ByteLink | undefined
+  let silentLink: NetworkLink | undefined
   let isFabricDialled = false
 
-  const win = (way: Way, link: ByteLink): void => {
+  const win = (way: Way, link: NetworkLink): void => {
     winner = way
     host.clearTimer(headStart)
     host.clearTimer(greetingDeadline)
@@ -59,7 +59,7 @@ export function dialWithFallback(
     if (isFabricDialled) return
     isFabricDialled = true
     host.clearTimer(headStart)
-    const opened = (link: ByteLink): void =>
+    const opened = (link: NetworkLink): void =>
       winner === undefined ? win('fabric', link) : link.destroy()
     fabric.connect(address, handlersOf('fabric'), opened, options)
   }
@@ -68,7 +68,7 @@ export function dialWithFallback(
     silentLink = undefined
     fail('direct', codedError('ETIMEDOUT', `no answer from ${address} in ${timeoutMs} ms`))
   }
-  const connected = (link: ByteLink): void => {
+  const connected = (link: NetworkLink): void => {
     if (winner === undefined && failures.direct === undefined) silentLink = link
     else link.destroy()
   }

@@ -151,7 +151,7 @@ export class PlainRequests {
     }
     const request = { subject, reply, headers, payload: chunksOf(payload) }
     const otherBytes = headers?.byteLength ?? 0
-    this.#requests.take(request, { impatient: true, otherBytes }, respond)
+    this.#requests.take(request, { hasShortTimeout: true, otherBytes }, respond)
   }
 
   /** The node cannot stop reading from the senders, as it does on its own port, so it refuses what it has no room for. */
@@ -228,7 +228,7 @@ export class PlainRequests {
     const failure = chunksOf(Buffer.from(`-NAK ${JSON.stringify({ reason })}`))
     // If this request fails, the lease expires, which also counts as a failed attempt.
     const request = { subject, reply: undefined, headers: undefined, payload: failure }
-    this.#requests.take(request, { impatient: true }, () => {})
+    this.#requests.take(request, { hasShortTimeout: true }, () => {})
   }
 
   /** Publishes a reply. If it exceeds the server's `max_payload`, publishes nothing and returns the reason. */

@@ -43,9 +43,9 @@ export class DeadlinePolicy {
     const { servedBy, retry, withoutQuorum, waitMs } = operationOf(request.verb)
     if (request.deadlineMs !== undefined || servedBy === 'leader') return request
     if (request.verb === 'changes') return request
-    const { impatient } = request
+    const { hasShortTimeout } = request
     const reason = this.#missingQuorum(request)
-    if (reason === undefined) return impatient && !waitMs ? this.#watch(request) : request
+    if (reason === undefined) return hasShortTimeout && !waitMs ? this.#watch(request) : request
     const { host } = this.#context
     const fail = (error: QuorateError): void => request.fail(withReason(request, error, reason))
     if (waitMs !== undefined) {
@@ -53,11 +53,11 @@ export class DeadlinePolicy {
       const allowedMs = Math.max(waitMs(request.body), limits.noQuorumAnswerMs - settleMs)
       return { ...request, fail, deadlineMs: host.monotonicMs() + allowedMs }
     }
-    if (!impatient && (retry === 'unsafe' || withoutQuorum)) {
+    if (!hasShortTimeout && (retry === 'unsafe' || withoutQuorum)) {
       const deadlineMs = host.monotonicMs() + limits.adminTimeoutMs - limits.noQuorumOwnAnswerMs
       return { ...request, fail, deadlineMs }
     }
-    const answerMs = impatient ? limits.noQuorumAnswerMs : limits.noQuorumOwnAnswerMs
+    const answerMs = hasShortTimeout ? limits.noQuorumAnswerMs : limits.noQuorumOwnAnswerMs
     host.after(answerMs, () => request.fail(new QuorateError('QUORATE_TIMEOUT', reason)))
     return { ...request, fail, deadlineMs: host.monotonicMs() + answerMs - settleMs }
   }

@@ -7,7 +7,7 @@ import type { ClusterPlan, PlanMember } from '../storage/folder/plan.ts'
 import type { HistoryClaim } from './folder-history.ts'
 import type { MeshSelf } from './handshake.ts'
 import { LinkOpening } from './link-opening.ts'
-import type { ByteLink, Network } from './network.ts'
+import type { Network, NetworkLink } from './network.ts'
 
 export interface FormatQuestion {
   readonly plan: Pick<ClusterPlan, 'clusterId' | 'nodes'>
@@ -36,7 +36,7 @@ export function askBeforeFormat(
   done: (answer: FormatAnswer, refusal?: QuorateError) => void,
 ): () => void {
   const { asked, nonce, timeoutMs } = question
-  let link: ByteLink | undefined
+  let link: NetworkLink | undefined
   let opening: LinkOpening | undefined
   let isDone = false
   const finish = (answer: FormatAnswer, refusal?: QuorateError): void => {
@@ -46,7 +46,7 @@ export function askBeforeFormat(
     done(answer, refusal)
   }
   const self = askerOf(question, (claim) => finish(answerIn(claim, question)))
-  const open = (opened: ByteLink): void => {
+  const open = (opened: NetworkLink): void => {
     link = opened
     if (isDone) opened.destroy()
     opening = new LinkOpening(

@@ -5,7 +5,7 @@
 // peers: bytes go straight between network.io.ts and the mesh or the door.
 import type { Duplex } from 'node:stream'
 import { connectTimeoutError, networkOfNode, TcpLink } from './network.io.ts'
-import { type ByteLink, type LinkHandlers, type Network, tlsHandshakeByte } from './network.ts'
+import { type LinkHandlers, type Network, type NetworkLink, tlsHandshakeByte } from './network.ts'
 
 export class IsolatableNetwork implements Network {
   readonly #tcp: Network = networkOfNode()
@@ -39,7 +39,7 @@ export class IsolatableNetwork implements Network {
    * so the first bytes of a link show which of the two has connected.
    */
   listen(...[address, accept, done]: Parameters<Network['listen']>): void {
-    const acceptAndClassify = (link: ByteLink): LinkHandlers => {
+    const acceptAndClassify = (link: NetworkLink): LinkHandlers => {
       const handlers = this.#untrackedOnClose(accept(link), () => link)
       const { data } = handlers
       handlers.data = (firstChunk) => {
@@ -61,8 +61,8 @@ export class IsolatableNetwork implements Network {
       return
     }
     const [address, handlers, open, options] = call
-    let opened: ByteLink | undefined
-    const openAndTrack = (link: ByteLink): void => {
+    let opened: NetworkLink | undefined
+    const openAndTrack = (link: NetworkLink): void => {
       opened = link
       this.#track(link)
       open(link)
@@ -90,7 +90,7 @@ export class IsolatableNetwork implements Network {
     }, timeoutMs)
   }
 
-  #untrackedOnClose(handlers: LinkHandlers, link: () => ByteLink | undefined): LinkHandlers {
+  #untrackedOnClose(handlers: LinkHandlers, link: () => NetworkLink | undefined): LinkHandlers {
     return {
       data: handlers.data.bind(handlers),
       ...(handlers.drained && { drained: handlers.drained.bind(handlers) }),
@@ -102,7 +102,7 @@ export class IsolatableNetwork implements Network {
     }
   }
 
-  #track(link: ByteLink): void {
+  #track(link: NetworkLink): void {
     if (!(link instanceof TcpLink)) throw new Error('only TCP links can be silenced')
     this.#peerLinks.add(link)
     if (this.#isolated) this.#silence(link)

@@ -17,7 +17,7 @@ import {
   secretOf,
   takesCore,
 } from './handshake.ts'
-import type { ByteLink, TlsSession } from './network.ts'
+import type { NetworkLink, TlsSession } from './network.ts'
 
 export interface OpeningOptions {
   readonly self: MeshSelf
@@ -56,7 +56,7 @@ export interface OpeningEvents {
 const parserLimits = { maxPayloadBytes: 1024, maxControlLineBytes: 16 * 1024 }
 
 export class LinkOpening {
-  readonly #link: ByteLink
+  readonly #link: NetworkLink
   readonly #options: OpeningOptions
   readonly #events: OpeningEvents
   #parser: NatsParser
@@ -74,7 +74,7 @@ export class LinkOpening {
   /** Called when `left` more PONGs have arrived. */
   #drain: { left: number; readonly done: () => void } | undefined
 
-  constructor(link: ByteLink, options: OpeningOptions, events: OpeningEvents) {
+  constructor(link: NetworkLink, options: OpeningOptions, events: OpeningEvents) {
     this.#link = link
     this.#options = options
     this.#events = events

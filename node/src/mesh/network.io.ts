@@ -7,7 +7,14 @@ import tls from 'node:tls'
 import type { Chunks } from '@quorate/protocol'
 import { tlsExporter } from '@quorate/protocol/private'
 import { formatAddress, parseAddress } from '../text/address.ts'
-import type { ByteLink, LinkHandlers, Listener, Network, TlsSession, TlsSide } from './network.ts'
+import type {
+  LinkHandlers,
+  Listener,
+  Network,
+  NetworkLink,
+  TlsSession,
+  TlsSide,
+} from './network.ts'
 
 /**
  * Pieces below this size are copied together, which costs less than adding each as its own buffer
@@ -38,7 +45,7 @@ export function networkOfNode(): Network {
 
 function listen(
   address: string,
-  accept: (link: ByteLink) => LinkHandlers,
+  accept: (link: NetworkLink) => LinkHandlers,
   done: (error: Error | undefined, listener: Listener) => void,
 ): void {
   const server = net.createServer({ noDelay: true }, (socket) => {
@@ -67,7 +74,7 @@ function listen(
 function connect(
   address: string,
   handlers: LinkHandlers,
-  open: (link: ByteLink) => void,
+  open: (link: NetworkLink) => void,
   options: { readonly timeoutMs?: number } = {},
 ): void {
   let socket: net.Socket
@@ -100,7 +107,7 @@ function peerOf(socket: net.Socket): string {
   return formatAddress(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
 }
 
-export class TcpLink implements ByteLink {
+export class TcpLink implements NetworkLink {
   readonly peer: string
   /** The TCP or TLS socket, a stream over a fabric, or after `silence` a stream that discards what is written. */
   #socket: Duplex

@@ -45,7 +45,7 @@ export interface TlsSession {
   readonly version: string
 }
 
-export interface ByteLink {
+export interface NetworkLink {
   /**
    * Upgrades the link to TLS, and resumes reading if it was paused. Nothing may be written until `secured` is called,
    * and `data` then delivers only decrypted bytes. If the handshake fails, the link closes with an error instead. The
@@ -93,7 +93,7 @@ export interface Network {
   /** Starts listening. `accept` is called for each incoming link, and returns its handlers. */
   listen(
     address: string,
-    accept: (link: ByteLink) => LinkHandlers,
+    accept: (link: NetworkLink) => LinkHandlers,
     done: (error: Error | undefined, listener: Listener) => void,
   ): void
   /**
@@ -104,7 +104,7 @@ export interface Network {
   connect(
     address: string,
     handlers: LinkHandlers,
-    open: (link: ByteLink) => void,
+    open: (link: NetworkLink) => void,
     options?: DialOptions,
   ): void
 }

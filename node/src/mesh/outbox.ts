@@ -11,7 +11,7 @@ import { type PreparedItem, preparedBodyBytes, writePrepared } from './call-code
 import { FrameWriter, frameCrcBytes, itemBytesMax, itemHeadBytes } from './frame-writer.ts'
 import { ItemKind } from './item-kind.ts'
 import type { LinkCounters } from './metrics.ts'
-import type { ByteLink } from './network.ts'
+import type { NetworkLink } from './network.ts'
 import { raftBodyBytes, writeRaft } from './raft-codec.ts'
 
 /** The queue size in bytes above which a simulation is allowed to pretend that the queue is full. */
@@ -33,7 +33,7 @@ export class Outbox {
   readonly #options: OutboxOptions
   readonly #counters: LinkCounters
   #writer = new FrameWriter()
-  #link: ByteLink | undefined
+  #link: NetworkLink | undefined
   #frameBytesMax = 0
   /** The ids of the requests in the current frame and in the held ones, which have not been sent yet. */
   #unsentRequests: number[] = []
@@ -50,7 +50,7 @@ export class Outbox {
   }
 
   /** Starts accepting items. `peerPayloadBytesMax` is the maximum message size that the peer accepts. */
-  open(link: ByteLink, peerPayloadBytesMax: number): void {
+  open(link: NetworkLink, peerPayloadBytesMax: number): void {
     this.#link = link
     const { frameBytesMax } = this.#options
     const largest = itemBytesMax + itemHeadBytes + frameCrcBytes

@@ -2,7 +2,7 @@
 // alive, redials, and batches outgoing messages into frames. It also reports when the peer is lost,
 // by the rule in redial.ts, or silent, by the rule in silence-detector.ts. Each node dials its own
 // links, because only the dialling side learns immediately that the other process is gone.
-// Invariant: at most one connection (`ByteLink`) carries frames. On the write path, it comes after
+// Invariant: at most one connection (`NetworkLink`) carries frames. On the write path, it comes after
 // mesh.ts and before outbox.ts.
 //
 // A link can be renewed, to move it to TLS or to another cluster secret. It then dials a second
@@ -21,7 +21,7 @@ import { ItemKind } from './item-kind.ts'
 import { type ChannelLimits, limitsOfChannel, type MeshLimits } from './limits.ts'
 import { LinkOpening, type PeerDoor } from './link-opening.ts'
 import type { LinkCounters } from './metrics.ts'
-import type { ByteLink, Network, TlsSession } from './network.ts'
+import type { Network, NetworkLink, TlsSession } from './network.ts'
 import type { MessageQueue } from './outbox.ts'
 import { Outbox, type QueueOutcome, requestError } from './outbox.ts'
 import { type DialEnd, Redial } from './redial.ts'
@@ -59,7 +59,7 @@ export type PeerLinkMessage =
   | { readonly type: 'handshake-late'; readonly attempt: Attempt }
   | { readonly type: 'keep-alive' }
   | { readonly type: 'check-silence' }
-  | { readonly type: 'opened'; readonly attempt: Attempt; readonly link: ByteLink }
+  | { readonly type: 'opened'; readonly attempt: Attempt; readonly link: NetworkLink }
   | { readonly type: 'secured'; readonly attempt: Attempt; readonly session: TlsSession }
   | { readonly type: 'bytes'; readonly attempt: Attempt; readonly chunk: Uint8Array }
   | { readonly type: 'closed'; readonly attempt: Attempt; readonly error: Error | undefined }
@@ -70,7 +70,7 @@ export type PeerLinkMessage =
  */
 interface Attempt {
   readonly address: string
-  link?: ByteLink
+  link?: NetworkLink
   opening?: LinkOpening
   /** How the connection was authenticated. It is absent until the handshake has succeeded. */
   security?: PeerLinkSecurity
@@ -268,7 +268,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
       data: (chunk: Uint8Array): void => void self.reply({ type: 'bytes', attempt, chunk }),
       closed: (error?: Error): void => void self.reply({ type: 'closed', attempt, error }),
     }
-    const opened = (link: ByteLink): void => {
+    const opened = (link: NetworkLink): void => {
       // If the actor has stopped, close the link here, because nothing else refers to it.
       if (!self.reply({ type: 'opened', attempt, link })) link.destroy()
     }
@@ -281,7 +281,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     return attempt === this.#attempt || attempt === this.#renewal?.attempt
   }
 
-  #opened(attempt: Attempt, link: ByteLink): void {
+  #opened(attempt: Attempt, link: NetworkLink): void {
     if (!this.#isWanted(attempt)) {
       link.destroy()
       return
@@ -310,7 +310,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     this.#context.setTimer('handshake', limits.handshakeMs, late)
   }
 
-  #proven(attempt: Attempt, link: ByteLink, answer: MeshAnswer, door: PeerDoor): void {
+  #proven(attempt: Attempt, link: NetworkLink, answer: MeshAnswer, door: PeerDoor): void {
     const { events, counters } = this.#options
     if (attempt !== this.#attempt) this.#attempt?.link?.destroy()
     this.#attempt = attempt

@@ -11,9 +11,9 @@ import { type NatsDoor, type NatsDoorOptions, openNatsDoor } from '../../src/doo
 import type { WireHandler } from '../../src/doors/nats/wire.ts'
 import type { MeshAcceptor } from '../../src/mesh/inbox.ts'
 import type {
-  ByteLink,
   LinkHandlers,
   Network,
+  NetworkLink,
   TlsSession,
   TlsSide,
 } from '../../src/mesh/network.ts'
@@ -38,7 +38,7 @@ export class MemoryDoor {
   readonly log = strictLog()
   readonly router: CoreRouter
   readonly door: NatsDoor
-  #accept: ((link: ByteLink) => LinkHandlers) | undefined
+  #accept: ((link: NetworkLink) => LinkHandlers) | undefined
 
   constructor(options: MemoryDoorOptions = {}) {
     const network: Network = {
@@ -111,7 +111,7 @@ export class MemoryDoor {
   }
 }
 
-export class MemoryLink implements ByteLink {
+export class MemoryLink implements NetworkLink {
   readonly peer: string
   handlers!: LinkHandlers
   /** What the operating system is said not to have taken. */

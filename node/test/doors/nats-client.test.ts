@@ -10,7 +10,7 @@ import { CoreRouter } from '../../src/core-messaging/router.ts'
 import { type NatsDoor, type NatsDoorOptions, openNatsDoor } from '../../src/doors/nats/listener.ts'
 import { errorReply, jsonReply, type WireHandler } from '../../src/doors/nats/wire.ts'
 import { networkOfNode } from '../../src/mesh/network.io.ts'
-import type { ByteLink } from '../../src/mesh/network.ts'
+import type { NetworkLink } from '../../src/mesh/network.ts'
 import { silentLog } from '../../src/observe/log.ts'
 
 const hostOfNode = {
@@ -222,7 +222,7 @@ describe('a stock NATS client', () => {
       router: lonelyRouter(),
       limits: { backlogBytesMax: 256 * 1024 },
     })
-    const subscribed = Promise.withResolvers<ByteLink>()
+    const subscribed = Promise.withResolvers<NetworkLink>()
     const closed = Promise.withResolvers<void>()
     let heard = ''
     networkOfNode().connect(
@@ -239,7 +239,7 @@ describe('a stock NATS client', () => {
         link.write(new TextEncoder().encode('CONNECT {}\r\nSUB flood 1\r\nPING\r\n'))
       },
     )
-    let slow: ByteLink | undefined
+    let slow: NetworkLink | undefined
     const link = await subscribed.promise
     link.pause()
     const client = await join(door)

@@ -2,22 +2,22 @@
 import { Simulation } from '@quorate/actors/testing'
 import { expect, test } from 'vitest'
 import { dialWithFallback } from '../../src/fabric/fallback-dial.ts'
-import type { ByteLink, LinkHandlers } from '../../src/mesh/network.ts'
+import type { LinkHandlers, NetworkLink } from '../../src/mesh/network.ts'
 
 class Way {
   isDestroyed = false
   handlers: LinkHandlers | undefined
-  readonly #link: ByteLink
-  #open: ((link: ByteLink) => void) | undefined
+  readonly #link: NetworkLink
+  #open: ((link: NetworkLink) => void) | undefined
 
   constructor(peer: string) {
     const destroy = (): void => {
       this.isDestroyed = true
     }
-    this.#link = { peer, destroy } as ByteLink
+    this.#link = { peer, destroy } as NetworkLink
   }
 
-  connect(_address: string, handlers: LinkHandlers, open: (link: ByteLink) => void): void {
+  connect(_address: string, handlers: LinkHandlers, open: (link: NetworkLink) => void): void {
     this.handlers = handlers
     this.#open = open
   }

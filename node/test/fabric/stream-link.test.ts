@@ -5,7 +5,7 @@ import { type Bus, type BusMessage, FabricSubjects, fabricLimits } from '@quorat
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FabricLinks } from '../../src/fabric/fabric-links.ts'
 import { linkOfStream } from '../../src/fabric/stream-link.io.ts'
-import type { ByteLink, Certificate, LinkHandlers, TlsSession } from '../../src/mesh/network.ts'
+import type { Certificate, LinkHandlers, NetworkLink, TlsSession } from '../../src/mesh/network.ts'
 
 let certificate: Certificate
 
@@ -18,7 +18,7 @@ beforeAll(async () => {
 const until = (condition: () => unknown) => vi.waitUntil(condition, { interval: 2, timeout: 5000 })
 
 class End implements LinkHandlers {
-  link!: ByteLink
+  link!: NetworkLink
   session: TlsSession | undefined
   /** If true, the first bytes start a handshake. */
   upgrades = false

@@ -32,7 +32,7 @@ describe('at the leader', () => {
       caller: new ConnectedCaller(door, 1),
       isForwarded: door === 'mesh',
       deadlineMs,
-      impatient: false,
+      hasShortTimeout: false,
       guard: (callback) => callback,
       respond: ({ offset }) => seen.push(`answered ${offset}`),
       fail: ({ code, outcome }) => seen.push(`failed ${code} ${outcome}`),

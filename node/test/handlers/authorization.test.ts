@@ -158,7 +158,7 @@ describe('authorization', () => {
         caller,
         isForwarded,
         deadlineMs: 1000,
-        impatient: false,
+        hasShortTimeout: false,
         respond: ({ results }) => seen.push(...results),
         fail: (error) => seen.push(error),
       })

@@ -21,11 +21,14 @@ describe('without a quorum', () => {
 
   const reason = 'there is no quorum: n2, n3 cannot be reached from n1, which may itself be cut off'
 
-  function ask(verb: 'produce' | 'create' | 'list' | 'offsets', impatient = true): TestRequest {
+  function ask(
+    verb: 'produce' | 'create' | 'list' | 'offsets',
+    hasShortTimeout = true,
+  ): TestRequest {
     const topic = verb === 'list' ? undefined : verb === 'create' ? 'new' : 'orders'
     const body = verb === 'offsets' ? { partition: 0, at: 'latest' } : {}
     const request = new TestRequest(verb, topic, body)
-    handle(Object.assign(request, { impatient }))
+    handle(Object.assign(request, { hasShortTimeout }))
     return request
   }
 
@@ -101,7 +104,7 @@ describe('without a quorum', () => {
   test('a request that is refused at once is not looked at again', () => {
     context.down.clear()
     const request = new TestRequest('offsets', 'orders', { partition: 'none' })
-    handle(Object.assign(request, { impatient: true }))
+    handle(Object.assign(request, { hasShortTimeout: true }))
     expect(request.code).toBe('QUORATE_INVALID_REQUEST')
     context.pass(limits.noQuorumAnswerMs)
     expect(context.later).toEqual([])

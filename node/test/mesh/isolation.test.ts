@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { IsolatableNetwork } from '../../src/mesh/isolation.io.ts'
-import type { ByteLink, LinkHandlers, Listener } from '../../src/mesh/network.ts'
+import type { LinkHandlers, Listener, NetworkLink } from '../../src/mesh/network.ts'
 
 const peerGreeting = 'CONNECT {"name":"n2/bulk","quorate_mesh":{}}\r\n'
 const clientGreeting = 'CONNECT {}\r\nPUB a 17\r\n{"quorate_mesh":}\r\n'
@@ -34,8 +34,8 @@ function watch(socket: Socket): End {
 /** A node that echoes on every link, and a way to connect to it. */
 async function echoNode() {
   const network = new IsolatableNetwork()
-  const accepted: { link: ByteLink; end: End }[] = []
-  const accept = (link: ByteLink): LinkHandlers => {
+  const accepted: { link: NetworkLink; end: End }[] = []
+  const accept = (link: NetworkLink): LinkHandlers => {
     const end = new End()
     accepted.push({ link, end })
     const data = (chunk: Uint8Array): void => {
@@ -102,7 +102,7 @@ test('a link to a peer is silenced, and new ones time out or wait for heal', asy
   onTestFinished(() => void peer.close())
   await once(peer, 'listening')
   const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`
-  const link = await new Promise<ByteLink>((open) => network.connect(address, new End(), open))
+  const link = await new Promise<NetworkLink>((open) => network.connect(address, new End(), open))
 
   network.isolate()
   link.write(Buffer.from('lost'))

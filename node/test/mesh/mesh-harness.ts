@@ -10,7 +10,7 @@ import { channelsField, type MeshSelf, meshChannels } from '../../src/mesh/hands
 import type { AcceptedPeer } from '../../src/mesh/inbox.ts'
 import type { MeshLimits } from '../../src/mesh/limits.ts'
 import { Mesh } from '../../src/mesh/mesh.ts'
-import type { ByteLink, Certificate, LinkHandlers, Network } from '../../src/mesh/network.ts'
+import type { Certificate, LinkHandlers, Network, NetworkLink } from '../../src/mesh/network.ts'
 import { joined, type Message, secretsOf } from './entries.ts'
 import { releasedNetwork } from './released-network.ts'
 
@@ -139,7 +139,7 @@ export class TestDoor {
   readonly handlers: LinkHandlers
   #accepted: AcceptedPeer | undefined
 
-  constructor(node: DoorNode, link: ByteLink, nonce: string) {
+  constructor(node: DoorNode, link: NetworkLink, nonce: string) {
     const channels = { [channelsField]: meshChannels }
     const info = { server_id: node.id, nonce, max_payload: maxPayload, headers: true, ...channels }
     let exporter = ''

@@ -6,7 +6,7 @@ import { accessLevel } from '@quorate/protocol/private'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { MeshSelf } from '../../src/mesh/handshake.ts'
-import type { ByteLink } from '../../src/mesh/network.ts'
+import type { NetworkLink } from '../../src/mesh/network.ts'
 import { secretsOf } from './entries.ts'
 import { MeshWorld, TestNode } from './mesh-harness.ts'
 
@@ -36,8 +36,8 @@ function intercept(
 ): void {
   const network = world.network.host('proxy', world.simulation.host('proxy'))
   const { address, incarnation } = world.plan.get('n2')!
-  const accept = (near: ByteLink) => {
-    let far: ByteLink | undefined
+  const accept = (near: NetworkLink) => {
+    let far: NetworkLink | undefined
     let isGreeted = false
     let stage: 'plain' | 'securing' | 'secured' = terminates ? 'plain' : 'secured'
     const fromFar = (chunk: Uint8Array): void => {

@@ -2,7 +2,7 @@ import net from 'node:net'
 import { chunksOf } from '@quorate/protocol'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { networkOfNode } from '../../src/mesh/network.io.ts'
-import type { ByteLink, Listener } from '../../src/mesh/network.ts'
+import type { Listener, NetworkLink } from '../../src/mesh/network.ts'
 
 const network = networkOfNode()
 const open: { close(): void }[] = []
@@ -11,7 +11,7 @@ afterEach(() => {
 })
 
 interface Accepted {
-  readonly link: ByteLink
+  readonly link: NetworkLink
   readonly chunks: Uint8Array[]
   readonly closed: Promise<Error | undefined>
 }

@@ -8,11 +8,11 @@ import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { IsolatableNetwork } from '../../src/mesh/isolation.io.ts'
 import { networkOfNode } from '../../src/mesh/network.io.ts'
 import type {
-  ByteLink,
   Certificate,
   LinkHandlers,
   Listener,
   Network,
+  NetworkLink,
   TlsSession,
 } from '../../src/mesh/network.ts'
 
@@ -29,7 +29,7 @@ const until = (condition: () => unknown) => vi.waitUntil(condition, { interval: 
 
 /** One end of a link, with what it has seen. */
 class End implements LinkHandlers {
-  link!: ByteLink
+  link!: NetworkLink
   session: TlsSession | undefined
   text = ''
   drains = 0
@@ -55,7 +55,7 @@ class End implements LinkHandlers {
     this.closes.push(error)
   }
 
-  opened(link: ByteLink): this {
+  opened(link: NetworkLink): this {
     this.link = link
     onTestFinished(() => link.destroy())
     return this

@@ -2,7 +2,7 @@
 // do. The field gets another name of the same length on its way in and out.
 import { type Chunks, joinChunks } from '@quorate/protocol'
 import { channelsField } from '../../src/mesh/handshake.ts'
-import type { ByteLink, LinkHandlers, Network } from '../../src/mesh/network.ts'
+import type { LinkHandlers, Network, NetworkLink } from '../../src/mesh/network.ts'
 
 const unknownField = channelsField.replace('quorate', 'another')
 
@@ -27,7 +27,7 @@ function firstLineWhole(pass: (bytes: Uint8Array) => void): (chunk: Uint8Array) 
   }
 }
 
-function silentLink(link: ByteLink): ByteLink {
+function silentLink(link: NetworkLink): NetworkLink {
   return {
     peer: link.peer,
     get backlogBytes() {

@@ -2,14 +2,14 @@ import { Simulation } from '@quorate/actors/testing'
 import { SimulatedNetwork } from '@quorate/laboratory/simulator/devices/simulated-network'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import type { ByteLink, LinkHandlers, Network } from '../../src/mesh/network.ts'
+import type { LinkHandlers, Network, NetworkLink } from '../../src/mesh/network.ts'
 
 const address = '10.0.0.2:4222'
 
 class End {
   readonly bytes: number[] = []
   readonly chunks: number[] = []
-  link: ByteLink | undefined
+  link: NetworkLink | undefined
   closed: { error: Error | undefined } | undefined
   closedCount = 0
   drained = 0
@@ -64,7 +64,7 @@ class World {
   /** An end at `a`, connected after the next few milliseconds if nothing is wrong. */
   connect(timeoutMs?: number): End {
     const end = new End()
-    const open = (link: ByteLink): void => {
+    const open = (link: NetworkLink): void => {
       end.link = link
     }
     this.a.connect(address, end.handlers, open, timeoutMs === undefined ? undefined : { timeoutMs })
@@ -184,8 +184,8 @@ describe('a link', () => {
       () => {},
     )
     simulation.runUntil(1)
-    let link: ByteLink | undefined
-    const opened = (opening: ByteLink): void => {
+    let link: NetworkLink | undefined
+    const opened = (opening: NetworkLink): void => {
       link = opening
     }
     network.host('a').connect(address, new End().handlers, opened)

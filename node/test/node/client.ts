@@ -20,7 +20,7 @@ import {
   type Verb,
   type WriteResult,
 } from '@quorate/protocol'
-import type { ByteLink, Network } from '../../src/mesh/network.ts'
+import type { Network, NetworkLink } from '../../src/mesh/network.ts'
 import type { TestCluster } from './cluster.ts'
 import { checkReply } from './reply-check.ts'
 
@@ -60,7 +60,7 @@ export class TestClient {
   readonly #cluster: TestCluster
   readonly #inbox: string
   readonly #pending = new Map<string, { pending: Pending; verb: Verb | undefined }>()
-  #link: ByteLink | undefined
+  #link: NetworkLink | undefined
   #closed = false
   #inboxes = 0
 

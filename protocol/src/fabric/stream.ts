@@ -26,7 +26,7 @@ export interface StreamWindow {
   readonly bytes: number
 }
 
-export interface StreamOptions {
+export interface FabricStreamOptions {
   readonly bus: Bus
   readonly host: FabricHost
   readonly limits: FabricLimits
@@ -49,7 +49,7 @@ const smallChunkBytes = 4096
 export class FabricStream {
   handlers: StreamHandlers | undefined
   window: StreamWindow
-  readonly #options: StreamOptions
+  readonly #options: FabricStreamOptions
   /**
    * `ending` sends the remaining bytes after a call of `end`. `ended` has received the other side's end, and waits
    * until the remaining bytes are delivered.
@@ -74,7 +74,7 @@ export class FabricStream {
   #isTurnRequested = false
   #timer: unknown
 
-  constructor(options: StreamOptions, window: StreamWindow) {
+  constructor(options: FabricStreamOptions, window: StreamWindow) {
     this.#options = options
     this.window = window
     this.#sendLimit = this.#clamped(options.sendLimit)

@@ -227,7 +227,7 @@ async function offsetsOf(
   return (await client.admin.offsets(orders, { at, signal })).map(({ offset }) => offset)
 }
 
-/** Reads the demo topic as a `LogReader`. */
+/** Reads the demo topic as a `TopicReader`. */
 async function readLog(
   client: Client,
   from: readonly number[],

@@ -1,7 +1,7 @@
 // Sends single requests to a chosen node, and returns the bytes of the reply. Unlike calls.ts it never retries, so it
 // suits a caller that has its own rules for failover, such as `quorate backup create`.
 import { apiSubject, type Chunks, QuorateError } from '@quorate/protocol'
-import type { NodeRequest } from '@quorate/protocol/private'
+import type { OperationAttempt } from '@quorate/protocol/private'
 import { payloadChunks } from '../../transport/link.ts'
 import type { Connections } from './connections.ts'
 import { errorOfReply, jsonBytes } from './reply.ts'
@@ -19,7 +19,7 @@ export class NodeRequests {
 
   /** Sends a request, and opens a link for it if necessary. `done` is called once, and never synchronously. */
   send(
-    { address: chosen, verb, body, timeoutMs }: NodeRequest,
+    { address: chosen, verb, body, timeoutMs }: OperationAttempt,
     done: (error: QuorateError | undefined, reply: Chunks | undefined) => void,
   ): void {
     const connections = this.#connections

@@ -12,7 +12,7 @@ import { GroupLink, TopicLink } from '../../ui/links.tsx'
 import { href } from '../../ui/location.ts'
 import { Notice } from '../../ui/states.tsx'
 import { More } from '../../ui/table.tsx'
-import { type Step, stepsOf } from './remedy.ts'
+import { type RemedyAction, stepsOf } from './remedy.ts'
 
 const findingsAtOnce = 4
 
@@ -122,9 +122,9 @@ function Prose({ text }: { text: string }): VNode {
   )
 }
 
-function Remedy({ finding, steps }: { finding: Finding; steps: readonly Step[] }): VNode {
+function Remedy({ finding, steps }: { finding: Finding; steps: readonly RemedyAction[] }): VNode {
   const { label } = steps.at(-1)!
-  const inTurn = async (work: (step: Step) => Promise<string>): Promise<string> => {
+  const inTurn = async (work: (step: RemedyAction) => Promise<string>): Promise<string> => {
     const sentences: string[] = []
     for (const step of steps) sentences.push(await work(step))
     return sentences.join(' ')

@@ -4,7 +4,7 @@ import { ApiError, call } from '../../api/client.ts'
 import { countSelection } from '../../api/selection.ts'
 import { countedAction, wordings } from './counted-action.ts'
 
-export interface Step {
+export interface RemedyAction {
   readonly label: string
   readonly isFinal?: boolean
   /** Returns a sentence that says what the step would do. */
@@ -17,12 +17,12 @@ export interface Step {
  * Returns undefined if the finding has no steps, as from an older node, or if a route is unknown. Its commands are then
  * shown only as text.
  */
-export function stepsOf(finding: Pick<Finding, 'steps'>): Step[] | undefined {
+export function stepsOf(finding: Pick<Finding, 'steps'>): RemedyAction[] | undefined {
   const steps = finding.steps?.map(stepOf)
   return steps?.every((step) => step !== undefined) ? steps : undefined
 }
 
-function stepOf({ route, request }: RemedyStep): Step | undefined {
+function stepOf({ route, request }: RemedyStep): RemedyAction | undefined {
   const { group = '', topic = '' } = request
   if (route === 'resumeGroup')
     return {

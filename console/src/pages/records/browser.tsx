@@ -13,7 +13,7 @@ import { address, go, href } from '../../ui/location.ts'
 import { Empty, errorText, Failure, Notice, Skeleton } from '../../ui/states.tsx'
 import { More } from '../../ui/table.tsx'
 import { Download } from './download.tsx'
-import { consumeCommand, type Search, searchOf, useSearch } from './search.ts'
+import { consumeCommand, type RecordSearch, searchOf, useSearch } from './search.ts'
 import { RecordTable } from './table.tsx'
 import { Tail } from './tail.tsx'
 
@@ -114,7 +114,7 @@ function SearchForm({
   )
 }
 
-function Results({ search, round }: { search: Search; round: number }): VNode {
+function Results({ search, round }: { search: RecordSearch; round: number }): VNode {
   const { records, scanned, skipped, ended, error, isSearching, more } = useSearch(search, round)
   const examined = search.key === undefined ? '' : ` among ${counted(scanned, 'record')} examined`
   const actions = <ResultActions search={search} isEmpty={records.length === 0} />
@@ -166,7 +166,7 @@ function Results({ search, round }: { search: Search; round: number }): VNode {
   )
 }
 
-function ResultActions({ search, isEmpty }: { search: Search; isEmpty: boolean }): VNode {
+function ResultActions({ search, isEmpty }: { search: RecordSearch; isEmpty: boolean }): VNode {
   return (
     <>
       <a

@@ -5,12 +5,12 @@ import { useEffect, useState } from 'preact/hooks'
 import { ApiError, call } from '../../api/client.ts'
 import { counted, formatBytes, formatCount } from '../../text/format.ts'
 import { ActionDialog } from '../../ui/action.tsx'
-import { consumeCommand, type Search } from './search.ts'
+import { consumeCommand, type RecordSearch } from './search.ts'
 
 const recordsMax = 10_000
 const bytesMax = 64 * 1024 * 1024
 
-export function Download({ search }: { search: Search }): VNode {
+export function Download({ search }: { search: RecordSearch }): VNode {
   const file = `${search.topic}.jsonl`
   const [closed] = useState(() => new AbortController())
   useEffect(
@@ -41,7 +41,7 @@ export function Download({ search }: { search: Search }): VNode {
 }
 
 async function linesOf(
-  search: Search,
+  search: RecordSearch,
   signal: AbortSignal,
 ): Promise<{ lines: string[]; ended: boolean }> {
   const lines: string[] = []

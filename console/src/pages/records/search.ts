@@ -6,7 +6,7 @@ import { type Arguments, call } from '../../api/client.ts'
 import { isRefusal } from '../../api/load.ts'
 import { command } from '../../text/shell.ts'
 
-export type Search = Pick<
+export type RecordSearch = Pick<
   Arguments<'readRecords'>,
   'topic' | 'partition' | 'offset' | 'timeMs' | 'key' | 'order'
 >
@@ -15,7 +15,7 @@ export type Search = Pick<
 export const previewBytes = 512
 const pageSize = 50
 
-export function searchOf(topic: string, query: URLSearchParams): Search {
+export function searchOf(topic: string, query: URLSearchParams): RecordSearch {
   const number = (name: string): number | undefined =>
     query.get(name) ? Number(query.get(name)) : undefined
   const [offset, timeMs] = [number('offset'), number('time')]
@@ -32,7 +32,7 @@ export function searchOf(topic: string, query: URLSearchParams): Search {
 
 /** Returns the command that prints the same records. */
 export function consumeCommand(
-  { topic, partition, offset, timeMs, key, order }: Search,
+  { topic, partition, offset, timeMs, key, order }: RecordSearch,
   isLive = false,
 ): string {
   const time = timeMs === undefined ? undefined : new Date(timeMs).toJSON()
@@ -48,7 +48,7 @@ export function consumeCommand(
   })
 }
 
-export interface Found {
+export interface SearchResult {
   readonly records: readonly ReadRecord[]
   readonly scanned: number
   /** The number of records that retention deleted before the search reached them. */
@@ -64,14 +64,14 @@ const scanStep = 1_000_000
 
 /** Reads until a page is full. `isSearching` is true meanwhile, and `more` asks for another page. */
 export function useSearch(
-  search: Search,
+  search: RecordSearch,
   round: number,
-): Found & { isSearching: boolean; more: () => void } {
+): SearchResult & { isSearching: boolean; more: () => void } {
   const key = JSON.stringify([search, round])
   const empty = { key, wanted: pageSize, scanEnd: scanStep, records: [], scanned: 0, skipped: 0 }
-  const [stored, setState] = useState<Found & { key: string; wanted: number; scanEnd: number }>(
-    empty,
-  )
+  const [stored, setState] = useState<
+    SearchResult & { key: string; wanted: number; scanEnd: number }
+  >(empty)
   const state: typeof stored = stored.key === key ? stored : empty
   const isSearching =
     !state.ended &&

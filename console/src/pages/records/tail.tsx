@@ -12,7 +12,7 @@ import { Icon } from '../../ui/icon.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { Empty, Failure, Notice } from '../../ui/states.tsx'
 import { More } from '../../ui/table.tsx'
-import { previewBytes, type Search } from './search.ts'
+import { previewBytes, type RecordSearch } from './search.ts'
 import { RecordTable } from './table.tsx'
 
 const tailLength = 100
@@ -28,7 +28,7 @@ interface TailState {
 }
 
 /** Collects the new records, and renders them four times a second at most. */
-function useTail({ topic, partition, key }: Search): TailState {
+function useTail({ topic, partition, key }: RecordSearch): TailState {
   const [mode, setMode] = useState<TailState['mode']>('live')
   const [records, setRecords] = useState<readonly ReadRecord[]>([])
   const [arrived] = useState<{ records: ReadRecord[]; excess: number }>({ records: [], excess: 0 })
@@ -61,7 +61,7 @@ function useTail({ topic, partition, key }: Search): TailState {
   return { mode, records, isOpen, error: start.error ?? error, toggle }
 }
 
-export function Tail({ search }: { search: Search }): VNode {
+export function Tail({ search }: { search: RecordSearch }): VNode {
   const { mode, records, isOpen, error, toggle } = useTail(search)
   if (error)
     return (

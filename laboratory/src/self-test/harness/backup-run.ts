@@ -13,7 +13,7 @@ import { runRestored } from './restored-run.ts'
 /** A power cut hits a backup at most this long after its start. */
 const powerCutMsMax = 100
 
-export class BackupRun {
+export class SimulatedBackups {
   /** How often each notable thing has happened, such as an incremental backup or a torn transaction. */
   readonly tally: Record<string, number> = {}
   readonly #cluster: SimulatedCluster

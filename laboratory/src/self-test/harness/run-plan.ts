@@ -22,7 +22,7 @@ import { TopicChurn } from '../workloads/topic-churn.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { UserTraffic } from '../workloads/user-traffic.ts'
 import { Workload } from '../workloads/workload.ts'
-import { BackupRun } from './backup-run.ts'
+import { SimulatedBackups } from './backup-run.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
 import { MistakeRun } from './mistake-run.ts'
 import { QuietDay } from './quiet-day.ts'
@@ -61,7 +61,7 @@ class Run {
   readonly #users: UserTraffic | undefined
   readonly #timers: TimerTraffic | undefined
   readonly #zones: ZoneChecks | undefined
-  readonly #backups: BackupRun | undefined
+  readonly #backups: SimulatedBackups | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -99,7 +99,7 @@ class Run {
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
     this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
-    this.#backups = plan.backup && new BackupRun(this.#cluster, plan.backup)
+    this.#backups = plan.backup && new SimulatedBackups(this.#cluster, plan.backup)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)

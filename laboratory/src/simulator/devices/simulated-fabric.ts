@@ -2,7 +2,7 @@
 // encrypts nothing and only gives both ends the same exporter value.
 
 import type { FabricOptions, StreamLink } from '@quorate/node/fabric/fabric-options'
-import type { ByteLink, LinkHandlers, TlsSession, TlsSide } from '@quorate/node/mesh/network'
+import type { LinkHandlers, NetworkLink, TlsSession, TlsSide } from '@quorate/node/mesh/network'
 import type { Chunks } from '@quorate/protocol'
 import type { FabricStream, StreamHandlers } from '@quorate/protocol/private'
 import { connectionError } from './simulated-link.ts'
@@ -42,7 +42,7 @@ export interface StreamObserver {
 }
 
 /** A stream as the link of a node or of a client. Nodes begin TLS with `startTls`, and clients with `secure`. */
-export class SimulatedStreamLink implements StreamLink, ByteLink {
+export class SimulatedStreamLink implements StreamLink, NetworkLink {
   readonly peer: string
   readonly #nats: SimulatedNats
   readonly #stream: FabricStream

@@ -10,7 +10,7 @@ import {
   type SimulatedHost,
   type Simulation,
 } from '@quorate/actors/testing'
-import type { ByteLink, LinkHandlers, TlsSession, TlsSide } from '@quorate/node/mesh/network'
+import type { LinkHandlers, NetworkLink, TlsSession, TlsSide } from '@quorate/node/mesh/network'
 import { allocate, type Chunks, crc32c } from '@quorate/protocol'
 import type { FaultEpisode, NetworkFaults, NetworkPath } from './network-faults.ts'
 import { SimulatedTls } from './simulated-tls.ts'
@@ -76,7 +76,7 @@ const noBytes = new Uint8Array(0)
 
 const chunkBytesMax = 64 * 1024
 
-export class SimulatedLink implements ByteLink {
+export class SimulatedLink implements NetworkLink {
   readonly peer: string
   readonly incarnation: HostIncarnation
   /** The opposite end, which the network sets right after it has created both. */

@@ -4,7 +4,7 @@
 // check that. Nodes and clients use it through mesh/network.ts, just as they use TCP.
 import type { Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost } from '@quorate/actors/testing'
-import type { ByteLink, LinkHandlers, Listener, Network } from '@quorate/node/mesh/network'
+import type { LinkHandlers, Listener, Network, NetworkLink } from '@quorate/node/mesh/network'
 import { formatAddress, parseAddress } from '@quorate/node/text/address'
 import { MessageFaults } from './message-faults.ts'
 import {
@@ -39,14 +39,14 @@ const firstFreePort = 40_000
 
 interface BoundListener {
   readonly incarnation: HostIncarnation
-  readonly accept: (link: ByteLink) => LinkHandlers
+  readonly accept: (link: NetworkLink) => LinkHandlers
 }
 
 interface Attempt {
   readonly incarnation: HostIncarnation
   readonly address: string
   readonly handlers: LinkHandlers
-  readonly open: (link: ByteLink) => void
+  readonly open: (link: NetworkLink) => void
   readonly deadlineMs: number
 }
 
@@ -305,7 +305,7 @@ export class SimulatedNetwork {
   #listen(
     incarnation: HostIncarnation,
     address: string,
-    accept: (link: ByteLink) => LinkHandlers,
+    accept: (link: NetworkLink) => LinkHandlers,
     done: (error: Error | undefined, listener: Listener) => void,
   ): void {
     const { scheduler } = this.#world

@@ -5,7 +5,7 @@ import type { JsonSchema } from '@quorate/protocol/private'
 import type { Verbatim } from '../../text/json-steps.ts'
 import type { Steps } from '../../text/steps.ts'
 import type { ReceivedRequest } from './json-body.ts'
-import type { Fields } from './parameters.ts'
+import type { RequestFields } from './parameters.ts'
 import type { ApiAnswer } from './statuses.ts'
 
 export interface Adapter {
@@ -16,9 +16,9 @@ export interface Adapter {
   /** The fields of the operation's request that the route does not offer. */
   readonly without?: readonly string[]
   /** The values of required fields that the client may leave out. */
-  readonly defaults?: Fields
+  readonly defaults?: RequestFields
   /** Validates the request and returns that of the operation. `path` holds the path parameters. */
-  decode?(path: Fields, received: ReceivedRequest): unknown
+  decode?(path: RequestFields, received: ReceivedRequest): unknown
   /** Replaces `decode` for a route whose requests can take long to decode. */
   decodeInSteps?(received: ReceivedRequest): Steps<unknown>
   /** The members of the body that are decoded from their JSON text instead of their value. */

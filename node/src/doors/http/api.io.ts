@@ -13,15 +13,15 @@ import {
   decodedBody,
   type Endpoint,
   endpoints,
-  type Invocation,
   pathFieldsOf,
+  type RoutedRequest,
   targetOf,
 } from './endpoints.ts'
 import { openStream, retryAnswer } from './event-stream.io.ts'
 import { type Exchange, waitMsOf } from './exchange.io.ts'
 import {
   type ApiNode,
-  type Identity,
+  type HttpIdentity,
   identify,
   lapseOf,
   logIn,
@@ -32,7 +32,7 @@ import { parseBody } from './json-body.ts'
 import type { HttpLimits } from './limits.ts'
 import { openApiDocument } from './openapi.ts'
 import { hostProblem, type KnownSites, originProblem, urlOfHost } from './origins.ts'
-import { type Fields, invalid, shown } from './parameters.ts'
+import { invalid, type RequestFields, shown } from './parameters.ts'
 import { type PathParameters, Router } from './router.ts'
 import { type ApiAnswer, apiHeaders, bytesOfBody, errorAnswer, HttpError } from './statuses.ts'
 
@@ -189,7 +189,7 @@ export class HttpApi {
     return { status: 200, headers, body: sessionOf(node, authentication) }
   }
 
-  async #loginBody(exchange: Exchange): Promise<Fields> {
+  async #loginBody(exchange: Exchange): Promise<RequestFields> {
     const bytes = await exchange.readBody(this.#limits.loginBytesMax)
     return exchange.compute(this.#node().logins.shares, parseBody(bytes))
   }
@@ -218,7 +218,7 @@ export class HttpApi {
     // `receive` waits even if it is not asked to.
     const waits = stream === true || endpoint.verb === 'receive' || waitMsOf(invocation) > 0
     exchange.admit(waits ? 'waiting' : 'requests')
-    const call = (each: Invocation): Promise<unknown> =>
+    const call = (each: RoutedRequest): Promise<unknown> =>
       waits
         ? this.#whileLoggedIn(node, identity, () => exchange.call(node, each))
         : exchange.call(node, each)
@@ -243,7 +243,11 @@ export class HttpApi {
   }
 
   /** Reads and decodes a request, unless its path already shows that the caller lacks a right. */
-  async #invocationOf(endpoint: Endpoint, exchange: Exchange, url: RoutedUrl): Promise<Invocation> {
+  async #invocationOf(
+    endpoint: Endpoint,
+    exchange: Exchange,
+    url: RoutedUrl,
+  ): Promise<RoutedRequest> {
     const { precheck, logins } = this.#node()
     const path = pathFieldsOf(endpoint, url.parameters)
     const target = targetOf(endpoint, path)
@@ -266,7 +270,7 @@ export class HttpApi {
   /** Runs a call that may wait for a long time. It rejects as soon as the login ends, so no later record is revealed. */
   async #whileLoggedIn(
     node: ApiNode,
-    identity: Identity,
+    identity: HttpIdentity,
     call: () => Promise<unknown>,
   ): Promise<unknown> {
     const earlier = lapseOf(node, identity, Date.now())

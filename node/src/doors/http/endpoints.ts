@@ -18,10 +18,10 @@ import {
   checkName,
   coerced,
   type FieldSchemas,
-  type Fields,
   fitsQuery,
   invalid,
   queryFields,
+  type RequestFields,
   unescaped,
 } from './parameters.ts'
 import type { PathParameters } from './router.ts'
@@ -39,7 +39,7 @@ export interface Endpoint extends HttpRoute, Adapter {
 }
 
 /** What the dispatcher needs to know about a request, besides its caller. */
-export interface Invocation {
+export interface RoutedRequest {
   readonly verb: Verb
   readonly topic: string
   readonly group: string
@@ -96,7 +96,7 @@ function endpointOf(id: HttpRouteId): Endpoint {
 }
 
 /** Returns the verb of the endpoint, and the topic and the group that a matching path names. */
-export function targetOf(endpoint: Endpoint, path: Fields): Omit<Invocation, 'body'> {
+export function targetOf(endpoint: Endpoint, path: RequestFields): Omit<RoutedRequest, 'body'> {
   const { verb } = endpoint
   const name = (kind: 'topic' | 'group'): string =>
     operationOf(verb).names?.includes(kind) ? String(path[kind]) : ''
@@ -106,7 +106,7 @@ export function targetOf(endpoint: Endpoint, path: Fields): Omit<Invocation, 'bo
 /** Decodes and validates a request whose path matches the endpoint. Throws a QuorateError if it is not valid. */
 export function* decodedBody(
   endpoint: Endpoint,
-  path: Fields,
+  path: RequestFields,
   received: ReceivedRequest,
 ): Steps<unknown> {
   const query = queryFields(received.query, endpoint.queryFields)
@@ -114,7 +114,12 @@ export function* decodedBody(
   return endpoint.decode?.(path, received) ?? requestOf(endpoint, path, query, received.body)
 }
 
-function requestOf(endpoint: Endpoint, path: Fields, query: Fields, body: Fields): unknown {
+function requestOf(
+  endpoint: Endpoint,
+  path: RequestFields,
+  query: RequestFields,
+  body: RequestFields,
+): unknown {
   for (const [name, value] of Object.entries(body)) {
     if (!Object.hasOwn(path, name)) checkName('body field', name, Object.keys(endpoint.bodyFields))
     else if (value !== path[name])
@@ -129,7 +134,7 @@ function requestOf(endpoint: Endpoint, path: Fields, query: Fields, body: Fields
 }
 
 /** Decodes the parameters of a path that matches the endpoint. Throws a QuorateError if one is malformed. */
-export function pathFieldsOf({ pathFields }: Endpoint, parameters: PathParameters): Fields {
+export function pathFieldsOf({ pathFields }: Endpoint, parameters: PathParameters): RequestFields {
   return Object.fromEntries(
     Object.entries(parameters).map(([name, sent]) => [
       name,

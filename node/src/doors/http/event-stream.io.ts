@@ -4,21 +4,21 @@
 
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
-import type { Invocation } from './endpoints.ts'
+import type { RoutedRequest } from './endpoints.ts'
 import type { Exchange } from './exchange.io.ts'
-import { type Fields, invalid, shown } from './parameters.ts'
+import { invalid, type RequestFields, shown } from './parameters.ts'
 import { type ApiAnswer, apiHeaders, bodyOfError } from './statuses.ts'
 
 /** Says how the replies of one operation follow each other. */
 interface Feed<Each extends Verb> {
   /** Returns the first request of a stream that does not resume. */
-  start?(request: Fields): Fields
+  start?(request: RequestFields): RequestFields
   /** Returns the fields of a request that continues after the event with this id. */
-  resume(id: string): Fields
+  resume(id: string): RequestFields
   idOf(reply: ReplyOf<Each>): string | undefined
   hasNews(reply: ReplyOf<Each>): boolean
   /** The fields that make each request after the first a long poll. */
-  readonly wait?: Fields
+  readonly wait?: RequestFields
   /** The pause between two requests, which lets news accumulate. */
   pauseMs(reply: ReplyOf<Each>): number
 }
@@ -68,7 +68,7 @@ const retryMs = 1000
 export interface EventStreamOptions {
   readonly heartbeatMs: number
   /** Runs one operation. It rejects as soon as the stream's login ends. */
-  call(invocation: Invocation): Promise<unknown>
+  call(invocation: RoutedRequest): Promise<unknown>
   /** Turns anything that was thrown into the error to report. */
   errorOf(thrown: unknown): QuorateError
 }
@@ -79,12 +79,12 @@ export interface EventStreamOptions {
  */
 export async function openStream(
   exchange: Exchange,
-  invocation: Invocation,
+  invocation: RoutedRequest,
   options: EventStreamOptions,
 ): Promise<void> {
   const { incoming, outgoing } = exchange
   const feed = feeds[invocation.verb] as Feed<Verb>
-  const given = invocation.body as Fields
+  const given = invocation.body as RequestFields
   const lastId = incoming.headers['last-event-id']?.toString()
   const body = { ...(feed.start?.(given) ?? given), ...(lastId && feed.resume(lastId)) }
   const first = (await options.call({ ...invocation, body })) as ReplyOf<Verb>
@@ -115,12 +115,12 @@ class EventStream {
   readonly #feed: Feed<Verb>
   readonly #options: EventStreamOptions
   /** The request for the next reply. */
-  #next: Invocation
+  #next: RoutedRequest
 
   constructor(
     exchange: Exchange,
     feed: Feed<Verb>,
-    first: Invocation,
+    first: RoutedRequest,
     options: EventStreamOptions,
   ) {
     this.#exchange = exchange
@@ -154,7 +154,7 @@ class EventStream {
   async #send(reply: ReplyOf<Verb>, isFirst: boolean): Promise<void> {
     const feed = this.#feed
     const id = feed.idOf(reply)
-    const body = { ...(this.#next.body as Fields), ...feed.wait, ...(id && feed.resume(id)) }
+    const body = { ...(this.#next.body as RequestFields), ...feed.wait, ...(id && feed.resume(id)) }
     this.#next = { ...this.#next, body }
     const idLine = id === undefined ? '' : `id: ${id}\n`
     if (feed.hasNews(reply)) await this.#write(`${idLine}data: ${JSON.stringify(reply)}\n\n`)

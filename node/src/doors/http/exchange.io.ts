@@ -9,7 +9,7 @@ import { ConnectedCaller, type Login } from '../../api/caller.ts'
 import type { ApiCall } from '../../api/request.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { Steps } from '../../text/steps.ts'
-import type { Invocation } from './endpoints.ts'
+import type { RoutedRequest } from './endpoints.ts'
 import type { ApiNode } from './identity.ts'
 import { checkMediaType, tooLarge } from './json-body.ts'
 import type { HttpLimits } from './limits.ts'
@@ -17,7 +17,7 @@ import type { HttpRequest } from './login.ts'
 import type { PacedSocket } from './paced-socket.io.ts'
 
 /** What all requests of one door use together. */
-export interface Load {
+export interface HttpLoad {
   readonly limits: HttpLimits
   readonly requests: Allowance
   readonly waiting: Allowance
@@ -36,7 +36,7 @@ export class Exchange {
   /** The caller closes when the response has been sent or the connection has closed. */
   readonly caller: ConnectedCaller
   readonly #socket: PacedSocket
-  readonly #load: Load
+  readonly #load: HttpLoad
   /** Lets the connection read again. Further requests are not read until this one is answered. */
   #release: () => void
   #isIdentified = false
@@ -46,7 +46,7 @@ export class Exchange {
     outgoing: ServerResponse,
     request: HttpRequest,
     socket: PacedSocket,
-    load: Load,
+    load: HttpLoad,
   ) {
     this.incoming = incoming
     this.outgoing = outgoing
@@ -202,7 +202,7 @@ export class Exchange {
   }
 
   /** Runs one operation as this request's caller, and resolves with its reply. */
-  call({ dispatch, logins }: ApiNode, invocation: Invocation): Promise<unknown> {
+  call({ dispatch, logins }: ApiNode, invocation: RoutedRequest): Promise<unknown> {
     if (this.caller.closed) return Promise.reject(closed())
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const timeoutMs = waitMsOf(invocation) + this.#load.limits.answerMs
@@ -214,7 +214,7 @@ export class Exchange {
       caller: this.caller,
       isForwarded: false,
       deadlineMs: undefined,
-      impatient: false,
+      hasShortTimeout: false,
       respond: resolve,
       fail: reject,
     } as ApiCall<Verb>
@@ -233,7 +233,7 @@ export class Exchange {
   }
 }
 
-export function waitMsOf({ body }: Invocation): number {
+export function waitMsOf({ body }: RoutedRequest): number {
   return (body as { readonly waitMs?: number } | undefined)?.waitMs ?? 0
 }
 

@@ -17,7 +17,7 @@ import { formatAddress, parseAddress } from '../../text/address.ts'
 import { rationedLog } from '../nats/rationed-log.ts'
 import { handshakeProblem } from '../nats/tls-upgrade.ts'
 import type { ApiOptions, HttpApi } from './api.io.ts'
-import { Exchange, type Load } from './exchange.io.ts'
+import { Exchange, type HttpLoad } from './exchange.io.ts'
 import { type HttpLimits, httpLimits } from './limits.ts'
 import { type HttpAccess, type HttpRequest, serveHttp } from './login.ts'
 import { PacedSocket, ReadTurns } from './paced-socket.io.ts'
@@ -102,7 +102,7 @@ export function openHttpDoor(
 }
 
 /** Returns the listener for requests to the API and the console, which loads their code when it is first called. */
-function apiListener(options: HttpDoorOptions, load: Load): RequestListener {
+function apiListener(options: HttpDoorOptions, load: HttpLoad): RequestListener {
   let api: Promise<HttpApi> | undefined
   return (request, response) => {
     const asked = requestOf(request, options.proxies)
@@ -122,7 +122,7 @@ function takeConnections(
   server: Server,
   options: HttpDoorOptions,
   limits: HttpLimits,
-): Pick<Load, 'markBusy'> & { readonly sockets: ReadonlySet<Socket> } {
+): Pick<HttpLoad, 'markBusy'> & { readonly sockets: ReadonlySet<Socket> } {
   const serve = required(server.listeners('connection')[0], 'node:http listens for connections')
   const sockets = new Set<Socket>()
   const idle = new FairQueue<Socket>(limits.idleConnectionsMax)

@@ -21,7 +21,7 @@ export interface ApiNode extends HttpAccess, CookieSigner {
 }
 
 /** The sender of a request. */
-export interface Identity {
+export interface HttpIdentity {
   /** The sender's login, or undefined if it has none that is valid. */
   readonly authentication: Authentication | undefined
   /** Says why there is no login. It is the message of the 401 response, if the cluster is locked. */
@@ -44,7 +44,7 @@ export async function identify(
   request: HttpRequest,
   nowMs: number,
   whenClosed: WhenClosed,
-): Promise<Identity> {
+): Promise<HttpIdentity> {
   const { guard, clusterId } = node
   if (guard.current.mode === 'unknown') throw unchecked()
   if (request.authorization !== undefined) {
@@ -71,7 +71,7 @@ export async function identify(
 /** Throws the 401 error, and audits the refusal, if the sender needs a login and has none. */
 export function requireLogin(
   { guard }: ApiNode,
-  identity: Identity,
+  identity: HttpIdentity,
   peer: string,
   verb: string,
 ): void {
@@ -86,7 +86,7 @@ export function requireLogin(
  */
 export function lapseOf(
   node: ApiNode,
-  identity: Identity,
+  identity: HttpIdentity,
   nowMs: number,
 ): QuorateError | undefined {
   const { authentication, cookie } = identity

@@ -5,13 +5,13 @@ import { encodingOf, utf8Text } from '../../text/encoding.ts'
 import { JsonSyntaxError, parseJson, type Verbatim } from '../../text/json-steps.ts'
 import { isJsonObject, shownJson } from '../../text/shown-json.ts'
 import type { Steps } from '../../text/steps.ts'
-import { type Fields, invalid } from './parameters.ts'
+import { invalid, type RequestFields } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 
 export interface ReceivedRequest {
   /** The query without its `?`, still percent-encoded. */
   readonly query: string
-  readonly body: Fields
+  readonly body: RequestFields
   readonly idempotencyKey: string | undefined
 }
 
@@ -40,7 +40,7 @@ export function tooLarge(bytesMax: number): QuorateError {
 }
 
 /** Parses a body, which may begin with a byte-order mark. An empty body stands for `{}`. */
-export function* parseBody(bytes: Uint8Array, verbatim?: Verbatim): Steps<Fields> {
+export function* parseBody(bytes: Uint8Array, verbatim?: Verbatim): Steps<RequestFields> {
   const { encoding, markBytes } = encodingOf(bytes)
   const text = encoding === 'utf-8' ? utf8Text(bytes.subarray(markBytes)) : undefined
   if (text === undefined) {

@@ -14,7 +14,7 @@ import {
 import { limits } from '../../limits/limits.ts'
 import { durationText } from '../../text/units.ts'
 import type { Adapter } from './adapter.ts'
-import { checkName, type Fields, invalid, shown } from './parameters.ts'
+import { checkName, invalid, type RequestFields, shown } from './parameters.ts'
 
 interface Failure {
   readonly reason?: string
@@ -78,7 +78,7 @@ function withoutBody(kind: 'ack' | 'renew' | 'value', summary: string): Adapter 
   }
 }
 
-function leaseIn({ lease: name }: Fields): PlainLease {
+function leaseIn({ lease: name }: RequestFields): PlainLease {
   const lease = parseLease(String(name))
   if (lease !== undefined) return lease
   throw invalid(

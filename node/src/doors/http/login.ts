@@ -1,7 +1,7 @@
 // Logs in the sender of an HTTP request, by `Authorization: Basic` or `Bearer`, and answers the request with
 // that user's rights. It does no IO.
 
-import type { Role } from '@quorate/protocol/private'
+import type { RoleName } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { Credentials, Logins } from '../../access/logins.ts'
 import type { Login } from '../../api/caller.ts'
@@ -78,7 +78,7 @@ function viewerOf(
 ): Viewer {
   const caller = { door: 'http', peer, login, isTrustedPeer: false } as const
   return {
-    has: (right: Role) => guard.allows(caller, { right }),
+    has: (right: RoleName) => guard.allows(caller, { right }),
     refusal: (path, right) => {
       const error = guard.check(caller, `GET ${path}`, { right })
       if (error === undefined) return undefined

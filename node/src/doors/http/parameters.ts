@@ -5,7 +5,7 @@
 import { nearestName, QuorateError } from '@quorate/protocol'
 import type { JsonSchema } from '@quorate/protocol/private'
 
-export type Fields = Readonly<Record<string, unknown>>
+export type RequestFields = Readonly<Record<string, unknown>>
 export type FieldSchemas = Readonly<Record<string, JsonSchema>>
 
 /** Returns true if a query parameter can hold a value of this schema. */
@@ -21,7 +21,7 @@ export function coerced(schema: JsonSchema, text: string): unknown {
 }
 
 /** Parses a query without its `?`. A list is given by repeating its parameter. */
-export function queryFields(query: string, schemas: FieldSchemas): Fields {
+export function queryFields(query: string, schemas: FieldSchemas): RequestFields {
   const fields = new Map<string, unknown>()
   for (const pair of query.split('&').filter((each) => each !== '')) {
     const [, written = '', value = ''] = /^([^=]*)=?(.*)$/s.exec(pair.replaceAll('+', ' ')) ?? []

@@ -2,7 +2,7 @@
 // does no IO; the sockets are in http.io.ts.
 
 import { QuorateError } from '@quorate/protocol'
-import type { Role } from '@quorate/protocol/private'
+import type { RoleName } from '@quorate/protocol/private'
 import { printableJson } from '../../observe/printable.ts'
 import { Router } from './router.ts'
 
@@ -43,9 +43,9 @@ export interface HttpAnswer {
 
 /** The rights of the sender of a request. */
 export interface Viewer {
-  has(role: Role): boolean
+  has(role: RoleName): boolean
   /** Returns the answer with which to refuse the page, or undefined if the sender may read it. */
-  refusal(path: string, role: Role): HttpAnswer | undefined
+  refusal(path: string, role: RoleName): HttpAnswer | undefined
 }
 
 const everybody: Viewer = { has: () => true, refusal: () => undefined }
@@ -86,7 +86,7 @@ export function answerHttp(
 
 interface Route {
   /** The role that the page needs on a locked node, if any. */
-  readonly role?: Role
+  readonly role?: RoleName
   answer(sources: HttpSources, query: URLSearchParams): HttpAnswer
 }
 

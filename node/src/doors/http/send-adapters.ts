@@ -29,7 +29,7 @@ import { isJsonObject, mustBe } from '../../text/shown-json.ts'
 import type { Steps } from '../../text/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
-import { checkName, type Fields, invalid, shown } from './parameters.ts'
+import { checkName, invalid, type RequestFields, shown } from './parameters.ts'
 import { type ApiAnswer, bodyOfError, errorAnswer } from './statuses.ts'
 
 interface GivenRecord extends Partial<RecordContent> {
@@ -240,9 +240,9 @@ function describesOldRecord(header: string): boolean {
  * A header in `headersBase64` replaces the one with the same name in `headers`. The schema has checked that both are
  * objects, but it has seen only the first few thousand of their members.
  */
-function* headersOf(record: Fields, wasRead: boolean): Steps<RecordHeader[]> {
-  const plain = (record['headers'] ?? {}) as Fields
-  const coded = (record['headersBase64'] ?? {}) as Fields
+function* headersOf(record: RequestFields, wasRead: boolean): Steps<RecordHeader[]> {
+  const plain = (record['headers'] ?? {}) as RequestFields
+  const coded = (record['headersBase64'] ?? {}) as RequestFields
   const headers: RecordHeader[] = []
   for (const listed of [plain, coded]) {
     for (const key of namesOf(listed)) {

@@ -15,12 +15,12 @@ import {
   noResponders,
   type Publisher,
 } from '../../core-messaging/subscription.ts'
-import type { ByteLink } from '../../mesh/network.ts'
+import type { NetworkLink } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { Steps } from '../../text/steps.ts'
 import { ClientRequests } from './client-requests.ts'
 import { ClientSubscription, type Subscriber } from './client-subscription.ts'
-import { type ConnectOptions, defaultConnectOptions } from './connect-options.ts'
+import { defaultConnectOptions, type NatsConnectOptions } from './connect-options.ts'
 import type { DoorContext } from './door-context.ts'
 import { FanOutQueue } from './fan-out-queue.ts'
 import { inboxPrefix, SubjectRights } from './subject-rights.ts'
@@ -29,7 +29,7 @@ import { jsonReply, replyMessage } from './wire.ts'
 import { WriteDeadline } from './write-deadline.ts'
 
 /** Counts the messages from and to one client. */
-export interface Traffic {
+export interface ClientTraffic {
   messagesIn: number
   bytesIn: number
   messagesOut: number
@@ -46,9 +46,9 @@ export interface ConversationEvents {
 
 /**
  * The name that quorate's own client sends in CONNECT. Unlike standard NATS clients, that client retries until its own
- * timeout, so its requests are not marked `impatient`.
+ * timeout, so its requests are not marked `hasShortTimeout`.
  */
-const patientClient = 'quorate-client'
+const ownClientName = 'quorate-client'
 /** What a delivery that waits for its turn counts towards the client's backlog, in addition to its message. */
 const waitingBytes = 32
 const meshPrefix = '$Q.mesh.'
@@ -58,7 +58,7 @@ const unheard = /[\s\p{Cc}]|^\.|\.\.|\.$/u
 
 export class ClientConversation {
   readonly #context: DoorContext
-  readonly #link: ByteLink
+  readonly #link: NetworkLink
   readonly #clientId: number
   readonly #caller: ConnectedCaller
   readonly #requests: ClientRequests
@@ -68,8 +68,8 @@ export class ClientConversation {
   readonly #subscriber: Subscriber
   readonly #fanOut: FanOutQueue
   readonly #deadline: WriteDeadline
-  readonly traffic: Traffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
-  #options: ConnectOptions = defaultConnectOptions
+  readonly traffic: ClientTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
+  #options: NatsConnectOptions = defaultConnectOptions
   #publisher: Publisher
   #open = true
   #paused = false
@@ -91,7 +91,12 @@ export class ClientConversation {
   /** True once a permission violation has been logged. Only a client's first violation is logged. */
   #violationLogged = false
 
-  constructor(context: DoorContext, link: ByteLink, clientId: number, events: ConversationEvents) {
+  constructor(
+    context: DoorContext,
+    link: NetworkLink,
+    clientId: number,
+    events: ConversationEvents,
+  ) {
     this.#context = context
     this.#link = link
     this.#clientId = clientId
@@ -121,7 +126,7 @@ export class ClientConversation {
     return this.#caller
   }
 
-  get options(): ConnectOptions {
+  get options(): NatsConnectOptions {
     return this.#options
   }
 
@@ -143,7 +148,7 @@ export class ClientConversation {
   }
 
   /** Applies the options of a CONNECT. A repeated CONNECT removes all subscriptions. */
-  configure(options: ConnectOptions): void {
+  configure(options: NatsConnectOptions): void {
     this.#removeAll()
     this.#options = options
     this.#publisher = this.#asPublisher()
@@ -306,8 +311,8 @@ export class ClientConversation {
   #ask(message: NatsMessage): void {
     const { subject, reply, headers, payload } = message
     if (reply !== undefined && unheard.test(reply)) return
-    const impatient = this.#options.name !== patientClient
-    this.#requests.take({ subject, reply, headers, payload }, { impatient }, (answer) => {
+    const hasShortTimeout = this.#options.name !== ownClientName
+    this.#requests.take({ subject, reply, headers, payload }, { hasShortTimeout }, (answer) => {
       if (reply !== undefined) this.#reply(replyMessage(reply, answer))
     })
   }

@@ -19,7 +19,7 @@ type Context = Pick<DoorContext, 'api' | 'counts' | 'limits' | 'log' | 'requests
 
 interface RequestOptions {
   /** True if the client is likely to time out soon, as standard NATS clients do. */
-  readonly impatient: boolean
+  readonly hasShortTimeout: boolean
   /** The bytes that count against this client's limit in addition to the payload. */
   readonly otherBytes?: number
 }
@@ -54,7 +54,7 @@ export class ClientRequests {
   /** Accepts or rejects one request. `respond` is called once, unless the request lacks a reply subject that it needs. */
   take(
     { subject, reply, headers, payload }: CoreMessage,
-    { impatient, otherBytes = 0 }: RequestOptions,
+    { hasShortTimeout, otherBytes = 0 }: RequestOptions,
     respond: (answer: WireReply) => void,
   ): void {
     const { counts, limits, requestsInWork } = this.#context
@@ -77,7 +77,7 @@ export class ClientRequests {
       return
     }
     counts.requests += 1
-    const call = { subject, headers: decoded, payload, caller: this.#caller, impatient }
+    const call = { subject, headers: decoded, payload, caller: this.#caller, hasShortTimeout }
     this.#serve(call, otherBytes, respond)
   }
 

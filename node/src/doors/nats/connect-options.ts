@@ -26,13 +26,13 @@ const connectOptions = s.inline({
   account: s.text,
   new_account: s.flag,
 })
-export type ConnectOptions = ValueOf<typeof connectOptions>
+export type NatsConnectOptions = ValueOf<typeof connectOptions>
 
 /** The text of the `-ERR` for every wrong login. */
 export const authorizationViolation = 'Authorization Violation'
 
 /** The options of a client that has set none, or has not sent CONNECT yet. */
-export const defaultConnectOptions: ConnectOptions = {
+export const defaultConnectOptions: NatsConnectOptions = {
   verbose: true,
   pedantic: true,
   echo: true,
@@ -60,8 +60,8 @@ const transientOptions = s.inline({
 /** Merges the options in `sent` into the previous ones. Returns undefined if a value has the wrong type. */
 export function readConnectOptions(
   sent: Readonly<Record<string, unknown>>,
-  before: ConnectOptions,
-): ConnectOptions | undefined {
+  before: NatsConnectOptions,
+): NatsConnectOptions | undefined {
   const entries = Object.entries(sent).filter(([, value]) => value !== null)
   const given = Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]))
   const options = readValue(connectOptions, { ...before, ...given })
@@ -84,7 +84,7 @@ export function credentialsOf(
 }
 
 /** Returns the `-ERR` text with which to close the connection, or undefined if the options are acceptable. */
-export function connectRefusal(options: ConnectOptions): string | undefined {
+export function connectRefusal(options: NatsConnectOptions): string | undefined {
   if (options.account !== '' || options.new_account) return authorizationViolation
   if (options.protocol !== 0 && options.protocol !== 1) return 'invalid client protocol'
   if (options.no_responders && !options.headers) return 'no responders requires headers support'

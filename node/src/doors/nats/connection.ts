@@ -7,12 +7,12 @@ import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
-import type { ByteLink, LinkHandlers, TlsSession } from '../../mesh/network.ts'
+import type { LinkHandlers, NetworkLink, TlsSession } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { ClientConversation } from './client-conversation.ts'
 import { connectRefusal, readConnectOptions } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
-import { Entrance, type Sent } from './entrance.ts'
+import { type ConnectFields, Entrance } from './entrance.ts'
 import { afterLastAnswer, awaitsLastAnswer } from './last-answer.ts'
 import { globalAccount } from './user-info.ts'
 
@@ -47,7 +47,7 @@ const errorTexts: Readonly<Record<ProtocolErrorKind, string | undefined>> = {
 
 export class NatsConnection implements LinkHandlers {
   readonly #context: DoorContext
-  readonly #link: ByteLink
+  readonly #link: NetworkLink
   readonly #clientId: number
   readonly #entrance: Entrance
   readonly #parser: NatsParser
@@ -68,7 +68,7 @@ export class NatsConnection implements LinkHandlers {
 
   constructor(
     context: DoorContext,
-    link: ByteLink,
+    link: NetworkLink,
     clientId: number,
     nonce: string,
     gone: (connection: NatsConnection) => void,
@@ -315,7 +315,7 @@ export class NatsConnection implements LinkHandlers {
     this.#link.write(natsWriter.info({ ...this.#context.info, ...own, ...more }))
   }
 
-  #connect(sent: Sent): void {
+  #connect(sent: ConnectFields): void {
     const isFirst = this.#entrance.step === 'waiting'
     if ('quorate_mesh' in sent) {
       if (isFirst) this.#connectPeer(sent)
@@ -328,14 +328,14 @@ export class NatsConnection implements LinkHandlers {
     }
   }
 
-  #admit(authentication: Authentication | undefined, sent: Sent | undefined): void {
+  #admit(authentication: Authentication | undefined, sent: ConnectFields | undefined): void {
     if (this.#becomeClient(authentication) === undefined) return
     if (authentication?.owner !== undefined)
       this.#sendInfo({ [ownerField]: authentication.owner.proof })
     if (sent !== undefined) this.#connectClient(sent)
   }
 
-  #connectClient(sent: Sent): void {
+  #connectClient(sent: ConnectFields): void {
     const conversation = this.#client()
     if (conversation === undefined) return
     const options = readConnectOptions(sent, conversation.options)

@@ -6,14 +6,14 @@ import type { NatsParser } from '@quorate/protocol'
 import { sourceOf } from '../../access/fair-queue.ts'
 import type { Authentication, LoginResult } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
-import { type ByteLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
+import { type NetworkLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { authorizationViolation, credentialsOf } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 import { handshakeProblem, TlsUpgrade } from './tls-upgrade.ts'
 
 /** The fields of a CONNECT, as they were sent. */
-export type Sent = Readonly<Record<string, unknown>>
+export type ConnectFields = Readonly<Record<string, unknown>>
 
 /**
  * In `waiting`, the other side has not yet shown whether it is a client or a node. In `upgrading`, the TLS handshake is
@@ -23,13 +23,18 @@ export type Sent = Readonly<Record<string, unknown>>
 type Step =
   | { readonly kind: 'waiting' }
   | { readonly kind: 'upgrading'; readonly upgrade: TlsUpgrade }
-  | { readonly kind: 'authenticating'; readonly sent: Sent; heldBytes: number; cancel?: () => void }
+  | {
+      readonly kind: 'authenticating'
+      readonly sent: ConnectFields
+      heldBytes: number
+      cancel?: () => void
+    }
   | { readonly kind: 'over' }
 
 /** The callbacks through which an entrance controls its connection. The first three must lead to `finish`. */
 export interface EntranceEvents {
   /** Makes the connection a client. `sent` is undefined if it has sent no CONNECT. */
-  admit(authentication: Authentication | undefined, sent: Sent | undefined): void
+  admit(authentication: Authentication | undefined, sent: ConnectFields | undefined): void
   end(reason: EndReason, text?: string): void
   drop(reason: EndReason): void
   /** Calls `run`, and closes the connection if it throws. */
@@ -46,7 +51,7 @@ export class Entrance {
   readonly offersTls: boolean
   readonly nonce: string
   readonly #context: DoorContext
-  readonly #link: ByteLink
+  readonly #link: NetworkLink
   readonly #parser: NatsParser
   readonly #events: EntranceEvents
   /** Closes the connection to make room for another one that has not logged in. */
@@ -57,7 +62,7 @@ export class Entrance {
 
   constructor(
     context: DoorContext,
-    link: ByteLink,
+    link: NetworkLink,
     parser: NatsParser,
     nonce: string,
     events: EntranceEvents,
@@ -113,7 +118,7 @@ export class Entrance {
   }
 
   /** Authenticates a client by its first CONNECT. */
-  logIn(sent: Sent): void {
+  logIn(sent: ConnectFields): void {
     invariant(this.step === 'waiting', 'a connection logs in only once')
     const { guard, logins } = this.#context
     invariant(
@@ -194,7 +199,7 @@ export class Entrance {
     else if (end < chunk.byteLength) this.read(chunk.subarray(end))
   }
 
-  #logInOwner(sent: Sent): void {
+  #logInOwner(sent: ConnectFields): void {
     // A command always uses TLS that is offered. If it has not, somebody on the path may have removed the offer,
     // in order to relay the proof and then take over the connection.
     if (this.offersTls && this.#tls === undefined) {
@@ -210,13 +215,13 @@ export class Entrance {
   }
 
   /** Follows a result that the connection has waited for, and goes on with the input that was held back. */
-  #resumeWith(sent: Sent, result: LoginResult): void {
+  #resumeWith(sent: ConnectFields, result: LoginResult): void {
     this.#link.resume()
     this.#follow(sent, result)
     this.#parser.resume()
   }
 
-  #follow(sent: Sent, result: LoginResult): void {
+  #follow(sent: ConnectFields, result: LoginResult): void {
     if (result === 'refused') this.#events.end('login-refused', authorizationViolation)
     else if (result === 'unchecked') this.#events.end('login-unjudged')
     else this.#events.admit(result === 'anonymous' ? undefined : result, sent)

@@ -14,12 +14,12 @@ import type { CoreRouter } from '../../core-messaging/router.ts'
 import { channelsField, meshChannels } from '../../mesh/handshake.ts'
 import type { MeshAcceptor } from '../../mesh/inbox.ts'
 import {
-  type ByteLink,
   type Certificate,
   type LinkHandlers,
   type Listener,
   listenError,
   type Network,
+  type NetworkLink,
 } from '../../mesh/network.ts'
 import { required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
@@ -197,7 +197,7 @@ export class NatsDoor {
     this.#findNodes()
   }
 
-  readonly accept = (link: ByteLink): LinkHandlers => {
+  readonly accept = (link: NetworkLink): LinkHandlers => {
     const { counts, limits, strangers, strangerLog } = this.#context
     counts.accepted += 1
     const clientId = this.#nextClientId

@@ -124,7 +124,7 @@ export interface ClientGate {
 /** Returns the handler for requests on `$Q.` subjects, from clients and from peers. */
 export function natsAdapter(dispatch: Dispatch, gate?: ClientGate): WireHandler {
   function* serve<Each extends Verb>(verb: Each, request: WireRequest): Steps {
-    const { topic = '', group = '', caller, deadlineMs, impatient = false } = request
+    const { topic = '', group = '', caller, deadlineMs, hasShortTimeout = false } = request
     const codec: Codec<Each> | undefined = codecs[verb]
     const body = codec?.decodeRequest
       ? codec.decodeRequest(request)
@@ -143,7 +143,7 @@ export function natsAdapter(dispatch: Dispatch, gate?: ClientGate): WireHandler 
       // A forwarded request may repeat the headers that its client has chosen.
       onBehalfOf: operationOf(verb).servedBy === 'leader' ? onBehalfOf(request) : undefined,
       deadlineMs,
-      impatient,
+      hasShortTimeout,
       respond: (reply) => request.respond(encode(reply)),
       fail: (error) => request.respond(errorReply(error)),
     })

@@ -2,7 +2,7 @@
 // link's address, because the node limits the rate of handshakes.
 
 import { chunksOf, joinChunks } from '@quorate/protocol'
-import type { ByteLink, TlsSession } from '../../mesh/network.ts'
+import type { NetworkLink, TlsSession } from '../../mesh/network.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 
 /** The size of the largest TLS record. A client sends only its hello before the node answers. */
@@ -21,13 +21,13 @@ export interface UpgradeEvents {
 
 export class TlsUpgrade {
   readonly #context: DoorContext
-  readonly #link: ByteLink
+  readonly #link: NetworkLink
   readonly #events: UpgradeEvents
   #received: Uint8Array = new Uint8Array()
   #leaveWaiting: (() => void) | undefined
   #leaveUnfinished: (() => void) | undefined
 
-  constructor(context: DoorContext, link: ByteLink, events: UpgradeEvents) {
+  constructor(context: DoorContext, link: NetworkLink, events: UpgradeEvents) {
     this.#context = context
     this.#link = link
     this.#events = events

@@ -63,7 +63,7 @@ export interface WireCall {
   readonly deadlineMs?: number
   readonly caller: Caller
   /** True if the caller has given no deadline but is likely to time out soon, as standard NATS clients do. */
-  readonly impatient?: boolean
+  readonly hasShortTimeout?: boolean
 }
 
 const encoder = new TextEncoder()

@@ -6,7 +6,7 @@ import {
   backupGrant,
   type ExplainRequest,
   type Grant,
-  type Role,
+  type RoleName,
   roles,
 } from '@quorate/protocol/private'
 import { allowedBy, isOwnInbox, type Permission, remedyFor } from '../../access/rights.ts'
@@ -62,7 +62,7 @@ function permissionsOf(context: Context, { right, on }: ExplainRequest): Permiss
   return [{ right, on }]
 }
 
-function isRole(right: string): right is Role {
+function isRole(right: string): right is RoleName {
   return (roles as readonly string[]).includes(right)
 }
 

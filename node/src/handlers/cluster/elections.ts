@@ -24,7 +24,7 @@ export function afterElections<Report>(
 ): void {
   const { host, cluster } = context
   // Standard NATS clients give up much sooner than quorate's own.
-  const waitMs = request.impatient ? limits.noQuorumAnswerMs : electionWaitMs
+  const waitMs = request.hasShortTimeout ? limits.noQuorumAnswerMs : electionWaitMs
   const untilMs = Math.min(host.monotonicMs() + waitMs, request.deadlineMs ?? Infinity)
   let pauseMs = firstPauseMs
   const collected = request.guard((report: Report, showsElection: boolean) => {

@@ -172,7 +172,7 @@ interface FailingRecord {
   readonly error: string
   /** How long ago the record's first attempt began, if this leader saw it. */
   readonly failingMs: number | undefined
-  /** How long ago the record's first, second and latest attempts failed. For `failsAlone`, see `Attempts`. */
+  /** How long ago the record's first, second and latest attempts failed. For `failsAlone`, see `AttemptHistory`. */
   readonly failedAgoMs: number[]
   readonly failsAlone: boolean
 }
