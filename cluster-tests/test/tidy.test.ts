@@ -502,3 +502,36 @@ describe('reading code', () => {
     expect([...anchorsOf(file(text))]).toEqual(['code--more-a-b', 'same', 'same-1', 'link-here'])
   })
 })
+
+describe('names of exported types', () => {
+  const clashes = (files: Files) => tidy(files).filter((line) => line.includes('[type-name]'))
+  const first = { 'client/src/a.ts': 'export interface Run {}\n' }
+
+  test.each(['type Run = 1', 'interface Run<T> {}', 'class Run {}', 'abstract class Run {}'])(
+    '%s is refused if another workspace exports the name',
+    (declaration) => {
+      expect(clashes({ ...first, 'node/src/b.ts': `${header}export ${declaration}\n` })).toEqual([
+        'node/src/b.ts:2 error [type-name] client/src/a.ts also exports a type named Run; merge the two, or rename one',
+      ])
+    },
+  )
+
+  test('local types, re-exports and tests may repeat a name', () => {
+    const files = {
+      'client/src/b.ts': 'interface Run {}\n',
+      'client/src/c.ts': "export type { Run } from './a.ts'\n",
+      'client/test/d.ts': 'export interface Run {}\n',
+    }
+    expect(clashes({ ...first, ...files })).toEqual([])
+  })
+
+  test('two released types may share a name, but a third may not', () => {
+    const lease = 'export interface Lease {}\n'
+    const released = {
+      'client/src/core/group/lease.ts': lease,
+      'client/src/stores/store.ts': lease,
+    }
+    expect(clashes(released)).toEqual([])
+    expect(clashes({ ...released, 'node/src/b.ts': lease })).toHaveLength(1)
+  })
+})

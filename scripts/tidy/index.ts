@@ -1,4 +1,5 @@
 // The list of rules, in the order in which they report.
+
 import { checkBans } from './bans.ts'
 import { checkCycles } from './cycles.ts'
 import { checkDeadFiles } from './dead-files.ts'
@@ -12,6 +13,7 @@ import type { Repository } from './repository.ts'
 import { checkFileSizes, checkFunctionSizes } from './sizes.ts'
 import { checkTestFiles } from './test-files.ts'
 import { checkHeaders, checkLeftovers, checkNamedFiles } from './text.ts'
+import { checkTypeNames } from './type-names.ts'
 
 const rules = [
   checkFileSizes,
@@ -19,6 +21,7 @@ const rules = [
   checkDirection,
   checkCycles,
   checkHandlers,
+  checkTypeNames,
   checkDeadFiles,
   checkTestFiles,
   checkBans,
