@@ -44,9 +44,9 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a backup has the metadata from before its cut',
     patches: [
       inCut(
-        '    const before = topicsOf(context.metadata())\n',
-        `    const before = topicsOf(context.metadata())
-    const early = context.metadata().constructor.restore(context.metadata().snapshot())\n`,
+        '  const before = topicsOf(context.metadata())\n',
+        `  const before = topicsOf(context.metadata())
+  const early = context.metadata().constructor.restore(context.metadata().snapshot())\n`,
       ),
       inCut('const metadata = context.metadata()\n', 'const metadata = early\n'),
       inCut(

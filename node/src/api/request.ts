@@ -37,13 +37,8 @@ export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> 
 export type Dispatch = <Each extends Verb>(call: ApiCall<Each>) => void
 
 export interface ApiRequest<Each extends Verb> extends ApiCall<Each> {
-  /**
-   * Wraps a callback so that whatever it throws fails this request. A callback runs inside whichever actor produced
-   * its result, and an exception must not crash that actor.
-   */
-  readonly guard: <Args extends readonly unknown[]>(
-    callback: (...args: Args) => void,
-  ) => (...args: Args) => void
+  /** Fails the request with an exception. Anything but a QuorateError is also reported as a defect. */
+  readonly abort: (error: unknown) => void
 }
 
 /** A request of any operation, for code that neither reads its body nor answers it with a value. */

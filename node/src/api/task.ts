@@ -9,13 +9,17 @@
 // Unlike a promise, a task continues synchronously inside the callback that it has waited for, which keeps a simulation
 // deterministic. That callback runs in whichever actor produced the result, so no exception of a task ever reaches it.
 
-import type { CallResult, Respond } from './request.ts'
-
 /** Work that may wait. It does nothing until it is run, usually with `yield*`. */
 export type Task<Result = void> = Generator<Wait<unknown>, Result, unknown>
 
-/** Starts whatever a task waits for. Only the first call of `resume` has an effect, and it may be synchronous. */
+/**
+ * Starts whatever a task waits for. Only the first call of `resume` has an effect. If that call is synchronous, the
+ * task continues after this function has returned.
+ */
 type Wait<Value> = (resume: (value: Value) => void, scope: TaskScope) => void
+
+/** Like a `CallResult`, but the error may be anything that can be thrown. */
+type Ending<Value> = { readonly value: Value } | { readonly error: unknown }
 
 export interface TaskHost {
   monotonicMs(): number
@@ -77,18 +81,18 @@ export function* waitFor<Value = void>(start: Wait<Value>): Task<Value> {
 }
 
 /** Waits for a callback that receives an outcome. Returns its value, or throws its error. */
-export function* resultOf<Value>(start: (done: Respond<Value>) => void): Task<Value> {
+export function* resultOf<Value>(start: Wait<Ending<Value>>): Task<Value> {
   return unwrap(yield* waitFor(start))
 }
 
 /** Returns the value of an outcome, or throws its error. */
-export function unwrap<Value>(outcome: CallResult<Value> | { readonly error: unknown }): Value {
+export function unwrap<Value>(outcome: Ending<Value>): Value {
   if ('error' in outcome) throw outcome.error
   return outcome.value
 }
 
-export function sleep(delayMs: number): Task {
-  return waitFor((resume, { host }) => host.after(delayMs, resume))
+export function sleep(delayMs: number): Task<undefined> {
+  return waitFor((resume, { host }) => host.after(delayMs, () => resume(undefined)))
 }
 
 /** Starts a task without waiting for it. Whatever it throws goes to the scope. */
@@ -99,10 +103,13 @@ export function spawn(task: Task<unknown>): Task {
   })
 }
 
-/** Runs tasks concurrently, and returns their results in order. If one throws, so does `all`, and the others go on. */
-export function* all<Result>(tasks: readonly Task<Result>[]): Task<Result[]> {
-  const results: Result[] = []
+/** Runs tasks concurrently, and returns their results in order. If one throws, so does `all`, and none is stopped. */
+export function all<One, Other>(tasks: readonly [Task<One>, Task<Other>]): Task<[One, Other]>
+export function all<Result>(tasks: readonly Task<Result>[]): Task<Result[]>
+export function* all(tasks: readonly Task<unknown>[]): Task<unknown[]> {
+  const results: unknown[] = []
   let open = tasks.length
+  if (open === 0) return results
   yield* concurrently(tasks, (result, index) => {
     results[index] = result
     open -= 1
@@ -111,37 +118,64 @@ export function* all<Result>(tasks: readonly Task<Result>[]): Task<Result[]> {
   return results
 }
 
-/** Returns the result of a task, or undefined if it has not ended after `timeMs`. The task goes on in that case. */
-export function* within<Result>(timeMs: number, task: Task<Result>): Task<Result | undefined> {
-  let first: unknown
-  yield* concurrently<unknown>([task, sleep(timeMs)], (result) => {
-    first = result
-    return true
-  })
-  return first as Result | undefined
+/** Returns the result of the task that ends first. The others go on, unless it has ended before they were started. */
+export function race<Result>(...tasks: [Task<Result>, ...Task<Result>[]]): Task<Result> {
+  return concurrently(tasks, () => true)
 }
 
-/** Starts the tasks in order, and waits until one throws or `isEnough` returns true for a result. */
-function* concurrently<Result>(
+/** Returns the result of a task, or undefined if it has not ended after `timeMs`. The task goes on in that case. */
+export function within<Result>(timeMs: number, task: Task<Result>): Task<Result | undefined> {
+  return race<Result | undefined>(task, sleep(timeMs))
+}
+
+/** Runs a task with another deadline than that of the scope. */
+export function withDeadline<Result>(
+  deadlineMs: number | undefined,
+  task: Task<Result>,
+): Task<Result> {
+  return concurrently([task], () => true, { deadlineMs })
+}
+
+/** Starts the tasks in order, and returns the first result for which `isLast` is true, or throws the first exception. */
+function concurrently<Result>(
   tasks: readonly Task<Result>[],
-  isEnough: (result: Result, index: number) => boolean,
-): Task {
-  if (tasks.length === 0) return
-  const failure = yield* waitFor<{ readonly error: unknown } | undefined>((resume, scope) => {
+  isLast: (result: Result, index: number) => boolean,
+  changes?: Pick<TaskScope, 'deadlineMs'>,
+): Task<Result> {
+  return resultOf((resume, scope) => {
     let isOver = false
-    const end: typeof resume = (thrown) => {
+    const end: typeof resume = (ending) => {
       isOver = true
-      resume(thrown)
+      resume(ending)
     }
     const failed = (error: unknown): void => (isOver ? scope.failed(error) : end({ error }))
     for (const [index, task] of tasks.entries()) {
       if (isOver) return
-      runTask({ ...scope, failed }, task, (result) => {
-        if (!isOver && isEnough(result, index)) end(undefined)
+      runTask({ ...scope, ...changes, failed }, task, (value) => {
+        if (!isOver && isLast(value, index)) end({ value })
       })
     }
   })
-  if (failure !== undefined) throw failure.error
+}
+
+/** An event that happens once, and that tasks can wait for. */
+export class Signal {
+  #ending: Ending<void> | undefined
+  readonly #waiting: ((ending: Ending<void>) => void)[] = []
+
+  get hasFired(): boolean {
+    return this.#ending !== undefined
+  }
+
+  /** Ends all present and future waits, which throw the error of `failure` if it is given. Only the first call counts. */
+  fire(failure?: { readonly error: unknown }): void {
+    this.#ending ??= failure ?? { value: undefined }
+    for (const resume of this.#waiting.splice(0)) resume(this.#ending)
+  }
+
+  wait(): Task {
+    return resultOf((resume) => (this.#ending ? resume(this.#ending) : this.#waiting.push(resume)))
+  }
 }
 
 export interface Deadline {

@@ -15,10 +15,12 @@ import {
 import { type Need, operationOf, ownerName } from '@quorate/protocol/private'
 import type { Precheck } from '../api/precheck.ts'
 import type { AnyRequest, ApiCall, ApiRequest, Dispatch } from '../api/request.ts'
+import { runTask, type Task } from '../api/task.ts'
+import { invariant } from '../observe/invariants.ts'
 import { readsDeadLetters, refusalOf } from './common/authorize.ts'
 import type { NodeContext } from './common/context.ts'
 import { earlyNeeds } from './common/early-needs.ts'
-import { synchronized } from './common/metadata.ts'
+import { reachLevel, synchronize } from './common/metadata.ts'
 import { checkDeadLetterVerb } from './common/topic-lookup.ts'
 import { handlers } from './modules.ts'
 import { DeadlinePolicy } from './no-quorum.ts'
@@ -34,38 +36,37 @@ interface DispatchOptions {
 export function createDispatch(context: NodeContext, { defect, times }: DispatchOptions): Dispatch {
   const deadlines = new DeadlinePolicy(context)
   return <Each extends Verb>(received: ApiCall<Each>): void => {
+    invariant(!received.isForwarded || received.caller.isTrustedPeer, 'only peers forward requests')
     checkNames(received)
     const laterNeeds = authorize(context, received)
     if (isLetterTopic(received.topic)) checkDeadLetterVerb(context, received.verb, received.topic)
     const call = deadlines.withDeadline(audited(context, times?.timed(received) ?? received))
-    const guard: ApiRequest<Each>['guard'] =
-      (callback) =>
-      (...args) => {
-        try {
-          callback(...args)
-        } catch (error) {
-          // The request may already have been passed on, so the outcome of an unexpected error is unknown.
-          call.fail(error instanceof QuorateError ? error : new QuorateError('QUORATE_INTERNAL'))
-          if (!(error instanceof QuorateError)) defect(call.verb, error)
-        }
-      }
-    const request = { ...call, guard }
-    const handle = (): void => {
-      if (laterNeeds === undefined) handlers[call.verb](context, request)
-      else serveReader(context, request, laterNeeds)
+    const abort = (error: unknown): void => {
+      // The request may already have been passed on, so the outcome of an unexpected error is unknown.
+      call.fail(error instanceof QuorateError ? error : new QuorateError('QUORATE_INTERNAL'))
+      if (!(error instanceof QuorateError)) defect(call.verb, error)
     }
-    const serve = guard((error?: QuorateError) => {
-      if (error !== undefined) throw error
-      if (needsLatestTable(context, call)) authorizeAgain(context, request, handle)
-      else handle()
-    })
-    const { level } = operationOf(call.verb)
-    const needed = typeof level === 'function' ? level(call.body) : level
-    // Wait briefly for a missing feature level, because a cluster reaches it only a moment after its last node is
-    // upgraded.
-    if (needed === undefined || context.cluster.level.has(needed)) serve()
-    else context.cluster.level.await(needed, serve)
+    const scope = { host: context.host, deadlineMs: call.deadlineMs, failed: abort }
+    runTask(scope, serve(context, { ...call, abort }, laterNeeds))
   }
+}
+
+function* serve<Each extends Verb>(
+  context: NodeContext,
+  given: ApiRequest<Each>,
+  laterNeeds: readonly Need[] | undefined,
+): Task {
+  const { level } = operationOf(given.verb)
+  const needed = typeof level === 'function' ? level(given.body) : level
+  if (needed !== undefined) yield* reachLevel(context, needed)
+  if (needsLatestTable(context, given)) {
+    yield* synchronize(context)
+    // A node that is still not locked refuses nothing, and has already audited what is missing.
+    if (context.guard.isLocked) authorize(context, given)
+  }
+  const request = laterNeeds ? yield* authorizeReader(context, given, laterNeeds) : given
+  const task = handlers[request.verb](context, request)
+  if (task !== undefined) request.respond(yield* task)
 }
 
 export function createPrecheck(context: NodeContext): Precheck {
@@ -119,29 +120,16 @@ function needsLatestTable<Each extends Verb>({ guard }: NodeContext, call: ApiCa
   return withoutQuorum !== true && changes(call) !== undefined
 }
 
-/** Calls `then` after a linearizable read of the metadata, unless the caller has lost a right that the request needs. */
-function authorizeAgain<Each extends Verb>(
-  context: NodeContext,
-  request: ApiRequest<Each>,
-  then: () => void,
-): void {
-  synchronized(context, request, () => {
-    // A node that is still not locked refuses nothing, and has already audited what is missing.
-    if (context.guard.isLocked) authorize(context, request)
-    then()
-  })
-}
-
 /**
- * Serves a request for records that may lose its right while it waits, and judges it again before the records leave.
+ * Returns the request with a reply that checks the rights again, because a reader may lose them while it waits.
  * Either the cluster is not locked yet, or the request reads a dead-letter queue. What that needs depends on the topics
  * that the queue's group has joined, so it is also judged with the latest metadata before it is served.
  */
-function serveReader<Each extends Verb>(
+function* authorizeReader<Each extends Verb>(
   context: NodeContext,
   request: ApiRequest<Each>,
   needs: readonly Need[],
-): void {
+): Task<ApiRequest<Each>> {
   const { servedBy, changes } = operationOf(request.verb)
   const judge = (): QuorateError | undefined =>
     context.guard.isLocked ? refusalOf(context, request, needs) : undefined
@@ -150,14 +138,11 @@ function serveReader<Each extends Verb>(
     if (refusal === undefined) request.respond(reply)
     else request.fail(refusal)
   }
-  const serve = (): void => {
-    const refusal = judge()
-    if (refusal !== undefined) throw refusal
-    handlers[request.verb](context, { ...request, respond })
-  }
   // The queue's leader sees by itself whether its metadata is too old for the records that it has.
-  if (servedBy === 'leader' || !context.guard.isLocked) serve()
-  else synchronized(context, request, serve)
+  if (servedBy !== 'leader' && context.guard.isLocked) yield* synchronize(context)
+  const refusal = judge()
+  if (refusal !== undefined) throw refusal
+  return { ...request, respond }
 }
 
 /** Returns the call with a reply that writes the audit record, if the request is a change. */

@@ -19,7 +19,7 @@ type Context = Needs<'host' | 'cluster' | 'metadata'>
 const settleMs = 100
 /** The error codes that do not name a cause. If there is no quorum, the unreachable nodes are added to the detail. */
 const vague: ReadonlySet<string | undefined> = new Set(['QUORATE_NO_LEADER', 'QUORATE_TIMEOUT'])
-type AnyCall = Omit<AnyRequest, 'guard'>
+type AnyCall = Omit<AnyRequest, 'abort'>
 
 export class DeadlinePolicy {
   readonly #context: Context

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import type { DoorKind } from '../../src/api/caller.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
 import type { ApiRequest } from '../../src/api/request.ts'
+import { runTask } from '../../src/api/task.ts'
 import { errorReply, jsonReply } from '../../src/doors/nats/wire.ts'
 import { atLeader, type LocalOutcome } from '../../src/handlers/common/leaders.ts'
 import { limits } from '../../src/limits/limits.ts'
@@ -33,11 +34,12 @@ describe('at the leader', () => {
       isForwarded: door === 'mesh',
       deadlineMs,
       hasShortTimeout: false,
-      guard: (callback) => callback,
+      abort: (error) => request.fail(error as QuorateError),
       respond: ({ offset }) => seen.push(`answered ${offset}`),
       fail: ({ code, outcome }) => seen.push(`failed ${code} ${outcome}`),
     }
-    atLeader(context, request, shard, (_partition, done) => local.push(done))
+    const task = atLeader(context, request, shard, (_partition, done) => local.push(done))
+    runTask({ host: context, deadlineMs, failed: request.abort }, task, request.respond)
   }
 
   test('a request is served here when this node leads', () => {

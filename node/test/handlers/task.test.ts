@@ -3,12 +3,15 @@ import { expect, test } from 'vitest'
 import {
   all,
   deadlineIn,
+  race,
   resultOf,
   runTask,
+  Signal,
   sleep,
   spawn,
   type Task,
   waitFor,
+  withDeadline,
   within,
 } from '../../src/api/task.ts'
 import { FakeNode } from './fake-node.ts'
@@ -127,3 +130,29 @@ test.each([
     expect(results).toEqual([[expected]])
   },
 )
+
+test('a task with its own deadline does not change that of its parent', () => {
+  const deadlines = [
+    withDeadline(30, deadlineIn(200)),
+    withDeadline(undefined, deadlineIn(200)),
+    deadlineIn(200),
+  ]
+  const { results } = started(all(deadlines), 100)
+  expect(results).toMatchObject([[{ atMs: 30 }, { atMs: 200 }, { atMs: 100 }]])
+})
+
+test('a race that is already decided starts no further task', () => {
+  const signal = new Signal()
+  signal.fire()
+  const { host, results } = started(race(signal.wait(), sleep(5)))
+  expect([results, host.later]).toEqual([[undefined], []])
+})
+
+test('the first firing of a signal decides both earlier and later waits', () => {
+  const signal = new Signal()
+  const early = started(signal.wait())
+  expect(early.errors).toEqual([])
+  signal.fire({ error: first })
+  signal.fire()
+  expect([early.errors, started(signal.wait()).errors]).toEqual([[first], [first]])
+})

@@ -104,12 +104,10 @@ function sendAll(
   }))
   const handle = handlers.send
   let results: unknown
-  const spy = vi.spyOn(handlers, 'send').mockImplementationOnce((context, request) => {
-    const respond: typeof request.respond = (reply) => {
-      results = reply.results
-      request.respond(reply)
-    }
-    handle(context, { ...request, body: { records }, respond })
+  const spy = vi.spyOn(handlers, 'send').mockImplementationOnce(function* (context, request) {
+    const reply = yield* handle(context, { ...request, body: { records } })!
+    results = reply.results
+    return reply
   })
   const reply = send(name, '')
   spy.mockRestore()

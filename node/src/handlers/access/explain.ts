@@ -6,6 +6,7 @@ import {
   backupGrant,
   type ExplainRequest,
   type Grant,
+  invalid,
   type RoleName,
   roles,
 } from '@quorate/protocol/private'
@@ -17,7 +18,7 @@ import { seesResource } from '../common/visibility.ts'
 
 type Context = Needs<'guard' | 'metadata'>
 
-function handleExplain(context: Context, request: ApiRequest<'explain'>): void {
+function handleExplain(context: Context, request: ApiRequest<'explain'>): undefined {
   const { guard } = context
   const user = guard.current.table?.users.get(request.body.user)
   if (user === undefined) throw new QuorateError('QUORATE_UNKNOWN_USER', request.body.user)
@@ -64,10 +65,6 @@ function permissionsOf(context: Context, { right, on }: ExplainRequest): Permiss
 
 function isRole(right: string): right is RoleName {
   return (roles as readonly string[]).includes(right)
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
 export const explainModule = handlerModule({ explain: handleExplain })

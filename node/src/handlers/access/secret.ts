@@ -7,7 +7,7 @@
 // node also finishes last, so that no rotation begins before the previous one has ended everywhere.
 
 import { QuorateError } from '@quorate/protocol'
-import { s } from '@quorate/protocol/private'
+import { invalid, s } from '@quorate/protocol/private'
 import {
   type RotationReport,
   type RotationStep,
@@ -15,28 +15,42 @@ import {
   secretId,
   stageProblem,
 } from '../../access/rotation.ts'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { limits } from '../../limits/limits.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { unwrap } from '../../api/task.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { synchronize } from '../common/metadata.ts'
+import { callEach, callPeer } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadataLog' | 'peers' | 'givenUp' | 'secrets'>
-type Request = ApiRequest<'secret'>
-type Done = (error: QuorateError | undefined) => void
 
 /** The stage that all nodes must have reached before a round begins. */
 const stageBefore = { accept: 'unknown', prove: 'accepted', forget: 'proven' } as const
 
-function handleSecret(context: Context, request: Request): void {
-  const deadlineMs = request.deadlineMs ?? context.host.monotonicMs() + limits.adminTimeoutMs
+function* handleSecret(context: Context, request: ApiRequest<'secret'>): ReplyTask<'secret'> {
+  const { round, secret } = request.body
+  const id = secretId(secret)
   // A node that was added a moment ago must not be left out, so the list of nodes has to be current.
-  context.metadataLog.synchronize(
-    deadlineMs,
-    request.guard((outcome) => {
-      if ('error' in outcome) throw outcome.error
-      runRound(context, request, participants(context))
-    }),
-  )
+  yield* synchronize(context)
+  const nodes = participants(context)
+  for (const [at, outcome] of (yield* callEach(context, nodes, reportMethod, { id })).entries()) {
+    const report = unwrap(outcome)
+    const problem = stageProblem(nodes[at]!, report.stage, stageBefore[round])
+    if (problem !== undefined) throw problem
+    checkEncrypted(nodes[at]!, report)
+  }
+  if (round === 'forget') {
+    // Move all links to the new secret first. Forgetting the old one then closes no link that a node still uses.
+    const renewals = yield* callEach(context, nodes, stepMethod, { step: 'renew', id })
+    renewals.forEach(unwrap)
+  }
+  const step: RotationStep = round === 'accept' ? { step: round, secret } : { step: round, id }
+  for (const node of round === 'forget' ? nodes.toReversed() : nodes) {
+    // A link may have been dialled again since the check, and the secret must not travel unencrypted.
+    checkEncrypted(context.cluster.self, context.secrets.report(id))
+    unwrap(yield* callPeer(context, node, stepMethod, step))
+  }
+  return { nodes: nodes.length }
 }
 
 /** Returns the sorted ids of all nodes but those that were given up, which can never return. Throws if one is down. */
@@ -49,74 +63,10 @@ function participants({ cluster, givenUp }: Context): string[] {
   throw new QuorateError('QUORATE_NOT_ENOUGH_NODES', detail)
 }
 
-function runRound(context: Context, request: Request, nodes: readonly string[]): void {
-  const { round, secret } = request.body
-  const id = secretId(secret)
-  const then = (next: () => void): Done =>
-    request.guard((error) => {
-      if (error !== undefined) throw error
-      next()
-    })
-  const inTurn = ([node, ...rest]: readonly string[], step: RotationStep): void => {
-    if (node === undefined) {
-      request.respond({ nodes: nodes.length })
-      return
-    }
-    // A link may have been dialled again since the check, and the secret must not travel unencrypted.
-    const exposed = plainProblem(context.cluster.self, context.secrets.report(id))
-    if (exposed !== undefined) throw exposed
-    take(
-      context,
-      node,
-      step,
-      then(() => inTurn(rest, step)),
-    )
-  }
-  const check = (node: string, done: Done): void =>
-    context.peers.call(node, reportMethod, { id }, (outcome) => {
-      if ('error' in outcome) done(outcome.error)
-      else
-        done(
-          stageProblem(node, outcome.value.stage, stageBefore[round]) ??
-            plainProblem(node, outcome.value),
-        )
-    })
-  const begin = (): void => {
-    if (round === 'accept') inTurn(nodes, { step: round, secret })
-    else if (round === 'prove') inTurn(nodes, { step: round, id })
-    else {
-      // Move all links to the new secret first. Forgetting the old one then closes no link that a node still uses.
-      const renew = (node: string, done: Done): void =>
-        take(context, node, { step: 'renew', id }, done)
-      atAll(
-        nodes,
-        renew,
-        then(() => inTurn(nodes.toReversed(), { step: round, id })),
-      )
-    }
-  }
-  atAll(nodes, check, then(begin))
-}
-
-/** Runs `begin` for all nodes concurrently, and then calls `done` with the first error, if there is one. */
-function atAll(
-  nodes: readonly string[],
-  begin: (node: string, done: Done) => void,
-  done: Done,
-): void {
-  together(nodes, begin, (errors) => done(errors.find((error) => error !== undefined)))
-}
-
-function take({ peers }: Context, node: string, step: RotationStep, done: Done): void {
-  peers.call(node, stepMethod, step, (outcome) =>
-    done('error' in outcome ? outcome.error : undefined),
-  )
-}
-
-function plainProblem(node: string, { plainTo }: RotationReport): QuorateError | undefined {
-  if (plainTo.length === 0) return undefined
+function checkEncrypted(node: string, { plainTo }: RotationReport): void {
+  if (plainTo.length === 0) return
   const detail = `the new secret must not travel unencrypted, but ${node} is connected to ${plainTo.join(', ')} without TLS; give every node a certificate with quorate cert issue`
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  throw invalid(detail)
 }
 
 const hex = s.matching(/^[0-9a-f]{64}$/, '64 hexadecimal digits')

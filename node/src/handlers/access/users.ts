@@ -2,17 +2,20 @@
 // and answered once every node has it on disk, so that no restart can bring a removed credential back.
 
 import { QuorateError } from '@quorate/protocol'
-import { decodePublicNkey, s, type UserDescription } from '@quorate/protocol/private'
+import { decodePublicNkey, invalid, s, type UserDescription } from '@quorate/protocol/private'
 import { grantProblem } from '../../access/rights.ts'
 import { openTable, type User } from '../../access/table.ts'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import { deadlineIn, Signal, sleep, spawn, type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { AccessCommand } from '../../metadata/commands.ts'
+import { invariant } from '../../observe/invariants.ts'
 import { counted } from '../../text/units.ts'
-import { type AccessReport, handlerModule, type Needs } from '../common/context.ts'
-import { afterCatchUp, commitChange, synchronized } from '../common/metadata.ts'
+import { type AccessReport, handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { catchUp, commitChange, synchronize } from '../common/metadata.ts'
 import { firstWithin, some } from '../common/page.ts'
+import { callEach, callPeer } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'cluster' | 'guard' | 'metadata' | 'metadataLog' | 'peers'>
 type ChangeOf<Command> = Command extends unknown
@@ -39,17 +42,14 @@ export const usersModule = handlerModule(
   {
     'user-set': setUser,
     'user-remove': (context, request) =>
-      change(context, request, { kind: 'remove-user', name: request.body.name }, (unconfirmed) =>
-        request.respond({ unconfirmed }),
-      ),
-    'user-list': (context, request) =>
-      afterCatchUp(context, request, () => listUsers(context, request)),
+      change(context, request, { kind: 'remove-user', name: request.body.name }),
+    'user-list': listUsers,
     lock: setLock,
   },
   [reportMethod],
 )
 
-function setUser(context: Context, request: ApiRequest<'user-set'>): void {
+function* setUser(context: Context, request: ApiRequest<'user-set'>): ReplyTask<'user-set'> {
   const { name, create, role, grant = [], revoke = [], credential } = request.body
   const { finishRotation, cancelRotation } = request.body
   // Only new users are refused, because one that an older version has created must keep working.
@@ -76,15 +76,15 @@ function setUser(context: Context, request: ApiRequest<'user-set'>): void {
     ...(cancelRotation === true && { cancelRotation }),
   }
   const command = { kind: 'set-user', name, role, grant, revoke, credential, ...flags } as const
-  change(context, request, command, (unconfirmed) => {
-    const user = context.guard.current.table?.users.get(name)
-    const isApplied = user !== undefined && !unconfirmed.includes(context.cluster.self)
-    request.respond({ unconfirmed, ...(isApplied && { user: describeUser(user) }) })
-  })
+  const { unconfirmed } = yield* change(context, request, command)
+  const user = context.guard.current.table?.users.get(name)
+  const isApplied = user !== undefined && !unconfirmed.includes(context.cluster.self)
+  return { unconfirmed, ...(isApplied && { user: describeUser(user) }) }
 }
 
-function listUsers({ guard }: Context, request: ApiRequest<'user-list'>): void {
-  const { table } = guard.current
+function* listUsers(context: Context, request: ApiRequest<'user-list'>): ReplyTask<'user-list'> {
+  yield* catchUp(context)
+  const { table } = context.guard.current
   if (table === undefined) {
     throw new QuorateError('QUORATE_NO_LEADER', 'metadata; this node has no access table yet')
   }
@@ -95,7 +95,7 @@ function listUsers({ guard }: Context, request: ApiRequest<'user-list'>): void {
   const names = name === undefined ? [...table.users.keys()].filter((each) => each > after) : [name]
   const users = firstWithin(names.sort().map((each) => describeUser(table.users.get(each)!)))
   const next = users.length < names.length ? { next: users.at(-1)!.name } : {}
-  request.respond({ locked: table.locked, users, ...next })
+  return { locked: table.locked, users, ...next }
 }
 
 function describeUser({ name, role, grants, credentials }: User): UserDescription {
@@ -110,38 +110,23 @@ function describeUser({ name, role, grants, credentials }: User): UserDescriptio
   }
 }
 
-function setLock(context: Context, request: ApiRequest<'lock'>): void {
+function* setLock(context: Context, request: ApiRequest<'lock'>): ReplyTask<'lock'> {
   const { locked, force } = request.body
-  const commit = (): void =>
-    change(context, request, { kind: 'set-lock', locked }, (unconfirmed) =>
-      request.respond({ unconfirmed }),
-    )
-  const commitUnless = request.guard((found: readonly string[]) => {
-    if (found.length === 0) commit()
-    else throw invalid(`locking could shut clients out: ${some(found)}; use --force to lock anyway`)
-  })
-  if (!locked || force === true) commit()
-  else {
-    // A cluster that is locked already needs no check, which makes the request safe to repeat.
-    synchronized(context, request, () => {
-      if (context.metadata().state.access.locked) commit()
-      else findObstacles(context, commitUnless)
-    })
-  }
+  if (locked && force !== true) yield* checkLockable(context)
+  return yield* change(context, request, { kind: 'set-lock', locked })
 }
 
-/** Asks every node for signs of clients that a lock would refuse, and describes each. */
-function findObstacles({ cluster, peers }: Context, done: (found: string[]) => void): void {
-  together<string, string[]>(
-    cluster.nodeIds(),
-    (node, answered) =>
-      peers.call(node, reportMethod, {}, (outcome) =>
-        answered(
-          'value' in outcome ? obstaclesOf(node, outcome.value) : [`${node} did not answer`],
-        ),
-      ),
-    (found) => done(found.flat()),
+/** Asks every node for signs of clients that a lock would refuse, and throws if there are any. */
+function* checkLockable(context: Context): Task {
+  yield* synchronize(context)
+  // A cluster that is locked already needs no check, which makes the request safe to repeat.
+  if (context.metadata().state.access.locked) return
+  const nodes = context.cluster.nodeIds()
+  const found = (yield* callEach(context, nodes, reportMethod, {})).flatMap((outcome, at) =>
+    'value' in outcome ? obstaclesOf(nodes[at]!, outcome.value) : `${nodes[at]} did not answer`,
   )
+  if (found.length > 0)
+    throw invalid(`locking could shut clients out: ${some(found)}; use --force to lock anyway`)
 }
 
 function obstaclesOf(node: string, { anonymousClients, sinceRefusalMs }: AccessReport): string[] {
@@ -157,75 +142,52 @@ function obstaclesOf(node: string, { anonymousClients, sinceRefusalMs }: AccessR
 }
 
 /**
- * Commits a change, waits for the nodes to confirm it, and calls `done` with those that have not.
+ * Commits a change, waits for the nodes to confirm it, and returns those that have not.
  *
  * The caller is authorized again with the latest table. A node that was down or cut off may still admit a removed admin, or
  * be open in a locked cluster. Such a caller could otherwise create an admin for itself once the node has reconnected.
  */
-function change(
+function* change(
   context: Context,
-  request: AnyRequest,
+  { caller, verb }: AnyRequest,
   command: ChangeOf<AccessCommand>,
-  done: (unconfirmed: string[]) => void,
-): void {
+): Task<{ unconfirmed: string[] }> {
   const { guard } = context
-  const { caller, verb } = request
-  synchronized(context, request, () => {
-    const isEnforced = guard.enforcesRights(caller) || (verb === 'lock' && !caller.isTrustedPeer)
-    if (isEnforced && !guard.has(caller, { right: 'admin' })) {
-      throw guard.refuse(caller, verb, 'the role admin', { remedy: '--role admin', isEnforced })
-    }
-    commitAndConfirm(context, request, command, done)
-  })
+  yield* synchronize(context)
+  const isEnforced = guard.enforcesRights(caller) || (verb === 'lock' && !caller.isTrustedPeer)
+  if (isEnforced && !guard.has(caller, { right: 'admin' })) {
+    throw guard.refuse(caller, verb, 'the role admin', { remedy: '--role admin', isEnforced })
+  }
+  const { index: seenIndex, locked: seenLocked } = guard.current.table ?? openTable
+  const { accessIndex } = yield* commitChange(context, { ...command, seenIndex, seenLocked })
+  invariant(accessIndex !== undefined, 'a change of the access table reports its index')
+  return { unconfirmed: yield* awaitSaved(context, accessIndex) }
 }
 
-function commitAndConfirm(
-  context: Context,
-  request: AnyRequest,
-  command: ChangeOf<AccessCommand>,
-  done: (unconfirmed: string[]) => void,
-): void {
-  const { index: seenIndex, locked: seenLocked } = context.guard.current.table ?? openTable
-  commitChange(context, request, { ...command, seenIndex, seenLocked }, ({ accessIndex }) => {
-    if (accessIndex === undefined) throw new Error(`the reply to ${command.kind} has no index`)
-    const leftMs = (request.deadlineMs ?? Infinity) - context.host.monotonicMs() - answerMarginMs
-    const waitMs = Math.max(0, Math.min(limits.accessConfirmMs, leftMs))
-    awaitSaved(context, accessIndex, waitMs, request.guard(done))
-  })
-}
-
-function awaitSaved(
-  { cluster, host, peers }: Context,
-  index: number,
-  waitMs: number,
-  done: (unconfirmed: string[]) => void,
-): void {
+/** Waits until all nodes have the access table of this index on disk, and returns those that have not in time. */
+function* awaitSaved(context: Context, index: number): Task<string[]> {
   const [asked, confirmed] = [new Set<string>(), new Set<string>()]
   // The list of nodes is read again each time, because this node may learn of an added one only with the change.
-  const unconfirmed = (): string[] => cluster.nodeIds().filter((node) => !confirmed.has(node))
-  let isAnswered = false
-  const answer = (): void => {
-    if (isAnswered) return
-    isAnswered = true
-    done(unconfirmed())
+  const unconfirmed = (): string[] =>
+    context.cluster.nodeIds().filter((node) => !confirmed.has(node))
+  const over = new Signal()
+  function* pollNewNodes(): Task {
+    if (unconfirmed().length === 0) over.fire()
+    for (const node of unconfirmed()) if (!asked.has(node)) yield* spawn(poll(node))
   }
-  const goOn = (): void => {
-    if (unconfirmed().length === 0) answer()
-    for (const node of unconfirmed()) if (!asked.has(node)) ask(node, pauseMs.first)
-  }
-  const ask = (node: string, delayMs: number): void => {
-    if (isAnswered) return
+  function* poll(node: string): Task {
     asked.add(node)
-    peers.call(node, reportMethod, {}, (outcome) => {
+    for (let delayMs = pauseMs.first; !over.hasFired; delayMs *= 2) {
+      const outcome = yield* callPeer(context, node, reportMethod, {})
       if ('value' in outcome && outcome.value.savedIndex >= index) confirmed.add(node)
-      else host.after(delayMs, () => ask(node, Math.min(2 * delayMs, pauseMs.longest)))
-      goOn()
-    })
+      yield* pollNewNodes()
+      if (confirmed.has(node)) return
+      yield* sleep(Math.min(delayMs, pauseMs.longest))
+    }
   }
-  host.after(waitMs, answer)
-  goOn()
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  const deadline = yield* deadlineIn(limits.accessConfirmMs + answerMarginMs)
+  yield* pollNewNodes()
+  yield* within(Math.max(0, deadline.leftMs() - answerMarginMs), over.wait())
+  over.fire()
+  return unconfirmed()
 }

@@ -1,10 +1,11 @@
 // Asks all nodes for their part of a live report. Such a report is needed most while a node is frozen or cut off, so it
 // waits only briefly, and not at all for a node that is known to be down.
 
-import { type PeerMethod, together } from '../../api/peers.ts'
-import type { AnyRequest, CallResult } from '../../api/request.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import type { Task } from '../../api/task.ts'
 import { stepAt } from '../../observe/time-series.ts'
 import type { Needs } from '../common/context.ts'
+import { callEach } from '../common/peer-calls.ts'
 
 /** The timeout of the peer methods that `askNodes` calls. */
 export const liveTimeoutMs = 500
@@ -12,30 +13,22 @@ export const liveTimeoutMs = 500
 const samplingMs = 800
 
 /**
- * Calls `done` with the answers by node. A node of an older version does not know the method, so it has no answer and
+ * Returns the answers by node. A node of an older version does not know the method, so it has no answer and
  * is listed in `older`.
  */
-export function askNodes<Body, Reply>(
-  { cluster, peers }: Needs<'cluster' | 'peers'>,
-  request: AnyRequest,
+export function* askNodes<Body, Reply>(
+  context: Needs<'cluster' | 'peers'>,
   method: PeerMethod<Body, Reply, never>,
   body: Body,
-  done: (answers: ReadonlyMap<string, Reply>, older: ReadonlySet<string>) => void,
-): void {
-  const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
-  together<string, CallResult<Reply>>(
-    nodes,
-    (node, answered) => peers.call(node, method, body, answered),
-    request.guard((outcomes) => {
-      const answers = new Map<string, Reply>()
-      const older = new Set<string>()
-      for (const [at, outcome] of outcomes.entries()) {
-        if ('value' in outcome) answers.set(nodes[at]!, outcome.value)
-        else if (outcome.error.code === 'QUORATE_INVALID_REQUEST') older.add(nodes[at]!)
-      }
-      done(answers, older)
-    }),
-  )
+): Task<{ answers: ReadonlyMap<string, Reply>; older: ReadonlySet<string> }> {
+  const nodes = context.cluster.nodeIds().filter((node) => context.cluster.isUp(node))
+  const answers = new Map<string, Reply>()
+  const older = new Set<string>()
+  for (const [at, outcome] of (yield* callEach(context, nodes, method, body)).entries()) {
+    if ('value' in outcome) answers.set(nodes[at]!, outcome.value)
+    else if (outcome.error.code === 'QUORATE_INVALID_REQUEST') older.add(nodes[at]!)
+  }
+  return { answers, older }
 }
 
 /** Returns the latest step that all nodes have sampled. */

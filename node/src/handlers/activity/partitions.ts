@@ -6,7 +6,7 @@ import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
 import { firstWithin, shownName } from '../common/page.ts'
 import { unknownTopic } from '../common/topic-lookup.ts'
@@ -26,7 +26,10 @@ type Rows = ReadonlyMap<string, ReadonlyMap<number, ReplicaRow>>
 
 const defaultLimit = 1000
 
-function handlePartitions(context: Context, request: ApiRequest<'partitions'>): void {
+function* handlePartitions(
+  context: Context,
+  request: ApiRequest<'partitions'>,
+): ReplyTask<'partitions'> {
   const { topic: name, limit = defaultLimit, after } = request.body
   const isLeft = startAfter(after)
   const named = name === undefined ? undefined : context.metadata().topicByName(name)
@@ -37,21 +40,20 @@ function handlePartitions(context: Context, request: ApiRequest<'partitions'>): 
         .metadata()
         .topics()
         .filter((topic) => validTopicName(topic.name))
-  askNodes(context, request, replicaRowsMethod, { topicId: named?.id }, (answers, older) => {
-    const rows: Rows = new Map([...answers].map(([node, own]) => [node, byKey(own)]))
-    const all = topics.flatMap((topic) =>
-      topic.partitions.map((places) => summaryOf(context, rows, older, topic, places)),
-    )
-    const left = all.filter(isLeft)
-    const partitions = firstWithin(left.slice(0, limit), limits.pageBytesMax, bytesAtMost)
-    const last = partitions.length < left.length ? partitions.at(-1) : undefined
-    request.respond({
-      partitions,
-      total: all.length,
-      leaderless: all.filter(({ leader }) => leader === undefined).length,
-      ...(last && { next: `${last.topic}/${last.partition}` }),
-    })
-  })
+  const { answers, older } = yield* askNodes(context, replicaRowsMethod, { topicId: named?.id })
+  const rows: Rows = new Map([...answers].map(([node, own]) => [node, byKey(own)]))
+  const all = topics.flatMap((topic) =>
+    topic.partitions.map((places) => summaryOf(context, rows, older, topic, places)),
+  )
+  const left = all.filter(isLeft)
+  const partitions = firstWithin(left.slice(0, limit), limits.pageBytesMax, bytesAtMost)
+  const last = partitions.length < left.length ? partitions.at(-1) : undefined
+  return {
+    partitions,
+    total: all.length,
+    leaderless: all.filter(({ leader }) => leader === undefined).length,
+    ...(last && { next: `${last.topic}/${last.partition}` }),
+  }
 }
 
 /** Parses the paging token, and returns a test of whether a partition comes after it. */

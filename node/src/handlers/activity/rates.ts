@@ -9,7 +9,7 @@ import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { intervalsOf, type SampleInterval, stepAt, stepMs } from '../../observe/time-series.ts'
 import type { SeriesName } from '../../partition/activity/series-set.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atTopic, groupAtTopic } from '../common/group-lookup.ts'
 import { shownName } from '../common/page.ts'
 import { unknownTopic } from '../common/topic-lookup.ts'
@@ -62,17 +62,16 @@ interface Subject extends Pick<Wanted, 'topicId' | 'groups'> {
   readonly topics: readonly TopicMetadata[]
 }
 
-function handleRates(context: Context, request: ApiRequest<'rates'>): void {
+function* handleRates(context: Context, request: ApiRequest<'rates'>): ReplyTask<'rates'> {
   const { topics, ...subject } = subjectOf(context, request)
   const steps = { firstStep: stepAt(request.body.sinceMs ?? 0), lastStep: lastSampledStep(context) }
   const intervals = intervalsOf(steps.firstStep, steps.lastStep)
-  askNodes(context, request, historyMethod, { ...steps, ...subject }, (answers) =>
-    request.respond({
-      timesMs: intervals.map(({ lastStep }) => (lastStep + 1) * stepMs),
-      ...seriesOf({ topics, ...subject }, intervals, [...answers.values()]),
-      missing: context.cluster.nodeIds().filter((node) => !answers.has(node)),
-    }),
-  )
+  const { answers } = yield* askNodes(context, historyMethod, { ...steps, ...subject })
+  return {
+    timesMs: intervals.map(({ lastStep }) => (lastStep + 1) * stepMs),
+    ...seriesOf({ topics, ...subject }, intervals, [...answers.values()]),
+    missing: context.cluster.nodeIds().filter((node) => !answers.has(node)),
+  }
 }
 
 function subjectOf(context: Context, request: ApiRequest<'rates'>): Subject {

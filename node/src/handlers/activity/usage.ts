@@ -10,7 +10,7 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { intervalsOf, stepMs } from '../../observe/time-series.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import { delays } from '../../partition/parts/delays.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { firstWithin } from '../common/page.ts'
 import { seesTopic } from '../common/visibility.ts'
 import { askNodes, lastSampledStep, liveTimeoutMs } from './ask-nodes.ts'
@@ -71,7 +71,7 @@ function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {
   }
 }
 
-function handleUsage(context: Context, request: ApiRequest<'usage'>): void {
+function* handleUsage(context: Context, request: ApiRequest<'usage'>): ReplyTask<'usage'> {
   const { after = '' } = request.body
   const left = context
     .metadata()
@@ -79,17 +79,16 @@ function handleUsage(context: Context, request: ApiRequest<'usage'>): void {
     .filter(({ name }) => name > after && validTopicName(name) && seesTopic(context, request, name))
   const asked = firstWithin(left, pagePartitionsMax, ({ partitions }) => partitions.length)
   const wanted = { topicIds: asked.map(({ id }) => id), lastStep: lastSampledStep(context) }
-  askNodes(context, request, usageMethod, wanted, (byNode) => {
-    const answers = [...byNode.values()]
-    const topics = firstWithin(
-      asked.map((topic, at) => ({
-        topic: topic.name,
-        ...sizeOf(topic, answers, at),
-        ...ratesOf(topic, answers, at),
-      })),
-    )
-    request.respond({ topics, ...(topics.length < left.length && { next: topics.at(-1)!.topic }) })
-  })
+  const { answers: byNode } = yield* askNodes(context, usageMethod, wanted)
+  const answers = [...byNode.values()]
+  const topics = firstWithin(
+    asked.map((topic, at) => ({
+      topic: topic.name,
+      ...sizeOf(topic, answers, at),
+      ...ratesOf(topic, answers, at),
+    })),
+  )
+  return { topics, ...(topics.length < left.length && { next: topics.at(-1)!.topic }) }
 }
 
 /** Sums the most advanced replica of each partition. `at` is the topic's position in the answers. */

@@ -10,20 +10,21 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
+import { all, race, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { type LeaderRow, notConfirmed, notReady } from '../../partition/cut/node-pause.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { afterChange, synchronized } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { applyChange, synchronize } from '../common/metadata.ts'
+import { callPeer } from '../common/peer-calls.ts'
 
 type Context = Needs<
   'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held' | 'pause' | 'plan'
 >
-type Request = ApiRequest<'backup-cut'>
 
 /** What a node contributes to a cut: the rows of its leaders, or the reason why it has none. */
 type NodeReport = readonly LeaderRow[] | string
@@ -54,71 +55,56 @@ const resumeMethod: PeerMethod<{ id: string }, readonly LeaderRow[] | null, Cont
   serve: ({ pause }, { id }, done) => pause.resume(id, (rows) => done({ value: rows ?? null })),
 }
 
-function handleCut(context: Context, request: Request): void {
+function* handleCut(context: Context, request: ApiRequest<'backup-cut'>): ReplyTask<'backup-cut'> {
   const { pauseMs = limits.backupPauseMs } = request.body
   if (pauseMs < limits.backupPauseMs || pauseMs > limits.backupPauseMsMax)
     throw invalidRequest(
       `pauseMs must be ${limits.backupPauseMs} to ${limits.backupPauseMsMax}, not ${pauseMs}`,
     )
-  synchronized(context, request, () => {
-    const before = topicsOf(context.metadata())
-    pauseAndResume(context, request, (reports, timeMs) => {
-      synchronized(context, request, () => {
-        const metadata = context.metadata()
-        const change = topicChange(before, topicsOf(metadata))
-        if (change !== undefined) throw noCut(change)
-        const { applied, logStart, state } = metadata
-        const topics = topicRows(context, reports, request.body.partial === true)
-        const plan = JSON.stringify(context.plan)
-        const ofMetadata = [0, applied.index, logStart.index]
-        request.respond({ plan, level: state.level, timeMs, topics: [ofMetadata, ...topics] })
-      })
-    })
-  })
+  yield* synchronize(context)
+  const before = topicsOf(context.metadata())
+  const { reports, timeMs } = yield* pauseAndResume(context, pauseMs)
+  yield* synchronize(context)
+  const metadata = context.metadata()
+  const change = topicChange(before, topicsOf(metadata))
+  if (change !== undefined) throw noCut(change)
+  const { applied, logStart, state } = metadata
+  const topics = topicRows(context, reports, request.body.partial === true)
+  const plan = JSON.stringify(context.plan)
+  const ofMetadata = [0, applied.index, logStart.index]
+  return { plan, level: state.level, timeMs, topics: [ofMetadata, ...topics] }
 }
 
-/** Pauses and resumes all nodes that are up. `done` gets their reports, and the cluster time of the cut. */
-function pauseAndResume(
-  { host, cluster, peers, held }: Context,
-  request: Request,
-  done: (reports: ReadonlyMap<string, NodeReport>, timeMs: number) => void,
-): void {
-  const nodes = cluster.nodeIds().filter((node) => cluster.isUp(node))
+/** Pauses and resumes all nodes that are up. Returns their reports, and the cluster time of the cut. */
+function* pauseAndResume(
+  context: Context,
+  pauseMs: number,
+): Task<{ reports: ReadonlyMap<string, NodeReport>; timeMs: number }> {
+  const nodes = context.cluster.nodeIds().filter((node) => context.cluster.isUp(node))
   /** For each node that has answered, the id of its pause or the reason why it has not paused. */
   const answers = new Map<string, { readonly id: string } | string>()
-  const { pauseMs = limits.backupPauseMs } = request.body
   const answerMs = Math.round(answerShare * pauseMs)
-  const resume = (node: string, reported: (report: NodeReport) => void): void => {
-    const pause = answers.get(node) ?? `did not pause within ${answerMs} ms ${longerPause}`
-    if (typeof pause === 'string') {
-      reported(pause)
-      return
-    }
-    peers.call(node, resumeMethod, pause, (outcome) => {
-      if ('error' in outcome) reported(`did not confirm its leaders (${outcome.error.message})`)
-      else reported(outcome.value ?? `was not told to resume within ${pauseMs} ms ${longerPause}`)
-    })
-  }
   let isResumed = false
-  const resumeAll = request.guard(() => {
-    if (isResumed) return
-    isResumed = true
-    const timeMs = Math.floor(held.clusterTimeMs())
-    const reported = (reports: NodeReport[]): void =>
-      done(new Map(nodes.map((node, at) => [node, reports[at]!])), timeMs)
-    together(nodes, resume, request.guard(reported))
-  })
-  host.after(answerMs, resumeAll)
-  for (const node of nodes) {
-    peers.call(node, pauseMethod, { pauseMs }, (outcome) => {
-      if ('error' in outcome) answers.set(node, `could not be paused (${outcome.error.message})`)
-      else if (outcome.value === null) answers.set(node, 'is paused for another backup')
-      else answers.set(node, { id: outcome.value })
-      // A node that answers late may have paused after the others had resumed, so its report does not count.
-      if (isResumed) resume(node, () => {})
-      if (answers.size === nodes.length) resumeAll()
-    })
+  function* pause(node: string): Task {
+    const outcome = yield* callPeer(context, node, pauseMethod, { pauseMs })
+    if ('error' in outcome) answers.set(node, `could not be paused (${outcome.error.message})`)
+    else if (outcome.value === null) answers.set(node, 'is paused for another backup')
+    else answers.set(node, { id: outcome.value })
+    // A node that answers late may have paused after the others had resumed, so its report does not count.
+    if (isResumed) yield* resume(node)
   }
+  function* resume(node: string): Task<NodeReport> {
+    const paused = answers.get(node) ?? `did not pause within ${answerMs} ms ${longerPause}`
+    if (typeof paused === 'string') return paused
+    const outcome = yield* callPeer(context, node, resumeMethod, paused)
+    if ('error' in outcome) return `did not confirm its leaders (${outcome.error.message})`
+    return outcome.value ?? `was not told to resume within ${pauseMs} ms ${longerPause}`
+  }
+  yield* race<unknown>(sleep(answerMs), all(nodes.map(pause)))
+  isResumed = true
+  const timeMs = Math.floor(context.held.clusterTimeMs())
+  const reports = yield* all(nodes.map(resume))
+  return { reports: new Map(nodes.map((node, at) => [node, reports[at]!])), timeMs }
 }
 
 interface Topics {
@@ -202,10 +188,14 @@ function noCut(obstacle: string): QuorateError {
   return new QuorateError('QUORATE_BACKUP_INCOMPLETE', obstacle)
 }
 
-function handleDone(context: Context, request: ApiRequest<'backup-done'>): void {
+function* handleDone(
+  context: Context,
+  request: ApiRequest<'backup-done'>,
+): ReplyTask<'backup-done'> {
   // A time in the future would keep the alert silent although no further backup is taken.
   const timeMs = Math.min(request.body.timeMs, Math.floor(context.held.clusterTimeMs()))
-  afterChange(context, request, { kind: 'set-backup-time', timeMs }, () => request.respond({}))
+  yield* applyChange(context, { kind: 'set-backup-time', timeMs })
+  return {}
 }
 
 export const backupCutModule = handlerModule(

@@ -4,10 +4,11 @@
 import type { BackupLogsReply } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import { resultOf } from '../../api/task.ts'
 import { metadataShard } from '../../storage/log/log-entry.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { nodeAddresses } from '../common/leaders.ts'
-import { synchronized } from '../common/metadata.ts'
+import { synchronize } from '../common/metadata.ts'
 import { firstWithin, pageStart } from '../common/page.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource'>
@@ -30,27 +31,29 @@ function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void
   guard.audit.change(caller, verb, 'backup, copy from this node', 'done')
 }
 
-function handleLogs(context: Context, request: ApiRequest<'backup-logs'>): void {
+function* handleLogs(
+  context: Context,
+  request: ApiRequest<'backup-logs'>,
+): ReplyTask<'backup-logs'> {
   // The dispatcher audits the first page, as a change.
   if (request.body.after !== undefined) auditCopy(context, request)
   else if (context.guard.auditsRights(request.caller))
     auditedMs.set(request.caller, context.host.monotonicMs())
   const [afterId = -1] = pageStart(request.body, 1) ?? []
   // The command concludes from a missing topic that it was deleted, so the list must be up to date.
-  synchronized(context, request, () => {
-    const { cluster } = context
-    const { clusterId, topics } = context.metadata().state
-    const ids = [metadataShard.topicId, ...topics.keys()].filter((id) => id > afterId)
-    ids.sort((one, other) => one - other)
-    const page = firstWithin(logsOfTopics(context, ids))
-    request.respond({
-      clusterId,
-      node: cluster.self,
-      nodes: nodeAddresses(context).map((node) => ({ ...node, up: cluster.isUp(node.id) })),
-      topics: page,
-      ...(page.length < ids.length && { next: `${page.at(-1)!.topicId}` }),
-    })
-  })
+  yield* synchronize(context)
+  const { cluster } = context
+  const { clusterId, topics } = context.metadata().state
+  const ids = [metadataShard.topicId, ...topics.keys()].filter((id) => id > afterId)
+  ids.sort((one, other) => one - other)
+  const page = firstWithin(logsOfTopics(context, ids))
+  return {
+    clusterId,
+    node: cluster.self,
+    nodes: nodeAddresses(context).map((node) => ({ ...node, up: cluster.isUp(node.id) })),
+    topics: page,
+    ...(page.length < ids.length && { next: `${page.at(-1)!.topicId}` }),
+  }
 }
 
 function* logsOfTopics(context: Context, ids: readonly number[]): Generator<TopicLogs> {
@@ -69,15 +72,12 @@ function* logsOfTopics(context: Context, ids: readonly number[]): Generator<Topi
   }
 }
 
-function handleRead(context: Context, request: ApiRequest<'backup-read'>): void {
+function handleRead(
+  context: Context,
+  request: ApiRequest<'backup-read'>,
+): ReplyTask<'backup-read'> {
   auditCopy(context, request)
-  context.backupSource.read(
-    request.body,
-    request.guard((outcome) => {
-      if ('error' in outcome) request.fail(outcome.error)
-      else request.respond(outcome.value)
-    }),
-  )
+  return resultOf((resume) => context.backupSource.read(request.body, resume))
 }
 
 export const backupLogsModule = handlerModule({

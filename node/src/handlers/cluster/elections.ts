@@ -3,6 +3,7 @@
 // that moment would make a healthy cluster fail `cluster status --check` or `can-stop`.
 
 import type { AnyRequest } from '../../api/request.ts'
+import { deadlineIn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Needs } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
@@ -13,27 +14,21 @@ const electionWaitMs = 1500
 const firstPauseMs = 20
 
 /**
- * Calls `collect` until its report does not show an election, and passes the last report to `done`. It does not wait if
+ * Calls `collect` until its report does not show an election, and returns the last report. It does not wait if
  * too few nodes are up for an election, so an outage is reported at once.
  */
-export function afterElections<Report>(
-  context: Needs<'host' | 'cluster'>,
+export function* afterElections<Report>(
+  context: Needs<'cluster'>,
   request: AnyRequest,
-  collect: (collected: (report: Report, showsElection: boolean) => void) => void,
-  done: (report: Report) => void,
-): void {
-  const { host, cluster } = context
+  collect: () => Task<{ report: Report; showsElection: boolean }>,
+): Task<Report> {
   // Standard NATS clients give up much sooner than quorate's own.
-  const waitMs = request.hasShortTimeout ? limits.noQuorumAnswerMs : electionWaitMs
-  const untilMs = Math.min(host.monotonicMs() + waitMs, request.deadlineMs ?? Infinity)
-  let pauseMs = firstPauseMs
-  const collected = request.guard((report: Report, showsElection: boolean) => {
-    const hasTime = host.monotonicMs() + pauseMs < untilMs
-    if (showsElection && hasTime && isMajorityUp(context, cluster.nodeIds())) {
-      host.after(pauseMs, again)
-      pauseMs *= 2
-    } else done(report)
-  })
-  const again = request.guard(() => collect(collected))
-  again()
+  const deadline = yield* deadlineIn(
+    request.hasShortTimeout ? limits.noQuorumAnswerMs : electionWaitMs,
+  )
+  for (let pauseMs = firstPauseMs; ; pauseMs *= 2) {
+    const { report, showsElection } = yield* collect()
+    const mayEnd = showsElection && isMajorityUp(context, context.cluster.nodeIds())
+    if (!mayEnd || !(yield* deadline.backOff(pauseMs))) return report
+  }
 }

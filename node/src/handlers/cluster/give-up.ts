@@ -3,16 +3,21 @@
 // it is connected to the lost node. If none of them is, they all store the declaration on disk.
 // assembly/node-given-up.ts and the replicas then act on it.
 
-import { type GiveUpReply, QuorateError } from '@quorate/protocol'
+import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
-import type { ApiRequest, CallResult } from '../../api/request.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { type Task, unwrap } from '../../api/task.ts'
 import { type GivenUpNode, givenUpFields } from '../../storage/folder/given-up-file.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { callEach } from '../common/peer-calls.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'peers' | 'givenUp'>
 
-function handleGiveUp(context: Context, request: ApiRequest<'node-give-up'>): void {
+function* handleGiveUp(
+  context: Context,
+  request: ApiRequest<'node-give-up'>,
+): ReplyTask<'node-give-up'> {
   const nodeId = request.body.node
   const member = context.cluster.members().nodes.find((each) => each.nodeId === nodeId)
   if (member === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', nodeId)
@@ -35,28 +40,12 @@ function handleGiveUp(context: Context, request: ApiRequest<'node-give-up'>): vo
     const detail = `${context.cluster.self} can reach only ${peers.length + 1} of ${all.length} nodes, including itself`
     throw new QuorateError('QUORATE_NO_QUORUM', detail)
   }
-  const agreed = request.guard((error: QuorateError | undefined) => {
-    if (error !== undefined) throw error
-    const reply: GiveUpReply = {
-      node: nodeId,
-      incarnation,
-      by: [context.cluster.self, ...peers].sort(),
-      unreached: others.filter((each) => !peers.includes(each)),
-    }
-    request.respond(reply)
-  })
-  askAll(context, peers, { ...node, only: 'ask' }, (refusal) => {
-    if (refusal !== undefined) agreed(refusal)
-    else {
-      context.givenUp.giveUp(
-        node,
-        request.guard((error) => {
-          if (error !== undefined) agreed(error)
-          else askAll(context, peers, { ...node, only: 'keep' }, agreed)
-        }),
-      )
-    }
-  })
+  yield* takeStep(context, peers, { ...node, only: 'ask' })
+  yield* takeStep(context, [context.cluster.self], { ...node, only: 'keep' })
+  yield* takeStep(context, peers, { ...node, only: 'keep' })
+  const by = [context.cluster.self, ...peers].sort()
+  const unreached = others.filter((each) => !peers.includes(each))
+  return { node: nodeId, incarnation, by, unreached }
 }
 
 /**
@@ -73,18 +62,9 @@ function replaceable(context: Context, nodeId: string): QuorateError | undefined
 
 type GiveUpStep = GivenUpNode & { readonly only: 'ask' | 'keep' }
 
-/** Sends one step of the give-up to all `peers`. Once all have answered, calls `done` with the first error, if any. */
-function askAll(
-  context: Context,
-  peers: readonly string[],
-  step: GiveUpStep,
-  done: (error: QuorateError | undefined) => void,
-): void {
-  together<string, CallResult<true>>(
-    peers,
-    (peer, answered) => context.peers.call(peer, giveUpMethod, step, answered),
-    (outcomes) => done(outcomes.find((outcome) => 'error' in outcome)?.error),
-  )
+/** Sends one step of the give-up to the nodes. Once all have answered, it throws the first error, if there is one. */
+function* takeStep(context: Context, nodes: readonly string[], step: GiveUpStep): Task {
+  for (const outcome of yield* callEach(context, nodes, giveUpMethod, step)) unwrap(outcome)
 }
 
 /**

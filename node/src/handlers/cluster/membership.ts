@@ -6,10 +6,10 @@ import {
   type CanStopReply,
   type NodeAddReply,
   QuorateError,
-  type RebalanceReply,
   type GroupName as ShardName,
 } from '@quorate/protocol'
 import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { regrowthMoves } from '../../metadata/planner.ts'
@@ -24,8 +24,8 @@ import {
   shardKey,
 } from '../../storage/log/log-entry.ts'
 import { zonePattern, zoneRule } from '../../text/zone-name.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { afterChange, synchronized } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { applyChange, synchronize } from '../common/metadata.ts'
 import { missingTopic, resolveTopic } from '../common/topic-lookup.ts'
 import { afterElections } from './elections.ts'
 import { gatherShards, type ShardsAnswer } from './shards.ts'
@@ -34,15 +34,18 @@ type Context = Needs<
   'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'givenUp'
 >
 
-function handleNodeAdd(context: Context, request: ApiRequest<'node-add'>): void {
+function* handleNodeAdd(context: Context, request: ApiRequest<'node-add'>): ReplyTask<'node-add'> {
   const { node: nodeId, incarnation, address = '' } = request.body
   const node = { nodeId, incarnation, address }
   checkMember(node)
-  const command = { kind: 'add-node', ...node } as const
-  afterChange(context, request, command, () => request.respond(nodeAdded(context, node)))
+  yield* applyChange(context, { kind: 'add-node', ...node })
+  return nodeAdded(context, node)
 }
 
-function handleNodeReplace(context: Context, request: ApiRequest<'node-replace'>): void {
+function* handleNodeReplace(
+  context: Context,
+  request: ApiRequest<'node-replace'>,
+): ReplyTask<'node-replace'> {
   const { node: nodeId, incarnation, address = '' } = request.body
   // If no address is given, the node keeps its old one. `checkMember` needs an address, so it is given a placeholder.
   checkMember({ nodeId, incarnation, address: address === '' ? valid.address : address })
@@ -52,8 +55,8 @@ function handleNodeReplace(context: Context, request: ApiRequest<'node-replace'>
     const detail = `incarnation ${incarnation} of ${nodeId} was given up; use a new incarnation`
     throw new QuorateError('QUORATE_WRONG_NODE', detail)
   }
-  const command = { kind: 'replace-node', nodeId, incarnation, address } as const
-  afterChange(context, request, command, () => request.respond(nodeAdded(context, command)))
+  yield* applyChange(context, { kind: 'replace-node', nodeId, incarnation, address })
+  return nodeAdded(context, { nodeId, incarnation })
 }
 
 /**
@@ -75,50 +78,40 @@ function nodeAdded(
   return { node, members: machine.members() }
 }
 
-function handleMembers(context: Context, request: ApiRequest<'members'>): void {
-  synchronized(context, request, () => {
-    const machine = context.metadata()
-    request.respond({ clusterId: machine.clusterId, members: machine.members() })
-  })
+function* handleMembers(context: Context): ReplyTask<'members'> {
+  yield* synchronize(context)
+  const machine = context.metadata()
+  return { clusterId: machine.clusterId, members: machine.members() }
 }
 
-function handleNodeRemove(context: Context, request: ApiRequest<'node-remove'>): void {
+function* handleNodeRemove(
+  context: Context,
+  request: ApiRequest<'node-remove'>,
+): ReplyTask<'node-remove'> {
   const node = request.body.node
-  const command = { kind: 'remove-node', nodeId: node } as const
-  afterChange(context, request, command, () => request.respond({ node }))
+  yield* applyChange(context, { kind: 'remove-node', nodeId: node })
+  return { node }
 }
 
-function handleMove(context: Context, request: ApiRequest<'move'>): void {
+function* handleMove(context: Context, request: ApiRequest<'move'>): ReplyTask<'move'> {
   const { partition, replicas: nodes } = request.body
-  resolveTopic(
-    context,
-    request,
-    request.topic,
-    { unknown: missingTopic },
-    ({ id: topicId, name: topic }) => {
-      const before = context.metadata().membersOf({ topicId, partition }) ?? []
-      const from = before.map(({ nodeId }) => nodeId)
-      const command = { kind: 'change-replicas', topicId, partition, nodes: [...nodes] } as const
-      afterChange(context, request, command, () =>
-        request.respond({ topic, partition, from, to: nodes }),
-      )
-    },
-  )
+  const { topic } = request
+  const { id: topicId } = yield* resolveTopic(context, request, topic, { unknown: missingTopic })
+  const before = context.metadata().membersOf({ topicId, partition }) ?? []
+  const from = before.map(({ nodeId }) => nodeId)
+  yield* applyChange(context, { kind: 'change-replicas', topicId, partition, nodes: [...nodes] })
+  return { topic, partition, from, to: nodes }
 }
 
-function handleRebalance(context: Context, request: ApiRequest<'rebalance'>): void {
+function* handleRebalance(
+  context: Context,
+  request: ApiRequest<'rebalance'>,
+): ReplyTask<'rebalance'> {
   const dryRun = request.body.dryRun === true
-  synchronized(context, request, () => {
-    const moves = firstMoves(context.metadata().state, (node) => context.cluster.isUp(node))
-    const reply: RebalanceReply = {
-      moves: moves.map(({ topic, partition, from, to }) => ({ topic, partition, from, to })),
-    }
-    if (dryRun) request.respond(reply)
-    else {
-      const command = { kind: 'set-rebalancing', on: true } as const
-      afterChange(context, request, command, () => request.respond(reply))
-    }
-  })
+  yield* synchronize(context)
+  const moves = firstMoves(context.metadata().state, (node) => context.cluster.isUp(node))
+  if (!dryRun) yield* applyChange(context, { kind: 'set-rebalancing', on: true })
+  return { moves: moves.map(({ topic, partition, from, to }) => ({ topic, partition, from, to })) }
 }
 
 /** Returns the moves with which a rebalance would begin. */
@@ -129,30 +122,31 @@ function firstMoves(state: MetadataState, isUp: (node: string) => boolean): Repl
   return [...moves, ...leaders]
 }
 
-function handleCanStop(context: Context, request: ApiRequest<'can-stop'>): void {
+function* handleCanStop(context: Context, request: ApiRequest<'can-stop'>): ReplyTask<'can-stop'> {
   const node = request.body.node
-  synchronized(context, request, () => {
-    const machine = context.metadata()
-    if (machine.nodeById(node) === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', node)
-    judgeStop(context, request, [node], (verdict) => request.respond({ node, ...verdict }))
-  })
+  yield* synchronize(context)
+  const machine = context.metadata()
+  if (machine.nodeById(node) === undefined) throw new QuorateError('QUORATE_UNKNOWN_NODE', node)
+  return { node, ...(yield* judgeStop(context, request, [node])) }
 }
 
-function handleCanStopZone(context: Context, request: ApiRequest<'can-stop-zone'>): void {
+function* handleCanStopZone(
+  context: Context,
+  request: ApiRequest<'can-stop-zone'>,
+): ReplyTask<'can-stop-zone'> {
   const { zone } = request.body
   if (!zonePattern.test(zone)) throw invalidRequest(`zone must have ${zoneRule}`)
-  synchronized(context, request, () => {
-    const machine = context.metadata()
-    const all = machine.nodes()
-    const nodes = all.filter((node) => node.zone === zone).map(({ nodeId }) => nodeId)
-    if (nodes.length === 0) {
-      const zones = [...new Set(all.flatMap((node) => node.zone ?? []))].sort()
-      const known = zones.length === 0 ? 'no node has one' : `the zones are ${zones.join(', ')}`
-      const detail = `there is no zone ${zone}; ${known}`
-      throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
-    }
-    judgeStop(context, request, nodes, (verdict) => request.respond({ zone, nodes, ...verdict }))
-  })
+  yield* synchronize(context)
+  const machine = context.metadata()
+  const all = machine.nodes()
+  const nodes = all.filter((node) => node.zone === zone).map(({ nodeId }) => nodeId)
+  if (nodes.length === 0) {
+    const zones = [...new Set(all.flatMap((node) => node.zone ?? []))].sort()
+    const known = zones.length === 0 ? 'no node has one' : `the zones are ${zones.join(', ')}`
+    const detail = `there is no zone ${zone}; ${known}`
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  }
+  return { zone, nodes, ...(yield* judgeStop(context, request, nodes)) }
 }
 
 type StopVerdict = Omit<CanStopReply, 'node'>
@@ -162,17 +156,13 @@ function judgeStop(
   context: Context,
   request: AnyRequest,
   nodes: readonly string[],
-  done: (verdict: StopVerdict) => void,
-): void {
-  const collect = (collected: (verdict: StopVerdict, showsElection: boolean) => void): void => {
-    const answered = request.guard((answer: ShardsAnswer) => {
-      const verdict = stopVerdict(context.metadata(), nodes, answer)
-      const isCertain = answer.critical.length > 0 && !answer.hasNewLeader
-      collected(verdict, !verdict.canStop && !isCertain)
-    })
-    gatherShards(context, nodes, answered)
-  }
-  afterElections(context, request, collect, done)
+): Task<StopVerdict> {
+  return afterElections(context, request, function* () {
+    const answer = yield* gatherShards(context, nodes)
+    const report = stopVerdict(context.metadata(), nodes, answer)
+    const isCertain = answer.critical.length > 0 && !answer.hasNewLeader
+    return { report, showsElection: !report.canStop && !isCertain }
+  })
 }
 
 function stopVerdict(

@@ -2,8 +2,8 @@
 // quorum if some nodes stopped. A shard that no node answers for has no reachable leader.
 
 import { s, type ValueOf } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
-import type { CallResult } from '../../api/request.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { all, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import {
   hasVoter,
@@ -14,7 +14,7 @@ import {
 } from '../../replication/shard-health.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
-import { callUnlessSilent } from '../common/silent-nodes.ts'
+import { callUnlessSilent } from '../common/peer-calls.ts'
 
 type Context = Needs<'cluster' | 'peers' | 'replicas'>
 
@@ -80,25 +80,18 @@ export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswe
 }
 
 /** Asks every node about the shards that it leads, and combines the answers. Nodes that do not answer are ignored. */
-export function gatherShards(
-  context: Context,
-  stopped: readonly string[],
-  done: (answer: ShardsAnswer) => void,
-): void {
+export function* gatherShards(context: Context, stopped: readonly string[]): Task<ShardsAnswer> {
   const [without = '', ...others] = stopped
   const request = others.length === 0 ? { without } : { without, others }
-  together<string, CallResult<ShardsAnswer>>(
-    context.cluster.nodeIds(),
-    (node, answered) => callUnlessSilent(context, node, shardsMethod, request, answered),
-    (outcomes) => {
-      const answers = outcomes.flatMap((outcome) => ('value' in outcome ? outcome.value : []))
-      done({
-        led: answers.flatMap(({ led }) => led),
-        missing: answers.flatMap(({ missing }) => missing).slice(0, limits.listedGroupsMax),
-        missingCount: answers.reduce((sum, { missingCount }) => sum + missingCount, 0),
-        critical: answers.flatMap(({ critical }) => critical),
-        hasNewLeader: answers.some(({ hasNewLeader }) => hasNewLeader),
-      })
-    },
+  const replies = yield* all(
+    context.cluster.nodeIds().map((node) => callUnlessSilent(context, node, shardsMethod, request)),
   )
+  const answers = replies.filter((reply) => reply !== undefined)
+  return {
+    led: answers.flatMap(({ led }) => led),
+    missing: answers.flatMap(({ missing }) => missing).slice(0, limits.listedGroupsMax),
+    missingCount: answers.reduce((sum, { missingCount }) => sum + missingCount, 0),
+    critical: answers.flatMap(({ critical }) => critical),
+    hasNewLeader: answers.some(({ hasNewLeader }) => hasNewLeader),
+  }
 }

@@ -3,17 +3,18 @@
 
 import type { ClusterStatus, DegradeReply, NodeStatus } from '@quorate/protocol'
 import { type JsonSchema, s } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
+import { all, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { reducedTopics } from '../../metadata/reduced-topics.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { zoneRisks } from '../../metadata/zone-risks.ts'
 import { isInFlight } from '../../replication/places.ts'
-import { handlerModule, type Needs, type OwnStatus } from '../common/context.ts'
-import { afterChange, catchUpMethod } from '../common/metadata.ts'
-import { callUnlessSilent } from '../common/silent-nodes.ts'
+import { handlerModule, type Needs, type OwnStatus, type ReplyTask } from '../common/context.ts'
+import { applyChange, catchUpMethod } from '../common/metadata.ts'
+import { callAll, callUnlessSilent } from '../common/peer-calls.ts'
 import { afterElections } from './elections.ts'
 import { shardName } from './membership.ts'
 import { gatherShards, type ShardsAnswer, shardsMethod } from './shards.ts'
@@ -39,51 +40,22 @@ const statusMethod: PeerMethod<object, OwnStatus, Context> = {
   serve: ({ health }, _body, done) => done({ value: health.status() }),
 }
 
-function handleStatus(context: Context, request: ApiRequest<'status'>): void {
-  afterElections<ClusterStatus>(
-    context,
-    request,
-    (collected) => collectStatus(context, request, collected),
-    (status) => request.respond(status),
-  )
-}
-
-function collectStatus(
-  context: Context,
-  request: ApiRequest<'status'>,
-  collected: (status: ClusterStatus, showsElection: boolean) => void,
-): void {
-  let nodes: NodeStatus[] | undefined
-  let shards: ShardsAnswer | undefined
-  const finish = request.guard(() => {
-    if (!nodes || !shards) return
-    const status = statusOf(context, nodes, shards)
+function handleStatus(context: Context, request: ApiRequest<'status'>): ReplyTask<'status'> {
+  return afterElections(context, request, function* () {
+    const nodeIds = context.cluster.nodeIds().toSorted()
+    const ofNodes = all(nodeIds.map((node) => nodeStatus(context, node)))
+    const [nodes, shards] = yield* all([ofNodes, gatherShards(context, [])])
+    const report = statusOf(context, nodes, shards)
     // A node is not ready while it knows no metadata leader, or opens a replica that it has just been given.
     const isAnyUnready = nodes.some((node) => node.up && !node.ready)
-    collected(status, isAnyUnready || status.metadataLeader === null || !!shards.hasNewLeader)
-  })
-  together<string, NodeStatus>(
-    context.cluster.nodeIds().toSorted(),
-    (node, done) =>
-      callUnlessSilent(context, node, statusMethod, {}, (outcome) =>
-        done(
-          'value' in outcome && outcome.value.node === node
-            ? { ...outcome.value, up: true }
-            : unreachable(context, node),
-        ),
-      ),
-    (all) => {
-      nodes = all
-      finish()
-    },
-  )
-  gatherShards(context, [], (answer) => {
-    shards = answer
-    finish()
+    const showsElection = isAnyUnready || report.metadataLeader === null || !!shards.hasNewLeader
+    return { report, showsElection }
   })
 }
 
-function unreachable(context: Context, node: string): NodeStatus {
+function* nodeStatus(context: Context, node: string): Task<NodeStatus> {
+  const own = yield* callUnlessSilent(context, node, statusMethod, {})
+  if (own?.node === node) return { ...own, up: true }
   const known = context.cluster.members().nodes.find(({ nodeId }) => nodeId === node)
   const zone = context.metadata().nodeById(node)?.zone
   return {
@@ -164,10 +136,10 @@ function movesOf(machine: MetadataMachine): ClusterStatus['moves'] {
  * Sets or clears the degraded state, and replies once the reachable nodes have seen the change. After it is
  * cleared, the cluster may still be degraded automatically because a node is under resource pressure.
  */
-function handleDegrade(context: Context, request: ApiRequest<'degrade'>): void {
-  const command = { kind: 'degrade', ...request.body } as const
-  const answer = request.guard(() => request.respond(degradedNow(context)))
-  afterChange(context, request, command, () => context.peers.callAll(catchUpMethod, {}, answer))
+function* handleDegrade(context: Context, request: ApiRequest<'degrade'>): ReplyTask<'degrade'> {
+  yield* applyChange(context, { kind: 'degrade', ...request.body })
+  yield* callAll(context, catchUpMethod, {})
+  return degradedNow(context)
 }
 
 function degradedNow({ degrading }: Context): DegradeReply {

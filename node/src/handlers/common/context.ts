@@ -4,11 +4,13 @@
 
 import type { ActorRef } from '@quorate/actors'
 import type { NodeState, QuorateError, Verb } from '@quorate/protocol'
+import type { ReplyOf } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { SecretRotation } from '../../access/rotation.ts'
 import type { TimeShares } from '../../access/time-shares.ts'
 import type { PeerMethod, Peers } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import type { ClusterLevel } from '../../limits/level.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
@@ -68,7 +70,17 @@ export interface NodeContext {
 
 export type Needs<Service extends keyof NodeContext> = Pick<NodeContext, Service>
 
-type Handler<Each extends Verb> = (context: NodeContext, request: ApiRequest<Each>) => void
+/** A task that serves a request. Its result is the reply, and whatever it throws fails the request. */
+export type ReplyTask<Each extends Verb> = Task<ReplyOf<Each>>
+
+/**
+ * Serves one operation. A handler that never waits, or that is on the path of every record, returns no task and calls
+ * `request.respond` itself.
+ */
+type Handler<Each extends Verb> = (
+  context: NodeContext,
+  request: ApiRequest<Each>,
+) => ReplyTask<Each> | undefined
 
 export type Handlers<Verbs extends Verb> = { readonly [Each in Verbs]: Handler<Each> }
 export type AnyPeerMethod = PeerMethod<unknown, unknown, NodeContext>

@@ -1,14 +1,15 @@
 // Finds a group's metadata records, one for each topic that it consumes, by the group's name. The lookup follows a
-// linearizable read, so it also finds a group that was just registered through another node. If a callback throws,
-// the request fails with that error.
+// linearizable read, so it also finds a group that was just registered through another node.
 
-import { QuorateError } from '@quorate/protocol'
+import { type DecodedRecord, QuorateError } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
+import { type Task, waitFor } from '../../api/task.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from './context.ts'
-import { synchronized } from './metadata.ts'
+import { synchronize } from './metadata.ts'
 import { some } from './page.ts'
 import { seesTopic } from './visibility.ts'
 
@@ -22,35 +23,33 @@ export interface GroupAtTopic {
 }
 
 export function groupAtTopic(context: Needs<'metadata'>, record: GroupRecord): GroupAtTopic {
-  return { record, topic: context.metadata().topicById(record.topicId)! }
+  return {
+    record,
+    topic: required(context.metadata().topicById(record.topicId), 'a group has its topic'),
+  }
 }
 
 /**
- * Calls `then` with the metadata records of the request's group, ordered by id. The list is empty if the group's
- * topics have been deleted or do not exist yet. An unknown group fails the request.
+ * Returns the metadata records of the request's group, ordered by id. The list is empty if the group's
+ * topics have been deleted or do not exist yet. Throws if the group is unknown.
  */
-export function withGroup(
-  context: Needs<'host' | 'metadata' | 'metadataLog'>,
-  request: AnyRequest,
-  then: (found: readonly GroupAtTopic[]) => void,
-): void {
-  synchronized(context, request, () => {
-    const name = request.group
-    const { groups } = context.metadata().state
-    if (!groups.all.has(name)) throw new QuorateError('QUORATE_UNKNOWN_GROUP', name)
-    then(groups.ofName(name).map((record) => groupAtTopic(context, record)))
-  })
+export function* findGroup(
+  context: Needs<'metadata' | 'metadataLog'>,
+  { group: name }: AnyRequest,
+): Task<GroupAtTopic[]> {
+  yield* synchronize(context)
+  const { groups } = context.metadata().state
+  if (!groups.all.has(name)) throw new QuorateError('QUORATE_UNKNOWN_GROUP', name)
+  return groups.ofName(name).map((record) => groupAtTopic(context, record))
 }
 
-/** Works like `withGroup`, but leaves out the topics that the caller may not describe. */
-export function withVisibleGroup(
-  context: Needs<'guard' | 'host' | 'metadata' | 'metadataLog'>,
+/** Works like `findGroup`, but leaves out the topics that the caller may not describe. */
+export function* findVisibleGroup(
+  context: Needs<'guard' | 'metadata' | 'metadataLog'>,
   request: AnyRequest,
-  then: (found: readonly GroupAtTopic[]) => void,
-): void {
-  withGroup(context, request, (found) =>
-    then(found.filter(({ topic }) => seesTopic(context, request, topic.name))),
-  )
+): Task<GroupAtTopic[]> {
+  const found = yield* findGroup(context, request)
+  return found.filter(({ topic }) => seesTopic(context, request, topic.name))
 }
 
 /**
@@ -81,6 +80,11 @@ export function atTopic(
  */
 export function lanesOf({ groups }: Needs<'groups'>, groupId: number): LedGroup[] {
   return [...groups.ledOf(groupId), groups.replaysOf(groupId) ?? []].flat()
+}
+
+/** Reads a record for a report. Returns undefined if it cannot be read. */
+export function readRecord(led: LedGroup, offset: number): Task<DecodedRecord | undefined> {
+  return waitFor((resume) => led.read(offset, (_error, record) => resume(record)))
 }
 
 /** Returns how many partitions of these groups this node leads. */

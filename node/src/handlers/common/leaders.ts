@@ -11,12 +11,16 @@ import {
   type Verb,
 } from '@quorate/protocol'
 import { operationOf, type ReplyOf } from '@quorate/protocol/private'
-import type { PeerOutcome } from '../../api/peers.ts'
-import type { ApiRequest, CallResult } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import { deadlineIn, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
-import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { Needs } from './context.ts'
+import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
+import type { Needs, ReplyTask } from './context.ts'
+import { invokePeer } from './peer-calls.ts'
+import { checkExists } from './topic-lookup.ts'
+import { partitionsText } from './visibility.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'replicas'>
 
@@ -48,50 +52,58 @@ const ofOneNode: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_CONNECTION_FAILED',
 ])
 
-export function atLeader<Each extends Verb>(
+export function* atLeader<Each extends Verb>(
   context: Context,
   request: ApiRequest<Each>,
   shard: ShardId,
   serveHere: ServeHere<ReplyOf<Each>>,
-): void {
-  const { host, cluster } = context
-  const longestMs = host.monotonicMs() + limits.plainRequestTimeoutMs
-  const untilMs = Math.min(request.deadlineMs ?? longestMs, longestMs)
-  const again = (code: ErrorCode): void => {
-    // The node that forwarded the request does the retrying.
-    if (request.isForwarded) request.fail(new QuorateError(code))
-    else if (host.monotonicMs() + retryMs < untilMs) host.after(retryMs, request.guard(attempt))
-    else request.fail(new QuorateError(ofOneNode.has(code) ? 'QUORATE_NO_LEADER' : code))
-  }
-  const served = (outcome: LocalOutcome<ReplyOf<Each>>): void => {
-    if ('value' in outcome) request.respond(outcome.value)
-    else if ('retry' in outcome) again(outcome.retry)
-    else request.fail(outcome.error)
-  }
-  const forwarded = (outcome: PeerOutcome<ReplyOf<Each>>): void => {
-    if ('value' in outcome) {
-      request.respond(outcome.value)
-      return
-    }
-    const { error, isReply } = outcome
-    const isSafe = operationOf(request.verb).retry === 'safe' || error.outcome === 'not-applied'
-    if (isReply ? elsewhere.has(error.code) : isSafe && error.retriable) again(error.code)
-    else request.fail(error)
-  }
-  const attempt = (): void => {
+): ReplyTask<Each> {
+  const { cluster } = context
+  const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
+  function* attempt(): Task<LocalOutcome<ReplyOf<Each>>> {
+    checkExists(context, shard.topicId)
     const leader = cluster.leaders.get(shard)?.node
     const partition = context.replicas.get(shard)
-    if (context.metadata().topicById(shard.topicId) === undefined) {
-      request.fail(new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted'))
-    } else if (leader === cluster.self && partition !== undefined) serveHere(partition, served)
-    else if (leader === undefined || leader === cluster.self) again('QUORATE_NO_LEADER')
-    else if (request.isForwarded) again('QUORATE_NOT_LEADER')
-    else {
-      const leftMs = Math.max(1, untilMs - host.monotonicMs())
-      context.peers.invoke(leader, request, leftMs, request.guard(forwarded))
-    }
+    if (leader === cluster.self && partition !== undefined)
+      return yield* waitFor<LocalOutcome<ReplyOf<Each>>>((resume) => serveHere(partition, resume))
+    if (leader === undefined || leader === cluster.self) return { retry: 'QUORATE_NO_LEADER' }
+    if (request.isForwarded) return { retry: 'QUORATE_NOT_LEADER' }
+    const outcome = yield* invokePeer(context, leader, request, Math.max(1, deadline.leftMs()))
+    if ('value' in outcome) return outcome
+    const { error, isReply } = outcome
+    const isSafe = operationOf(request.verb).retry === 'safe' || error.outcome === 'not-applied'
+    const mayRetry = isReply ? elsewhere.has(error.code) : isSafe && error.retriable
+    return mayRetry ? { retry: error.code } : outcome
   }
-  attempt()
+  for (;;) {
+    const outcome = yield* attempt()
+    if (!('retry' in outcome)) return unwrap(outcome)
+    const code = outcome.retry
+    // The node that forwarded the request does the retrying.
+    if (request.isForwarded) throw new QuorateError(code)
+    if (!(yield* deadline.backOff(retryMs)))
+      throw new QuorateError(ofOneNode.has(code) ? 'QUORATE_NO_LEADER' : code)
+  }
+}
+
+/**
+ * Throws unless a leader has answered for each partition of the topics, because a partial result would look complete.
+ * `led` has the keys of the shards that an answer covers.
+ */
+export function checkAllLed(
+  context: Needs<'guard'>,
+  request: AnyRequest,
+  topics: readonly TopicMetadata[],
+  answers: readonly { readonly led: readonly string[] }[],
+): void {
+  const led = new Set(answers.flatMap((answer) => answer.led))
+  const missing = topics.flatMap(({ id: topicId, name, partitions }) =>
+    partitions.flatMap(({ partition }) =>
+      led.has(shardKey({ topicId, partition })) ? [] : { topic: name, partition },
+    ),
+  )
+  if (missing.length > 0)
+    throw new QuorateError('QUORATE_NO_LEADER', partitionsText(context, request, missing))
 }
 
 /** Returns the leader of a partition as far as this node knows it, with its address for clients. */

@@ -6,6 +6,7 @@ import { QuorateError } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
+import { invariant } from '../../observe/invariants.ts'
 
 /** The longest wait at one node. It is well below the timeout of the call that asks for it. */
 export const waitSliceMs = 2500
@@ -26,7 +27,10 @@ export class LongPolls {
       throw new QuorateError('QUORATE_OVERLOADED', detail)
     }
     this.#admitted += nodes
+    let isOver = false
     return () => {
+      invariant(!isOver, 'a long poll is released only once')
+      isOver = true
       this.#admitted -= nodes
     }
   }

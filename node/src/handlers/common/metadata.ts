@@ -1,10 +1,11 @@
-// Reads and changes the cluster metadata for a request. `afterChange` waits for this node to apply a change, so that
+// Reads and changes the cluster metadata for a request. `applyChange` waits for this node to apply a change, so that
 // the next request through this node sees it. `commitChange` waits only for the commit.
 
 import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, CallResult } from '../../api/request.ts'
+import { type Deadline, deadlineIn, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { CommandReply } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
@@ -12,25 +13,28 @@ import type { MetadataRequest } from '../../metadata/metadata-request.ts'
 import type { Needs } from './context.ts'
 
 /** Returns the deadline for a change or a linearizable read of the metadata. */
-export function adminDeadlineMs(
-  { host }: Needs<'host'>,
-  request: { readonly deadlineMs?: number | undefined },
-): number {
-  const longestMs = host.monotonicMs() + limits.adminTimeoutMs
-  return Math.min(request.deadlineMs ?? longestMs, longestMs)
+export function adminDeadline(): Task<Deadline> {
+  return deadlineIn(limits.adminTimeoutMs)
 }
 
-/** Calls `then` after a linearizable read, so that this node's metadata includes every change committed so far. */
-export function synchronized(
-  context: Needs<'host' | 'metadataLog'>,
-  request: AnyRequest,
-  then: () => void,
-): void {
-  const done = (outcome: CallResult<number>): void => {
-    if ('error' in outcome) throw outcome.error
-    then()
-  }
-  context.metadataLog.synchronize(adminDeadlineMs(context, request), request.guard(done))
+/** Makes a linearizable read, after which this node's metadata includes every change committed so far. */
+export function* synchronize(context: Needs<'metadataLog'>): Task {
+  unwrap(yield* trySynchronize(context, (yield* adminDeadline()).atMs))
+}
+
+/** Works like `synchronize`, but returns its error instead of throwing it. */
+export function trySynchronize(
+  { metadataLog }: Needs<'metadataLog'>,
+  deadlineMs: number,
+): Task<CallResult<number>> {
+  return waitFor((resume) => metadataLog.synchronize(deadlineMs, resume))
+}
+
+/** Waits briefly for a missing feature level, because a cluster reaches it only a moment after its last upgrade. */
+export function* reachLevel({ cluster: { level } }: Needs<'cluster'>, needed: number): Task {
+  if (level.has(needed)) return
+  const error = yield* waitFor<QuorateError | undefined>((resume) => level.await(needed, resume))
+  if (error !== undefined) throw error
 }
 
 type WithoutId<Request> = Request extends unknown ? Omit<Request, 'requestId'> : never
@@ -44,45 +48,43 @@ export function withRequestId(
   return Object.assign({ kind: change.kind, requestId: metadataLog.requestId() }, change)
 }
 
-/**
- * Commits a change and calls `committed`, possibly before this node has applied it. If the change is refused, the
- * request fails with the error that `explained` returns.
- */
-export function commitChange(
-  context: Needs<'host' | 'metadataLog'>,
-  request: AnyRequest,
+/** Proposes a change. A refusal by the state machine is part of the value, and not an error of the outcome. */
+export function propose(
+  context: Needs<'metadataLog'>,
   change: MetadataProposal,
-  committed: (reply: CommandReply, deadlineMs: number) => void,
-  explained: (error: QuorateError) => QuorateError = (error) => error,
-): void {
-  const deadlineMs = adminDeadlineMs(context, request)
-  const done = request.guard((outcome: CallResult<ProposalResult>) => {
-    if ('error' in outcome) throw explained(outcome.error)
-    const { reply } = outcome.value
-    if (reply.error !== undefined) {
-      throw explained(new QuorateError(reply.error.code, reply.error.detail))
-    }
-    committed(reply, deadlineMs)
-  })
-  context.metadataLog.propose(withRequestId(context, change), deadlineMs, done)
+  deadlineMs: number,
+): Task<CallResult<ProposalResult>> {
+  const request = withRequestId(context, change)
+  return waitFor((resume) => context.metadataLog.propose(request, deadlineMs, resume))
 }
 
 /**
- * Works like `commitChange`, but waits for this node to apply the change. If that wait fails, it still calls `changed`.
+ * Commits a change, and may return before this node has applied it. If the change fails, it throws the error that
+ * `explained` returns.
  */
-export function afterChange(
-  context: Needs<'host' | 'metadataLog'>,
-  request: AnyRequest,
+export function* commitChange(
+  context: Needs<'metadataLog'>,
   change: MetadataProposal,
-  changed: (reply: CommandReply) => void,
+  explained: (error: QuorateError) => QuorateError = (error) => error,
+): Task<CommandReply> {
+  const outcome = yield* propose(context, change, (yield* adminDeadline()).atMs)
+  if ('error' in outcome) throw explained(outcome.error)
+  const { reply } = outcome.value
+  if (reply.error === undefined) return reply
+  throw explained(new QuorateError(reply.error.code, reply.error.detail))
+}
+
+/** Works like `commitChange`, but also waits for this node to apply the change. */
+export function* applyChange(
+  context: Needs<'metadataLog'>,
+  change: MetadataProposal,
   explained?: (error: QuorateError) => QuorateError,
-): void {
-  const committed = (reply: CommandReply, deadlineMs: number): void => {
-    // Call `changed` even if the linearizable read fails, because the change is already committed.
-    const done = request.guard(() => changed(reply))
-    context.metadataLog.synchronize(deadlineMs, done)
-  }
-  commitChange(context, request, change, committed, explained)
+): Task<CommandReply> {
+  const { atMs } = yield* adminDeadline()
+  const reply = yield* commitChange(context, change, explained)
+  // A failure of the linearizable read is ignored, because the change is already committed.
+  yield* trySynchronize(context, atMs)
+  return reply
 }
 
 /** Audits a change that a request proposes on its way. The dispatcher audits the requests that are changes themselves. */
@@ -106,22 +108,17 @@ export const catchUpMethod: PeerMethod<object, number, Needs<'host' | 'metadataL
     metadataLog.synchronize(host.monotonicMs() + limits.peerQuestionTimeoutMs, done),
 }
 
-/** How long `afterCatchUp` waits for the latest metadata before it falls back to this node's copy. */
+/** How long `catchUp` waits for the latest metadata before it falls back to this node's copy. */
 const catchUpMs = 1000
 
 /**
- * Calls `report` once this node has applied every committed change, so that a report shows a change that was made
+ * Waits until this node has applied every committed change, so that a report shows a change that was made
  * through another node. Reports must also work during an outage, so the node uses its own copy of the metadata after
  * `catchUpMs`, or immediately if it cannot reach a majority of the nodes.
  */
-export function afterCatchUp(
-  context: Needs<'cluster' | 'host' | 'metadataLog'>,
-  request: AnyRequest,
-  report: () => void,
-): void {
-  if (!isMajorityUp(context, context.cluster.nodeIds())) report()
-  else
-    context.metadataLog.synchronize(context.host.monotonicMs() + catchUpMs, request.guard(report))
+export function* catchUp(context: Needs<'cluster' | 'host' | 'metadataLog'>): Task {
+  if (isMajorityUp(context, context.cluster.nodeIds()))
+    yield* trySynchronize(context, context.host.monotonicMs() + catchUpMs)
 }
 
 /**

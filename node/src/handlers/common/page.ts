@@ -52,6 +52,35 @@ export function compareRanks(one: readonly number[], other: readonly number[]): 
   return at === -1 ? 0 : one[at]! - other[at]!
 }
 
+/** A row of a list, with its sort key. */
+interface Ranked {
+  readonly rank: readonly number[]
+}
+
+export function byRank(one: Ranked, other: Ranked): number {
+  return compareRanks(one.rank, other.rank)
+}
+
+/**
+ * Merges the sorted lists of several nodes into one page. The page ends at the earliest point at which a node's list
+ * was truncated, because rows after that point may be missing.
+ */
+export function mergedPage<Row extends Ranked>(
+  answers: readonly { readonly rows: readonly Row[]; readonly isCut: boolean }[],
+  bytesMax: number = limits.pageBytesMax,
+  rowsMax?: number,
+): { readonly rows: Row[]; readonly next?: string } {
+  const [until] = answers.flatMap(({ rows, isCut }) => (isCut ? rows.slice(-1) : [])).sort(byRank)
+  // While a leader changes, two nodes may answer for one partition.
+  const distinct = new Map(answers.flatMap(({ rows }) => rows).map((row) => [row.rank.join(), row]))
+  const certain = [...distinct.values()]
+    .filter((row) => byRank(row, until ?? row) <= 0)
+    .sort(byRank)
+  const rows = firstWithin(certain.slice(0, rowsMax), Math.min(limits.pageBytesMax, bytesMax))
+  const last = rows.length < certain.length ? rows.at(-1) : until
+  return { rows, ...(last && { next: last.rank.join('-') }) }
+}
+
 const namedMax = 10
 
 /** Formats a list for an error message: the first `namedMax` names, followed by "and N more" if there are more. */

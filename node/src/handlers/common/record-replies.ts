@@ -4,9 +4,10 @@
 import { type DecodedRecord, isLetterTopic, maxPayloadBytes } from '@quorate/protocol'
 import { operationOf, type ReadRecord } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
+import { type Task, withDeadline } from '../../api/task.ts'
 import { type Authorizing, refusalOf } from './authorize.ts'
 import type { Needs } from './context.ts'
-import { synchronized } from './metadata.ts'
+import { synchronize } from './metadata.ts'
 
 /** The size of the records in one reply, as JSON. The rest of the payload is for positions, cursors and subjects. */
 export const recordsBytesMax: number = maxPayloadBytes - 48 * 1024
@@ -22,20 +23,16 @@ export function positionOf(
 }
 
 /**
- * Calls `then` if the caller may still have the records, and otherwise fails the request. What a dead-letter queue needs
- * depends on the topics that its group has joined, so it is judged with the latest metadata.
+ * Throws unless the caller may still have the records. What a dead-letter queue needs depends on the topics that its
+ * group has joined, so it is judged with the latest metadata.
  */
-export function ifStillAllowed<Each extends 'read' | 'receive'>(
-  context: Authorizing & Needs<'host' | 'metadataLog'>,
+export function* checkStillAllowed<Each extends 'read' | 'receive'>(
+  context: Authorizing & Needs<'metadataLog'>,
   request: ApiRequest<Each>,
-  then: () => void,
-): void {
-  const judge = (): void => {
-    const refusal = refusalOf(context, request, operationOf(request.verb).needs(request))
-    if (refusal === undefined) then()
-    else request.fail(refusal)
-  }
-  if (!context.guard.isLocked) then()
-  else if (!isLetterTopic(request.topic)) judge()
-  else synchronized(context, { ...request, deadlineMs: undefined }, judge)
+): Task {
+  if (!context.guard.isLocked) return
+  // A long poll may have used up the request's own deadline.
+  if (isLetterTopic(request.topic)) yield* withDeadline(undefined, synchronize(context))
+  const refusal = refusalOf(context, request, operationOf(request.verb).needs(request))
+  if (refusal !== undefined) throw refusal
 }

@@ -4,10 +4,12 @@
 
 import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Needs } from './context.ts'
-import { adminDeadlineMs, auditProposal, synchronized, withRequestId } from './metadata.ts'
+import { adminDeadline, auditProposal, propose, synchronize, trySynchronize } from './metadata.ts'
+import { seesTopic } from './visibility.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
 
@@ -23,27 +25,36 @@ interface ResolveOptions {
   readonly unknown?: (name: string) => QuorateError
 }
 
-export function resolveTopic(
+export function* resolveTopic(
   context: Context,
   request: AnyRequest,
   name: string,
-  options: ResolveOptions,
-  then: (topic: TopicMetadata) => void,
-): void {
+  options: ResolveOptions = {},
+): Task<TopicMetadata> {
   const machine = context.metadata()
   const known = machine.topicByName(name)
-  if (known !== undefined && (options.topicId ?? 0) <= machine.applied.index) {
-    then(known)
-    return
-  }
-  const timed = { ...request, deadlineMs: adminDeadlineMs(context, request) }
-  synchronized(context, timed, () => {
-    const topic = context.metadata().topicByName(name)
-    if (topic !== undefined) then(topic)
-    else if (options.forProduce && mayCreate(context, request, name)) {
-      createOnProduce(context, timed, name, then)
-    } else throw (options.unknown ?? unknownTopic)(name)
-  })
+  if (known !== undefined && (options.topicId ?? 0) <= machine.applied.index) return known
+  const { atMs } = yield* adminDeadline()
+  yield* synchronize(context)
+  const topic = context.metadata().topicByName(name)
+  if (topic !== undefined) return topic
+  if (options.forProduce && mayCreate(context, request, name))
+    return yield* createOnProduce(context, request, name, atMs)
+  throw (options.unknown ?? unknownTopic)(name)
+}
+
+/** Returns a topic that the request has found earlier, and throws if it has been deleted since. */
+export function checkExists(context: Needs<'metadata'>, topicId: number): TopicMetadata {
+  const topic = context.metadata().topicById(topicId)
+  if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
+  return topic
+}
+
+/** Returns the topics that the caller may describe, after a linearizable read. */
+export function* visibleTopics(context: Context, request: AnyRequest): Task<TopicMetadata[]> {
+  yield* synchronize(context)
+  const topics = context.metadata().topics()
+  return topics.filter(({ name }) => seesTopic(context, request, name))
 }
 
 function mayCreate({ cluster, guard }: Context, request: AnyRequest, name: string): boolean {
@@ -82,32 +93,24 @@ export function defaultReplicas(context: Needs<'metadata'>): number {
   )
 }
 
-function createOnProduce(
+function* createOnProduce(
   context: Context,
-  request: AnyRequest & { readonly deadlineMs: number },
+  request: AnyRequest,
   name: string,
-  then: (topic: TopicMetadata) => void,
-): void {
-  const { deadlineMs } = request
-  const command = withRequestId(context, {
-    kind: 'create-topic',
-    name,
-    partitions: limits.autoCreatePartitions,
-    replicas: defaultReplicas(context),
-    config: {},
-  })
-  context.metadataLog.propose(command, deadlineMs, (outcome) => {
-    auditProposal(context, request, `topic ${name}, create`, outcome)
-    // A failed proposal is ignored if the topic now exists, because another request may have created it meanwhile.
-    context.metadataLog.synchronize(
-      deadlineMs,
-      request.guard(() => {
-        const topic = context.metadata().topicByName(name)
-        if (topic === undefined) throw 'error' in outcome ? outcome.error : unknownTopic(name)
-        then(topic)
-      }),
-    )
-  })
+  deadlineMs: number,
+): Task<TopicMetadata> {
+  const size = { partitions: limits.autoCreatePartitions, replicas: defaultReplicas(context) }
+  const outcome = yield* propose(
+    context,
+    { kind: 'create-topic', name, ...size, config: {} },
+    deadlineMs,
+  )
+  auditProposal(context, request, `topic ${name}, create`, outcome)
+  // A failed proposal is ignored if the topic now exists, because another request may have created it meanwhile.
+  yield* trySynchronize(context, deadlineMs)
+  const topic = context.metadata().topicByName(name)
+  if (topic === undefined) throw 'error' in outcome ? outcome.error : unknownTopic(name)
+  return topic
 }
 
 /**

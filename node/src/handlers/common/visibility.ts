@@ -54,17 +54,9 @@ export function shownRefusal(context: Context, asker: Asker, detail: string): st
   return redactedRefusal(detail, (group) => seesGroup(context, asker, group))
 }
 
-/** Returns the request with a `fail` that applies `shownRefusal`. */
-export function withShownRefusal<Request extends AnyRequest>(
-  context: Context,
-  request: Request,
-): Request {
-  if (seesAll(context, request)) return request
-  const fail = (error: QuorateError): void => {
-    const { code, detail, outcome } = error
-    request.fail(
-      new QuorateError(code, detail && shownRefusal(context, request, detail), { outcome }),
-    )
-  }
-  return { ...request, fail }
+/** Returns the error with `shownRefusal` applied to its detail. */
+export function shownError(context: Context, asker: Asker, error: QuorateError): QuorateError {
+  if (seesAll(context, asker)) return error
+  const { code, detail, outcome } = error
+  return new QuorateError(code, detail && shownRefusal(context, asker, detail), { outcome })
 }

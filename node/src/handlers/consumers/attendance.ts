@@ -4,13 +4,15 @@
 // settings-review.ts uses it to restore earlier settings.
 
 import { s, type ValueOf } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { all, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { type GroupRecord, historyOf, setIdOfMember } from '../../metadata/group-record.ts'
 import { recordsMatching } from '../../metadata/pattern-settings.ts'
 import type { SettingsSet } from '../../metadata/settings-history.ts'
 import type { Attendee } from '../../partition/leases/member.ts'
 import type { Needs } from '../common/context.ts'
+import { callAll } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'groups'>
 
@@ -96,20 +98,14 @@ function sightingsOf({ groups }: Context, record: GroupRecord): Sighting[] {
  * Asks all nodes that are up which settings the members of these groups use. A node that does not answer is left
  * out.
  */
-export function askAttendance(
-  context: Context,
-  records: readonly GroupRecord[],
-  done: (roll: RollCall) => void,
-): void {
-  const batches: number[][] = []
+export function* askAttendance(context: Context, records: readonly GroupRecord[]): Task<RollCall> {
+  const calls: Task<{ answers: Attendance[] }>[] = []
   for (let at = 0; at < records.length; at += groupsPerCallMax) {
-    batches.push(records.slice(at, at + groupsPerCallMax).map(({ id }) => id))
+    const groupIds = records.slice(at, at + groupsPerCallMax).map(({ id }) => id)
+    calls.push(callAll(context, attendanceMethod, { groupIds }))
   }
-  together<number[], Attendance[]>(
-    batches,
-    (groupIds, answered) => context.peers.callAll(attendanceMethod, { groupIds }, answered),
-    (answers) => done(new RollCall(context, answers.flat())),
-  )
+  const answers = (yield* all(calls)).flatMap((call) => call.answers)
+  return new RollCall(context, answers)
 }
 
 /** Combines the nodes' reports about a group's members, and decides which sets of settings are still in use. */

@@ -6,7 +6,6 @@
 import {
   isLetterTopic,
   type JoinedTopic,
-  type JoinReply,
   letterTopicName,
   QuorateError,
   topicPatternRule,
@@ -15,7 +14,16 @@ import {
 } from '@quorate/protocol'
 import { hasWildcard, type JoinBody, s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  race,
+  sleep,
+  type Task,
+  unwrap,
+  withDeadline,
+} from '../../api/task.ts'
 import { groupSettingsLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { type JoinWish, joinWithoutChange } from '../../metadata/execute-join.ts'
@@ -27,13 +35,20 @@ import {
   settingsOf,
 } from '../../metadata/group-settings.ts'
 import type { CommandReply, TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
-import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import { covers, recordsMatching, storedSettings } from '../../metadata/pattern-settings.ts'
 import { currentSet, type JoinContext, setIdOf } from '../../metadata/settings-history.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { required } from '../../observe/invariants.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import type { GroupAtTopic } from '../common/group-lookup.ts'
-import { adminDeadlineMs, auditProposal, isMajorityUp, synchronized } from '../common/metadata.ts'
+import {
+  adminDeadline,
+  auditProposal,
+  isMajorityUp,
+  propose,
+  synchronize,
+} from '../common/metadata.ts'
 import { some } from '../common/page.ts'
+import { callAll, callPeer } from '../common/peer-calls.ts'
 import { resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
 import { seesGroup } from '../common/visibility.ts'
 import { askAttendance, attendanceHere, attendanceMethod, RollCall } from './attendance.ts'
@@ -50,37 +65,34 @@ interface OwnSettings {
   readonly index: number
 }
 
-/** Called when a join has finished, with the group's metadata records. `topics[i]` is the topic of `records[i]`. */
-type Joined = (
-  records: readonly GroupRecord[],
-  topics: readonly TopicMetadata[],
-  own?: OwnSettings,
-) => void
+/** The result of a join. */
+interface Joined {
+  readonly groups: readonly GroupAtTopic[]
+  readonly own: OwnSettings | undefined
+}
 
 /** The size of a JoinedTopic in JSON, without its name and settings. */
 const joinedTopicBytes = 100
 const markScopeBytes = 100
 
-function handleJoin(context: Context, request: ApiRequest<'join'>): void {
+function* handleJoin(context: Context, request: ApiRequest<'join'>): ReplyTask<'join'> {
   const body = request.body
-  joinGroup(context, request, body, (records, topics, own) => {
-    const joined = (record: GroupRecord, index: number): JoinedTopic => ({
-      topic: topics[index]!.name,
-      topicId: context.cluster.topicIds.toClient(record.topicId),
-      groupId: record.id,
-      // Report the revision of this member's own settings, even if a later join has already changed them.
-      revision: Math.max(record.id, Math.min(record.revision, own?.index ?? record.revision)),
-      ...(body.marks === true ? { markScope: markScopeOf(context, record) } : {}),
-      ...settingsOf(record),
-    })
-    const isForgotten = own === undefined && hasForgotten(context, request.group, body)
-    const reply: JoinReply = {
-      topics: records.map(joined),
-      ...(own && { settingsId: own.id }),
-      ...(isForgotten && { forgotten: true }),
-    }
-    request.respond(reply)
+  const { groups, own } = yield* joinGroup(context, request, body)
+  const joined = ({ record, topic }: GroupAtTopic): JoinedTopic => ({
+    topic: topic.name,
+    topicId: context.cluster.topicIds.toClient(record.topicId),
+    groupId: record.id,
+    // Report the revision of this member's own settings, even if a later join has already changed them.
+    revision: Math.max(record.id, Math.min(record.revision, own?.index ?? record.revision)),
+    ...(body.marks === true ? { markScope: markScopeOf(context, record) } : {}),
+    ...settingsOf(record),
   })
+  const isForgotten = own === undefined && hasForgotten(context, request.group, body)
+  return {
+    topics: groups.map(joined),
+    ...(own && { settingsId: own.id }),
+    ...(isForgotten && { forgotten: true }),
+  }
 }
 
 /**
@@ -107,13 +119,8 @@ export function markScopeOf(context: Context, { id, registeredAtMs }: GroupRecor
   return `${context.cluster.topicIds.issuerOf(id)}/${id}/${registeredAtMs}`
 }
 
-/** Joins the group that `request` names. Throws for invalid arguments; later errors fail the request. */
-export function joinGroup(
-  context: Context,
-  request: AnyRequest,
-  given: JoinBody,
-  joined: Joined,
-): void {
+/** Joins the group that `request` names. */
+export function* joinGroup(context: Context, request: AnyRequest, given: JoinBody): Task<Joined> {
   const { topic: pattern, from = 'earliest' } = given
 
   if (pattern === letterTopicName(request.group)) {
@@ -136,13 +143,13 @@ export function joinGroup(
   }
 
   const topicBytes = joinedTopicBytes + (given.marks ? markScopeBytes : 0)
-  const timed = { ...request, deadlineMs: adminDeadlineMs(context, request) }
-  synchronized(context, timed, () => {
-    const { applied } = context.metadata()
-    const reversible = given.reversible === true
-    const joinContext: JoinContext = { reversible, unused: [], askedRevision: applied.index }
-    new Joining(context, timed, { ...wish, context: joinContext }, topicBytes, joined).begin()
-  })
+  const { atMs } = yield* adminDeadline()
+  yield* synchronize(context)
+  const { applied } = context.metadata()
+  const reversible = given.reversible === true
+  const joinContext: JoinContext = { reversible, unused: [], askedRevision: applied.index }
+  const joining = new Joining(context, request, { ...wish, context: joinContext }, topicBytes)
+  return yield* withDeadline(atMs, joining.run())
 }
 
 class Joining {
@@ -151,68 +158,63 @@ class Joining {
   readonly #wish: JoinWish
   /** The estimated size of each topic's entry in the reply, excluding its name and settings. */
   readonly #topicBytes: number
-  readonly #joined: Joined
   /** The metadata index when this join began. A group record with a higher id was registered during the join. */
   readonly #sinceIndex: number
   #own: OwnSettings | undefined
   /** True if the cluster was below feature level 6 when the join began. Its commands then omit the `JoinContext`. */
   #isBelowLevel = false
 
-  constructor(
-    context: Context,
-    request: AnyRequest,
-    wish: JoinWish,
-    topicBytes: number,
-    joined: Joined,
-  ) {
+  constructor(context: Context, request: AnyRequest, wish: JoinWish, topicBytes: number) {
     this.#context = context
     this.#request = request
     this.#wish = wish
     this.#topicBytes = topicBytes
-    this.#joined = joined
     this.#sinceIndex = context.metadata().applied.index
   }
 
-  begin(): void {
+  *run(): Task<Joined> {
+    const context = this.#context
     const { pattern } = this.#wish
-    if (validTopicName(pattern) || isLetterTopic(pattern)) {
-      resolveTopic(this.#context, this.#request, pattern, { forProduce: true }, () => this.#start())
-    } else this.#start()
+    if (validTopicName(pattern) || isLetterTopic(pattern))
+      yield* resolveTopic(context, this.#request, pattern, { forProduce: true })
+    let wish = yield* this.#applySettings()
+    for (;;) {
+      // The cluster has reached feature level 6 since this join began, and now ignores commands without a
+      // `JoinContext`. Start over.
+      if (this.#isBelowLevel && context.metadata().state.level >= groupSettingsLevel)
+        wish = yield* this.#applySettings()
+      const topics = this.#topics()
+      const open = yield* this.#registrations(wish, topics)
+      if (open.length === 0) return { groups: yield* this.#awaitStart(topics), own: this.#own }
+      for (const each of open) yield* this.#commit(each)
+      wish = yield* this.#readAgain()
+    }
   }
 
   /**
-   * Applies the member's settings and registers the group. From feature level 6 on, a single metadata entry changes
-   * the settings for all matching topics, and the group is then registered for any topics that are new to it.
+   * Applies the member's settings, and returns what is left to register. From feature level 6 on, a single metadata
+   * entry changes the settings for all matching topics, and the group is then registered for those that are new to it.
    */
-  #start(): void {
+  *#applySettings(): Task<JoinWish> {
     const { pattern, keepSettings, context: joinContext, settings } = this.#wish
     const { state, applied } = this.#context.metadata()
     this.#isBelowLevel = state.level < groupSettingsLevel
-    if (this.#isBelowLevel || joinContext === undefined || keepSettings) {
-      this.#register(this.#wish)
-      return
-    }
+    if (this.#isBelowLevel || joinContext === undefined || keepSettings) return this.#wish
     const [topic] = this.#topics()
     const wish = hasWildcard(pattern) ? this.#wish : { ...this.#wish, topicId: topic!.id }
     const id = setIdOf(settings, hasWildcard(pattern) ? pattern : undefined)
-    const settled = (index: number): void => {
-      this.#own = { id, index }
-      this.#propose([])
-    }
     const own = this.#looksUnused(id) ? [id] : []
     const answer = joinWithoutChange(state, { ...wish, context: { ...joinContext, unused: own } })
-    if (answer?.reply.error !== undefined) this.#refuse(answer.reply.error)
-    else if (answer !== undefined) {
+    if (answer?.reply.error !== undefined) throw yield* this.#refusal(answer.reply.error)
+    if (answer !== undefined) {
       this.#own = { id, index: applied.index }
-      this.#register({ ...wish, keepSettings: true })
-    } else {
-      const displaced = this.#recordsToDisplace(id)
-      const asked = this.#request.guard((roll: RollCall) => {
-        const unused = [...own, ...roll.unusedSets(displaced)]
-        this.#commit({ ...wish, context: { ...joinContext, unused } }, settled)
-      })
-      askAttendance(this.#context, displaced, asked)
+      return { ...wish, keepSettings: true }
     }
+    const displaced = this.#recordsToDisplace(id)
+    const roll = yield* askAttendance(this.#context, displaced)
+    const unused = [...own, ...roll.unusedSets(displaced)]
+    this.#own = { id, index: yield* this.#commit({ ...wish, context: { ...joinContext, unused } }) }
+    return yield* this.#readAgain()
   }
 
   /**
@@ -243,25 +245,16 @@ class Joining {
   }
 
   /**
-   * Registers the group for each topic. All topics are checked first, so that no topic is changed if one is already
-   * known to refuse.
+   * Returns the registrations that must be proposed. All topics are checked first, so that no topic is changed if one
+   * is already known to refuse.
    */
-  #register(wish: JoinWish): void {
+  *#registrations(wish: JoinWish, topics: readonly TopicMetadata[]): Task<JoinWish[]> {
     const { state } = this.#context.metadata()
-    // The cluster has reached feature level 6 since this join began, and now ignores commands without a
-    // `JoinContext`. Start over.
-    if (this.#isBelowLevel && state.level >= groupSettingsLevel) {
-      this.#start()
-      return
-    }
-    const topics = this.#topics()
     const wishes = topics.length === 0 ? [wish] : topics.map(({ id }) => ({ ...wish, topicId: id }))
     const answers = wishes.map((each) => joinWithoutChange(state, each))
     const refusal = answers.find((answer) => answer?.reply.error !== undefined)?.reply.error
-    const open = wishes.filter((_, index) => answers[index] === undefined)
-    if (refusal !== undefined) this.#refuse(refusal)
-    else if (open.length > 0) this.#propose(open)
-    else this.#awaitStart(topics)
+    if (refusal !== undefined) throw yield* this.#refusal(refusal)
+    return wishes.filter((_, index) => answers[index] === undefined)
   }
 
   #topics(): TopicMetadata[] {
@@ -283,63 +276,56 @@ class Joining {
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
 
-  /** Proposes the registrations one at a time. */
-  #propose(open: JoinWish[]): void {
-    const wish = open.shift()
-    if (wish !== undefined) this.#commit(wish, () => this.#propose(open))
-    else {
-      // Check the topics again, because some may have been created or deleted meanwhile. `keepSettings` avoids
-      // overwriting the settings of a member that has joined since.
-      this.#deadlineMs()
-      synchronized(this.#context, this.#request, () =>
-        this.#register({ ...this.#wish, keepSettings: true }),
-      )
-    }
+  /**
+   * Prepares to check the topics again, because some may have been created or deleted meanwhile. `keepSettings` avoids
+   * overwriting the settings of a member that has joined since.
+   */
+  *#readAgain(): Task<JoinWish> {
+    yield* unexpiredDeadline()
+    yield* synchronize(this.#context)
+    return { ...this.#wish, keepSettings: true }
   }
 
-  #commit(wish: JoinWish, then: (index: number) => void): void {
+  /** Commits one metadata entry, and returns its index. */
+  *#commit(wish: JoinWish): Task<number> {
     const context = this.#context
     const change = context.guard.auditsRights(this.#request.caller)
       ? changeOf(context, wish)
       : undefined
-    const done = (outcome: CallResult<ProposalResult>): void => {
-      if (change !== undefined) auditProposal(context, this.#request, change, outcome)
-      if ('error' in outcome) throw outcome.error
-      const { error } = outcome.value.reply
-      if (error === undefined || error.code === 'QUORATE_UNKNOWN_TOPIC') then(outcome.value.index)
-      else this.#refuse(error)
-    }
     const kind = isLetterTopic(wish.pattern) ? 'join-letters' : 'join-group'
-    const deadlineMs = this.#deadlineMs()
     const { context: _, ...withoutContext } = wish
     const fields = this.#isBelowLevel ? withoutContext : wish
-    const command = { kind, requestId: context.metadataLog.requestId(), ...fields } as const
-    context.metadataLog.propose(command, deadlineMs, this.#request.guard(done))
+    const outcome = yield* propose(context, { kind, ...fields }, (yield* unexpiredDeadline()).atMs)
+    if (change !== undefined) auditProposal(context, this.#request, change, outcome)
+    const { index, reply } = unwrap(outcome)
+    if (reply.error === undefined || reply.error.code === 'QUORATE_UNKNOWN_TOPIC') return index
+    throw yield* this.#refusal(reply.error)
   }
 
-  /** Returns the request's deadline, or throws QUORATE_TIMEOUT if it has passed. */
-  #deadlineMs(): number {
-    const deadlineMs = adminDeadlineMs(this.#context, this.#request)
-    if (this.#context.host.monotonicMs() < deadlineMs) return deadlineMs
-    throw new QuorateError('QUORATE_TIMEOUT', 'metadata')
+  *#refusal({ code, detail }: NonNullable<CommandReply['error']>): Task<QuorateError> {
+    if (code !== 'QUORATE_GROUPS_FULL') return new QuorateError(code, detail)
+    return yield* groupsFull(this.#context, this.#request, detail)
   }
 
-  #refuse({ code, detail }: NonNullable<CommandReply['error']>): void {
-    if (code !== 'QUORATE_GROUPS_FULL') throw new QuorateError(code, detail)
-    groupsFull(this.#context, this.#request, detail)
-  }
-
-  #awaitStart(topics: readonly TopicMetadata[]): void {
+  *#awaitStart(topics: readonly TopicMetadata[]): Task<GroupAtTopic[]> {
     const context = this.#context
-    const records = topics.map(({ id }) => context.metadata().groupOf(this.#wish.name, id)!)
+    const groups = topics.map((topic) => {
+      const record = context.metadata().groupOf(this.#wish.name, topic.id)
+      return { record: required(record, 'a join registers the group for each topic'), topic }
+    })
     const isNew = ({ record }: GroupAtTopic): boolean =>
       record.id > this.#sinceIndex ||
       Math.abs(context.host.wallMs() - record.registeredAtMs) < limits.groupStartWaitMs
-    const fresh = records.map((record, index) => ({ record, topic: topics[index]! })).filter(isNew)
-    const leftMs = adminDeadlineMs(context, this.#request) - context.host.monotonicMs()
-    const done = this.#request.guard(() => this.#joined(records, topics, this.#own))
-    whenStarted(context, fresh, Math.min(limits.groupStartWaitMs, Math.floor(leftMs)), done)
+    yield* awaitStartOffsets(context, groups.filter(isNew))
+    return groups
   }
+}
+
+/** Returns the request's deadline, or throws QUORATE_TIMEOUT if it has passed. */
+function* unexpiredDeadline(): Task<Deadline> {
+  const deadline = yield* adminDeadline()
+  if (deadline.leftMs() === 0) throw new QuorateError('QUORATE_TIMEOUT', 'metadata')
+  return deadline
 }
 
 /** Says what a join changes, for the audit log. Returns undefined if it only adds to the history of settings. */
@@ -379,29 +365,28 @@ const seenMethod: PeerMethod<object, readonly Seen[], Context> = {
   },
 }
 
-/** Fails a join because the cluster has reached its limit of groups, and names idle groups that could be removed. */
-function groupsFull(context: Context, request: AnyRequest, bound: string): void {
-  context.peers.callAll(seenMethod, {}, (answers) => {
-    const { groups } = context.metadata().state
-    const seen = new Map<string, number>()
-    for (const [groupId, seenMs] of answers.flat()) {
-      const name = groups.records.get(groupId)?.name
-      if (name !== undefined && seesGroup(context, request, name))
-        seen.set(name, Math.max(seen.get(name) ?? 0, seenMs))
-    }
-    const idle = [...seen].filter(([, seenMs]) => seenMs !== hasMembers)
-    idle.sort(([, oneMs], [, otherMs]) => oneMs - otherMs)
-    const withoutTopic = [...groups.all.keys()].filter(
-      (name) => groups.ofName(name).length === 0 && seesGroup(context, request, name),
-    )
-    const parts = [
-      bound,
-      ...(idle.length === 0 ? [] : [`longest idle groups: ${some(idle.map(([name]) => name))}`]),
-      ...(withoutTopic.length === 0 ? [] : [`groups without a topic: ${some(withoutTopic)}`]),
-      `remove one with: quorate group rm ${withoutTopic[0] ?? idle[0]?.[0] ?? 'GROUP'}`,
-    ]
-    request.fail(new QuorateError('QUORATE_GROUPS_FULL', parts.join('; ')))
-  })
+/** Returns the error for a cluster that has reached its limit of groups. It names idle groups that could be removed. */
+function* groupsFull(context: Context, request: AnyRequest, bound: string): Task<QuorateError> {
+  const { answers } = yield* callAll(context, seenMethod, {})
+  const { groups } = context.metadata().state
+  const seen = new Map<string, number>()
+  for (const [groupId, seenMs] of answers.flat()) {
+    const name = groups.records.get(groupId)?.name
+    if (name !== undefined && seesGroup(context, request, name))
+      seen.set(name, Math.max(seen.get(name) ?? 0, seenMs))
+  }
+  const idle = [...seen].filter(([, seenMs]) => seenMs !== hasMembers)
+  idle.sort(([, oneMs], [, otherMs]) => oneMs - otherMs)
+  const withoutTopic = [...groups.all.keys()].filter(
+    (name) => groups.ofName(name).length === 0 && seesGroup(context, request, name),
+  )
+  const parts = [
+    bound,
+    ...(idle.length === 0 ? [] : [`longest idle groups: ${some(idle.map(([name]) => name))}`]),
+    ...(withoutTopic.length === 0 ? [] : [`groups without a topic: ${some(withoutTopic)}`]),
+    `remove one with: quorate group rm ${withoutTopic[0] ?? idle[0]?.[0] ?? 'GROUP'}`,
+  ]
+  return new QuorateError('QUORATE_GROUPS_FULL', parts.join('; '))
 }
 
 /**
@@ -424,16 +409,11 @@ const firstPauseMs = 2
 const lastPauseMs = 500
 
 /**
- * Waits up to `waitMs` until newly registered groups have a start offset in every partition. Leaders choose that offset
+ * Waits briefly until newly registered groups have a start offset in every partition. Leaders choose that offset
  * by themselves when they see the metadata, so this function only polls. It does not wait for a partition that has lost
  * its quorum. A partition that is not ready in time later derives its start offset from the time of the registration.
  */
-function whenStarted(
-  context: Context,
-  groups: readonly GroupAtTopic[],
-  waitMs: number,
-  done: () => void,
-): void {
+function* awaitStartOffsets(context: Context, groups: readonly GroupAtTopic[]): Task {
   const groupIds = groups.map(({ record }) => record.id)
   const open = groups.map(({ topic }) => new Map(topic.partitions.entries()))
   const mayStart = ({ replicas }: TopicPartition): boolean =>
@@ -442,31 +422,23 @@ function whenStarted(
       replicas.map(({ nodeId }) => nodeId),
     )
   const waits = (): boolean => open.some((partitions) => [...partitions.values()].some(mayStart))
+  const waitMs = (yield* deadlineIn(limits.groupStartWaitMs)).leftMs()
   let isOver = false
-  const end = (): void => {
-    if (isOver) return
-    isOver = true
-    done()
-  }
-  const poll = (node: string, pauseMs: number): void => {
-    if (isOver) return
-    const heard = (started: readonly (readonly number[])[]): void => {
+  function* poll(node: string): Task {
+    for (let pauseMs = firstPauseMs; !isOver; pauseMs = Math.min(2 * pauseMs, lastPauseMs)) {
+      const outcome =
+        context.cluster.isUp(node) && (yield* callPeer(context, node, startedMethod, { groupIds }))
+      const started = outcome && 'value' in outcome ? outcome.value : []
       for (const [index, partitions] of started.entries()) {
         for (const partition of partitions) open[index]?.delete(partition)
       }
-      if (waits()) context.host.after(pauseMs, () => poll(node, Math.min(2 * pauseMs, lastPauseMs)))
-      else end()
-    }
-    if (!context.cluster.isUp(node)) heard([])
-    else {
-      context.peers.call(node, startedMethod, { groupIds }, (outcome) =>
-        heard('value' in outcome ? outcome.value : []),
-      )
+      if (!waits()) return
+      yield* sleep(pauseMs)
     }
   }
-  if (waits() && waitMs > 0) context.host.after(waitMs, end)
-  else end()
-  for (const node of context.cluster.nodeIds()) poll(node, firstPauseMs)
+  if (waits() && waitMs > 0)
+    yield* race<void>(sleep(waitMs), ...context.cluster.nodeIds().map(poll))
+  isOver = true
 }
 
 export const joinModule = handlerModule({ join: handleJoin }, [

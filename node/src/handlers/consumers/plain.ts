@@ -5,14 +5,27 @@
 
 import { chunksOf, emptyChunks, originalOf, QuorateError } from '@quorate/protocol'
 import type { PlainAck, PlainAckReply, PlainLease, PlainMessage } from '@quorate/protocol/private'
-import type { PeerOutcome } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, CallResult, Respond } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  race,
+  Signal,
+  sleep,
+  type Task,
+  unwrap,
+  waitFor,
+  within,
+} from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
+import { required } from '../../observe/invariants.ts'
 import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
 import { groupOfLease } from '../../partition/delivery/plain-consumers.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { invokePeer } from '../common/peer-calls.ts'
+import { checkExists } from '../common/topic-lookup.ts'
 import { joinGroup } from './join.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
@@ -27,49 +40,42 @@ const startMs = 150
  */
 export const silenceMs = 80
 
-function handleNext(context: Context, request: ApiRequest<'next'>): void {
-  const { host } = context
+function* handleNext(context: Context, request: ApiRequest<'next'>): ReplyTask<'next'> {
   if (request.body !== undefined) {
     const { groupId, waitMs } = request.body
-    nextHere(context, request, groupId, Math.min(waitMs, limits.plainWaitMs), request.respond)
-    return
+    return yield* nextHere(context, request, groupId, Math.min(waitMs, limits.plainWaitMs))
   }
-  const untilMs = host.monotonicMs() + limits.plainWaitMs
-  withPlainGroup(context, request, (group, isNew) => {
-    const earliestMs = isNew ? host.monotonicMs() + startMs : 0
-    new Search(context, request, group, Math.max(untilMs, earliestMs)).goOn()
-  })
+  const usual = yield* deadlineIn(limits.plainWaitMs)
+  const { group, isNew } = yield* plainGroup(context, request)
+  const deadline = isNew && usual.leftMs() < startMs ? yield* deadlineIn(startMs) : usual
+  return yield* search(context, request, group, deadline)
 }
 
 /** Finds the request's group at its topic, and registers it there first if it is new. */
-export function withPlainGroup(
+export function* plainGroup(
   context: Context,
   request: AnyRequest,
-  then: (group: GroupRecord, isNew: boolean) => void,
-): void {
+): Task<{ group: GroupRecord; isNew: boolean }> {
   const topic = context.metadata().topicByName(request.topic)
   const known = topic && context.metadata().groupOf(request.group, topic.id)
-  if (known !== undefined) then(known, false)
-  else {
-    // Register the group with default settings. `keepSettings` leaves any existing settings unchanged. No client chose
-    // the defaults, so `reversible` keeps plain consumers from counting as members that rely on them.
-    const given = { topic: request.topic, keepSettings: true, reversible: true }
-    joinGroup(context, request, given, ([group]) => then(group!, true))
-  }
+  if (known !== undefined) return { group: known, isNew: false }
+  // Register the group with default settings. `keepSettings` leaves any existing settings unchanged. No client chose
+  // the defaults, so `reversible` keeps plain consumers from counting as members that rely on them.
+  const given = { topic: request.topic, keepSettings: true, reversible: true }
+  const { groups } = yield* joinGroup(context, request, given)
+  return { group: required(groups[0], 'a join of one topic has one result').record, isNew: true }
 }
 
-function nextHere(
+function* nextHere(
   context: Context,
   request: AnyRequest,
   groupId: number,
   waitMs: number,
-  done: (message: PlainMessage | undefined) => void,
-): void {
-  context.groups.plain.next(
-    groupId,
-    waitMs,
-    request.guard((taken) => done(taken && messageOf(context, request.topic, taken))),
+): ReplyTask<'next'> {
+  const taken = yield* waitFor<PlainDelivery | undefined>((resume) =>
+    context.groups.plain.next(groupId, waitMs, resume),
   )
+  return taken && messageOf(context, request.topic, taken)
 }
 
 function messageOf({ cluster }: Context, topic: string, taken: PlainDelivery): PlainMessage {
@@ -86,8 +92,7 @@ function messageOf({ cluster }: Context, topic: string, taken: PlainDelivery): P
  * partition, so a node that leads more partitions is more likely to come first.
  */
 export function leadersOf(context: Context, { topicId, name }: GroupRecord): string[] {
-  const count = context.metadata().topicById(topicId)?.partitions.length
-  if (count === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
+  const count = checkExists(context, topicId).partitions.length
   const letters = letterTopicOf(context.metadata().state, name)
   const shards = letters === undefined ? count : count + 1
   const first = context.host.draw('next', shards)
@@ -102,130 +107,81 @@ export function leadersOf(context: Context, { topicId, name }: GroupRecord): str
   return [...nodes].filter((node) => context.cluster.isUp(node))
 }
 
-/** Serves one `next` request: asks the leaders in turn until one returns a record or the time is up. */
-class Search {
-  readonly #context: Context
-  readonly #request: ApiRequest<'next'>
-  readonly #group: GroupRecord
-  readonly #untilMs: number
-  /** The nodes that are still to be asked in this round. */
-  #round: string[] = []
-  /** How long each node waits for a record. It is 0 in the first round, because another node may have one ready. */
-  #waitMs: number | undefined
-  /** True once any node has answered, so that running out of time means "no message" instead of "no leader". */
-  #heard = false
+/** Asks the leaders in turn until one returns a record or the time is up. */
+function* search(
+  context: Context,
+  request: ApiRequest<'next'>,
+  group: GroupRecord,
+  deadline: Deadline,
+): ReplyTask<'next'> {
   /** The nodes whose answer is outstanding. */
-  readonly #asked = new Set<string>()
-  #isAnswered = false
-
-  constructor(context: Context, request: ApiRequest<'next'>, group: GroupRecord, untilMs: number) {
-    this.#context = context
-    this.#request = request
-    this.#group = group
-    this.#untilMs = Math.min(untilMs, request.deadlineMs ?? untilMs)
+  const asked = new Set<string>()
+  const over = new Signal()
+  /** The latest answer. Once there is one, running out of time means "no message" instead of "no leader". */
+  let answer: CallResult<PlainMessage | undefined> | undefined
+  function* ask(node: string, waitMs: number): Task {
+    const body = { groupId: group.id, waitMs }
+    asked.add(node)
+    const outcome =
+      node === context.cluster.self
+        ? { value: yield* nextHere(context, request, group.id, waitMs) }
+        : yield* invokePeer<'next'>(context, node, { ...request, body })
+    asked.delete(node)
+    if (
+      'error' in outcome &&
+      (!outcome.isReply || outcome.error.code === 'QUORATE_SHUTTING_DOWN')
+    ) {
+      yield* sleep(waitMs)
+    } else if (!over.hasFired) {
+      answer = outcome
+      if ('error' in outcome || outcome.value !== undefined) over.fire()
+    } else if ('value' in outcome && outcome.value) giveBack(context, outcome.value.lease)
   }
-
-  goOn(): void {
-    if (this.#isAnswered) return
-    const leftMs = Math.ceil(this.#untilMs - this.#context.host.monotonicMs())
-    if (leftMs <= 0) {
-      const silent = new QuorateError('QUORATE_NO_LEADER', this.#request.topic)
-      this.#isAnswered = true
-      if (this.#heard) this.#request.respond(undefined)
-      else this.#request.fail(silent)
-      return
+  const goesOn = (): boolean => !over.hasFired && deadline.leftMs() > 0
+  try {
+    // No node waits in the first round, because another one may have a record ready.
+    for (let roundMs = 0; goesOn(); roundMs = turnMs) {
+      const round = leadersOf(context, group).filter((node) => !asked.has(node))
+      if (round.length === 0) yield* within(Math.min(turnMs, deadline.leftMs()), over.wait())
+      for (const node of round) {
+        if (!goesOn()) break
+        const waitMs = Math.min(roundMs, deadline.leftMs())
+        const turn = race(over.wait(), ask(node, waitMs))
+        yield* node === context.cluster.self ? turn : within(waitMs + silenceMs, turn)
+      }
     }
-    if (this.#round.length === 0) {
-      this.#round = leadersOf(this.#context, this.#group).filter((node) => !this.#asked.has(node))
-      const isFirst = this.#waitMs === undefined
-      this.#waitMs = isFirst ? 0 : turnMs
-    }
-    const node = this.#round.shift()
-    const waitMs = Math.min(this.#waitMs!, leftMs)
-    if (node === undefined) this.#goOnAfter(Math.min(turnMs, leftMs))
-    else if (node !== this.#context.cluster.self) this.#ask(node, waitMs)
-    else
-      nextHere(this.#context, this.#request, this.#group.id, waitMs, (value) => {
-        this.#answered({ value })
-        this.goOn()
-      })
+  } finally {
+    over.fire()
   }
-
-  #ask(node: string, waitMs: number): void {
-    const request = this.#request
-
-    let isPassed = false
-    const pass = (): void => {
-      if (isPassed) return
-      isPassed = true
-      this.goOn()
-    }
-    const passAfter = (delayMs: number): void =>
-      this.#context.host.after(delayMs, request.guard(pass))
-    const done = (outcome: PeerOutcome<PlainMessage | undefined>): void => {
-      this.#asked.delete(node)
-      if (
-        'value' in outcome ||
-        (outcome.isReply && outcome.error.code !== 'QUORATE_SHUTTING_DOWN')
-      ) {
-        this.#answered(outcome)
-        pass()
-      } else passAfter(waitMs)
-    }
-    this.#asked.add(node)
-    passAfter(waitMs + silenceMs)
-    const forwarded = { ...request, body: { groupId: this.#group.id, waitMs } }
-    this.#context.peers.invoke<'next'>(
-      node,
-      forwarded,
-      limits.plainRequestTimeoutMs,
-      request.guard(done),
-    )
-  }
-
-  #answered(outcome: CallResult<PlainMessage | undefined>): void {
-    this.#heard = true
-    if ('error' in outcome) this.#request.fail(outcome.error)
-    else if (outcome.value === undefined) return
-    else if (this.#isAnswered) giveBack(this.#context, outcome.value.lease)
-    else this.#request.respond(outcome.value)
-    this.#isAnswered = true
-  }
-
-  #goOnAfter(pauseMs: number): void {
-    const goOn = this.#request.guard(() => this.goOn())
-    this.#context.host.after(pauseMs, goOn)
-  }
+  return unwrap(answer ?? { error: new QuorateError('QUORATE_NO_LEADER', request.topic) })
 }
 
-function handleAck(context: Context, request: ApiRequest<'ack'>): void {
+function* handleAck(context: Context, request: ApiRequest<'ack'>): ReplyTask<'ack'> {
   const { cluster, groups } = context
   const { lease, ...settlement } = request.body
-  const answer = (outcome: CallResult<PlainAckReply>): void =>
-    'value' in outcome ? request.respond(outcome.value) : request.fail(outcome.error)
   if (lease.node !== cluster.self) {
-    if (request.isForwarded || !cluster.nodeIds().includes(lease.node)) answer(outcomeOf('lost'))
-    else forwardAck(context, request, request.body)
-  } else if (settlement.kind === 'renew')
-    answer(outcomeOf(groups.plain.renew(lease.id) ? 'done' : 'lost'))
-  else if (settlement.kind === 'value') readLeased(context, lease.id, request.guard(answer))
-  else groups.plain.settle(lease.id, settlement, (result) => answer(outcomeOf(result)))
+    if (request.isForwarded || !cluster.nodeIds().includes(lease.node)) throw leaseLost()
+    return yield* forwardAck(context, request, request.body)
+  }
+  if (settlement.kind === 'renew') return replyOf(groups.plain.renew(lease.id) ? 'done' : 'lost')
+  if (settlement.kind === 'value') return yield* readLeased(context, lease.id)
+  return replyOf(
+    yield* waitFor<AckResult>((resume) => groups.plain.settle(lease.id, settlement, resume)),
+  )
 }
 
-function forwardAck(context: Context, request: ApiRequest<'ack'>, body: PlainAck): void {
-  const answered = (outcome: PeerOutcome<PlainAckReply>): void => {
-    if ('value' in outcome) {
-      request.respond(outcome.value)
-      return
-    }
-    const { error, isReply } = outcome
-    // A node of an earlier version refuses a `-NAK` that has only a reason. The failure must count there too.
-    if (error.code === 'QUORATE_INVALID_REQUEST' && body.kind === 'fail' && body.error !== '-NAK')
-      forwardAck(context, request, { ...body, error: '-NAK' })
-    else request.fail(isReply ? error : unreachable(body.lease, error))
-  }
-  const forwarded = { ...request, body }
-  context.peers.invoke<'ack'>(body.lease.node, forwarded, limits.plainRequestTimeoutMs, answered)
+function* forwardAck(
+  context: Context,
+  request: ApiRequest<'ack'>,
+  body: PlainAck,
+): ReplyTask<'ack'> {
+  const outcome = yield* invokePeer<'ack'>(context, body.lease.node, { ...request, body })
+  if ('value' in outcome) return outcome.value
+  const { error, isReply } = outcome
+  // A node of an earlier version refuses a `-NAK` that has only a reason. The failure must count there too.
+  if (error.code === 'QUORATE_INVALID_REQUEST' && body.kind === 'fail' && body.error !== '-NAK')
+    return yield* forwardAck(context, request, { ...body, error: '-NAK' })
+  throw isReply ? error : unreachable(body.lease, error)
 }
 
 /** Explains an error that came from the link to the lease's node. */
@@ -235,14 +191,14 @@ function unreachable({ node }: PlainLease, { code, outcome, detail }: QuorateErr
   return new QuorateError(code, explained, { outcome })
 }
 
-function readLeased(context: Context, lease: string, done: Respond<PlainAckReply>): void {
-  context.groups.plain.read(lease, (outcome) => {
-    const group = context.metadata().groupById(groupOfLease(lease))
-    const topic = group && context.metadata().topicById(group.topicId)
-    if (outcome === 'lost' || topic === undefined) done(outcomeOf('lost'))
-    else
-      done('error' in outcome ? outcome : { value: messageOf(context, topic.name, outcome.value) })
-  })
+function* readLeased(context: Context, lease: string): ReplyTask<'ack'> {
+  const outcome = yield* waitFor<CallResult<PlainDelivery> | 'lost'>((resume) =>
+    context.groups.plain.read(lease, resume),
+  )
+  const group = context.metadata().groupById(groupOfLease(lease))
+  const topic = group && context.metadata().topicById(group.topicId)
+  if (outcome === 'lost' || topic === undefined) throw leaseLost()
+  return messageOf(context, topic.name, unwrap(outcome))
 }
 
 /**
@@ -261,15 +217,18 @@ export function giveBack({ cluster, groups, peers }: Context, lease: PlainLease)
     )
 }
 
-function outcomeOf(
-  result: 'done' | 'lost' | 'retry' | 'unknown',
-): CallResult<{ readonly ok: true }> {
-  if (result === 'done') return { value: { ok: true } }
-  if (result === 'unknown') return { error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') }
-  if (result === 'retry')
-    return { error: new QuorateError('QUORATE_OVERLOADED', 'send the ack again') }
+type AckResult = 'done' | 'lost' | 'retry' | 'unknown'
+
+function replyOf(result: AckResult): PlainAckReply {
+  if (result === 'done') return { ok: true }
+  if (result === 'unknown') throw new QuorateError('QUORATE_UNKNOWN_OUTCOME')
+  if (result === 'retry') throw new QuorateError('QUORATE_OVERLOADED', 'send the ack again')
+  throw leaseLost()
+}
+
+function leaseLost(): QuorateError {
   const detail = `the message was already settled, its lease was not renewed within ${limits.plainLeaseMs / 1000} s, the group was reset, or the leader has changed`
-  return { error: new QuorateError('QUORATE_LEASE_LOST', detail) }
+  return new QuorateError('QUORATE_LEASE_LOST', detail)
 }
 
 export const plainModule = handlerModule({ next: handleNext, ack: handleAck })

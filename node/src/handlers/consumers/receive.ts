@@ -4,14 +4,27 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { parseLease } from '@quorate/protocol/private'
-import type { ApiRequest, CallResult } from '../../api/request.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  race,
+  Signal,
+  sleep,
+  spawn,
+  type Task,
+  within,
+} from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 import type { Authorizing } from '../common/authorize.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
-import { ifStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
-import { giveBack, leadersOf, silenceMs, withPlainGroup } from './plain.ts'
+import { callPeer } from '../common/peer-calls.ts'
+import { checkStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
+import { checkExists } from '../common/topic-lookup.ts'
+import { giveBack, leadersOf, plainGroup, silenceMs } from './plain.ts'
 import { type Leased, leaseMethod } from './receive-leader.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls'>
@@ -19,13 +32,27 @@ type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls
 /** The pause before a node is asked again after it was unreachable or could not wait. */
 const retryMs = 200
 /** If no leader has answered, the request fails only after this time, so that a slow leader is not taken for none. */
-const patienceMs = 400
+const leaderGraceMs = 400
 /** A door adds at most this many bytes to each message of a reply, such as its ack subject. */
 const addedBytes = 192
 
-function handleReceive(context: Context, request: ApiRequest<'receive'>): void {
-  const untilMs = context.host.monotonicMs() + (request.body.waitMs ?? limits.plainWaitMs)
-  withPlainGroup(context, request, (group) => new Batch(context, request, group, untilMs).begin())
+function* handleReceive(context: Context, request: ApiRequest<'receive'>): ReplyTask<'receive'> {
+  const deadline = yield* deadlineIn(request.body.waitMs ?? limits.plainWaitMs)
+  const { group } = yield* plainGroup(context, request)
+  const batch = new Batch(context, request, group)
+  try {
+    yield* batch.collect(deadline)
+    yield* checkStillAllowed(context, request)
+    const sent = request.caller.closed ? [] : batch.messages.splice(0)
+    return { messages: sent.map(({ message }) => message) }
+  } finally {
+    giveBackAll(context, batch.messages)
+  }
+}
+
+function giveBackAll(context: Context, messages: Leased['messages']): void {
+  for (const { message } of messages)
+    giveBack(context, required(parseLease(message.lease), 'a node issues valid leases'))
 }
 
 /** Collects the messages for one `receive` request. */
@@ -34,191 +61,119 @@ class Batch {
   readonly #request: ApiRequest<'receive'>
   readonly #group: GroupRecord
   readonly #id: string
-  readonly #untilMs: number
-  readonly #failAtMs: number
-  readonly #messages: Leased['messages'][number][] = []
+  readonly messages: Leased['messages'][number][] = []
   /** The nodes whose answer is outstanding. */
   readonly #asked = new Set<string>()
   /** True once a leader has answered, so that running out of time means "no message" instead of "no leader". */
   #heard = false
-  #phase: 'gathering' | 'waiting' | 'over' = 'gathering'
-  /** The functions to call when the request is over. */
-  readonly #releases: (() => void)[] = []
+  /** True once the first round has found nothing. The first messages that arrive then complete the batch. */
+  #isWaiting = false
+  /** Fires when the batch takes no more messages. */
+  readonly #complete = new Signal()
 
-  constructor(
-    context: Context,
-    request: ApiRequest<'receive'>,
-    group: GroupRecord,
-    untilMs: number,
-  ) {
-    const { deadlineMs = Number.POSITIVE_INFINITY } = request
+  constructor(context: Context, request: ApiRequest<'receive'>, group: GroupRecord) {
     this.#context = context
+    this.#request = request
     this.#group = group
     this.#id = context.metadataLog.requestId()
-    this.#untilMs = Math.min(untilMs, deadlineMs)
-    this.#failAtMs = Math.min(context.host.monotonicMs() + patienceMs, deadlineMs)
-    const fail = (error: QuorateError): void => {
-      this.#end()
-      this.#giveBack(this.#messages.splice(0))
-      request.fail(error)
-    }
-    const guard: ApiRequest<'receive'>['guard'] = (callback) =>
-      request.guard((...args) => {
-        try {
-          callback(...args)
-        } catch (error) {
-          this.#end()
-          this.#giveBack(this.#messages.splice(0))
-          throw error
-        }
-      })
-    this.#request = { ...request, fail, guard }
   }
 
-  begin(): void {
-    const leaders = leadersOf(this.#context, this.#group)
-    const closed = (): void => this.#after(0, () => this.#finish())
-    this.#releases.push(this.#request.caller.whenClosed(closed))
-    this.#request.guard(() => this.#gather(leaders))()
+  *collect(deadline: Deadline): Task {
+    const { cluster, host, longPolls, peers } = this.#context
+    const complete = this.#complete
+    const grace = yield* deadlineIn(leaderGraceMs)
+    const releases = [this.#request.caller.whenClosed(() => host.after(0, () => complete.fire()))]
+    try {
+      for (const node of leadersOf(this.#context, this.#group)) {
+        yield* race(complete.wait(), sleep(silenceMs), this.#ask(node, 0))
+        if (complete.hasFired) return
+      }
+      if (this.messages.length > 0) return
+      if (deadline.leftMs() > 0) releases.push(longPolls.admit(cluster.nodeIds().length))
+      yield* this.#waitAtAll(deadline, grace)
+    } finally {
+      complete.fire()
+      for (const release of releases) release()
+      for (const node of [...this.#asked])
+        peers.call(node, endWaitMethod, { id: this.#id }, () => {})
+    }
   }
 
   get #roomRecords(): number {
-    return (this.#request.body.max ?? 1) - this.#messages.length
+    return (this.#request.body.max ?? 1) - this.messages.length
   }
 
   get #roomBytes(): number {
-    return this.#messages.reduce((room, { bytes }) => room - bytes, recordsBytesMax)
+    return this.messages.reduce((room, { bytes }) => room - bytes, recordsBytesMax)
   }
 
   /** The first message always counts as fitting, so that a door can fail one that is too large for its caller. */
   #fitsCaller(bytes: number): boolean {
     const { replyBytesMax } = this.#request.caller
-    if (replyBytesMax === undefined || this.#messages.length === 0) return true
+    if (replyBytesMax === undefined || this.messages.length === 0) return true
     const usedBytes = recordsBytesMax - this.#roomBytes
-    return usedBytes + bytes + (this.#messages.length + 1) * addedBytes <= replyBytesMax
+    return usedBytes + bytes + (this.messages.length + 1) * addedBytes <= replyBytesMax
   }
 
-  /** Asks the first of these nodes for what it has ready, and then the others while the batch has room. */
-  #gather([node, ...others]: readonly string[]): void {
-    if (this.#phase !== 'gathering') return
-    if (node === undefined) {
-      if (this.#messages.length > 0) this.#finish()
-      else this.#beginWaiting()
-      return
+  /** Keeps a wait open at every node that is up, until the batch is complete or the time is up. */
+  *#waitAtAll(deadline: Deadline, grace: Deadline): Task {
+    this.#isWaiting = true
+    while (!this.#complete.hasFired) {
+      checkExists(this.#context, this.#group.topicId)
+      const leftMs = deadline.leftMs() || (this.#heard ? 0 : Math.min(grace.leftMs(), silenceMs))
+      if (leftMs === 0 && this.#heard) return
+      if (leftMs === 0) throw new QuorateError('QUORATE_NO_LEADER', this.#request.topic)
+      for (const node of this.#context.cluster.nodeIds()) yield* spawn(this.#waitAt(node, deadline))
+      yield* within(Math.min(retryMs, leftMs), this.#complete.wait())
     }
-    let isPassed = false
-    const pass = (): void => {
-      if (isPassed) return
-      isPassed = true
-      this.#gather(others)
-    }
-    this.#after(silenceMs, pass)
-    this.#ask(node, 0, pass)
   }
 
-  #beginWaiting(): void {
-    const { cluster, longPolls } = this.#context
-    this.#phase = 'waiting'
-    if (this.#leftMs() > 0) this.#releases.push(longPolls.admit(cluster.nodeIds().length))
-    this.#tick()
-  }
-
-  #leftMs(): number {
-    return Math.ceil(this.#untilMs - this.#context.host.monotonicMs())
-  }
-
-  /** Ends the request if its time is up, and otherwise makes sure that it waits at every node that is up. */
-  #tick(): void {
-    if (this.#phase === 'over') return
+  *#waitAt(node: string, deadline: Deadline): Task {
     const { cluster, host } = this.#context
-    const leftMs = this.#leftMs()
-    const graceMs = this.#heard ? 0 : Math.ceil(this.#failAtMs - host.monotonicMs())
-    if (this.#context.metadata().topicById(this.#group.topicId) === undefined)
-      throw new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
-    if (leftMs <= 0 && graceMs <= 0) {
-      if (!this.#heard) throw new QuorateError('QUORATE_NO_LEADER', this.#request.topic)
-      this.#finish()
-      return
+    while (!this.#complete.hasFired && !this.#asked.has(node) && cluster.isUp(node)) {
+      const askedMs = host.monotonicMs()
+      // Each wait ends a little before the request does, so that its answer says in time whether the node leads.
+      const leftMs = deadline.leftMs() - (this.#heard ? 0 : silenceMs)
+      yield* this.#ask(node, Math.max(0, Math.min(leftMs, waitSliceMs)))
+      // A node that has answered at once is asked again only in the next round.
+      if (host.monotonicMs() - askedMs < retryMs || deadline.leftMs() === 0) return
     }
-    this.#after(Math.min(retryMs, leftMs > 0 ? leftMs : Math.min(graceMs, silenceMs)), () =>
-      this.#tick(),
-    )
-    for (const node of cluster.nodeIds()) this.#waitAt(node)
   }
 
-  #waitAt(node: string): void {
-    const { cluster, host } = this.#context
-    if (this.#phase !== 'waiting' || this.#asked.has(node) || !cluster.isUp(node)) return
-    const askedMs = host.monotonicMs()
-    // Each wait ends a little before the request does, so that its answer says in time whether the node leads.
-    const leftMs = this.#leftMs() - (this.#heard ? 0 : silenceMs)
-    this.#ask(node, Math.max(0, Math.min(leftMs, waitSliceMs)), () => {
-      // A node that has answered at once is asked again at the next tick.
-      if (host.monotonicMs() - askedMs >= retryMs && this.#leftMs() > 0) this.#waitAt(node)
-    })
-  }
-
-  #ask(node: string, waitMs: number, then: () => void): void {
-    const { topic, body, guard } = this.#request
-    const { cluster, peers } = this.#context
-    const asker = { id: this.#id, node: cluster.self, groupId: this.#group.id, topic }
+  *#ask(node: string, waitMs: number): Task {
+    const { topic, body } = this.#request
+    const asker = { id: this.#id, node: this.#context.cluster.self, groupId: this.#group.id, topic }
     const room = { max: this.#roomRecords, bytesMax: this.#roomBytes }
-    const answered = (outcome: CallResult<Leased>): void => {
+    const wanted = { ...asker, ...room, member: body.member, waitMs }
+    invariant(room.max > 0, 'a full batch asks for no more messages')
+    this.#asked.add(node)
+    try {
+      const outcome = yield* callPeer(this.#context, node, leaseMethod, wanted)
       this.#asked.delete(node)
       if ('value' in outcome) this.#add(outcome.value)
-      then()
+    } catch (error) {
+      if (this.#complete.hasFired) throw error
+      // `collect` may not be waiting for this call any more, but it must end, so that its messages are given back.
+      this.#complete.fire({ error })
     }
-    this.#asked.add(node)
-    peers.call(
-      node,
-      leaseMethod,
-      { ...asker, ...room, member: body.member, waitMs },
-      guard(answered),
-    )
   }
 
   #add({ messages, isIsolated, leads }: Leased): void {
     this.#heard ||= leads || messages.length > 0
-    if (this.#phase === 'over') {
-      this.#giveBack(messages)
+    if (this.#complete.hasFired) {
+      giveBackAll(this.#context, messages)
       return
     }
-    if (isIsolated) this.#giveBack(this.#messages.splice(0))
+    if (isIsolated) giveBackAll(this.#context, this.messages.splice(0))
     const extra = messages.filter((each) => {
       const fits =
         this.#roomRecords > 0 && each.bytes <= this.#roomBytes && this.#fitsCaller(each.bytes)
-      if (fits) this.#messages.push(each)
+      if (fits) this.messages.push(each)
       return !fits
     })
-    this.#giveBack(extra)
+    giveBackAll(this.#context, extra)
     const isFull = isIsolated || extra.length > 0 || this.#roomRecords === 0
-    if (isFull || (this.#phase === 'waiting' && messages.length > 0)) this.#finish()
-  }
-
-  #finish(): void {
-    if (this.#phase === 'over') return
-    const request = this.#request
-    this.#end()
-    ifStillAllowed(this.#context, request, () => {
-      if (request.caller.closed) this.#giveBack(this.#messages.splice(0))
-      request.respond({ messages: this.#messages.splice(0).map(({ message }) => message) })
-    })
-  }
-
-  #end(): void {
-    if (this.#phase === 'over') return
-    this.#phase = 'over'
-    for (const release of this.#releases) release()
-    for (const node of [...this.#asked])
-      this.#context.peers.call(node, endWaitMethod, { id: this.#id }, () => {})
-  }
-
-  #giveBack(messages: Leased['messages']): void {
-    for (const { message } of messages) giveBack(this.#context, parseLease(message.lease)!)
-  }
-
-  #after(delayMs: number, run: () => void): void {
-    this.#context.host.after(delayMs, this.#request.guard(run))
+    if (isFull || (this.#isWaiting && messages.length > 0)) this.#complete.fire()
   }
 }
 

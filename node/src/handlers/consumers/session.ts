@@ -15,7 +15,7 @@ import { mismatchesOf } from './disagreement.ts'
 
 type Context = Authorizing
 
-function handleSession(context: Context, request: ApiRequest<'session'>): void {
+function handleSession(context: Context, request: ApiRequest<'session'>): undefined {
   const asked = request.body
   const refused = asked.members.flatMap((member) => {
     const error = missingRight(context, request, member) ?? obstacleOf(context, member)
@@ -73,7 +73,7 @@ function obstacleOf(context: Context, member: SessionMember): QuorateError | und
   return new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH', detail)
 }
 
-function handleTake({ groups }: Context, request: ApiRequest<'take'>): void {
+function handleTake({ groups }: Context, request: ApiRequest<'take'>): undefined {
   const asked = request.body
   groups.sessions.get(asked.session).take(asked, request.caller, (payload) => {
     if (payload !== undefined) request.respond(payload)
@@ -81,7 +81,7 @@ function handleTake({ groups }: Context, request: ApiRequest<'take'>): void {
   })
 }
 
-function handleSettle({ groups }: Context, request: ApiRequest<'settle'>): void {
+function handleSettle({ groups }: Context, request: ApiRequest<'settle'>): undefined {
   const asked = request.body
   groups.sessions.get(asked.head.session).settle(asked, request.caller, request.respond)
 }

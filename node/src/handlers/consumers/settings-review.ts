@@ -2,11 +2,12 @@
 // filters: records that match only an old filter are parked instead of dropped, until `filterProtectionMs` after that
 // filter's last member has left. The check runs twice a second on the node that leads partition 0 of the topic.
 
+import { runTask } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { type GroupRecord, historyOf, setIdOfMember } from '../../metadata/group-record.ts'
 import { currentSet, type SetState, type SettingsSet } from '../../metadata/settings-history.ts'
 import type { Needs } from '../common/context.ts'
-import { adminDeadlineMs } from '../common/metadata.ts'
+import { inBackground } from '../common/peer-calls.ts'
 import { askAttendance, attendanceHere, RollCall } from './attendance.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
@@ -53,8 +54,8 @@ export class SettingsReview {
     const here = new RollCall(context, [attendanceHere(context, groupIds)])
     const due = records.filter((record) => this.#newStates(record, here) !== undefined)
     if (due.length === 0) return
-    this.#busyUntilMs = adminDeadlineMs(context, {})
-    askAttendance(context, due, (roll) => {
+    this.#busyUntilMs = context.host.monotonicMs() + limits.adminTimeoutMs
+    runTask(inBackground(context), askAttendance(context, due), (roll) => {
       const changes = due.flatMap((record) => {
         const states = this.#newStates(record, roll)
         return states === undefined ? [] : { record, states }
@@ -83,7 +84,8 @@ export class SettingsReview {
   #propose(changes: { readonly record: GroupRecord; readonly states: SetState[] }[]): void {
     const context = this.#context
     const change = changes.pop()
-    this.#busyUntilMs = change === undefined ? 0 : adminDeadlineMs(context, {})
+    this.#busyUntilMs =
+      change === undefined ? 0 : context.host.monotonicMs() + limits.adminTimeoutMs
     if (change === undefined) return
     const { name, topicId, revision } = change.record
     const review = {

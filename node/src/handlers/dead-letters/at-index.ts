@@ -5,12 +5,14 @@
 import { letterTopicName, QuorateError } from '@quorate/protocol'
 import { type Schema, type Shape, s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { Respond } from '../../api/request.ts'
+import type { CallResult } from '../../api/request.ts'
+import { deadlineIn, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from '../common/context.ts'
+import { callPeer } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'deadLetterIndexes'>
 
@@ -21,10 +23,10 @@ export const givenSchema: Schema<readonly Given[]> = s.list(
 
 export const indexRequestFields = {
   group: s.text,
-  /** How many dead letters each partition has moved to `$dlq.<group>`. `withIndex` waits for them to arrive. */
+  /** How many dead letters each partition has moved to `$dlq.<group>`. `awaitIndex` waits for them to arrive. */
   given: givenSchema,
   /**
-   * How many dead letters each partition has moved or is about to move. `withIndex` also waits for these to arrive,
+   * How many dead letters each partition has moved or is about to move. `awaitIndex` also waits for these to arrive,
    * unless the dead-letter queue is full.
    */
   promised: s.optionalOrUndefined(givenSchema),
@@ -40,49 +42,45 @@ export function givenBy(all: readonly LedGroup[], countOf: (led: LedGroup) => nu
 const waitMs = limits.peerQuestionTimeoutMs / 4
 const pollMs = 10
 
-export function callIndexLeader<Body extends IndexRequest, Answer>(
+export function* callIndexLeader<Body extends IndexRequest, Answer>(
   context: Context,
   method: PeerMethod<Body, Answer, never>,
   body: Body,
-  done: Respond<Answer>,
-): void {
+): Task<CallResult<Answer>> {
   const topic = letterTopicOf(context.metadata().state, body.group)
   const node = topic && context.cluster.leaders.get({ topicId: topic.id, partition: 0 })?.node
-  if (node === undefined || !context.cluster.isUp(node)) done({ error: noLeader(body.group) })
-  else context.peers.call(node, method, body, done)
+  if (node === undefined || !context.cluster.isUp(node)) return { error: noLeader(body.group) }
+  return yield* callPeer(context, node, method, body)
 }
 
 /**
- * Calls `then` with the group's dead-letter index, once it contains the dead letters that the partitions have moved
- * (`given`). Unless the queue is full, it also waits for those that they are about to move (`promised`). Calls `failed`
+ * Returns the group's dead-letter index, once it contains the dead letters that the partitions have moved
+ * (`given`). Unless the queue is full, it also waits for those that they are about to move (`promised`). It throws
  * if this node does not lead the dead-letter queue, or if the dead letters do not arrive in time.
  */
-export function withIndex(
+export function* awaitIndex(
   context: Context,
   { group, given, promised = [] }: IndexRequest,
-  failed: Respond<never>,
-  then: (index: DeadLetterIndex) => void,
-): void {
+): Task<DeadLetterIndex> {
   const index = context.deadLetterIndexes.ofGroup(group)
-  const askedMs = index?.leadership.host.logTimeMs() ?? 0
-  const untilMs = context.host.monotonicMs() + waitMs
+  if (index === undefined) throw noLeader(group)
+  const askedMs = index.leadership.host.logTimeMs()
+  const deadline = yield* deadlineIn(waitMs)
   const hasArrived = ([groupId, partition, count]: Given): boolean =>
-    index!.deadLetters.tallyOf(groupId, partition).arrived >= count
+    index.deadLetters.tallyOf(groupId, partition).arrived >= count
   const isWhole = (): boolean =>
     given.every(hasArrived) &&
-    (index!.isFull || promised.every(hasArrived)) &&
-    (given.length === 0 || !index!.lacksCopy(askedMs))
-  const poll = (): void => {
-    if (!index || index !== context.deadLetterIndexes.ofGroup(group))
-      failed({ error: noLeader(group) })
-    else if (isWhole()) then(index)
-    else if (context.host.monotonicMs() < untilMs) context.host.after(pollMs, poll)
-    else {
+    (index.isFull || promised.every(hasArrived)) &&
+    (given.length === 0 || !index.lacksCopy(askedMs))
+  while (!isWhole()) {
+    if (deadline.leftMs() === 0) {
       const detail = `dead letters are still being moved to ${letterTopicName(group)}`
-      failed({ error: new QuorateError('QUORATE_OVERLOADED', detail) })
+      throw new QuorateError('QUORATE_OVERLOADED', detail)
     }
+    yield* sleep(pollMs)
+    if (index !== context.deadLetterIndexes.ofGroup(group)) throw noLeader(group)
   }
-  poll()
+  return index
 }
 
 function noLeader(group: string): QuorateError {

@@ -5,13 +5,13 @@
 import { type GroupReset, QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, CallResult } from '../../api/request.ts'
+import { deadlineIn, resultOf, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { PartitionReset } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from '../common/context.ts'
-import { adminDeadlineMs } from '../common/metadata.ts'
-import { callIndexLeader, type Given, indexRequestFields, withIndex } from './at-index.ts'
+import { servedBy } from '../common/peer-calls.ts'
+import { awaitIndex, callIndexLeader, type Given, indexRequestFields } from './at-index.ts'
 import { lettersBetween } from './take.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'deadLetterIndexes'>
@@ -39,66 +39,57 @@ export const forgetMethod: PeerMethod<ValueOf<typeof forgetSchema>, Forgotten, C
   name: 'group-letters-forget',
   request: forgetSchema,
   reply: forgottenSchema,
-  serve: (context, forget, done) =>
-    withIndex(context, forget, done, (index) => {
-      const { given, targets, from, dryRun } = forget
-      const [all, next] = lettersBetween(index, from, Number.POSITIVE_INFINITY)
-      const byPartition = groupBy(all, ({ originPartition }) => originPartition)
-      const meant = given.map(([groupId, partition, count]) => {
-        const letters = byPartition.get(partition) ?? []
-        return letters.filter((letter) => letter.groupId === groupId && letter.serial < count)
-      })
-      const below = meant.map((letters, at) => {
-        return letters.filter(({ originOffset }) => originOffset < targets[at]!)
-      })
-      const answer = { value: { skipped: below.map(({ length }) => length), next } }
-      const skipped = new Set(below.flat().map(({ offset }) => offset))
-      if (dryRun) done(answer)
-      else
-        index.take(
-          'discard',
-          meant.flat(),
-          (taken) => done('error' in taken ? taken : answer),
-          ({ offset }) => (skipped.has(offset) ? 'skipped' : undefined),
-        )
-    }),
+  serve: servedBy(function* (context, forget) {
+    const index = yield* awaitIndex(context, forget)
+    const { given, targets, from, dryRun } = forget
+    const [all, next] = lettersBetween(index, from, Number.POSITIVE_INFINITY)
+    const byPartition = groupBy(all, ({ originPartition }) => originPartition)
+    const meant = given.map(([groupId, partition, count]) => {
+      const letters = byPartition.get(partition) ?? []
+      return letters.filter((letter) => letter.groupId === groupId && letter.serial < count)
+    })
+    const below = meant.map((letters, at) => {
+      return letters.filter(({ originOffset }) => originOffset < targets[at]!)
+    })
+    const skipped = new Set(below.flat().map(({ offset }) => offset))
+    if (!dryRun) {
+      yield* resultOf((resume) =>
+        index.take('discard', meant.flat(), resume, ({ offset }) =>
+          skipped.has(offset) ? 'skipped' : undefined,
+        ),
+      )
+    }
+    return { skipped: below.map(({ length }) => length), next }
+  }),
 }
 
-/**
- * Discards the dead letters step by step, and calls `done`. On an error, it fails the request and does not call `done`.
- */
-export function forgetDeadLetters(
+/** Discards the dead letters step by step. Returns the resets with those that the group will not receive again added. */
+export function* forgetDeadLetters(
   context: Context,
-  request: AnyRequest,
   { id, name: group }: GroupRecord,
   resets: readonly PartitionReset[],
   dryRun: boolean,
-  done: (reset: GroupReset) => void,
-): void {
+): Task<GroupReset> {
   const given = resets.map(({ partition, moved = 0 }): Given => [id, partition, moved])
   const partitions = resets.map(({ moved: _moved, ...reset }) => reset)
   const wanted = { group, given, targets: resets.map(({ to }) => to), dryRun }
-  const step = (
-    from: number,
-    untilMs = context.host.monotonicMs() + limits.groupStartWaitMs,
-  ): void => {
-    const answered = (outcome: CallResult<Forgotten>): void => {
-      if ('value' in outcome) {
-        const { skipped, next } = outcome.value
-        for (const [at, count] of skipped.entries()) partitions[at]!.skipped += count
-        if (next === undefined) done({ partitions })
-        else context.host.after(0, () => step(next))
-        return
-      }
-      const leftMs =
-        Math.min(untilMs, adminDeadlineMs(context, request)) - context.host.monotonicMs()
-      if (leftMs <= retryMs || !outcome.error.retriable) throw failure(outcome.error, dryRun)
-      context.host.after(retryMs, () => step(from, untilMs))
+  function* step(from: number): Task<Forgotten> {
+    const deadline = yield* deadlineIn(limits.groupStartWaitMs)
+    for (;;) {
+      const outcome = yield* callIndexLeader(context, forgetMethod, { ...wanted, from })
+      if ('value' in outcome) return outcome.value
+      const { error } = outcome
+      if (!error.retriable || !(yield* deadline.backOff(retryMs))) throw failure(error, dryRun)
     }
-    callIndexLeader(context, forgetMethod, { ...wanted, from }, request.guard(answered))
   }
-  if (given.every(([, , count]) => count === 0)) done({ partitions })
-  else step(0)
+  if (given.every(([, , count]) => count === 0)) return { partitions }
+  for (let from = 0; ; ) {
+    const { skipped, next } = yield* step(from)
+    for (const [at, count] of skipped.entries()) partitions[at]!.skipped += count
+    if (next === undefined) return { partitions }
+    from = next
+    yield* sleep(0)
+  }
 }
 
 function failure({ code, detail = 'dead letters' }: QuorateError, dryRun: boolean): QuorateError {

@@ -12,28 +12,30 @@ import {
   type LetterCopy,
   type ListedDeadLetter,
   messageIdOf,
-  type QuorateError,
 } from '@quorate/protocol'
 import { deadLetter, type Shape, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { ApiRequest, CallResult, Respond } from '../../api/request.ts'
+import type { ApiRequest, Respond } from '../../api/request.ts'
+import { deadlineIn, sleep, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
+import { required } from '../../observe/invariants.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import type { FailedRecord, LedGroup } from '../../partition/delivery/local-groups.ts'
 import { boundedRecord, shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
 import { BatchReader } from '../../partition/leader/log-reads.ts'
 import { deadLettersOf, type IndexedDeadLetter } from '../../partition/parts/dead-letter-rows.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { atTopic, withGroup } from '../common/group-lookup.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
 import {
+  awaitIndex,
   callIndexLeader,
   givenBy,
   givenSchema,
   type IndexRequest,
   indexRequestFields,
-  withIndex,
 } from './at-index.ts'
 import {
   checkCovered,
@@ -91,7 +93,7 @@ interface ReadLetter extends Omit<LetterCopy, 'groupId' | 'homeId' | 'resets' | 
 
 interface Candidate {
   readonly rank: Rank
-  read(done: (error?: QuorateError, letter?: ReadLetter) => void): void
+  read(done: Respond<ReadLetter>): void
 }
 
 /**
@@ -114,13 +116,7 @@ const recordBytesMax = limits.pageBytesMax / 8
  * Finds the newest dead letters in `piles` that match the search, and reads their records. It yields to the event
  * loop after every `readsInOneTurn` reads.
  */
-function searchPiles(
-  context: Context,
-  search: Search,
-  piles: Pile[],
-  readsInOneTurn: number,
-  done: Respond<Found>,
-): void {
+function* searchPiles(search: Search, piles: Pile[], readsInOneTurn: number): Task<Found> {
   const { after } = search
   /**
    * The newest candidates so far. It holds one more than `readsMax`, so that the search knows whether any are left
@@ -135,51 +131,40 @@ function searchPiles(
     kept.splice(readsMax + 1)
     return seen + kept.length
   }
-  const goOn = (): void => {
+  for (;;) {
     for (let ranked = 0; ranked < rankedInOneTurn && piles.length > 0; )
       ranked += rankIn(piles.pop()!)
-    if (piles.length === 0) readLetters(context, search, kept, readsInOneTurn, done)
-    else context.host.after(0, goOn)
+    if (piles.length === 0) return yield* readLetters(search, kept, readsInOneTurn)
+    yield* sleep(0)
   }
-  goOn()
 }
 
-function readLetters(
-  context: Context,
+function* readLetters(
   search: Search,
   candidates: readonly Candidate[],
   readsInOneTurn: number,
-  done: Respond<Found>,
-): void {
+): Task<Found> {
   const test = contentTest(search)
-  const untilMs = context.host.monotonicMs() + searchMs
+  const deadline = yield* deadlineIn(searchMs)
   const letters: Found['letters'][number][] = []
   let bytes = 0
-  const readOn = (index: number): void => {
-    const candidate = candidates[index]
+  for (const [index, { rank, read }] of candidates.entries()) {
+    const outcome = yield* waitFor(read)
+    if ('error' in outcome) {
+      // An offset is out of range if retention has deleted the record meanwhile, which is not an error.
+      if (outcome.error.code !== 'QUORATE_OFFSET_OUT_OF_RANGE') throw outcome.error
+    } else if (test?.(outcome.value) !== false) {
+      letters.push({ rank, letter: listed(outcome.value) })
+      bytes += jsonBytes(letters.at(-1))
+    }
+    const reads = index + 1
+    if (reads % readsInOneTurn === 0) yield* sleep(0)
     // Stop at half a page, because the last dead letter may be large and the reply also lists the node's partitions.
     const isFull = letters.length >= search.limit || bytes >= limits.pageBytesMax / 2
-    const isEnough =
-      index > 0 && (isFull || index >= readsMax || context.host.monotonicMs() >= untilMs)
-    if (candidate === undefined || isEnough) {
-      done({ value: { letters, until: candidate && candidates[index - 1]!.rank } })
-      return
-    }
-    candidate.read((error, letter) => {
-      // An offset is out of range if retention has deleted the record meanwhile, which is not an error.
-      if (error !== undefined && error.code !== 'QUORATE_OFFSET_OUT_OF_RANGE') {
-        done({ error })
-        return
-      }
-      if (error === undefined && test?.(letter!) !== false) {
-        letters.push({ rank: candidate.rank, letter: listed(letter!) })
-        bytes += jsonBytes(letters.at(-1))
-      }
-      if ((index + 1) % readsInOneTurn === 0) context.host.after(0, () => readOn(index + 1))
-      else readOn(index + 1)
-    })
+    const isEnough = isFull || reads >= readsMax || deadline.leftMs() === 0
+    if (isEnough && reads < candidates.length) return { letters, until: rank }
   }
-  readOn(0)
+  return { letters }
 }
 
 function listed(read: ReadLetter): ListedDeadLetter {
@@ -214,7 +199,7 @@ const cursorSearchMethod: PeerMethod<Search, FoundInCursors, Context> = {
   name: 'group-dead-letters',
   request: s.inline(searchFields),
   reply: foundInCursorsSchema,
-  serve: (context, search, done) => {
+  serve: servedBy(function* (context, search) {
     const ledByGroup = search.groupIds.map((groupId) => context.groups.ledOf(groupId))
     const led = ledByGroup.map((all) => all.map(({ partition }) => partition))
     const test = originTest(context, search)
@@ -222,22 +207,20 @@ const cursorSearchMethod: PeerMethod<Search, FoundInCursors, Context> = {
       const topic = topicOf(context, each.group.id)
       return topic === undefined ? [] : pileOfCursor(each, topic, test, search.error ?? '')
     })
-    searchPiles(context, search, piles, readsInOneTurn.ofRecords, (outcome) => {
-      const given = givenBy(ledByGroup.flat(), ({ moved }) => moved)
-      done('error' in outcome ? outcome : { value: { ...outcome.value, led, given } })
-    })
-  },
+    const found = yield* searchPiles(search, piles, readsInOneTurn.ofRecords)
+    return { ...found, led, given: givenBy(ledByGroup.flat(), ({ moved }) => moved) }
+  }),
 }
 
 const indexSearchMethod: PeerMethod<Search & IndexRequest, Found, Context> = {
   name: 'group-letters-search',
   request: s.inline({ ...searchFields, ...indexRequestFields }),
   reply: s.inline(foundFields),
-  serve: (context, search, done) =>
-    withIndex(context, search, done, (index) => {
-      const piles = pilesOfIndex(index, search.group, originTest(context, search))
-      searchPiles(context, search, piles, readsInOneTurn.ofCopies, done)
-    }),
+  serve: servedBy(function* (context, search) {
+    const index = yield* awaitIndex(context, search)
+    const piles = pilesOfIndex(index, search.group, originTest(context, search))
+    return yield* searchPiles(search, piles, readsInOneTurn.ofCopies)
+  }),
 }
 
 function pileOfCursor(led: LedGroup, topic: string, test: OriginTest, text: string): Pile {
@@ -249,7 +232,8 @@ function pileOfCursor(led: LedGroup, topic: string, test: OriginTest, text: stri
       rank: [timestampMs, group.id, partition, offset],
       read: (done) =>
         led.read(offset, (error, record = bare) => {
-          done(error, { ...failed, group: group.name, topic, partition, record })
+          const value = { ...failed, group: group.name, topic, partition, record }
+          done(error ? { error } : { value })
         }),
     }
   }
@@ -269,10 +253,11 @@ function pilesOfIndex(index: DeadLetterIndex, group: string, test: OriginTest): 
     rank: [letter.failedMs, letter.groupId, letter.originPartition, letter.originOffset],
     read: (done) =>
       reader.at(letter.offset, (error, batch) => {
-        const copy = batch && decodeLetterCopy(boundedRecord(batch.records!, letter.offset))
-        const value = letter.isDecodable ? (copy?.record.value ?? null) : null
-        const copyOffset = letter.offset
-        done(error, copy && { ...copy, group, record: { ...copy.record, value }, copyOffset })
+        if (error !== undefined) return done({ error })
+        const records = required(batch?.records, 'the nodes write only decodable dead letters')
+        const copy = decodeLetterCopy(boundedRecord(records, letter.offset))
+        const record = { ...copy.record, value: letter.isDecodable ? copy.record.value : null }
+        done({ value: { ...copy, group, record, copyOffset: letter.offset } })
       }),
   })
   const pages = index.deadLetters.pages().sort((one, other) => one.newestMs - other.newestMs)
@@ -284,25 +269,22 @@ function pilesOfIndex(index: DeadLetterIndex, group: string, test: OriginTest): 
   })
 }
 
-function handleDeadLetters(context: Context, request: ApiRequest<'dlq-list'>): void {
+function* handleDeadLetters(
+  context: Context,
+  request: ApiRequest<'dlq-list'>,
+): ReplyTask<'dlq-list'> {
   const { topic, ...filter } = { limit: 100, ...request.body }
   const after = pageStart(request.body, rankLength)
   const group = request.group
-  withGroup(context, request, (all) => {
-    const groups = topic === undefined ? all : [atTopic(context, request, all, topic)]
-    const search = { ...filter, after, groupIds: groups.map(({ record }) => record.id) }
-    const answered = (answers: FoundInCursors[], failures: QuorateError[]): void => {
-      checkCovered(context, request, groups, answers, failures)
-      const given = answers.flatMap((answer) => answer.given ?? [])
-      const found = request.guard((moved: CallResult<Found>) => {
-        if ('error' in moved) throw moved.error
-        request.respond(pageOf([...answers, moved.value], filter.limit))
-      })
-      if (given.length === 0) found({ value: { letters: [] } })
-      else callIndexLeader(context, indexSearchMethod, { ...search, group, given }, found)
-    }
-    context.peers.callAll(cursorSearchMethod, search, request.guard(answered))
-  })
+  const all = yield* findGroup(context, request)
+  const groups = topic === undefined ? all : [atTopic(context, request, all, topic)]
+  const search = { ...filter, after, groupIds: groups.map(({ record }) => record.id) }
+  const { answers, failures } = yield* callAll(context, cursorSearchMethod, search)
+  checkCovered(context, request, groups, answers, failures)
+  const given = answers.flatMap((answer) => answer.given ?? [])
+  if (given.length === 0) return pageOf(answers, filter.limit)
+  const moved = yield* callIndexLeader(context, indexSearchMethod, { ...search, group, given })
+  return pageOf([...answers, unwrap(moved)], filter.limit)
 }
 
 function pageOf(answers: readonly Found[], limit: number): DeadLettersReply {

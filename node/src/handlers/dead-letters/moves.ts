@@ -3,10 +3,10 @@
 // that group make no new proposal.
 
 import { QuorateError } from '@quorate/protocol'
+import { limits } from '../../limits/limits.ts'
 import type { MetadataRequest } from '../../metadata/metadata-request.ts'
 import type { MoveDependencies } from '../../partition/dead-letters/mover.ts'
 import type { Needs } from '../common/context.ts'
-import { adminDeadlineMs } from '../common/metadata.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadataLog' | 'held'>
 
@@ -28,7 +28,8 @@ export function moveDependencies(context: () => Context): MoveDependencies {
     if (done !== undefined) waiting.push(done)
     if (known !== undefined) return
     underWay.set(key, waiting)
-    context().metadataLog.propose(request, adminDeadlineMs(context(), {}), (outcome) => {
+    const deadlineMs = context().host.monotonicMs() + limits.adminTimeoutMs
+    context().metadataLog.propose(request, deadlineMs, (outcome) => {
       const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
       underWay.delete(key)
       for (const each of waiting) each(error && new QuorateError(error.code, error.detail))

@@ -5,10 +5,11 @@
 // dead letters. A replayed record that fails again is stored after the end offset, so the same operation does not
 // replay it twice.
 
-import { type DeadLettersTaken, decodeLetterCopy, QuorateError } from '@quorate/protocol'
+import { decodeLetterCopy, QuorateError } from '@quorate/protocol'
 import { compactRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { ApiRequest, CallResult, Respond } from '../../api/request.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { deadlineIn, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import { BatchReader, type ReadyBatch } from '../../partition/leader/log-reads.ts'
@@ -17,10 +18,17 @@ import {
   type IndexedDeadLetter,
   pageNumberOf,
 } from '../../partition/parts/dead-letter-rows.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { pageStart } from '../common/page.ts'
-import { callIndexLeader, givenBy, givenSchema, indexRequestFields, withIndex } from './at-index.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
+import {
+  awaitIndex,
+  callIndexLeader,
+  givenBy,
+  givenSchema,
+  indexRequestFields,
+} from './at-index.ts'
 import { checkCovered, contentTest, type Filter, filterFields, originTest } from './filter.ts'
 
 type Context = Needs<
@@ -62,18 +70,7 @@ const sweepMethod: PeerMethod<Sweep, Swept, Context> = {
   name: 'group-letters-sweep',
   request: sweepSchema,
   reply: sweptSchema,
-  serve: (context, sweep, done) =>
-    withIndex(context, sweep, done, (index) => {
-      const { host, machine } = index.leadership
-      const { topicId } = host.shard
-      const { place } = sweep
-      if (place === undefined) done({ value: { count: 0, next: [topicId, 0, machine.nextOffset] } })
-      else if (place[0] === topicId) step(context, index, sweep, place, done)
-      else
-        done({
-          error: new QuorateError('QUORATE_UNKNOWN_GROUP', 'it was removed during the operation'),
-        })
-    }),
+  serve: servedBy(step),
 }
 
 /**
@@ -94,64 +91,52 @@ export function lettersBetween(
   return [letters]
 }
 
-function step(
-  context: Context,
-  index: DeadLetterIndex,
-  sweep: Sweep,
-  [topicId, from, end]: SweepPosition,
-  done: Respond<Swept>,
-): void {
+function* step(context: Context, sweep: Sweep): Task<Swept> {
+  const index = yield* awaitIndex(context, sweep)
+  const { host, machine } = index.leadership
+  const { topicId } = host.shard
+  if (sweep.place === undefined) return { count: 0, next: [topicId, 0, machine.nextOffset] }
+  const [sweptId, from, end] = sweep.place
+  if (sweptId !== topicId)
+    throw new QuorateError('QUORATE_UNKNOWN_GROUP', 'it was removed during the operation')
   const [all, rest] = lettersBetween(index, from, end)
   const isMeant = originTest(context, sweep)
   const meant = all
     .filter(({ isDecodable }) => isDecodable || sweep.kind === 'discard')
     .filter((each) => isMeant(each.groupId, each.originPartition, each.originOffset))
-  byContent(context, index, sweep, meant, (error, chosen, unread = rest) => {
-    const next = unread === undefined ? undefined : ([topicId, unread, end] as const)
-    const taken: Respond<number> = (outcome) =>
-      done('error' in outcome ? outcome : { value: { count: outcome.value, next } })
-    if (error !== undefined) done({ error })
-    else if (sweep.dryRun) taken({ value: chosen.length })
-    else index.take(sweep.kind, chosen, taken)
-  })
+  const { chosen, unread = rest } = yield* byContent(index, sweep, meant)
+  const count = sweep.dryRun
+    ? chosen.length
+    : yield* resultOf<number>((resume) => index.take(sweep.kind, chosen, resume))
+  return { count, next: unread === undefined ? undefined : [topicId, unread, end] }
 }
 
 /**
  * Reads the dead letters and selects those that match the filter's key and error. If time runs out, `unread` is the
  * offset of the first one that was not read.
  */
-function byContent(
-  context: Context,
+function* byContent(
   index: DeadLetterIndex,
   filter: Filter,
   letters: readonly IndexedDeadLetter[],
-  done: (
-    error: QuorateError | undefined,
-    chosen: readonly IndexedDeadLetter[],
-    unread?: number,
-  ) => void,
-): void {
+): Task<{ chosen: readonly IndexedDeadLetter[]; unread?: number | undefined }> {
   const test = contentTest(filter)
-  if (test === undefined) {
-    done(undefined, letters)
-    return
-  }
-  const untilMs = context.host.monotonicMs() + readMs
+  if (test === undefined) return { chosen: letters }
+  const deadline = yield* deadlineIn(readMs)
   const chosen: IndexedDeadLetter[] = []
   let read = 0
   const judge = (letter: IndexedDeadLetter, { records }: ReadyBatch): boolean => {
     if (test(decodeLetterCopy(compactRecord(records!, letter.offset)))) chosen.push(letter)
     read += 1
-    return context.host.monotonicMs() < untilMs
+    return deadline.leftMs() > 0
   }
-  new BatchReader(index.leadership).each(letters, judge, (error) => {
-    // Retention may have deleted a record meanwhile. That is not an error, and the next step will not find it.
-    const isTaken = error?.code === 'QUORATE_OFFSET_OUT_OF_RANGE'
-    done(isTaken ? undefined : error, chosen, letters[read]?.offset)
-  })
+  const error = yield* waitFor<QuorateError | undefined>((resume) =>
+    new BatchReader(index.leadership).each(letters, judge, resume),
+  )
+  // Retention may have deleted a record meanwhile. That is not an error, and the next step will not find it.
+  if (error !== undefined && error.code !== 'QUORATE_OFFSET_OUT_OF_RANGE') throw error
+  return { chosen, unread: letters[read]?.offset }
 }
-
-type TakeRequest = ApiRequest<'dlq-replay' | 'dlq-delete'>
 
 const countedSchema = s.inline({
   led: s.list(s.list(s.integer)),
@@ -173,44 +158,27 @@ const givenMethod: PeerMethod<{ readonly groupIds: readonly number[] }, Counted,
   },
 }
 
-function handleLettersTake(context: Context, request: TakeRequest, kind: Sweep['kind']): void {
+function* handleLettersTake(
+  context: Context,
+  request: ApiRequest<'dlq-replay' | 'dlq-delete'>,
+  kind: Sweep['kind'],
+): ReplyTask<'dlq-replay' | 'dlq-delete'> {
   const { topic, dryRun = false, after: _, ...filter } = request.body
   const place = pageStart(request.body, 3) as SweepPosition | undefined
   const group = request.group
-  withGroup(context, request, (all) => {
-    const groups = topic === undefined ? all : [atTopic(context, request, all, topic)]
-    const groupIds = groups.map(({ record }) => record.id)
-    const sweep = { ...filter, kind, dryRun, place, group, groupIds, given: [] }
-    if (place === undefined) begin(context, request, groups, sweep)
-    else goOn(context, request, sweep)
-  })
-}
-
-function begin(
-  context: Context,
-  request: TakeRequest,
-  groups: readonly GroupAtTopic[],
-  sweep: Sweep,
-): void {
-  const answered = (answers: Counted[], failures: QuorateError[]): void => {
+  const all = yield* findGroup(context, request)
+  const groups = topic === undefined ? all : [atTopic(context, request, all, topic)]
+  const groupIds = groups.map(({ record }) => record.id)
+  let sweep: Sweep = { ...filter, kind, dryRun, place, group, groupIds, given: [] }
+  if (place === undefined) {
+    const { answers, failures } = yield* callAll(context, givenMethod, { groupIds })
     checkCovered(context, request, groups, answers, failures)
-    const given = answers.flatMap((answer) => answer.given)
     const promised = answers.flatMap((answer) => answer.promised)
-    if (promised.length === 0) request.respond({ count: 0 })
-    else goOn(context, request, { ...sweep, given, promised })
+    if (promised.length === 0) return { count: 0 }
+    sweep = { ...sweep, given: answers.flatMap((answer) => answer.given), promised }
   }
-  const { groupIds } = sweep
-  context.peers.callAll(givenMethod, { groupIds }, request.guard(answered))
-}
-
-function goOn(context: Context, request: TakeRequest, sweep: Sweep): void {
-  const swept = (outcome: CallResult<Swept>): void => {
-    if ('error' in outcome) throw outcome.error
-    const { count, next } = outcome.value
-    const reply: DeadLettersTaken = { count, ...(next && { next: next.join('-') }) }
-    request.respond(reply)
-  }
-  callIndexLeader(context, sweepMethod, sweep, request.guard(swept))
+  const { count, next } = unwrap(yield* callIndexLeader(context, sweepMethod, sweep))
+  return { count, ...(next && { next: next.join('-') }) }
 }
 
 export const deadLetterTakeModule = handlerModule(

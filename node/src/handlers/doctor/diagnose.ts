@@ -13,9 +13,10 @@ import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { isMajorityUp } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { isMajorityUp, trySynchronize } from '../common/metadata.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 import { seesAll, seesGroup, seesTopic, shownRefusal } from '../common/visibility.ts'
 import { shownMember } from '../groups/members.ts'
 import { type DiagnosisContext, type Facts, factsOf } from './facts.ts'
@@ -38,23 +39,19 @@ const synchronizeMs = 300
 /** The maximum total number of partitions that one page of diagnoses may cover. */
 const pagePartitionsMax = 2 * limits.partitionsPerTopicMax
 
-function handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): void {
+function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): ReplyTask<'diagnose'> {
   const body = request.body
   const after = pageStart(body, 2) ?? [0, 0]
 
-  const goOn = (read: CallResult<number>): void => {
-    const left = subjectsOf(context, request, read).filter(
-      (each) => compareRanks(rankOf(each), after) > 0,
-    )
-    const asked = firstWithin(left, pagePartitionsMax, ({ topic }) => topic.partitions.length)
-    const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
-    const answered = (answers: readonly NodeFacts[], failures: readonly unknown[]): void => {
-      request.respond(replyOf(context, request, left, answers, roundOf(context, failures.length)))
-    }
-    if (asked.length === 0) request.respond({ diagnoses: [] })
-    else context.peers.callAll(factsMethod, { subjects }, request.guard(answered))
-  }
-  context.metadataLog.synchronize(context.host.monotonicMs() + synchronizeMs, request.guard(goOn))
+  const read = yield* trySynchronize(context, context.host.monotonicMs() + synchronizeMs)
+  const left = subjectsOf(context, request, read).filter(
+    (each) => compareRanks(rankOf(each), after) > 0,
+  )
+  const asked = firstWithin(left, pagePartitionsMax, ({ topic }) => topic.partitions.length)
+  const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
+  if (asked.length === 0) return { diagnoses: [] }
+  const { answers, failures } = yield* callAll(context, factsMethod, { subjects })
+  return replyOf(context, request, left, answers, roundOf(context, failures.length))
 }
 
 function roundOf(context: Context, unanswered: number): DiagnosisContext {

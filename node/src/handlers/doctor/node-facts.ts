@@ -9,7 +9,9 @@ import {
 } from '@quorate/protocol'
 import { delayedId, groupBy, memberDescription, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
+import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { LeaderContext } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
@@ -17,8 +19,9 @@ import { holds } from '../../partition/parts/holds.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
-import { lanesOf } from '../common/group-lookup.ts'
+import { lanesOf, readRecord } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
+import { servedBy } from '../common/peer-calls.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
 import { stuckAfterMs, thresholds } from './thresholds.ts'
@@ -74,40 +77,33 @@ export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts
   name: 'doctor-facts',
   request: s.inline({ subjects: s.list(subjectSchema) }),
   reply: answerSchema,
-  serve: (context, { subjects }, done) => {
+  serve: servedBy(function* (context, { subjects }) {
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
-    readStates(context, lanes.flat(), true, (states) => {
-      const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
-      const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
-      const nowMs = context.host.monotonicMs()
-      const topicIds = [...new Set(subjects.map(({ topicId }) => topicId))]
-      const topics = new Map(
-        topicIds.map((id) => {
-          const own = byTopic.get(id) ?? []
-          return [id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) }]
-        }),
-      )
-      const pooledRates = new Map<string, number>()
-      const facts = subjects.map(({ topicId, groupId = 0 }, at) => ({
-        ...topics.get(topicId)!,
-        ...ofGroup(context, { topicId, groupId }, lanes[at]!, states),
-        pooledRate: pooledRateOf(context, groupId, pooledRates),
-        letters: lettersOf(context, groupId),
-      }))
-      const hot = facts.flatMap(({ summary }, at) =>
-        summary.hot.map((key) => ({ key, lanes: lanes[at]! })),
-      )
-      fewAtOnce(context, hot, nameKey, limits.peerQuestionTimeoutMs / 4, () =>
-        done({
-          value: {
-            node: context.cluster.self,
-            diskMs: context.health.diskMs(),
-            facts: firstWithin(facts),
-          },
-        }),
-      )
-    })
-  },
+    const states = yield* readStates(lanes.flat(), true)
+    const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
+    const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
+    const nowMs = context.host.monotonicMs()
+    const topicIds = [...new Set(subjects.map(({ topicId }) => topicId))]
+    const topics = new Map(
+      topicIds.map((id) => {
+        const own = byTopic.get(id) ?? []
+        return [id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) }]
+      }),
+    )
+    const pooledRates = new Map<string, number>()
+    const facts = subjects.map(({ topicId, groupId = 0 }, at) => ({
+      ...topics.get(topicId)!,
+      ...ofGroup(context, { topicId, groupId }, lanes[at]!, states),
+      pooledRate: pooledRateOf(context, groupId, pooledRates),
+      letters: lettersOf(context, groupId),
+    }))
+    const reads = facts.flatMap(({ summary }, at) =>
+      summary.hot.map((key) => nameKey(key, lanes[at]!)),
+    )
+    yield* fewAtOnce(reads, limits.peerQuestionTimeoutMs / 4)
+    const diskMs = context.health.diskMs()
+    return { node: context.cluster.self, diskMs, facts: firstWithin(facts) }
+  }),
 }
 
 function ofTopic(
@@ -228,14 +224,9 @@ function summaryHere(led: LedGroup, state: GroupPartition, stuckMs: number): Sum
   )
 }
 
-function nameKey(
-  { key, lanes }: { readonly key: Summary['hot'][number]; readonly lanes: readonly LedGroup[] },
-  ended: () => void,
-): void {
-  const led = lanes.find(({ partition }) => partition === key.partition)!
-  led.read(key.offset, (_error, record) => {
-    const isWhole = (record?.key?.byteLength ?? 0) <= 256
-    Object.assign(key, { key: isWhole ? shortKey(record?.key ?? null).key : undefined })
-    ended()
-  })
+function* nameKey(key: Summary['hot'][number], lanes: readonly LedGroup[]): Task {
+  const led = lanes.find(({ partition }) => partition === key.partition)
+  const record = yield* readRecord(required(led, 'a hot key is in a led partition'), key.offset)
+  const isWhole = (record?.key?.byteLength ?? 0) <= 256
+  Object.assign(key, { key: isWhole ? shortKey(record?.key ?? null).key : undefined })
 }

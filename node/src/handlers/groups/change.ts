@@ -6,10 +6,12 @@ import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
+import type { Task } from '../../api/task.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { findGroup, type GroupAtTopic } from '../common/group-lookup.ts'
 import { catchUpMethod, commitChange, type MetadataProposal } from '../common/metadata.ts'
 import { firstWithin, some } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 import { boundedMember } from './states.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
@@ -29,79 +31,65 @@ const processesMethod: PeerMethod<
   },
 }
 
-function handleGroupPause(
+function* handleGroupPause(
   context: Context,
   request: ApiRequest<'group-pause' | 'group-resume'>,
   paused: boolean,
-): void {
+): ReplyTask<'group-pause' | 'group-resume'> {
   const name = request.group
-  withGroup(context, request, () => {
-    const command = { kind: 'pause-group', name, paused } as const
-    changeGroup(context, request, command, () => request.respond({ group: name }))
-  })
+  yield* findGroup(context, request)
+  const isConfirmed = yield* changeGroup(context, { kind: 'pause-group', name, paused })
+  if (isConfirmed || !paused) return { group: name }
+  const detail = `${name} is paused, but a node has not confirmed it and may still deliver records`
+  throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'applied' })
 }
 
-function handleGroupDelete(context: Context, request: ApiRequest<'group-delete'>): void {
-  const name = request.group
-  withGroup(context, request, (found) => {
-    withoutMembers(context, request, found, () => {
-      const command = { kind: 'remove-group', name } as const
-      changeGroup(context, request, command, () => request.respond({ group: name }))
-    })
-  })
+function* handleGroupDelete(
+  context: Context,
+  request: ApiRequest<'group-delete'>,
+): ReplyTask<'group-delete'> {
+  yield* checkNoMembers(context, request, yield* findGroup(context, request))
+  yield* changeGroup(context, { kind: 'remove-group', name: request.group })
+  return { group: request.group }
 }
 
 /**
- * Calls `then` if the group has no members. Fails with QUORATE_GROUP_IN_USE if it has some, and with QUORATE_TIMEOUT if
- * the nodes that could tell do not answer. A member may still join just after the check. That member is then refused
- * when it opens or renews its session.
+ * Throws QUORATE_GROUP_IN_USE if the group has members, and QUORATE_TIMEOUT if the nodes that could tell do not answer.
+ * A member may still join just after the check. That member is then refused when it opens or renews its session.
  */
-export function withoutMembers(
+export function* checkNoMembers(
   context: Context,
   request: AnyRequest,
   found: readonly GroupAtTopic[],
-  then: () => void,
-): void {
-  const answered = (answers: (readonly string[])[], [failure]: QuorateError[]): void => {
-    const processes = [...new Set(answers.flat())].sort().map((name) => JSON.stringify(name))
-    if (processes.length > 0) {
-      throw new QuorateError(
-        'QUORATE_GROUP_IN_USE',
-        `${request.group} is in use by ${some(processes)}`,
-      )
-    }
-    // Members have sessions with the nodes that have a replica of their topic. If none of those nodes is up, there
-    // is no way to know whether the group has members.
-    const isOutOfReach = ({ topic }: GroupAtTopic): boolean =>
-      !topic.partitions.some(({ replicas }) =>
-        replicas.some(({ nodeId }) => context.cluster.isUp(nodeId)),
-      )
-    if (failure !== undefined || found.some(isOutOfReach)) {
-      const detail = `a node did not report whether ${request.group} has members`
-      throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
-    }
-    then()
-  }
+): Task {
   const groupIds = found.map(({ record }) => record.id)
-  context.peers.callAll(processesMethod, { groupIds }, request.guard(answered))
+  const { answers, failures } = yield* callAll(context, processesMethod, { groupIds })
+  const processes = [...new Set(answers.flat())].sort().map((name) => JSON.stringify(name))
+  if (processes.length > 0) {
+    const detail = `${request.group} is in use by ${some(processes)}`
+    throw new QuorateError('QUORATE_GROUP_IN_USE', detail)
+  }
+  // Members have sessions with the nodes that have a replica of their topic. If none of those nodes is up, there
+  // is no way to know whether the group has members.
+  const isOutOfReach = ({ topic }: GroupAtTopic): boolean =>
+    !topic.partitions.some(({ replicas }) =>
+      replicas.some(({ nodeId }) => context.cluster.isUp(nodeId)),
+    )
+  if (failures.length > 0 || found.some(isOutOfReach)) {
+    const detail = `a node did not report whether ${request.group} has members`
+    throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
+  }
 }
 
-export function changeGroup(
+/** Commits a change, and asks all reachable nodes to apply it. Returns true if all of them have confirmed that. */
+export function* changeGroup(
   context: Context,
-  request: AnyRequest,
   command: MetadataProposal,
-  changed: () => void,
   explained?: (error: QuorateError) => QuorateError,
-): void {
-  const caughtUp = (_indexes: number[], failures: QuorateError[]): void => {
-    if (failures.length > 0 && command.kind === 'pause-group' && command.paused) {
-      const detail = `${command.name} is paused, but a node has not confirmed it and may still deliver records`
-      throw new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'applied' })
-    }
-    changed()
-  }
-  const committed = (): void => context.peers.callAll(catchUpMethod, {}, request.guard(caughtUp))
-  commitChange(context, request, command, committed, explained)
+): Task<boolean> {
+  yield* commitChange(context, command, explained)
+  const { failures } = yield* callAll(context, catchUpMethod, {})
+  return failures.length === 0
 }
 
 export const groupChangeModule = handlerModule(

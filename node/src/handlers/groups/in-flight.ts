@@ -13,20 +13,22 @@ import {
 import { inFlightRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { InFlightHere } from '../../partition/inspection/inspection.ts'
 import { counted } from '../../text/units.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
-  type GroupAtTopic,
+  findVisibleGroup,
   lanesOf,
   ledCount,
+  readRecord,
   unledCount,
-  withVisibleGroup,
 } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
 
 type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
 
@@ -42,7 +44,7 @@ const inFlightMethod: PeerMethod<ValueOf<typeof wantedSchema>, InFlightAnswer, C
   name: 'group-inflight',
   request: wantedSchema,
   reply: answerSchema,
-  serve: (context, { groupIds, sort, limit }, done) => {
+  serve: servedBy(function* (context, { groupIds, sort, limit }) {
     const first = <Each extends InFlightHere>(all: Each[]): Each[] =>
       all.sort(orders[sort]).slice(0, limit)
     const chosen = first(
@@ -52,22 +54,17 @@ const inFlightMethod: PeerMethod<ValueOf<typeof wantedSchema>, InFlightAnswer, C
     )
     const led = ledCount(context, groupIds)
     const records = chosen.map(({ led, ...record }) => placed(context, led, record))
-    const read = (at: number, ended: () => void): void => {
-      const { led, offset } = chosen[at]!
-      led.read(offset, (_error, stored) => {
-        const original = stored && originalOf(records[at]!.topic, led.partition, stored)
-        if (original !== undefined) {
-          const { partition, record } = original
-          const place = { id: messageIdOf(original), partition, offset: record.offset }
-          records[at] = { ...records[at]!, ...place, ...shortKey(record.key) }
-        }
-        ended()
-      })
-    }
-    fewAtOnce(context, [...chosen.keys()], read, limits.peerQuestionTimeoutMs / 2, () =>
-      done({ value: { records: firstWithin(records), led } }),
-    )
-  },
+    const reads = chosen.map(function* ({ led, offset }, at): Task {
+      const stored = yield* readRecord(led, offset)
+      if (stored === undefined) return
+      const original = originalOf(records[at]!.topic, led.partition, stored)
+      const { partition, record } = original
+      const place = { id: messageIdOf(original), partition, offset: record.offset }
+      records[at] = { ...records[at]!, ...place, ...shortKey(record.key) }
+    })
+    yield* fewAtOnce(reads, limits.peerQuestionTimeoutMs / 2)
+    return { records: firstWithin(records), led }
+  }),
 }
 
 type Order = (one: InFlightHere, other: InFlightHere) => number
@@ -92,26 +89,22 @@ function placed(
   return { id: messageIdOf({ topic, partition, record }), topic, partition, ...record, ...replayed }
 }
 
-function handleInFlight(context: Context, request: ApiRequest<'group-inflight'>): void {
+function* handleInFlight(
+  context: Context,
+  request: ApiRequest<'group-inflight'>,
+): ReplyTask<'group-inflight'> {
   const wanted = { sort: 'attempts', limit: 100, ...request.body } as const
-  const answered = (found: readonly GroupAtTopic[], answers: readonly InFlightAnswer[]): void => {
-    const unled = unledCount(found, answers)
-    if (unled > 0)
-      throw new QuorateError(
-        'QUORATE_NO_LEADER',
-        `no leader answers for ${counted(unled, 'partition')}`,
-      )
-    const all = answers.flatMap(({ records }) => records).sort(orders[wanted.sort])
-    request.respond({ records: firstWithin(all.slice(0, wanted.limit)) })
-  }
-  withVisibleGroup(context, request, (found) => {
-    const groupIds = found.map(({ record }) => record.id)
-    context.peers.callAll(
-      inFlightMethod,
-      { ...wanted, groupIds },
-      request.guard((answers) => answered(found, answers)),
+  const found = yield* findVisibleGroup(context, request)
+  const groupIds = found.map(({ record }) => record.id)
+  const { answers } = yield* callAll(context, inFlightMethod, { ...wanted, groupIds })
+  const unled = unledCount(found, answers)
+  if (unled > 0)
+    throw new QuorateError(
+      'QUORATE_NO_LEADER',
+      `no leader answers for ${counted(unled, 'partition')}`,
     )
-  })
+  const all = answers.flatMap(({ records }) => records).sort(orders[wanted.sort])
+  return { records: firstWithin(all.slice(0, wanted.limit)) }
 }
 
 export const inFlightModule = handlerModule({ 'group-inflight': handleInFlight }, [inFlightMethod])

@@ -1,13 +1,14 @@
 // `group-members` returns what the members of a group have reported, for all its topics. A member has a session with
 // several nodes, and the most recent report is used. Pages are ordered by member name.
 
-import { type MemberDescription, type MembersReply, QuorateError } from '@quorate/protocol'
+import { type MemberDescription, QuorateError } from '@quorate/protocol'
 import { memberDescription, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { type GroupAtTopic, ledCount, withVisibleGroup } from '../common/group-lookup.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { findVisibleGroup, ledCount } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 import { seesAll, seesMessage } from '../common/visibility.ts'
 
 type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
@@ -34,33 +35,26 @@ const membersMethod: PeerMethod<ValueOf<typeof wantedSchema>, MembersHere, Conte
   },
 }
 
-function handleGroupMembers(context: Context, request: ApiRequest<'group-members'>): void {
+function* handleGroupMembers(
+  context: Context,
+  request: ApiRequest<'group-members'>,
+): ReplyTask<'group-members'> {
   const { after = '' } = request.body
 
-  const answered = (found: readonly GroupAtTopic[], answers: readonly MembersHere[]): void => {
-    // An answer from one partition leader is enough, because every member has a session with every leader.
-    if (found.length > 0 && answers.every(({ led }) => led === 0))
-      throw new QuorateError('QUORATE_NO_LEADER', `no leader answers for ${request.group}`)
-    // End the page at the earliest point where a node truncated its answer, because members after it may be missing.
-    const ends = answers
-      .filter(({ hasMore }) => hasMore)
-      .map(({ members }) => members.at(-1)!.member)
-    const all = latestOf(answers.flatMap(({ members }) => members)).map((member) =>
-      shownMember(context, request, member),
-    )
-    const members = firstWithin(all.filter(({ member }) => ends.every((end) => member <= end)))
-    const hasMore = ends.length > 0 || members.length < all.length
-    const reply: MembersReply = { members, ...(hasMore && { next: members.at(-1)!.member }) }
-    request.respond(reply)
-  }
-  withVisibleGroup(context, request, (found) => {
-    const groupIds = found.map(({ record }) => record.id)
-    context.peers.callAll(
-      membersMethod,
-      { groupIds, after },
-      request.guard((answers) => answered(found, answers)),
-    )
-  })
+  const found = yield* findVisibleGroup(context, request)
+  const groupIds = found.map(({ record }) => record.id)
+  const { answers } = yield* callAll(context, membersMethod, { groupIds, after })
+  // An answer from one partition leader is enough, because every member has a session with every leader.
+  if (found.length > 0 && answers.every(({ led }) => led === 0))
+    throw new QuorateError('QUORATE_NO_LEADER', `no leader answers for ${request.group}`)
+  // End the page at the earliest point where a node truncated its answer, because members after it may be missing.
+  const ends = answers.filter(({ hasMore }) => hasMore).map(({ members }) => members.at(-1)!.member)
+  const all = latestOf(answers.flatMap(({ members }) => members)).map((member) =>
+    shownMember(context, request, member),
+  )
+  const members = firstWithin(all.filter(({ member }) => ends.every((end) => member <= end)))
+  const hasMore = ends.length > 0 || members.length < all.length
+  return { members, ...(hasMore && { next: members.at(-1)!.member }) }
 }
 
 /** Leaves out the errors and running handlers of hidden topics. One report covers all topics of a consumer. */

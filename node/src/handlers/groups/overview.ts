@@ -2,22 +2,18 @@
 // report (states.ts). A partition whose leader does not answer has no figures, and then its topic has no totals either.
 // Pages are ordered by the ids of the groups' metadata records, so none is skipped or repeated.
 
-import type {
-  GroupDescribeReply,
-  GroupDescription,
-  GroupMember,
-  GroupPartition,
-  GroupSummary,
-} from '@quorate/protocol'
-import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import type { GroupDescription, GroupMember, GroupPartition, GroupSummary } from '@quorate/protocol'
+import type { ApiRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { settingsOf } from '../../metadata/group-settings.ts'
 import { sumOfCounts } from '../../partition/cursors/endings.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { type GroupAtTopic, groupAtTopic, withVisibleGroup } from '../common/group-lookup.ts'
-import { synchronized } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { findVisibleGroup, type GroupAtTopic, groupAtTopic } from '../common/group-lookup.ts'
+import { synchronize } from '../common/metadata.ts'
 import { firstWithin, pageStart } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 import { seesGroup, seesTopic } from '../common/visibility.ts'
 import {
   type GroupHere,
@@ -41,32 +37,33 @@ interface Gathered extends GroupAtTopic {
   readonly connected: readonly GroupMember[]
 }
 
-function handleGroupList(context: Context, request: ApiRequest<'group-list'>): void {
+function* handleGroupList(
+  context: Context,
+  request: ApiRequest<'group-list'>,
+): ReplyTask<'group-list'> {
   const [afterId = 0] = pageStart(request.body, 1) ?? []
-  synchronized(context, request, () => {
-    const left = [...context.metadata().state.groups.records.values()].filter(
-      (record) =>
-        record.id > afterId &&
-        seesGroup(context, request, record.name) &&
-        seesTopic(context, request, groupAtTopic(context, record).topic.name),
-    )
-    gather(context, request, left, false, (gathered) => {
-      const groups = firstWithin(gathered.map(summaryOf))
-      request.respond({ groups, ...next(left, groups.length) })
-    })
-  })
+  yield* synchronize(context)
+  const left = [...context.metadata().state.groups.records.values()].filter(
+    (record) =>
+      record.id > afterId &&
+      seesGroup(context, request, record.name) &&
+      seesTopic(context, request, groupAtTopic(context, record).topic.name),
+  )
+  const gathered = yield* gather(context, left, false)
+  const groups = firstWithin(gathered.map(summaryOf))
+  return { groups, ...next(left, groups.length) }
 }
 
-function handleGroupDescribe(context: Context, request: ApiRequest<'group-describe'>): void {
+function* handleGroupDescribe(
+  context: Context,
+  request: ApiRequest<'group-describe'>,
+): ReplyTask<'group-describe'> {
   const [afterId = 0] = pageStart(request.body, 1) ?? []
-  withVisibleGroup(context, request, (found) => {
-    const left = found.map(({ record }) => record).filter(({ id }) => id > afterId)
-    gather(context, request, left, true, (gathered) => {
-      const topics = firstWithin(gathered.map(descriptionOf))
-      const reply: GroupDescribeReply = { topics, ...next(left, topics.length) }
-      request.respond(reply)
-    })
-  })
+  const found = yield* findVisibleGroup(context, request)
+  const left = found.map(({ record }) => record).filter(({ id }) => id > afterId)
+  const gathered = yield* gather(context, left, true)
+  const topics = firstWithin(gathered.map(descriptionOf))
+  return { topics, ...next(left, topics.length) }
 }
 
 function next(left: readonly GroupRecord[], told: number): { readonly next?: string } {
@@ -77,28 +74,24 @@ function next(left: readonly GroupRecord[], told: number): { readonly next?: str
  * Asks the nodes for the state of the groups in `records`. It covers only as many from the start of the list as fit
  * in one page, but at least one.
  */
-function gather(
+function* gather(
   context: Context,
-  request: AnyRequest,
   records: readonly GroupRecord[],
   inDetail: boolean,
-  done: (gathered: readonly Gathered[]) => void,
-): void {
+): Task<Gathered[]> {
   const asked = firstWithin(
     records.slice(0, pagePartitionsMax).map((record) => groupAtTopic(context, record)),
     pagePartitionsMax,
     ({ topic }) => topic.partitions.length,
   )
-  const answered = (answers: readonly (readonly GroupHere[])[]): void => {
-    const told = asked.slice(0, Math.min(...answers.map(({ length }) => length)))
-    const viewsOf = (index: number): GroupHere[] => answers.map((answer) => answer[index]!)
-    done(told.map((group, index) => merged(context, group, viewsOf(index))))
-  }
   const groupIds = asked.map(({ record }) => record.id)
   const wanted = { groupIds, inDetail, ...(!inDetail && { onlyTotals: true }) }
   // Skip the peer request if there are no groups. Such a cluster may have older nodes that lack `statesMethod`.
-  if (asked.length === 0) done([])
-  else context.peers.callAll(statesMethod, wanted, request.guard(answered))
+  if (asked.length === 0) return []
+  const { answers } = yield* callAll(context, statesMethod, wanted)
+  const told = asked.slice(0, Math.min(...answers.map(({ length }) => length)))
+  const viewsOf = (index: number): GroupHere[] => answers.map((answer) => answer[index]!)
+  return told.map((group, index) => merged(context, group, viewsOf(index)))
 }
 
 function merged(context: Context, group: GroupAtTopic, views: readonly GroupHere[]): Gathered {

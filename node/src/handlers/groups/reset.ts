@@ -5,21 +5,24 @@
 // reset could make members receive the same records yet again.
 
 import { type GroupReset, type GroupResetRequest, QuorateError } from '@quorate/protocol'
-import { keptMarksLevel, s, type ValueOf } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import { invalid, keptMarksLevel, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, CallResult } from '../../api/request.ts'
+import { all, deadlineIn, type Task, waitFor } from '../../api/task.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { errorCodeSchema } from '../../metadata/machine-codec.ts'
 import type { LedGroup, PartitionReset } from '../../partition/delivery/local-groups.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
-import { adminDeadlineMs } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { atTopic, findGroup, type GroupAtTopic } from '../common/group-lookup.ts'
+import { reachLevel } from '../common/metadata.ts'
 import { cutText, some } from '../common/page.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
+import { checkPartition } from '../common/topic-lookup.ts'
 import { forgetDeadLetters, forgetMethod } from '../dead-letters/forget.ts'
-import { changeGroup, withoutMembers } from './change.ts'
+import { changeGroup, checkNoMembers } from './change.ts'
 
 type Context = Needs<
   | 'guard'
@@ -67,42 +70,38 @@ const resetMethod: PeerMethod<ValueOf<typeof wantedSchema>, readonly Result[], C
   name: 'group-reset',
   request: wantedSchema,
   reply: s.list(resultSchema),
-  serve: ({ groups, cluster: { level } }, request, done) => {
+  serve: servedBy(function* ({ groups, cluster: { level } }, request) {
     const { groupId, targets, dryRun, counted, keepsMarks } = request
     const kind = level.has(heldLevel) ? 'reset' : 'start'
     // The requester has reached `heldLevel`, but this node has not. A reset here would not increment the cursor's reset
     // counter, so a consumer with a store could skip the repeated records as already handled. Reset nothing for now:
     // the requester retries, and this node will soon reach that feature level.
-    if (counted && kind === 'start') return done({ value: [] })
+    if (counted && kind === 'start') return []
     const usesStore = groups.usesStore(groupId)
     const ofMembers = usesStore === undefined ? {} : { usesStore }
     const wanted = new Map(targets.map(({ partition, to }) => [partition, to]))
-    const reset = (led: LedGroup, ended: (result: Result) => void): void => {
-      const report = (outcome: CallResult<PartitionReset>): void => {
-        if ('value' in outcome) ended({ ...outcome.value, ...ofMembers })
-        else {
-          const { code, detail = '' } = outcome.error
-          ended({ partition: led.partition, code, detail: cutText(detail, detailBytesMax) })
-        }
-      }
-      led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, report, keepsMarks)
+    function* reset(led: LedGroup): Task<Result> {
+      const outcome = yield* waitFor<CallResult<PartitionReset>>((resume) =>
+        led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, resume, keepsMarks),
+      )
+      if ('value' in outcome) return { ...outcome.value, ...ofMembers }
+      const { code, detail = '' } = outcome.error
+      return { partition: led.partition, code, detail: cutText(detail, detailBytesMax) }
     }
     const led = groups.ledOf(groupId).filter(({ partition }) => wanted.has(partition))
-    together(led, reset, (value) => done({ value }))
-  },
+    return yield* all(led.map(reset))
+  }),
 }
 
-/** Resets the partitions and calls `done`. On an error, it fails the request and does not call `done`. */
-function resetPartitions(
+/** Resets the partitions, and then discards their dead letters. */
+function* resetPartitions(
   context: Context,
   request: ApiRequest<'group-reset'>,
   { record, topic }: GroupAtTopic,
   targets: readonly PartitionTarget[],
   dryRun: boolean,
-  done: (resets: readonly PartitionReset[], usesStore: boolean | undefined) => void,
-): void {
-  const longestMs = context.host.monotonicMs() + limits.groupStartWaitMs
-  const untilMs = Math.min(longestMs, adminDeadlineMs(context, request))
+): Task<GroupReset> {
+  const deadline = yield* deadlineIn(limits.groupStartWaitMs)
   const moved = new Map<number, PartitionReset>()
   let anyStore: boolean | undefined
   const open = (): PartitionTarget[] => targets.filter(({ partition }) => !moved.has(partition))
@@ -114,7 +113,10 @@ function resetPartitions(
       outcome: 'unknown',
     })
   }
-  const answered = (answers: (readonly Result[])[], errors: QuorateError[]): void => {
+  while (moved.size < targets.length) {
+    const counted = context.cluster.level.has(heldLevel)
+    const wanted = { groupId: record.id, targets: open(), dryRun, counted, ...marksOf(request) }
+    const { answers, failures: errors } = yield* callAll(context, resetMethod, wanted)
     const results = answers.flat()
     for (const result of results) {
       if ('code' in result) continue
@@ -122,13 +124,7 @@ function resetPartitions(
       moved.set(result.partition, reset)
       if (usesStore !== undefined) anyStore ||= usesStore
     }
-    if (moved.size === targets.length) {
-      done(
-        [...moved.values()].sort((one, other) => one.partition - other.partition),
-        anyStore,
-      )
-      return
-    }
+    if (moved.size === targets.length) break
     for (const result of results) {
       if (!('code' in result) || moved.has(result.partition)) continue
       errors.push(
@@ -139,81 +135,50 @@ function resetPartitions(
       (error) => !error.retriable || (!dryRun && error.outcome === 'unknown'),
     )
     if (final !== undefined) throw failure(final)
-    if (context.host.monotonicMs() + retryMs >= untilMs) {
+    if (!(yield* deadline.backOff(retryMs))) {
       throw failure(new QuorateError('QUORATE_NO_LEADER', `${openText()}; nothing was reset`))
     }
-    context.host.after(retryMs, request.guard(attempt))
   }
-  const attempt = (): void => {
-    const counted = context.cluster.level.has(heldLevel)
-    const wanted = { groupId: record.id, targets: open(), dryRun, counted, ...marksOf(request) }
-    context.peers.callAll(resetMethod, wanted, request.guard(answered))
-  }
-  if (targets.length === 0) done([], undefined)
-  else attempt()
+  const resets = [...moved.values()].sort((one, other) => one.partition - other.partition)
+  const reply = yield* forgetDeadLetters(context, record, resets, dryRun)
+  return { ...reply, ...(anyStore !== undefined && { usesStore: anyStore }), ...marksOf(request) }
 }
 
 function marksOf({ body }: ApiRequest<'group-reset'>): { readonly keepsMarks?: true } {
   return body.keepMarks === true ? { keepsMarks: true } : {}
 }
 
-function handleGroupReset(context: Context, request: ApiRequest<'group-reset'>): void {
-  const { level } = context.cluster
-  const atLevel = (error: QuorateError | undefined): void => {
-    if (error !== undefined) throw error
-    resetGroup(context, request)
-  }
-  if (request.body.keepMarks !== true || level.has(keptMarksLevel)) atLevel(undefined)
-  else level.await(keptMarksLevel, request.guard(atLevel))
-}
-
-function resetGroup(context: Context, request: ApiRequest<'group-reset'>): void {
-  const { to, orderBy, dryRun = false } = request.body
+function* handleGroupReset(
+  context: Context,
+  request: ApiRequest<'group-reset'>,
+): ReplyTask<'group-reset'> {
+  const { to, orderBy, dryRun, keepMarks } = request.body
+  if (keepMarks) yield* reachLevel(context, keptMarksLevel)
   if (to === undefined && orderBy === undefined)
     throw invalid('a reset needs `to`, `orderBy`, or both')
-  withGroup(context, request, (found) => {
-    const group = atTopic(context, request, found, request.topic)
-    const { name, topicId } = group.record
-    const targets = to === undefined ? [] : targetsOf(group.topic, to)
-    const reorders = orderBy !== undefined && orderBy !== group.record.orderBy
-    const finish = (reply: GroupReset): void => {
-      if (reorders && !dryRun) {
-        const command = { kind: 'order-group', name, topicId, orderBy } as const
-        changeGroup(
-          context,
-          request,
-          command,
-          () => request.respond(reply),
-          to === undefined ? undefined : halfDone,
-        )
-      } else request.respond(reply)
-    }
-    const reset = (isDry: boolean, then: (reply: GroupReset) => void): void =>
-      resetPartitions(context, request, group, targets, isDry, (resets, usesStore) =>
-        forgetDeadLetters(context, request, group.record, resets, isDry, (reply) =>
-          then({ ...reply, ...(usesStore !== undefined && { usesStore }), ...marksOf(request) }),
-        ),
-      )
-    const check = (): void => reset(true, dryRun ? finish : () => reset(false, finish))
-    if (reorders) withoutMembers(context, request, [group], check)
-    else check()
-  })
+  const group = atTopic(context, request, yield* findGroup(context, request), request.topic)
+  const { name, topicId } = group.record
+  const targets = to === undefined ? [] : targetsOf(group.topic, to)
+  const reorders = orderBy !== undefined && orderBy !== group.record.orderBy
+  if (reorders) yield* checkNoMembers(context, request, [group])
+  const preview = yield* resetPartitions(context, request, group, targets, true)
+  if (dryRun) return preview
+  const reply = yield* resetPartitions(context, request, group, targets, false)
+  if (reorders)
+    yield* changeGroup(context, { kind: 'order-group', name, topicId, orderBy }, to && halfDone)
+  return reply
 }
 
 function targetsOf(
-  { name, partitions }: TopicMetadata,
+  topic: TopicMetadata,
   to: NonNullable<GroupResetRequest['to']>,
 ): PartitionTarget[] {
   if (typeof to === 'string' || 'timeMs' in to) {
-    return partitions.map(({ partition }) => ({ partition, to }))
+    return topic.partitions.map(({ partition }) => ({ partition, to }))
   }
   const named = new Set<number>()
   return to.offsets.map(({ partition, offset }) => {
-    if (partition >= partitions.length) {
-      throw invalid(
-        `topic ${name} has no partition ${partition}; its highest partition is ${partitions.length - 1}`,
-      )
-    }
+    checkPartition(topic, partition)
     if (named.has(partition))
       throw invalid(
         `partition ${partition} is given more than once; give one offset for each partition`,
@@ -228,10 +193,6 @@ function halfDone({ code, retriable }: QuorateError): QuorateError {
   return new QuorateError(retriable ? 'QUORATE_UNKNOWN_OUTCOME' : code, detail, {
     outcome: 'unknown',
   })
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
 export const resetModule = handlerModule({ 'group-reset': handleGroupReset }, [

@@ -7,9 +7,9 @@ import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import type { Action, ForwardTarget, Order } from '../../partition/selections/order.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { atTopic, type GroupAtTopic, withGroup } from '../common/group-lookup.ts'
+import type { Action, ForwardTarget } from '../../partition/selections/order.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { atLeader } from '../common/leaders.ts'
 import { checkPartition, unknownTopic } from '../common/topic-lookup.ts'
 
@@ -30,11 +30,11 @@ const listedMax = 500
 
 type SelectionVerb = 'group-forward' | 'group-park' | 'park-list' | 'park-replay' | 'park-drop'
 
-function handleSelection(
+function* handleSelection(
   context: Context,
   request: ApiRequest<SelectionVerb>,
   action: Action,
-): void {
+): ReplyTask<SelectionVerb> {
   const { partition, call, to, limit, dryRun, ...selector } = request.body
   if ((action === 'forward') !== (to !== undefined))
     throw invalidRequest('`to` is required for a forward, and not allowed for other operations')
@@ -50,13 +50,15 @@ function handleSelection(
   // that differ in what they need or change must therefore never share a call.
   const scoped = JSON.stringify([action, to, dryRun === true, selector.headers !== undefined, call])
   const wanted = { action, call: scoped, selector, limit: Math.min(limit ?? limitMax, limitMax) }
-  withGroup(context, request, (found) => {
-    const group = atTopic(context, request, found, request.topic)
-    const { topic } = group
-    checkPartition(topic, partition)
-    const target = to === undefined ? undefined : targetOf(context, topic, to)
-    const order = { ...wanted, dryRun: dryRun === true, topic: topic.name, target }
-    askLeader(context, request, group, partition, order)
+  const found = yield* findGroup(context, request)
+  const { record, topic } = atTopic(context, request, found, request.topic)
+  checkPartition(topic, partition)
+  const target = to === undefined ? undefined : targetOf(context, topic, to)
+  const order = { ...wanted, dryRun: dryRun === true, topic: topic.name, target }
+  return yield* atLeader(context, request, { topicId: topic.id, partition }, (_replica, done) => {
+    const led = context.groups.ledOf(record.id).find((each) => each.partition === partition)
+    if (led === undefined) done({ retry: 'QUORATE_NOT_LEADER' })
+    else led.select(order, done)
   })
 }
 
@@ -74,20 +76,6 @@ function targetOf(context: Context, from: TopicMetadata, name: string): ForwardT
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
   return { topic, held: () => context.held, draw: () => context.host.draw('forward', 2 ** 32) }
-}
-
-function askLeader(
-  context: Context,
-  request: ApiRequest<SelectionVerb>,
-  { record, topic }: GroupAtTopic,
-  partition: number,
-  order: Order,
-): void {
-  atLeader(context, request, { topicId: topic.id, partition }, (_replica, done) => {
-    const led = context.groups.ledOf(record.id).find((each) => each.partition === partition)
-    if (led === undefined) done({ retry: 'QUORATE_NOT_LEADER' })
-    else led.select(order, done)
-  })
 }
 
 export const selectionModule = handlerModule({

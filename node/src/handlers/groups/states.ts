@@ -10,11 +10,14 @@ import {
   type ValueOf,
 } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
+import { type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
+import { groupAtTopic } from '../common/group-lookup.ts'
 import { cutText, firstWithin } from '../common/page.ts'
+import { servedBy } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'metadata' | 'groups' | 'deadLetterIndexes'>
 
@@ -85,28 +88,27 @@ export const statesMethod: PeerMethod<
   name: 'group-states',
   request: wantedSchema,
   reply: s.refined(s.list(groupSchema), { minItems: 1 }),
-  serve: (context, { groupIds, inDetail, onlyTotals }, done) => {
+  serve: servedBy(function* (context, { groupIds, inDetail, onlyTotals }) {
     const ledByGroup = groupIds.map((groupId) => [...context.groups.ledOf(groupId)])
     const replays = groupIds.flatMap((groupId) => context.groups.replaysOf(groupId) ?? [])
-    readStates(context, [...ledByGroup.flat(), ...replays], inDetail, (states) => {
-      const groups = groupIds.map((groupId, index): GroupHere => {
-        const members = context.groups.membersOf(groupId)
-        const own = ledByGroup[index]!
-        return {
-          totals: onlyTotals ? own.map((led) => totalsOf(led, states.get(led)!)) : undefined,
-          led: (onlyTotals ? [] : own).map((led) => ({
-            term: led.term,
-            state: bounded(context, led, { ...states.get(led)!, deadLetters: led.unmoved }),
-            moved: led.moved,
-          })),
-          shelf: indexHere(context, groupId),
-          members: members.length,
-          connected: inDetail ? firstWithin(members.map(boundedMember), listBytesMax) : [],
-        }
-      })
-      done({ value: firstWithin(groups) })
+    const states = yield* readStates([...ledByGroup.flat(), ...replays], inDetail)
+    const groups = groupIds.map((groupId, index): GroupHere => {
+      const members = context.groups.membersOf(groupId)
+      const own = ledByGroup[index]!
+      return {
+        totals: onlyTotals ? own.map((led) => totalsOf(led, states.get(led)!)) : undefined,
+        led: (onlyTotals ? [] : own).map((led) => ({
+          term: led.term,
+          state: bounded(context, led, { ...states.get(led)!, deadLetters: led.unmoved }),
+          moved: led.moved,
+        })),
+        shelf: indexHere(context, groupId),
+        members: members.length,
+        connected: inDetail ? firstWithin(members.map(boundedMember), listBytesMax) : [],
+      }
     })
-  },
+    return firstWithin(groups)
+  }),
 }
 
 function totalsOf(led: LedGroup, state: GroupPartition): ValueOf<typeof totalsSchema> {
@@ -132,7 +134,7 @@ export function indexHere(context: Context, groupId: number): IndexHere | undefi
   const record = context.metadata().groupById(groupId)
   const index = record && context.deadLetterIndexes.ofGroup(record.name)
   if (record === undefined || index === undefined) return undefined
-  const { partitions } = context.metadata().topicById(record.topicId)!
+  const { partitions } = groupAtTopic(context, record).topic
   const tallies = partitions.map(({ partition }) => index.deadLetters.tallyOf(groupId, partition))
   return {
     term: index.leadership.host.term,
@@ -144,23 +146,20 @@ export function indexHere(context: Context, groupId: number): IndexHere | undefi
   }
 }
 
-export function readStates(
-  context: Context,
+export function* readStates(
   all: readonly LedGroup[],
   inDetail: boolean,
-  done: (states: ReadonlyMap<LedGroup, GroupPartition>) => void,
-): void {
+): Task<ReadonlyMap<LedGroup, GroupPartition>> {
   const states = new Map(all.map((led) => [led, led.state()]))
   // Reads are made a few at a time, so leave out the partitions for which the log has nothing to add.
   const needsRead = (state: GroupPartition): boolean =>
     inDetail ? state.lag !== 0 || state.stopped !== undefined : lacksAge(state)
   const unread = all.filter((led) => needsRead(states.get(led)!))
-  const read = (led: LedGroup, ended: () => void): void =>
-    led.describe((state) => {
-      states.set(led, state)
-      ended()
-    })
-  fewAtOnce(context, unread, read, inDetail ? readMs.inDetail : readMs.inShort, () => done(states))
+  function* read(led: LedGroup): Task {
+    states.set(led, yield* waitFor<GroupPartition>((resume) => led.describe(resume)))
+  }
+  yield* fewAtOnce(unread.map(read), inDetail ? readMs.inDetail : readMs.inShort)
+  return states
 }
 
 export function lacksAge({ lag, oldestTimestampMs }: Partial<GroupPartition>): boolean {

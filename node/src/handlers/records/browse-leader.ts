@@ -5,14 +5,16 @@ import { type Chunks, QuorateError } from '@quorate/protocol'
 import { readRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
-import { type PeerMethod, together } from '../../api/peers.ts'
-import type { CallResult, Respond } from '../../api/request.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { all, resultOf, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
 import { inGap } from '../../partition/leader/log-reads.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
+import { servedBy } from '../common/peer-calls.ts'
 import { recordsBytesMax } from '../common/record-replies.ts'
 import { type BrowseScan, PartitionWalk } from './browse-partition.ts'
 import { fittedRecord } from './browse-record.ts'
@@ -60,17 +62,10 @@ export const pageMethod: PeerMethod<PageWanted, NodePage, Context> = {
   name: 'read-page',
   request: pageSchema,
   reply: nodePageSchema,
-  serve: (context, wanted, done) =>
-    together<number, CallResult<Opened>>(
-      wanted.partitions.map((_, at) => at),
-      (at, opened) => open(context, wanted, at, opened),
-      (outcomes) => {
-        const failed = outcomes.find((outcome) => 'error' in outcome)
-        const opened = outcomes.flatMap((outcome) => ('value' in outcome ? [outcome.value] : []))
-        if (failed !== undefined) done(failed)
-        else new Merge(context, wanted, opened, done).goOn()
-      },
-    ),
+  serve: servedBy(function* (context, wanted) {
+    const opened = yield* all(wanted.partitions.map((_, at) => open(context, wanted, at)))
+    return yield* new Merge(context, wanted, opened).run()
+  }),
 }
 
 interface Opened {
@@ -78,57 +73,47 @@ interface Opened {
   readonly position: number
 }
 
-function withLog(
-  { replicas }: Context,
-  shard: ShardId,
-  done: Respond<never>,
-  then: (log: LogBrowser) => void,
-): void {
-  const refuse = (code: 'QUORATE_NOT_LEADER' | 'QUORATE_OVERLOADED'): void =>
-    done({ error: new QuorateError(code, `partition ${shard.partition}`) })
-  const respond = (log: LogBrowser | undefined): void =>
-    log === undefined ? refuse('QUORATE_NOT_LEADER') : then(log)
-  const replica = replicas.get(shard)
-  if (replica === undefined) refuse('QUORATE_NOT_LEADER')
-  else if (!replica.send({ type: 'browse', respond })) refuse('QUORATE_OVERLOADED')
+function* logOf({ replicas }: Context, shard: ShardId): Task<LogBrowser> {
+  const detail = `partition ${shard.partition}`
+  const log = yield* waitFor<LogBrowser | undefined>((respond) => {
+    const replica = replicas.get(shard)
+    if (replica === undefined) respond(undefined)
+    else if (!replica.send({ type: 'browse', respond }))
+      throw new QuorateError('QUORATE_OVERLOADED', detail)
+  })
+  if (log === undefined) throw new QuorateError('QUORATE_NOT_LEADER', detail)
+  return log
 }
 
 /** Finds the starting position in the partition with this index. */
-function open(context: Context, wanted: PageWanted, at: number, done: Respond<Opened>): void {
+function* open(context: Context, wanted: PageWanted, at: number): Task<Opened> {
   const { topicId, start, backwards } = wanted
   const partition = wanted.partitions[at]!
-  withLog(context, { topicId, partition }, done, (log) => {
-    const found = (position: number): void => {
-      const gap = log.gaps.around(position)
-      // A backward read is positioned after the offset that the caller gave, and a gap's start is a valid offset.
-      const given = backwards ? position - 1 : position
-      if (gap !== undefined && given > gap.from) {
-        done({ error: inGap(partition, given, gap) })
-        return
-      }
-      if (position <= log.endOffset || backwards) {
-        done({ value: { log, position: Math.min(position, log.endOffset) } })
-        return
-      }
-      const detail = `offset ${position} is after the end of partition ${partition}, which is ${log.endOffset}`
-      done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
-    }
-    if (start === 'earliest') found(log.startOffset)
-    else if (start === 'latest') found(log.endOffset)
-    else if (!('timeMs' in start)) found(start[at] ?? 0)
-    else {
-      log.offsetAt(start.timeMs, (answer) =>
-        'error' in answer ? done({ error: new QuorateError(answer.error) }) : found(answer.offset),
-      )
-    }
-  })
+  const log = yield* logOf(context, { topicId, partition })
+  const position = yield* positionIn(log, start, at)
+  const gap = log.gaps.around(position)
+  // A backward read is positioned after the offset that the caller gave, and a gap's start is a valid offset.
+  const given = backwards ? position - 1 : position
+  if (gap !== undefined && given > gap.from) throw inGap(partition, given, gap)
+  if (position <= log.endOffset || backwards)
+    return { log, position: Math.min(position, log.endOffset) }
+  const detail = `offset ${position} is after the end of partition ${partition}, which is ${log.endOffset}`
+  throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
+}
+
+function* positionIn(log: LogBrowser, start: PageWanted['start'], at: number): Task<number> {
+  if (start === 'earliest') return log.startOffset
+  if (start === 'latest') return log.endOffset
+  if (!('timeMs' in start)) return start[at] ?? 0
+  const answer = yield* waitFor<OffsetsAnswer>((resume) => log.offsetAt(start.timeMs, resume))
+  if ('error' in answer) throw new QuorateError(answer.error)
+  return answer.offset
 }
 
 /** Collects one page from the partitions that this node leads, always from the partition with the lowest rank. */
 class Merge {
   readonly #context: Context
   readonly #wanted: PageWanted
-  readonly #done: Respond<NodePage>
   readonly #walk: BrowseScan
   readonly #partitions: readonly PartitionWalk[]
   readonly #records: NodePage['records'][number][] = []
@@ -140,16 +125,10 @@ class Merge {
   /** True once any partition has moved. Until then the limits on work do not apply, so that every page makes progress. */
   #hasBegun = false
 
-  constructor(
-    context: Context,
-    wanted: PageWanted,
-    opened: readonly Opened[],
-    done: Respond<NodePage>,
-  ) {
+  constructor(context: Context, wanted: PageWanted, opened: readonly Opened[]) {
     const { backwards, key, limit, partitions } = wanted
     this.#context = context
     this.#wanted = wanted
-    this.#done = done
     this.#untilMs = context.host.monotonicMs() + workMsMax
     this.#walk = {
       backwards,
@@ -167,43 +146,42 @@ class Merge {
     })
   }
 
-  /** Continues in a later turn, so that the merge never runs inside a partition's actor. */
-  goOn(): void {
-    const { host, shares } = this.#context
-    host.after(0, () =>
-      shares.run(allPages, () => {
-        this.#pauseAtBytes = this.#walk.workBytes + turnBytes
-        if (this.#run()) this.#finish()
-      }),
-    )
-  }
-
-  /** Returns true if the page is complete, and false if the merge continues later. */
-  #run(): boolean {
+  *run(): Task<NodePage> {
+    yield* this.#pause()
     while (this.#records.length < this.#wanted.limit) {
       const isSpent = this.#isSpent()
       const next = this.#lowest(isSpent)
-      if (next === undefined) return true
+      if (next === undefined) break
       if (next.head !== undefined) {
-        if (!this.#take(next)) return true
-      } else if (isSpent) return true
+        if (!this.#take(next)) break
+      } else if (isSpent) break
       else if (next.needsLoad) {
-        next.load((error) => {
-          this.#hasBegun ||= next.hasBegun
-          if (error === undefined) this.goOn()
-          else this.#done({ error })
-        })
-        return false
+        const error = yield* waitFor<QuorateError | undefined>((resume) => next.load(resume))
+        if (error !== undefined) throw error
+        this.#hasBegun ||= next.hasBegun
+        yield* this.#pause()
+        continue
       } else {
         next.seek()
         this.#hasBegun ||= next.hasBegun
       }
-      if (this.#walk.workBytes >= this.#pauseAtBytes || this.#context.shares.isSpent) {
-        this.goOn()
-        return false
-      }
+      if (this.#walk.workBytes >= this.#pauseAtBytes || this.#context.shares.isSpent)
+        yield* this.#pause()
     }
-    return true
+    return {
+      records: this.#records,
+      positions: this.#partitions.map(({ position }) => position),
+      ended: this.#partitions.every(({ ended }) => ended),
+      scanned: this.#walk.scanned,
+      skipped: this.#skipped,
+    }
+  }
+
+  /** Waits for a later turn, so that the merge never runs inside a partition's actor. */
+  *#pause(): Task {
+    const { host, shares } = this.#context
+    yield* waitFor((resume) => host.after(0, () => shares.run(allPages, resume)))
+    this.#pauseAtBytes = this.#walk.workBytes + turnBytes
   }
 
   #isSpent(): boolean {
@@ -236,18 +214,6 @@ class Merge {
     })
     from.pass()
     return true
-  }
-
-  #finish(): void {
-    this.#done({
-      value: {
-        records: this.#records,
-        positions: this.#partitions.map(({ position }) => position),
-        ended: this.#partitions.every(({ ended }) => ended),
-        scanned: this.#walk.scanned,
-        skipped: this.#skipped,
-      },
-    })
   }
 }
 
@@ -293,10 +259,12 @@ export const batchMethod: PeerMethod<ValueOf<typeof batchSchema>, Chunks, Contex
   name: 'read-batch',
   request: batchSchema,
   reply: 'bytes',
-  serve: (context, place, done) =>
-    withLog(context, place, done, (log) =>
+  serve: servedBy(function* (context, place) {
+    const log = yield* logOf(context, place)
+    return yield* resultOf<Chunks>((resume) =>
       log.read(place.offset, 1, (error, [batch]) =>
-        done(error === undefined ? { value: batch!.payload } : { error }),
+        resume(error === undefined ? { value: batch!.payload } : { error }),
       ),
-    ),
+    )
+  }),
 }

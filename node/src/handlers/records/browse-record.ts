@@ -1,10 +1,17 @@
 // Turns a record into the JSON form that `read` returns, and cuts it down to the size that the caller or the reply allows.
 
 import { isUtf8 } from 'node:buffer'
-import { type DecodedRecord, maxLetterBatchBytes } from '@quorate/protocol'
+import {
+  type Chunks,
+  type DecodedRecord,
+  maxLetterBatchBytes,
+  type WalkedBatch,
+} from '@quorate/protocol'
 import { type ReadRecord, recordContent } from '@quorate/protocol/private'
+import { type Task, waitFor } from '../../api/task.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import { shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
+import type { Needs } from '../common/context.ts'
 import { positionOf, recordsBytesMax } from '../common/record-replies.ts'
 
 /**
@@ -71,4 +78,12 @@ function beginningOf(value: Uint8Array, bytesMax: number): Uint8Array {
   let end = bytesMax
   while (end > 0 && end > bytesMax - 3 && (value[end]! & 0xc0) === 0x80) end -= 1
   return value.subarray(0, isUtf8(value.subarray(0, end)) ? end : bytesMax)
+}
+
+/** Decodes a batch, and waits for its turn if it is large. A malformed batch gives undefined. */
+export function decoded(
+  { decoder }: Needs<'decoder'>,
+  batch: Chunks,
+): Task<WalkedBatch | undefined> {
+  return waitFor((resume) => decoder.decode(batch, (run) => run(), resume))
 }

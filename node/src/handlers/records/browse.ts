@@ -4,15 +4,26 @@
 
 import { type ErrorCode, partitionForKey, QuorateError } from '@quorate/protocol'
 import type { ReadRecord, RequestOf } from '@quorate/protocol/private'
-import { together } from '../../api/peers.ts'
 import { type ApiRequest, type CallResult, invalidRequest } from '../../api/request.ts'
+import {
+  all,
+  type Deadline,
+  deadlineIn,
+  race,
+  sleep,
+  type Task,
+  unwrap,
+  waitFor,
+} from '../../api/task.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { Authorizing } from '../common/authorize.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
-import { ifStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
-import { checkPartition, resolveTopic } from '../common/topic-lookup.ts'
+import { callPeer } from '../common/peer-calls.ts'
+import { checkStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
+import { checkExists, checkPartition, resolveTopic } from '../common/topic-lookup.ts'
 import { type CursorScope, decodeCursor, encodeCursor } from './browse-cursor.ts'
 import {
   awaitMethod,
@@ -21,14 +32,13 @@ import {
   type PageWanted,
   pageMethod,
 } from './browse-leader.ts'
-import { shownRecord } from './browse-record.ts'
-import { unanswered, unreached } from './retries.ts'
+import { decoded, shownRecord } from './browse-record.ts'
+import { retryMs, unanswered, unreached } from './retries.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls' | 'decoder'>
 
 /** How long a request keeps trying while a partition has no leader. It is long enough for an election. */
 const failoverMs = 3000
-const retryMs = 50
 /** The pause before another wait, which keeps a wait that ends at once from becoming a busy loop. */
 const pauseMs = 10
 const defaultLimit = 100
@@ -39,15 +49,14 @@ const ofOneNode: ReadonlySet<string> = new Set<ErrorCode>([
   'QUORATE_CLOSED',
 ])
 
-function handleRead(context: Context, request: ApiRequest<'read'>): void {
+function* handleRead(context: Context, request: ApiRequest<'read'>): ReplyTask<'read'> {
   const { partition, from, offset, timeMs } = request.body
   if ([from, offset, timeMs].filter((start) => start !== undefined).length > 1)
     throw invalidRequest('give only one of from, offset and timeMs')
   if (offset !== undefined && partition === undefined)
     throw invalidRequest('offset needs partition, because each partition has its own offsets')
-  resolveTopic(context, request, request.topic, {}, (topic) =>
-    new Reading(context, request, topic).ask(),
-  )
+  const topic = yield* resolveTopic(context, request, request.topic)
+  return yield* new Reading(context, request, topic).run()
 }
 
 function partitionsOf(topic: TopicMetadata, { partition, key }: RequestOf<'read'>): number[] {
@@ -70,21 +79,21 @@ function startOf(scope: CursorScope, body: RequestOf<'read'>): PageWanted['start
 /** A node and the partitions of the request that it leads. */
 type Share = readonly [node: string, partitions: readonly number[]]
 
+/** The answers of the leaders. `pages[i]` comes from the node of `shares[i]`. */
+interface Pages {
+  readonly shares: readonly Share[]
+  readonly pages: readonly NodePage[]
+}
+
 /** Serves one `read` request. */
 class Reading {
   readonly #context: Context
   readonly #request: ApiRequest<'read'>
   readonly #topic: TopicMetadata
   readonly #scope: CursorScope
-  readonly #waitUntilMs: number
-  /** Where the next page starts. A list has one position for each partition of the scope. */
-  #start: PageWanted['start']
-  #scanned = 0
-  #hasWaited = false
-  #failingSinceMs: number | undefined
 
   constructor(context: Context, request: ApiRequest<'read'>, topic: TopicMetadata) {
-    const { body, deadlineMs = Number.POSITIVE_INFINITY } = request
+    const { body } = request
     this.#context = context
     this.#request = request
     this.#topic = topic
@@ -93,34 +102,68 @@ class Reading {
       backwards: body.order === 'newest',
       partitions: partitionsOf(topic, body),
     }
-    this.#start = startOf(this.#scope, body)
-    this.#waitUntilMs = Math.min(context.host.monotonicMs() + (body.waitMs ?? 0), deadlineMs)
   }
 
-  /** Asks every leader for a page. */
-  ask(): void {
-    const shares = this.#shares()
-    if (shares instanceof QuorateError) {
-      this.#retry(shares)
-      return
+  *run(): ReplyTask<'read'> {
+    const { body, caller } = this.#request
+    const { backwards } = this.#scope
+    const deadline = yield* deadlineIn(body.waitMs ?? 0)
+    let start = startOf(this.#scope, body)
+    let scanned = 0
+    for (let hasWaited = false; ; hasWaited = true) {
+      const { shares, pages } = yield* this.#askUntilAnswered(start)
+      const page = merged(pages, body.limit ?? defaultLimit)
+      const positions = this.#positionsAfter({ shares, pages }, page)
+      scanned += pages.reduce((sum, each) => sum + each.scanned, 0)
+      const skipped = pages.reduce((sum, each) => sum + each.skipped, 0)
+      const ended = page.left.length === 0 && pages.every((each) => each.ended)
+      const isEmpty = page.records.length === 0 && skipped === 0 && ended
+      const leftMs = deadline.leftMs()
+      if (!isEmpty || backwards || leftMs === 0 || caller.closed) {
+        const records = yield* this.#completed(shares, page)
+        yield* checkStillAllowed(this.#context, this.#request)
+        const paging = !(backwards && ended) && { next: encodeCursor(this.#scope, positions) }
+        return { records, ended, scanned, ...(skipped > 0 && { skipped }), ...paging }
+      }
+      yield* this.#wait(shares, positions, Math.min(leftMs, waitSliceMs))
+      yield* sleep(hasWaited ? pauseMs : 0)
+      start = positions
     }
+  }
+
+  *#askUntilAnswered(start: PageWanted['start']): Task<Pages> {
+    const { body } = this.#request
+    let deadline: Deadline | undefined
+    for (;;) {
+      const outcome = yield* this.#ask(start)
+      if ('value' in outcome) return outcome.value
+      const { error } = outcome
+      // Retention may have deleted records during the read, or a cursor may be ahead of a leader that was just deposed.
+      const mayPass =
+        error.code === 'QUORATE_OFFSET_OUT_OF_RANGE'
+          ? body.after !== undefined || body.offset === undefined
+          : error.retriable || ofOneNode.has(error.code)
+      deadline ??= yield* deadlineIn(failoverMs)
+      if (mayPass && (yield* deadline.backOff(retryMs))) continue
+      const detail = [this.#topic.name, error.detail].filter(Boolean).join(', ')
+      throw ofOneNode.has(error.code) ? new QuorateError('QUORATE_NO_LEADER', detail) : error
+    }
+  }
+
+  /** Asks every leader for a page. If `from` is a list, it has one position for each partition of the scope. */
+  *#ask(from: PageWanted['start']): Task<CallResult<Pages>> {
+    const shares = this.#shares()
+    if (shares instanceof QuorateError) return { error: shares }
     const { key, limit = defaultLimit, maxValueBytes } = this.#request.body
     const { id: topicId, name: topic } = this.#topic
     const wanted = { topicId, topic, backwards: this.#scope.backwards, key, limit, maxValueBytes }
-    const answered = (outcomes: CallResult<NodePage>[]): void => {
-      const failed = outcomes.find((outcome) => 'error' in outcome)
-      const pages = outcomes.flatMap((outcome) => ('value' in outcome ? [outcome.value] : []))
-      if (failed !== undefined) this.#retry(failed.error)
-      else this.#answer(shares, pages, merged(pages, limit))
-    }
-    together<Share, CallResult<NodePage>>(
-      shares,
-      ([node, partitions], done) => {
-        const start = Array.isArray(this.#start) ? this.#pick(this.#start, partitions) : this.#start
-        this.#context.peers.call(node, pageMethod, { ...wanted, partitions, start }, done)
-      },
-      this.#request.guard(answered),
-    )
+    const calls = shares.map(([node, partitions]) => {
+      const start = Array.isArray(from) ? this.#pick(from, partitions) : from
+      return callPeer(this.#context, node, pageMethod, { ...wanted, partitions, start })
+    })
+    const outcomes = yield* all(calls)
+    const failed = outcomes.find((outcome) => 'error' in outcome)
+    return failed ?? { value: { shares, pages: outcomes.map(unwrap) } }
   }
 
   #pick(positions: readonly number[], partitions: readonly number[]): number[] {
@@ -131,8 +174,7 @@ class Reading {
   #shares(): Share[] | QuorateError {
     const { cluster } = this.#context
     const topicId = this.#topic.id
-    if (this.#context.metadata().topicById(topicId) === undefined)
-      throw new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
+    checkExists(this.#context, topicId)
     const shares = new Map<string, number[]>()
     for (const partition of this.#scope.partitions) {
       const node = cluster.leaders.get({ topicId, partition })?.node
@@ -144,30 +186,9 @@ class Reading {
     return [...shares]
   }
 
-  #retry(error: QuorateError): void {
-    const { host } = this.#context
-    const { body, deadlineMs = Number.POSITIVE_INFINITY } = this.#request
-    const nowMs = host.monotonicMs()
-    // Retention may have deleted records during the read, or a cursor may be ahead of a leader that was just deposed.
-    const mayPass =
-      error.code === 'QUORATE_OFFSET_OUT_OF_RANGE'
-        ? body.after !== undefined || body.offset === undefined
-        : error.retriable || ofOneNode.has(error.code)
-    this.#failingSinceMs ??= nowMs
-    if (mayPass && nowMs + retryMs < Math.min(this.#failingSinceMs + failoverMs, deadlineMs)) {
-      host.after(
-        retryMs,
-        this.#request.guard(() => this.ask()),
-      )
-    } else if (ofOneNode.has(error.code)) {
-      const detail = [this.#topic.name, error.detail].filter(Boolean).join(', ')
-      this.#request.fail(new QuorateError('QUORATE_NO_LEADER', detail))
-    } else this.#request.fail(error)
-  }
-
-  #answer(shares: readonly Share[], pages: readonly NodePage[], page: Merged): void {
+  /** Returns the position of each partition at which the next page starts. */
+  #positionsAfter({ shares, pages }: Pages, { left }: Merged): number[] {
     const { backwards, partitions } = this.#scope
-    const { records, left } = page
     const positions = partitions.map(() => 0)
     for (const [index, [, led]] of shares.entries()) {
       for (const [at, partition] of led.entries())
@@ -176,99 +197,53 @@ class Reading {
     // A partition continues at its first record that did not make it into this page.
     for (const { partition, offset } of left.toReversed())
       positions[partition - partitions[0]!] = backwards ? offset + 1 : offset
-    this.#start = positions
-    this.#failingSinceMs = undefined
-    this.#scanned += pages.reduce((sum, { scanned }) => sum + scanned, 0)
-    const skipped = pages.reduce((sum, each) => sum + each.skipped, 0)
-    const ended = left.length === 0 && pages.every((each) => each.ended)
-    const leftMs = Math.ceil(this.#waitUntilMs - this.#context.host.monotonicMs())
-    const isEmpty = records.length === 0 && skipped === 0 && ended
-    if (isEmpty && !backwards && leftMs > 0 && !this.#request.caller.closed) {
-      this.#wait(shares, positions, leftMs)
-      return
-    }
-    const reply = {
-      ended,
-      scanned: this.#scanned,
-      ...(skipped > 0 && { skipped }),
-      ...(!(backwards && ended) && { next: encodeCursor(this.#scope, positions) }),
-    }
-    this.#completed(shares, page, (whole) =>
-      ifStillAllowed(this.#context, this.#request, () =>
-        this.#request.respond({ records: whole, ...reply }),
-      ),
-    )
+    return positions
   }
 
-  /** Waits until any leader has something new, and then asks again. */
-  #wait(shares: readonly Share[], positions: readonly number[], leftMs: number): void {
-    const { host, peers, longPolls, metadataLog } = this.#context
-    const release = longPolls.admit(shares.length)
-    const id = metadataLog.requestId()
-    const waitMs = Math.min(leftMs, waitSliceMs)
+  /** Waits until any leader has something new. */
+  *#wait(shares: readonly Share[], positions: readonly number[], waitMs: number): Task {
+    const context = this.#context
+    const releases = [context.longPolls.admit(shares.length)]
+    const id = context.metadataLog.requestId()
     const waiting = new Set<string>()
-    let isOver = false
-    let unwatch = (): void => {}
-    const end = (): void => {
-      if (isOver) return
-      isOver = true
-      release()
-      unwatch()
-      for (const node of waiting) peers.call(node, endWaitMethod, { id }, () => {})
-      host.after(
-        this.#hasWaited ? pauseMs : 0,
-        this.#request.guard(() => this.ask()),
-      )
-      this.#hasWaited = true
-    }
-    unwatch = this.#request.caller.whenClosed(end)
-    host.after(waitMs, end)
-    for (const [node, partitions] of shares) {
-      if (isOver) return
+    const wantedOf = (partitions: readonly number[]) => {
       const place = { topicId: this.#topic.id, partitions }
-      const wanted = { ...place, id, positions: this.#pick(positions, partitions), waitMs }
+      return { ...place, id, positions: this.#pick(positions, partitions), waitMs }
+    }
+    function* waitAt([node, partitions]: Share): Task {
       waiting.add(node)
-      peers.call(node, awaitMethod, wanted, () => {
-        waiting.delete(node)
-        end()
-      })
+      yield* callPeer(context, node, awaitMethod, wantedOf(partitions))
+      waiting.delete(node)
+    }
+    const closed = waitFor((resume) => releases.push(this.#request.caller.whenClosed(resume)))
+    try {
+      yield* race(closed, sleep(waitMs), ...shares.map(waitAt))
+    } finally {
+      for (const release of releases) release()
+      for (const node of waiting) context.peers.call(node, endWaitMethod, { id }, () => {})
     }
   }
 
   /**
    * Restores a record that was cut only to fit into a reply between nodes, if the caller's protocol has no such limit.
    */
-  #completed(
+  *#completed(
     shares: readonly Share[],
     { records, isFirstCut }: Merged,
-    then: (records: readonly ReadRecord[]) => void,
-  ): void {
-    const { caller, body, guard } = this.#request
+  ): Task<readonly ReadRecord[]> {
+    const { caller, body } = this.#request
     const [first, ...others] = records
-    if (first === undefined || caller.door !== 'http' || !isFirstCut) {
-      then(records)
-      return
-    }
+    if (first === undefined || caller.door !== 'http' || !isFirstCut) return records
     const { topic, partition, offset } = first
-    const [node] = shares.find(([, partitions]) => partitions.includes(partition))!
-    this.#context.peers.call(
-      node,
-      batchMethod,
-      { topicId: this.#topic.id, partition, offset },
-      guard((outcome) => {
-        if ('error' in outcome) throw outcome.error
-        this.#context.decoder.decode(
-          outcome.value,
-          guard((run) => run()),
-          (whole) => {
-            if (whole === undefined)
-              throw new QuorateError('QUORATE_CORRUPT_BATCH', `${topic}/${partition}@${offset}`)
-            const record = recordToShow(whole, offset)
-            then([shownRecord(topic, partition, record, body.maxValueBytes), ...others])
-          },
-        )
-      }),
-    )
+    const share = shares.find(([, partitions]) => partitions.includes(partition))
+    const [node] = required(share, 'a record comes from a partition that was asked for')
+    const place = { topicId: this.#topic.id, partition, offset }
+    const batch = unwrap(yield* callPeer(this.#context, node, batchMethod, place))
+    const whole = yield* decoded(this.#context, batch)
+    if (whole === undefined)
+      throw new QuorateError('QUORATE_CORRUPT_BATCH', `${topic}/${partition}@${offset}`)
+    const record = recordToShow(whole, offset)
+    return [shownRecord(topic, partition, record, body.maxValueBytes), ...others]
   }
 }
 

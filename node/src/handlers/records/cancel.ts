@@ -6,20 +6,24 @@
 import { QuorateError, type TransactResult } from '@quorate/protocol'
 import { delayedId, invalid, shown, timerName } from '@quorate/protocol/private'
 import type { ApiRequest, CallResult } from '../../api/request.ts'
+import { type Deadline, deadlineIn, waitFor } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import { handlerModule } from '../common/context.ts'
+import { required } from '../../observe/invariants.ts'
+import { handlerModule, type ReplyTask } from '../common/context.ts'
+import { callPeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { type TransactContext, transactAt } from '../transactions/transact.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { findTimerMethod, placeOfTimer, type TimerState } from './find-timer.ts'
-import { Retries, unanswered, unreached } from './retries.ts'
+import { retryMs, unanswered, unreached } from './retries.ts'
 
 type Context = TransactContext
 
 interface Cancellation {
   readonly request: ApiRequest<'cancel'>
   readonly topic: TopicMetadata
-  readonly retries: Retries
+  readonly deadline: Deadline
 }
 
 /**
@@ -28,87 +32,76 @@ interface Cancellation {
  */
 const dryRunMs = 1000
 
-function handleCancel(context: Context, request: ApiRequest<'cancel'>): void {
+function* handleCancel(context: Context, request: ApiRequest<'cancel'>): ReplyTask<'cancel'> {
   const { id, timer, dryRun } = request.body
   if (timer !== undefined && id === undefined) {
     timerName(timer)
-    resolveTopic(context, request, request.topic, {}, (topic) => {
-      const retries = new Retries(context, request, dryRun ? dryRunMs : undefined)
-      cancelTimer(context, { request, topic, retries }, timer)
-    })
-    return
+    const topic = yield* resolveTopic(context, request, request.topic)
+    const deadline = yield* deadlineIn(dryRun ? dryRunMs : limits.plainRequestTimeoutMs)
+    return yield* cancelTimer(context, { request, topic, deadline }, timer)
   }
   if (id === undefined || timer !== undefined)
     throw invalid('cancel takes exactly one of id and timer')
   if (dryRun) throw invalid('cancel takes dryRun only together with timer')
-  resolveDelayedId(context, request, id, (topic, found) => {
-    if (found === undefined) request.respond({ cancelled: false })
-    else cancelRecord(context, { request, topic, retries: new Retries(context, request) }, found)
-  })
+  const { topic, found } = yield* resolveDelayedId(context, request, id)
+  if (found === undefined) return { cancelled: false }
+  const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
+  return yield* cancelRecord(context, { request, topic, deadline }, found)
 }
 
-function cancelTimer(context: Context, cancellation: Cancellation, timer: string): void {
-  const { request, topic, retries } = cancellation
+function* cancelTimer(
+  context: Context,
+  cancellation: Cancellation,
+  timer: string,
+): ReplyTask<'cancel'> {
+  const { request, topic, deadline } = cancellation
   const place = placeOfTimer(topic, timer)
   const { partition } = place
   const notApplied = { outcome: 'not-applied' } as const
-  const found = (number: number): void => {
-    const topicId = context.cluster.topicIds.toClient(topic.id)
-    const id = delayedId({ topic: topic.name, topicId, partition, number })
-    if (request.body.dryRun) request.respond({ cancelled: true, id })
-    else cancelRecord(context, cancellation, { partition, number })
-  }
-  const failed = ({ code, detail }: QuorateError): void => {
-    if (!unreached.has(code) && !unanswered.has(code))
-      throw new QuorateError(code, detail, notApplied)
-    if (retries.again(attempt)) return
-    throw new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`, notApplied)
-  }
-  const answered = request.guard((outcome: CallResult<TimerState>) => {
-    if ('error' in outcome) failed(outcome.error)
-    else if (outcome.value.state === 'pending') found(outcome.value.number)
-    else if (outcome.value.state !== 'undecided')
-      request.respond({ cancelled: outcome.value.state === 'cancelled' })
-    else if (!retries.again(attempt)) {
-      const detail = `a transaction that sets timer ${shown(timer)} of ${topic.name} is not decided yet; see: quorate txn ls`
-      throw new QuorateError('QUORATE_TIMEOUT', detail, notApplied)
-    }
-  })
-  const attempt = (): void => {
+  let outcome: CallResult<TimerState>
+  do {
     const node = context.cluster.leaders.get(place)?.node ?? context.cluster.self
-    context.peers.call(node, findTimerMethod, place, answered)
+    outcome = yield* callPeer(context, node, findTimerMethod, place)
+    if ('error' in outcome) {
+      const { code, detail } = outcome.error
+      if (!unreached.has(code) && !unanswered.has(code))
+        throw new QuorateError(code, detail, notApplied)
+    } else if (outcome.value.state !== 'undecided') break
+  } while (yield* deadline.backOff(retryMs))
+  if ('error' in outcome)
+    throw new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`, notApplied)
+  if (outcome.value.state === 'undecided') {
+    const detail = `a transaction that sets timer ${shown(timer)} of ${topic.name} is not decided yet; see: quorate txn ls`
+    throw new QuorateError('QUORATE_TIMEOUT', detail, notApplied)
   }
-  attempt()
+  if (outcome.value.state !== 'pending') return { cancelled: outcome.value.state === 'cancelled' }
+  const { number } = outcome.value
+  if (!request.body.dryRun) return yield* cancelRecord(context, cancellation, { partition, number })
+  const topicId = context.cluster.topicIds.toClient(topic.id)
+  return { cancelled: true, id: delayedId({ topic: topic.name, topicId, partition, number }) }
 }
 
-function cancelRecord(
+function* cancelRecord(
   context: Context,
-  { request, topic, retries }: Cancellation,
+  { request, topic, deadline }: Cancellation,
   { partition, number }: { readonly partition: number; readonly number: number },
-): void {
+): ReplyTask<'cancel'> {
+  const shard = { topicId: topic.id, partition }
   let isUncertain = false
-  const answered = (result: TransactResult): void => {
-    if (typeof result === 'string') {
-      request.respond({ cancelled: result === 'aborted' })
-      return
-    }
-    const { error, detail } = result
+  for (;;) {
+    const [result] = yield* waitFor<readonly TransactResult[]>((resume) =>
+      transactAt(context, shard, [{ kind: 'cancel', number }], resume, request.caller),
+    )
+    if (typeof result === 'string') return { cancelled: result === 'aborted' }
+    const { error, detail } = required(result, 'each operation has a result')
     isUncertain ||= unanswered.has(error)
-    if ((unreached.has(error) || unanswered.has(error)) && retries.again(attempt)) return
+    const isPassing = unreached.has(error) || unanswered.has(error)
+    if (isPassing && (yield* deadline.backOff(retryMs))) continue
     const options = { outcome: isUncertain ? 'unknown' : undefined } as const
     throw unreached.has(error)
       ? new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`, options)
       : new QuorateError(error, detail, options)
   }
-  const attempt = (): void =>
-    transactAt(
-      context,
-      { topicId: topic.id, partition },
-      [{ kind: 'cancel', number }],
-      request.guard(([result]) => answered(result!)),
-      request.caller,
-    )
-  attempt()
 }
 
 export const cancelModule = handlerModule({ cancel: handleCancel }, [findTimerMethod])

@@ -3,6 +3,7 @@
 
 import { invalid, parseDelayedId, shown } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Needs } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
@@ -10,24 +11,17 @@ import { resolveTopic } from '../common/topic-lookup.ts'
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
 
 /** `found` is undefined if the topic cannot have the record, for example because it has been created again since. */
-export function resolveDelayedId(
+export function* resolveDelayedId(
   context: Context,
   request: AnyRequest,
   id: string,
-  then: (
-    topic: TopicMetadata,
-    found?: { readonly partition: number; readonly number: number },
-  ) => void,
-): void {
+): Task<{ topic: TopicMetadata; found?: { readonly partition: number; readonly number: number } }> {
   const name = parseDelayedId(id)
   if (name.topic !== request.topic)
     throw invalid(`id ${shown(id)} belongs to topic ${name.topic}, not to ${request.topic}`)
   const topicId = context.cluster.topicIds.fromClient(name.topicId)
   if (topicId === undefined) throw invalid(`id ${shown(id)} does not come from this cluster`)
-  resolveTopic(context, request, request.topic, { topicId }, (topic) =>
-    then(
-      topic,
-      topic.id === topicId && name.partition < topic.partitions.length ? name : undefined,
-    ),
-  )
+  const topic = yield* resolveTopic(context, request, request.topic, { topicId })
+  const mayExist = topic.id === topicId && name.partition < topic.partitions.length
+  return { topic, ...(mayExist && { found: name }) }
 }

@@ -13,12 +13,13 @@ import {
   type DelayedRecord,
   delayedId,
   delayedRecord,
+  groupBy,
   recordContent,
   s,
   type ValueOf,
 } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
-import type { Respond } from '../../api/request.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import { readHeld } from '../../partition/held/copy-queue.ts'
@@ -31,6 +32,8 @@ import { timers } from '../../partition/parts/timers.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { compareRanks, firstWithin } from '../common/page.ts'
+import { servedBy } from '../common/peer-calls.ts'
+import { decoded } from './browse-record.ts'
 
 type Context = Needs<'host' | 'cluster' | 'held' | 'decoder'>
 
@@ -76,65 +79,39 @@ export const delayedMethod: PeerMethod<Search, Found, Context> = {
   name: 'delayed-records',
   request: searchSchema,
   reply: foundSchema,
-  serve: searchHere,
+  serve: servedBy(searchHere),
 }
 
-function searchHere(context: Context, search: Search, done: Respond<Found>): void {
+function* searchHere(context: Context, search: Search): Task<Found> {
   const { topic, topicId } = search
   const led = new Map<number, LedHolds>()
   for (const partition of search.partitions) {
     const held = context.held.led.get(shardKey({ topicId, partition }))
-    if (held === undefined) {
-      done({ error: new QuorateError('QUORATE_NO_LEADER', `${topic}/${partition}`) })
-      return
-    }
+    if (held === undefined) throw new QuorateError('QUORATE_NO_LEADER', `${topic}/${partition}`)
     led.set(partition, held)
   }
   const first = firstDue(led, search)
   const chosen = readable(first.slice(0, search.limit))
-  read(chosen, (batches) => {
-    if (chosen.some((candidate) => batches.get(candidate) === undefined)) {
-      const detail = `a delayed record of ${topic} cannot be read at the moment`
-      done({ error: new QuorateError('QUORATE_TIMEOUT', detail) })
-      return
-    }
-    const name = { topic, topicId: context.cluster.topicIds.toClient(topicId) }
-    const stored = chosen.map((candidate) => batches.get(candidate)!)
-    decodeFirst(context, stored, (records) => {
-      const rows = rowsOf(name, chosen, records)
-      done({ value: { rows, isCut: rows.length < first.length } })
-    })
-  })
+  const batches = yield* read(chosen, `a delayed record of ${topic}`)
+  const name = { topic, topicId: context.cluster.topicIds.toClient(topicId) }
+  const rows = rowsOf(name, chosen, yield* decodeFirst(context, batches))
+  return { rows, isCut: rows.length < first.length }
 }
 
 /** Decodes the record of each batch, until `readBytesMax` are decompressed. A malformed batch gives undefined. */
-function decodeFirst(
+function* decodeFirst(
   context: Context,
   batches: readonly Chunks[],
-  done: (records: readonly (DecodedRecord | undefined)[]) => void,
-): void {
+): Task<(DecodedRecord | undefined)[]> {
   const records: (DecodedRecord | undefined)[] = []
   let decodedBytes = 0
-  const add = (batch: WalkedBatch | undefined): void => {
+  for (const stored of batches) {
+    const batch = yield* decoded(context, stored)
     records.push(batch && recordToShow(batch, batch.baseOffset))
     decodedBytes += batch?.bytes.byteLength ?? readBytesMax
+    if (decodedBytes >= readBytesMax) break
   }
-  const goOn = (): void => {
-    while (records.length < batches.length && decodedBytes < readBytesMax) {
-      const batch = batches[records.length]!
-      const decoded = context.decoder.atOnce(batch)
-      if (decoded === 'large') {
-        context.decoder.inTurn(batch, (large) => {
-          add(large)
-          goOn()
-        })
-        return
-      }
-      add(decoded)
-    }
-    done(records)
-  }
-  goOn()
+  return records
 }
 
 /** Returns the first `limit + 1` records after the search's cursor, in order. */
@@ -180,8 +157,6 @@ function order(dueMs: number, partition: number, number: number, rank: readonly 
   return dueMs - rank[0]! || partition - rank[1]! || number - rank[2]!
 }
 
-type Batches<Each = Candidate> = ReadonlyMap<Each, Chunks | undefined>
-
 /** Returns as many of the candidates as a node reads for one page. */
 export function readable<Each extends Pick<Candidate, 'place'>>(
   candidates: readonly Each[],
@@ -189,28 +164,25 @@ export function readable<Each extends Pick<Candidate, 'place'>>(
   return firstWithin(candidates, readBytesMax, ({ place }) => place.byteLength)
 }
 
-export function read<Each extends Pick<Candidate, 'held' | 'place'>>(
-  candidates: readonly Each[],
-  done: (batches: Batches<Each>) => void,
-): void {
-  const byLeader = new Map<LedHolds, Each[]>()
-  for (const each of candidates) {
-    if (byLeader.get(each.held)?.push(each) === undefined) byLeader.set(each.held, [each])
+/** Returns the batch of each candidate. `what` names the record in the error if one cannot be read. */
+export function* read(
+  candidates: readonly Pick<Candidate, 'held' | 'place'>[],
+  what: string,
+): Task<Chunks[]> {
+  const batches: Chunks[] = []
+  const byLeader = groupBy(candidates.entries(), ([, { held }]) => held)
+  const reads = [...byLeader].map(([{ leadership }, own]) => {
+    const places = own.map(([, { place }]) => place)
+    return waitFor<readonly (Chunks | undefined)[]>((done) => readHeld(leadership, places, done))
+  })
+  const found = (yield* all(reads)).flat()
+  for (const [index, [at]] of [...byLeader.values()].flat().entries()) {
+    const batch = found[index]
+    if (batch === undefined)
+      throw new QuorateError('QUORATE_TIMEOUT', `${what} cannot be read at the moment`)
+    batches[at] = batch
   }
-  const batches = new Map<Each, Chunks | undefined>()
-  together<[LedHolds, Each[]], void>(
-    [...byLeader],
-    ([{ leadership }, own], ended) =>
-      readHeld(
-        leadership,
-        own.map(({ place }) => place),
-        (all) => {
-          for (const [at, candidate] of own.entries()) batches.set(candidate, all[at])
-          ended()
-        },
-      ),
-    () => done(batches),
-  )
+  return batches
 }
 
 /** Returns as many of the decoded candidates as fit on a page, and at least one if there is any. */
@@ -221,12 +193,12 @@ function rowsOf(
 ): Found['rows'] {
   const rows: Found['rows'][number][] = []
   let pageBytes = 0
-  for (const [at, decoded] of records.entries()) {
+  for (const [at, stored] of records.entries()) {
     const candidate = candidates[at]!
     const { rank } = candidate
     const [deliverAtMs, partition, number] = rank
     const id = delayedId({ ...name, partition, number })
-    const timer = candidate.isNamed ? timerOf(decoded) : {}
+    const timer = candidate.isNamed ? timerOf(stored) : {}
     const record = {
       id,
       topic: name.topic,
@@ -234,7 +206,7 @@ function rowsOf(
       deliverAtMs,
       ...timer,
       ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule, candidate.setBy) }),
-      ...contentOf(decoded),
+      ...contentOf(stored),
     }
     pageBytes += jsonBytes({ rank, record })
     if (pageBytes > limits.pageBytesMax && rows.length > 0) break

@@ -12,45 +12,45 @@ import {
 import type { RequestOf } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atLeader } from '../common/leaders.ts'
-import { resolveTopic } from '../common/topic-lookup.ts'
-import { withShownRefusal } from '../common/visibility.ts'
+import { checkPartition, resolveTopic } from '../common/topic-lookup.ts'
+import { shownError } from '../common/visibility.ts'
 import { type WriteContext, writeBatch } from './write.ts'
 
 type Context = WriteContext & Needs<'peers'>
 
 const encoder = new TextEncoder()
 
-function handleProduce(context: Context, request: ApiRequest<'produce'>): void {
+function* handleProduce(context: Context, request: ApiRequest<'produce'>): ReplyTask<'produce'> {
   const { key, headers, value } = request.body
-  resolveTopic(context, request, request.topic, { forProduce: true }, (topic) => {
-    const record = {
-      key: key === undefined ? null : encoder.encode(key),
-      value: joinChunks(value),
-      headers: headers.map(([name, text]) => ({ key: name, value: encoder.encode(text) })),
-      timestampMs: context.held.clusterTimeMs(),
-    }
-    const batch = encodeBatch([record], { producerId: -1, producerEpoch: -1, baseSequence: -1 })
-    if (batch.byteLength > maxBatchBytes) {
-      throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${value.byteLength} bytes`)
-    }
-    const partition = choosePartition(context, request.body, topic)
-    const item = { topicId: topic.id, partition, batch: chunksOf(batch) }
-    // A forwarded request names the partition, so that the leader's node does not choose another one.
-    atLeader<'produce'>(
-      context,
-      { ...withShownRefusal(context, request), body: { ...request.body, partition } },
-      item,
-      (_replica, done) =>
-        writeBatch(context, item, request.caller, ({ error, detail, offset, duplicate }) => {
-          if (error === undefined)
-            done({ value: { topic: topic.name, partition, offset, duplicate } })
-          else if (error === 'QUORATE_NOT_LEADER') done({ retry: error })
-          else done({ error: new QuorateError(error, detail) })
-        }),
+  const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
+  const record = {
+    key: key === undefined ? null : encoder.encode(key),
+    value: joinChunks(value),
+    headers: headers.map(([name, text]) => ({ key: name, value: encoder.encode(text) })),
+    timestampMs: context.held.clusterTimeMs(),
+  }
+  const batch = encodeBatch([record], { producerId: -1, producerEpoch: -1, baseSequence: -1 })
+  if (batch.byteLength > maxBatchBytes) {
+    throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${value.byteLength} bytes`)
+  }
+  const partition = choosePartition(context, request.body, topic)
+  const item = { topicId: topic.id, partition, batch: chunksOf(batch) }
+  // A forwarded request names the partition, so that the leader's node does not choose another one.
+  const placed = { ...request, body: { ...request.body, partition } }
+  try {
+    return yield* atLeader<'produce'>(context, placed, item, (_replica, done) =>
+      writeBatch(context, item, request.caller, ({ error, detail, offset, duplicate }) => {
+        if (error === undefined)
+          done({ value: { topic: topic.name, partition, offset, duplicate } })
+        else if (error === 'QUORATE_NOT_LEADER') done({ retry: error })
+        else done({ error: new QuorateError(error, detail) })
+      }),
     )
-  })
+  } catch (error) {
+    throw error instanceof QuorateError ? shownError(context, request, error) : error
+  }
 }
 
 function choosePartition(
@@ -64,9 +64,8 @@ function choosePartition(
       ? context.host.draw(`produce/${topic.id}`, count)
       : partitionForKey(key, count)
   }
-  if (partition < count) return partition
-  const detail = `topic ${topic.name} has no partition ${partition}; its highest partition is ${count - 1}`
-  throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  checkPartition(topic, partition)
+  return partition
 }
 
 export const produceModule = handlerModule({ produce: handleProduce })

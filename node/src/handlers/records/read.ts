@@ -6,7 +6,7 @@ import { errorByCode, type FetchReply, type OffsetsReply, QuorateError } from '@
 import type { ApiRequest } from '../../api/request.ts'
 import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
 import { refusedFetch } from '../../partition/partition-message.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atLeader, type LocalOutcome, leaderHint } from '../common/leaders.ts'
 import { isDeleted } from '../common/metadata.ts'
 import { checkPartition, resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
@@ -15,7 +15,7 @@ type Context = Needs<
   'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas'
 >
 
-function handleFetch(context: Context, request: ApiRequest<'fetch'>): void {
+function handleFetch(context: Context, request: ApiRequest<'fetch'>): undefined {
   const { body: asked, respond } = request
   const topicId = context.cluster.topicIds.fromClient(asked.topicId)
   if (topicId === undefined) {
@@ -42,17 +42,16 @@ function refused(error: NonNullable<FetchReply['error']>): FetchReply {
   }
 }
 
-function handleOffsets(context: Context, request: ApiRequest<'offsets'>): void {
+function* handleOffsets(context: Context, request: ApiRequest<'offsets'>): ReplyTask<'offsets'> {
   const { partition, at, topicId: clientId } = request.body
   const topicId = clientId === undefined ? undefined : context.cluster.topicIds.fromClient(clientId)
-  resolveTopic(context, request, request.topic, { topicId }, (topic) => {
-    // A topic that was deleted and created again under the same name is a different topic.
-    if (clientId !== undefined && topicId !== topic.id) throw unknownTopic(topic.name)
-    checkPartition(topic, partition)
-    atLeader(context, request, { topicId: topic.id, partition }, (replica, done) => {
-      const respond = (answer: OffsetsAnswer): void => done(outcomeOf(partition, answer))
-      if (!replica.send({ type: 'offsets', at, respond })) done({ retry: 'QUORATE_OVERLOADED' })
-    })
+  const topic = yield* resolveTopic(context, request, request.topic, { topicId })
+  // A topic that was deleted and created again under the same name is a different topic.
+  if (clientId !== undefined && topicId !== topic.id) throw unknownTopic(topic.name)
+  checkPartition(topic, partition)
+  return yield* atLeader(context, request, { topicId: topic.id, partition }, (replica, done) => {
+    const respond = (answer: OffsetsAnswer): void => done(outcomeOf(partition, answer))
+    if (!replica.send({ type: 'offsets', at, respond })) done({ retry: 'QUORATE_OVERLOADED' })
   })
 }
 

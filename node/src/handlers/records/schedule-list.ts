@@ -3,21 +3,22 @@
 // partitions that it leads, and a page ends at the earliest point at which a node's list was truncated.
 
 import { QuorateError } from '@quorate/protocol'
-import { delayedId, listedSchedule, type ReplyOf, s, type ValueOf } from '@quorate/protocol/private'
+import { delayedId, listedSchedule, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { ApiRequest, Respond } from '../../api/request.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
-import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import type { Schedule } from '../../partition/parts/held-change.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { synchronized } from '../common/metadata.ts'
-import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
-import { resolveTopic } from '../common/topic-lookup.ts'
-import { partitionsText, seesAll, seesTopic } from '../common/visibility.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { checkAllLed } from '../common/leaders.ts'
+import { byRank, firstWithin, mergedPage, pageStart } from '../common/page.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
+import { resolveTopic, visibleTopics } from '../common/topic-lookup.ts'
+import { seesAll } from '../common/visibility.ts'
 import { type Candidate, decodedOf, read, readable, scheduleOf, timerOf } from './delayed-search.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
@@ -40,7 +41,6 @@ const foundSchema = s.inline({
 })
 type Search = ValueOf<typeof searchSchema>
 type Found = ValueOf<typeof foundSchema>
-type Ranked = { readonly rank: readonly number[] }
 
 interface Match extends Pick<Candidate, 'held' | 'place' | 'setBy'> {
   readonly rank: [topicId: number, partition: number, number: number]
@@ -55,95 +55,46 @@ const schedulesMethod: PeerMethod<Search, Found, Context> = {
   name: 'schedules',
   request: searchSchema,
   reply: foundSchema,
-  serve: searchHere,
+  serve: servedBy(searchHere),
 }
 
-function handleScheduleList(context: Context, request: ApiRequest<'schedule-list'>): void {
-  const { topic, setBy } = request.body
-  const after = pageStart(request.body, 3)
-  const list = (topics: readonly TopicMetadata[]): void => {
-    const topicIds = topics.map(({ id }) => id).sort((one, other) => one - other)
-    const search = { topicIds, setBy, showsUsers: seesAll(context, request), after }
-    // A read on this node never ends if its partition loses the leadership meanwhile.
-    context.host.after(2 * limits.peerQuestionTimeoutMs, () =>
-      request.fail(new QuorateError('QUORATE_TIMEOUT', 'a leader did not answer')),
-    )
-    const answered = (answers: Found[]): void => {
-      checkCovered(context, request, topics, answers)
-      request.respond(pageOf(answers, request.caller.replyBytesMax))
-    }
-    context.peers.callAll(schedulesMethod, search, request.guard(answered))
-  }
-  if (topic !== undefined) resolveTopic(context, request, topic, {}, (found) => list([found]))
-  else
-    synchronized(context, request, () =>
-      list(
-        context
-          .metadata()
-          .topics()
-          .filter(({ name }) => seesTopic(context, request, name)),
-      ),
-    )
-}
-
-/** Throws if no node has answered for a partition, because a partial list would look complete. */
-function checkCovered(
+function* handleScheduleList(
   context: Context,
   request: ApiRequest<'schedule-list'>,
-  topics: readonly TopicMetadata[],
-  answers: readonly Found[],
-): void {
-  const led = new Set(answers.flatMap((answer) => answer.led))
-  const missing = topics.flatMap(({ id: topicId, name, partitions }) =>
-    partitions.flatMap(({ partition }) =>
-      led.has(shardKey({ topicId, partition })) ? [] : { topic: name, partition },
-    ),
-  )
-  if (missing.length > 0)
-    throw new QuorateError('QUORATE_NO_LEADER', partitionsText(context, request, missing))
-}
-
-function pageOf(
-  answers: readonly Found[],
-  replyBytesMax = Number.POSITIVE_INFINITY,
-): ReplyOf<'schedule-list'> {
-  const [until] = answers.flatMap(({ rows, isCut }) => (isCut ? rows.slice(-1) : [])).sort(byRank)
-  // While a leader changes, two nodes may answer for one partition.
-  const distinct = new Map(answers.flatMap(({ rows }) => rows).map((row) => [row.rank.join(), row]))
-  const certain = [...distinct.values()]
-    .filter((row) => byRank(row, until ?? row) <= 0)
-    .sort(byRank)
+): ReplyTask<'schedule-list'> {
+  const { topic, setBy } = request.body
+  const after = pageStart(request.body, 3)
+  const topics =
+    topic === undefined
+      ? yield* visibleTopics(context, request)
+      : [yield* resolveTopic(context, request, topic)]
+  const topicIds = topics.map(({ id }) => id).sort((one, other) => one - other)
+  const search = { topicIds, setBy, showsUsers: seesAll(context, request), after }
+  // A read on this node never ends if its partition loses the leadership meanwhile.
+  const timeoutMs = 2 * limits.peerQuestionTimeoutMs
+  const { answers } = (yield* within(timeoutMs, callAll(context, schedulesMethod, search))) ?? {}
+  if (answers === undefined) throw new QuorateError('QUORATE_TIMEOUT', 'a leader did not answer')
+  checkAllLed(context, request, topics, answers)
   // On a fabric, the reply must fit into one NATS message. The ranks, which the reply omits, leave room for `next`.
-  const page = firstWithin(certain, Math.min(limits.pageBytesMax, replyBytesMax - 128))
-  const last = page.length < certain.length ? page.at(-1) : until
-  return {
-    schedules: page.map(({ schedule }) => schedule),
-    ...(last === undefined ? {} : { next: last.rank.join('-') }),
-  }
+  const { rows, ...paging } = mergedPage(answers, (request.caller.replyBytesMax ?? Infinity) - 128)
+  return { schedules: rows.map(({ schedule }) => schedule), ...paging }
 }
 
-function searchHere(context: Context, search: Search, done: Respond<Found>): void {
+function* searchHere(context: Context, search: Search): Task<Found> {
   const { led, matches } = firstMatches(context, search)
   const chosen = readable(matches.slice(0, rowsMax))
-  read(chosen, (batches) => {
-    if (chosen.some((match) => batches.get(match) === undefined)) {
-      done({
-        error: new QuorateError('QUORATE_TIMEOUT', 'a schedule cannot be read at the moment'),
-      })
-      return
-    }
-    const all = chosen.map((match) => {
-      const { rank, topic, nextTickMs } = match
-      const [, partition, number] = rank
-      const topicId = context.cluster.topicIds.toClient(rank[0])
-      const id = delayedId({ topic, topicId, partition, number })
-      const { timer = '' } = timerOf(decodedOf(batches.get(match)!))
-      const details = scheduleOf(match.schedule, search.showsUsers ? match.setBy : undefined)
-      return { rank, schedule: { id, topic, partition, timer, nextTickMs, ...details } }
-    })
-    const rows = firstWithin(all)
-    done({ value: { led, rows, isCut: rows.length < matches.length } })
+  const batches = yield* read(chosen, 'a schedule')
+  const all = chosen.map((match, at) => {
+    const { rank, topic, nextTickMs } = match
+    const [, partition, number] = rank
+    const topicId = context.cluster.topicIds.toClient(rank[0])
+    const id = delayedId({ topic, topicId, partition, number })
+    const { timer = '' } = timerOf(decodedOf(batches[at]!))
+    const details = scheduleOf(match.schedule, search.showsUsers ? match.setBy : undefined)
+    return { rank, schedule: { id, topic, partition, timer, nextTickMs, ...details } }
   })
+  const rows = firstWithin(all)
+  return { led, rows, isCut: rows.length < matches.length }
 }
 
 /** Returns the schedules after the search's cursor, in order. It stops after the partition that fills a page. */
@@ -170,10 +121,6 @@ function firstMatches(context: Context, search: Search): { led: string[]; matche
     }
   }
   return { led, matches: matches.sort(byRank) }
-}
-
-function byRank(one: Ranked, other: Ranked): number {
-  return compareRanks(one.rank, other.rank)
 }
 
 export const scheduleListModule = handlerModule({ 'schedule-list': handleScheduleList }, [

@@ -20,16 +20,18 @@ import {
   type Sent,
   sendRecordsMax,
 } from '@quorate/protocol/private'
-import { together } from '../../api/peers.ts'
-import type { ApiRequest, Respond } from '../../api/request.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { all, type Deadline, deadlineIn, resultOf, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 import type { Steps } from '../../text/steps.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { invokePeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
-import { Retries, unanswered, unreached } from './retries.ts'
+import { retryMs, unanswered, unreached } from './retries.ts'
 import {
   byPartition,
   type CheckedRecord,
@@ -38,7 +40,7 @@ import {
   type RecordRun,
   runsOf,
 } from './send-plan.ts'
-import { failing, type WriteContext, writeBatch } from './write.ts'
+import { type WriteContext, writeBatch } from './write.ts'
 
 type Context = WriteContext & Needs<'peers'>
 type Result = Sent | QuorateError
@@ -46,162 +48,153 @@ type Result = Sent | QuorateError
 /** The timeout of a write that may be repeated. It is long enough for an unresponsive leader to be replaced. */
 const repeatableMs = 1500
 
-function handleSend(context: Context, request: ApiRequest<'send'>): void {
+/** One `send` request in progress. */
+interface Send {
+  readonly context: Context
+  readonly request: ApiRequest<'send'>
+  readonly topic: TopicMetadata
+  readonly deadline: Deadline
+  /** The result of each record, by its position in the request. */
+  readonly results: Result[]
+}
+
+function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'send'> {
   const { length } = request.body.records
   if (length < 1 || length > sendRecordsMax)
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
-  context.shares.begin(request.caller, checkAndStore(context, request), failing(request))
+  const records = yield* checkedRecords(context, request)
+  const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
+  const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
+  const results: Result[] = []
+  const send = { context, request, topic, deadline, results }
+  const draw = (count: number): number => context.host.draw(`produce/${topic.id}`, count)
+  const partitions = [...byPartition(records, topic, draw)]
+  yield* all(partitions.map(([partition, own]) => store(send, partition, runsOf(own))))
+  invariant(results.filter(Boolean).length === length, 'each record of a send has a result')
+  // If no record has reached a leader, the request fails as a whole, so that the dispatcher names a missing quorum.
+  if (results.every(isUnreached)) throw results[0]
+  return { results: results.map(resultBody) }
 }
 
-function* checkAndStore(context: Context, request: ApiRequest<'send'>): Steps {
-  const records = yield* checkRecords(request.body.records, context.held.clusterTimeMs())
-  resolveTopic(context, request, request.topic, { forProduce: true }, (topic) => {
-    const draw = (count: number): number => context.host.draw(`produce/${topic.id}`, count)
-    const send = new Send(context, request, topic)
-    together<[number, CheckedRecord[]], void>(
-      [...byPartition(records, topic, draw)],
-      ([partition, own], done) => send.store(partition, runsOf(own), done),
-      () => send.reply(),
-    )
+/** Checks the records within the caller's share of the event loop. */
+function checkedRecords(
+  { shares, held }: Context,
+  { caller, body }: ApiRequest<'send'>,
+): Task<CheckedRecord[]> {
+  return resultOf((resume) => {
+    function* check(): Steps {
+      resume({ value: yield* checkRecords(body.records, held.clusterTimeMs()) })
+    }
+    shares.begin(caller, check(), (error) => resume({ error }))
   })
 }
 
-/** One `send` request in progress. */
-class Send {
-  readonly #context: Context
-  readonly #request: ApiRequest<'send'>
-  readonly #topic: TopicMetadata
-  readonly #retries: Retries
-  /** The result of each record, by its position in the request. */
-  readonly #results: Result[] = []
+function isUnreached(result: Result): boolean {
+  return (
+    result instanceof QuorateError &&
+    result.code === 'QUORATE_NO_LEADER' &&
+    result.outcome === 'not-applied'
+  )
+}
 
-  constructor(context: Context, request: ApiRequest<'send'>, topic: TopicMetadata) {
-    this.#context = context
-    this.#request = request
-    this.#topic = topic
-    this.#retries = new Retries(context, request)
+/** Writes the runs of a partition one after another, until a record fails. */
+function* store(send: Send, partition: number, runs: readonly RecordRun[]): Task {
+  let leftOut: QuorateError | undefined
+  for (const run of runs) {
+    const written = leftOut ? [] : yield* write(send, partition, run)
+    for (const [index, { at }] of run.entries()) send.results[at] = leftOut ?? written[index]!
+    const failed = run.find((_, index) => written[index] instanceof QuorateError)
+    if (failed !== undefined) leftOut = afterFailure(failed)
   }
+}
 
-  /** Writes the runs of a partition one after another, until a record fails. */
-  store(partition: number, [run, ...later]: readonly RecordRun[], done: () => void): void {
-    if (run === undefined) {
-      done()
-      return
-    }
-    this.#write(partition, run, (results) => {
-      for (const [index, { at }] of run.entries()) this.#results[at] = results[index]!
-      const failed = run.find(({ at }) => this.#results[at] instanceof QuorateError)
-      if (failed === undefined) {
-        this.store(partition, later, done)
-        return
-      }
-      const error = afterFailure(failed)
-      for (const { at } of later.flat()) this.#results[at] = error
-      done()
-    })
+/**
+ * Writes one run, and returns a result for each record. A write whose answer is missing is repeated only if the
+ * partition would recognize each of its records by an idempotency key.
+ */
+function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
+  const item = { topicId: send.topic.id, partition, ...encodeRun(run) }
+  const isRepeatable =
+    run.every(({ terms }) => terms.idempotency !== undefined) &&
+    idempotencyWindowOf(send.topic.config) > limits.plainRequestTimeoutMs
+  /** True once an attempt may have stored the records, or may still do so. */
+  let isUncertain = false
+  const reported = (result: Result): Result => (isUncertain ? asUncertain(result) : result)
+  for (;;) {
+    const answer = yield* attempt(send, item, isRepeatable)
+    if (!(answer instanceof QuorateError)) return resultsOf(send, run, answer).map(reported)
+    const { code, detail } = answer
+    isUncertain ||= answer.outcome === 'unknown'
+    const mayRetry = isRepeatable || !isUncertain
+    const isPassing = unreached.has(code) || unanswered.has(code) || detail === overdueTicksDetail
+    if (mayRetry && isPassing && (yield* send.deadline.backOff(retryMs))) continue
+    const error = reported(clientError(send, answer, partition))
+    return run.map(() => error)
   }
+}
 
-  reply(): void {
-    const [first] = this.#results
-    // If no record has reached a leader, the request fails as a whole, so that the dispatcher names a missing quorum.
-    const isUnreached = (result: Result): boolean =>
-      result instanceof QuorateError &&
-      result.code === 'QUORATE_NO_LEADER' &&
-      result.outcome === 'not-applied'
-    if (first instanceof QuorateError && this.#results.every(isUnreached)) this.#request.fail(first)
-    else this.#request.respond({ results: this.#results.map(resultBody) })
-  }
+function* attempt(
+  { context, request: { caller }, deadline }: Send,
+  item: WriteItem,
+  isRepeatable: boolean,
+): Task<WriteResult | QuorateError> {
+  const { cluster } = context
+  const leftMs = deadline.leftMs()
+  const leader = cluster.leaders.get(item)?.node
+  const checked = (result: WriteResult): WriteResult | QuorateError =>
+    result.error ? new QuorateError(result.error, result.detail) : result
+  if (context.metadata().topicById(item.topicId) === undefined)
+    return new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
+  if (leftMs === 0)
+    return new QuorateError('QUORATE_TIMEOUT', undefined, { outcome: 'not-applied' })
+  if (leader === undefined) return new QuorateError('QUORATE_NO_LEADER')
+  if (leader === cluster.self)
+    return checked(yield* waitFor<WriteResult>((done) => writeBatch(context, item, caller, done)))
+  const body = [{ ...item, topicId: cluster.topicIds.toClient(item.topicId) }]
+  const onBehalfOf = item.bundle && caller
+  const forwarded = { verb: 'write', topic: '', group: '', body, onBehalfOf } as const
+  const timeoutMs = isRepeatable ? Math.min(leftMs, repeatableMs) : leftMs
+  const outcome = yield* invokePeer(context, leader, forwarded, timeoutMs)
+  if ('error' in outcome) return outcome.error
+  return checked(required(outcome.value[0], 'a write has a result for each batch'))
+}
 
-  /**
-   * Writes one run, and calls `done` with a result for each record. A write whose answer is missing is repeated only
-   * if the partition would recognize each of its records by an idempotency key.
-   */
-  #write(partition: number, run: RecordRun, done: (results: Result[]) => void): void {
-    const item = { topicId: this.#topic.id, partition, ...encodeRun(run) }
-    const isRepeatable =
-      run.every(({ terms }) => terms.idempotency !== undefined) &&
-      idempotencyWindowOf(this.#topic.config) > limits.plainRequestTimeoutMs
-    /** True once an attempt may have stored the records, or may still do so. */
-    let isUncertain = false
-    const end = (results: Result[]): void => done(isUncertain ? results.map(asUncertain) : results)
-    const answered: Respond<WriteResult> = (outcome) => {
-      if ('value' in outcome) {
-        end(this.#resultsOf(run, outcome.value))
-        return
-      }
-      const { code, detail } = outcome.error
-      isUncertain ||= outcome.error.outcome === 'unknown'
-      const mayRetry = isRepeatable || !isUncertain
-      const isPassing = unreached.has(code) || unanswered.has(code) || detail === overdueTicksDetail
-      if (mayRetry && isPassing && this.#retries.again(attempt)) return
-      const error = this.#shown(outcome.error, partition)
-      end(run.map(() => error))
-    }
-    const attempt = (): void => this.#attempt(item, isRepeatable, this.#request.guard(answered))
-    attempt()
-  }
+/** Returns the error of a write as the client gets it. */
+function clientError(send: Send, error: QuorateError, partition: number): QuorateError {
+  if (unreached.has(error.code))
+    return new QuorateError('QUORATE_NO_LEADER', `${send.topic.name}/${partition}`)
+  const { code, detail } = carriedBy(error.code, error.detail)
+  const shown = detail && shownRefusal(send.context, send.request, detail)
+  return new QuorateError(code, shown, { outcome: error.outcome })
+}
 
-  #attempt(item: WriteItem, isRepeatable: boolean, done: Respond<WriteResult>): void {
-    const context = this.#context
-    const { cluster } = context
-    const { leftMs } = this.#retries
-    const leader = cluster.leaders.get(item)?.node
-    const written = (result: WriteResult): void =>
-      done(
-        result.error ? { error: new QuorateError(result.error, result.detail) } : { value: result },
-      )
-    if (context.metadata().topicById(item.topicId) === undefined) {
-      done({ error: new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted') })
-    } else if (leftMs === 0) {
-      done({ error: new QuorateError('QUORATE_TIMEOUT', undefined, { outcome: 'not-applied' }) })
-    } else if (leader === undefined) done({ error: new QuorateError('QUORATE_NO_LEADER') })
-    else if (leader === cluster.self) writeBatch(context, item, this.#request.caller, written)
-    else {
-      const body = [{ ...item, topicId: cluster.topicIds.toClient(item.topicId) }]
-      const onBehalfOf = item.bundle && this.#request.caller
-      const timeoutMs = isRepeatable ? Math.min(leftMs, repeatableMs) : leftMs
-      context.peers.invoke(
-        leader,
-        { verb: 'write', topic: '', group: '', body, onBehalfOf },
-        timeoutMs,
-        (outcome) => ('value' in outcome ? written(outcome.value[0]!) : done(outcome)),
-      )
-    }
-  }
+function resultsOf(
+  send: Send,
+  run: RecordRun,
+  { partition, offset, bundle }: WriteResult,
+): Result[] {
+  const topic = send.topic.name
+  if (bundle === undefined)
+    return run.map((_, index) => storedAt(topic, partition, offset + index, false))
+  const failed = run[bundle.receipts.findIndex(({ error }) => error !== undefined)]
+  return run.map((record, index) => {
+    const receipt = required(bundle.receipts[index], 'a bundle has a receipt for each record')
+    if (receipt.error === undefined) return sentOf(send, partition, record, receipt)
+    if (record !== failed) return afterFailure(failed!)
+    const sent = { lane: { topic, partition }, madeMs: record.timestampMs }
+    return new QuorateError(receipt.error, refusalText(receipt.error, record.terms, sent, bundle))
+  })
+}
 
-  /** Returns the error of a write as the client gets it. */
-  #shown(error: QuorateError, partition: number): QuorateError {
-    if (unreached.has(error.code))
-      return new QuorateError('QUORATE_NO_LEADER', `${this.#topic.name}/${partition}`)
-    const { code, detail } = carriedBy(error.code, error.detail)
-    const shown = detail && shownRefusal(this.#context, this.#request, detail)
-    return new QuorateError(code, shown, { outcome: error.outcome })
-  }
-
-  #resultsOf(run: RecordRun, { partition, offset, bundle }: WriteResult): Result[] {
-    const topic = this.#topic.name
-    if (bundle === undefined)
-      return run.map((_, index) => storedAt(topic, partition, offset + index, false))
-    const failed = run[bundle.receipts.findIndex(({ error }) => error !== undefined)]
-    return run.map((record, index) => {
-      const receipt = bundle.receipts[index]!
-      if (receipt.error === undefined) return this.#sent(partition, record, receipt)
-      if (record !== failed) return afterFailure(failed!)
-      const sent = { lane: { topic, partition }, madeMs: record.timestampMs }
-      return new QuorateError(receipt.error, refusalText(receipt.error, record.terms, sent, bundle))
-    })
-  }
-
-  #sent(partition: number, { terms }: CheckedRecord, receipt: Receipt): Sent {
-    const { offset, number, dueMs, duplicate } = receipt
-    const topic = this.#topic.name
-    // A duplicate is described by the first send, which may or may not have had a delay.
-    if (number === 0 || ((terms.delay ?? terms.timer) === undefined && offset >= 0))
-      return storedAt(topic, partition, offset, duplicate)
-    const topicId = this.#context.cluster.topicIds.toClient(this.#topic.id)
-    const id = delayedId({ topic, topicId, partition, number })
-    return { id, topic, partition, deliverAtMs: dueMs, duplicate }
-  }
+function sentOf(send: Send, partition: number, { terms }: CheckedRecord, receipt: Receipt): Sent {
+  const { offset, number, dueMs, duplicate } = receipt
+  const topic = send.topic.name
+  // A duplicate is described by the first send, which may or may not have had a delay.
+  if (number === 0 || ((terms.delay ?? terms.timer) === undefined && offset >= 0))
+    return storedAt(topic, partition, offset, duplicate)
+  const topicId = send.context.cluster.topicIds.toClient(send.topic.id)
+  const id = delayedId({ topic, topicId, partition, number })
+  return { id, topic, partition, deliverAtMs: dueMs, duplicate }
 }
 
 function storedAt(topic: string, partition: number, offset: number, duplicate: boolean): Sent {

@@ -12,15 +12,11 @@ import {
 } from '@quorate/protocol'
 import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
 import type { AuditActor, Caller } from '../../api/caller.ts'
-import {
-  type AnyRequest,
-  type ApiRequest,
-  type CallResult,
-  invalidRequest,
-} from '../../api/request.ts'
+import { type ApiRequest, type CallResult, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { WriteCommand } from '../../partition/partition-message.ts'
 import { prepareRecurrence } from '../../partition/schedules/tick-times.ts'
 import type { Steps } from '../../text/steps.ts'
@@ -37,15 +33,8 @@ export type WriteContext = Needs<
   'guard' | 'shares' | 'held' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'replicas'
 >
 
-function handleWrite(context: WriteContext & Authorizing, request: ApiRequest<'write'>): void {
-  context.shares.begin(request.caller, writeItems(context, request), failing(request))
-}
-
-/** Returns a function that fails the request with whatever its steps have thrown. */
-export function failing(request: Pick<AnyRequest, 'guard'>): (error: unknown) => void {
-  return request.guard((error: unknown) => {
-    throw error
-  })
+function handleWrite(context: WriteContext & Authorizing, request: ApiRequest<'write'>): undefined {
+  context.shares.begin(request.caller, writeItems(context, request), request.abort)
 }
 
 /** A request can have tens of thousands of items, so it may pause between them. */
@@ -220,6 +209,7 @@ class ProducerIds {
   }
 
   #give(request: ApiRequest<'producer'>): void {
+    invariant(this.#next < this.#end, 'a producer id comes from an allocated block')
     request.respond({ producerId: this.#next, epoch: 0 })
     this.#next += 1
   }
@@ -266,7 +256,7 @@ function blockOf(
  */
 const producerIds = new WeakMap<MetadataLog, ProducerIds>()
 
-function handleProducer(context: WriteContext, request: ApiRequest<'producer'>): void {
+function handleProducer(context: WriteContext, request: ApiRequest<'producer'>): undefined {
   const ids = producerIds.get(context.metadataLog) ?? new ProducerIds()
   producerIds.set(context.metadataLog, ids)
   ids.handle(context, request)

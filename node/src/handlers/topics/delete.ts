@@ -7,74 +7,68 @@
 // anyway at that point.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
-import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { type Deadline, deadlineIn, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
-import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import type { DeleteTopicRequest } from '../../metadata/metadata-request.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { adminDeadlineMs, afterChange, isDeleted } from '../common/metadata.ts'
+import { required } from '../../observe/invariants.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import {
+  adminDeadline,
+  applyChange,
+  isDeleted,
+  propose,
+  trySynchronize,
+  withRequestId,
+} from '../common/metadata.ts'
 import { missingTopic } from '../common/topic-lookup.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'held'>
 
 const pollMs = 100
 
-function handleDelete(context: Context, request: ApiRequest<'delete'>): void {
+function* handleDelete(context: Context, request: ApiRequest<'delete'>): ReplyTask<'delete'> {
   const name = request.topic
-  const force = request.body.force === true
-  const deadlineMs = adminDeadlineMs(context, request)
-  afterChange(
-    context,
-    request,
-    { kind: 'delete-topic', name },
-    (reply) => {
-      const topicId = reply.topicId!
-      const answer = { topic: name, topicId: context.cluster.topicIds.toClient(topicId) }
-      const gone = (): void => request.respond(answer)
-      if (reply.closing) whenGone(context, request, topicId, deadlineMs, gone, force)
-      else gone()
-    },
-    (error) => (error.code === 'QUORATE_UNKNOWN_TOPIC' ? missingTopic(name) : error),
+  const deadline = yield* adminDeadline()
+  const reply = yield* applyChange(context, { kind: 'delete-topic', name }, (error) =>
+    error.code === 'QUORATE_UNKNOWN_TOPIC' ? missingTopic(name) : error,
   )
+  const topicId = required(reply.topicId, 'a deletion reports the id of its topic')
+  if (reply.closing) yield* awaitDeletion(context, topicId, deadline, request.body.force === true)
+  return { topic: name, topicId: context.cluster.topicIds.toClient(topicId) }
 }
 
-/** Calls `gone` once a closing topic is deleted. If that takes too long, the request fails with the reason. */
-function whenGone(
+/** Waits until a closing topic is deleted. If that takes too long, it throws an error with the reason. */
+function* awaitDeletion(
   context: Context,
-  request: AnyRequest,
   topicId: number,
-  deadlineMs: number,
-  gone: () => void,
-  force = false,
-): void {
-  const nowMs = context.host.monotonicMs()
+  deadline: Deadline,
+  force: boolean,
+): Task {
   // At most half of the remaining time is spent waiting, so that a forced deletion still has time.
-  const untilMs = nowMs + Math.min((deadlineMs - nowMs) / 2, limits.closingWaitMs)
+  const wait = yield* deadlineIn(Math.min(deadline.leftMs() / 2, limits.closingWaitMs))
   let closing: TopicClosing | undefined
-  const forced = request.guard((outcome: CallResult<ProposalResult>) => {
-    const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
-    if (error !== undefined && error.code !== 'QUORATE_UNKNOWN_TOPIC') {
-      throw new QuorateError(error.code, error.detail, { outcome: 'unknown' })
-    }
-    context.metadataLog.synchronize(deadlineMs, request.guard(gone))
-  })
-  const poll = request.guard((): void => {
+  for (;;) {
+    if (isDeleted(context, topicId)) return
     const topic = context.metadata().topicById(topicId)
     closing ??= topic && new TopicClosing(context, topic)
-    if (isDeleted(context, topicId)) gone()
-    else if (context.host.monotonicMs() < untilMs) {
-      closing?.tick()
-      context.host.after(pollMs, poll)
-    } else if (topic === undefined || closing === undefined) {
-      throw new QuorateError('QUORATE_TIMEOUT', 'metadata')
-    } else if (force) context.metadataLog.propose(closing.deletion(), deadlineMs, forced)
-    else {
-      const detail = `${topic.name} is closing and will be deleted automatically; it is waiting for ${closing.waitsFor()}`
-      throw new QuorateError('QUORATE_TIMEOUT', detail)
-    }
-  })
-  poll()
+    if (wait.leftMs() === 0) break
+    closing?.tick()
+    yield* sleep(pollMs)
+  }
+  if (closing === undefined) throw new QuorateError('QUORATE_TIMEOUT', 'metadata')
+  const deletion = closing.deletion()
+  if (!force) {
+    const detail = `${deletion.name} is closing and will be deleted automatically; it is waiting for ${closing.waitsFor()}`
+    throw new QuorateError('QUORATE_TIMEOUT', detail)
+  }
+  const outcome = yield* propose(context, deletion, deadline.atMs)
+  const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
+  if (error !== undefined && error.code !== 'QUORATE_UNKNOWN_TOPIC') {
+    throw new QuorateError(error.code, error.detail, { outcome: 'unknown' })
+  }
+  yield* trySynchronize(context, deadline.atMs)
 }
 
 /** The maximum number of partitions with a close request in flight. */
@@ -127,10 +121,9 @@ class TopicClosing {
   /**
    * Returns the deletion command. It names the topic's id, so a late duplicate cannot delete a new topic of that name.
    */
-  deletion(): DeleteTopicRequest {
+  deletion(): Omit<DeleteTopicRequest, 'requestId'> {
     const { name, id: topicId } = this.#topic
-    const requestId = this.#context.metadataLog.requestId()
-    return { kind: 'delete-topic', requestId, name, topicId, atOnce: true }
+    return { kind: 'delete-topic', name, topicId, atOnce: true }
   }
 
   #advance(): void {
@@ -140,7 +133,7 @@ class TopicClosing {
     if (this.#open.size > 0 || this.#deleting || !this.#hasRoom()) return
     this.#deleting = true
     context.metadataLog.propose(
-      this.deletion(),
+      withRequestId(context, this.deletion()),
       context.host.monotonicMs() + limits.adminTimeoutMs,
       () => {
         this.#deleting = false

@@ -2,17 +2,18 @@
 // time is listed as unreachable. `route` and `leader` return the leader of each partition. Each leader is a hint with a
 // Raft term, and the client uses the hint with the highest term.
 
-import type { ReplicaState, Route, TopicDescription } from '@quorate/protocol'
+import type { ReplicaState, TopicDescription } from '@quorate/protocol'
 import { type JsonSchema, s } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
+import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
-import { afterCatchUp } from '../common/metadata.ts'
-import { callUnlessSilent } from '../common/silent-nodes.ts'
+import { catchUp } from '../common/metadata.ts'
+import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { summaryOf } from './options.ts'
 
@@ -20,21 +21,16 @@ type Context = Needs<
   'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas'
 >
 
-function handleDescribe(context: Context, request: ApiRequest<'describe'>): void {
-  afterCatchUp(context, request, () =>
-    resolveTopic(context, request, request.topic, {}, (topic) => {
-      const nodes = new Set(topic.partitions.flatMap(membersOf).map(({ nodeId }) => nodeId))
-      const body = { topicId: topic.id, partitions: topic.partitions.length }
-      together<string, readonly ReplicaReport[]>(
-        [...nodes],
-        (node, done) =>
-          callUnlessSilent(context, node, describeMethod, body, (outcome) =>
-            done('value' in outcome ? outcome.value.filter((each) => each.node === node) : []),
-          ),
-        request.guard((known) => request.respond(descriptionOf(context, topic, known.flat()))),
-      )
-    }),
-  )
+function* handleDescribe(context: Context, request: ApiRequest<'describe'>): ReplyTask<'describe'> {
+  yield* catchUp(context)
+  const topic = yield* resolveTopic(context, request, request.topic)
+  const nodes = new Set(topic.partitions.flatMap(membersOf).map(({ nodeId }) => nodeId))
+  const body = { topicId: topic.id, partitions: topic.partitions.length }
+  function* reportsOf(node: string): Task<ReplicaReport[]> {
+    const reports = yield* callUnlessSilent(context, node, describeMethod, body)
+    return reports?.filter((each) => each.node === node) ?? []
+  }
+  return descriptionOf(context, topic, (yield* all([...nodes].map(reportsOf))).flat())
 }
 
 type ReplicaReport = ReplicaState & { readonly partition: number }
@@ -53,17 +49,16 @@ const describeMethod: PeerMethod<
   reply: s.list(
     s.lenient(s.verbatim<ReplicaReport>(s.inline({ partition: s.count }) as JsonSchema)),
   ),
-  serve: (context, { topicId, partitions }, done) => {
+  serve: servedBy(function* (context, { topicId, partitions }) {
     const length = Math.min(partitions, limits.partitionsPerTopicMax)
-    together<number, ReplicaReport | undefined>(
-      Array.from({ length }, (_, partition) => partition),
-      (partition, respond) => {
+    const reports = Array.from({ length }, (_, partition) =>
+      waitFor<ReplicaReport | undefined>((respond) => {
         const replica = context.replicas.get({ topicId, partition })
         if (!replica?.send({ type: 'describe', respond })) respond(undefined)
-      },
-      (found) => done({ value: found.filter((each) => each !== undefined) }),
+      }),
     )
-  },
+    return (yield* all(reports)).filter((each) => each !== undefined)
+  }),
 }
 
 function descriptionOf(
@@ -102,14 +97,9 @@ export function membersOf({ replicas, removing }: TopicPartition): readonly Repl
   return [...replicas, ...[...byNode.values()].filter(({ nodeId }) => !wanted.has(nodeId))]
 }
 
-function handleRoute(context: Context, request: ApiRequest<'route'>): void {
+function* handleRoute(context: Context, request: ApiRequest<'route'>): ReplyTask<'route'> {
   const options = { forProduce: request.body.create === true }
-  resolveTopic(context, request, request.topic, options, (topic) =>
-    request.respond(routeOf(context, topic)),
-  )
-}
-
-function routeOf(context: Context, topic: TopicMetadata): Route {
+  const topic = yield* resolveTopic(context, request, request.topic, options)
   return {
     topic: topic.name,
     topicId: context.cluster.topicIds.toClient(topic.id),
@@ -126,7 +116,7 @@ function routeOf(context: Context, topic: TopicMetadata): Route {
   }
 }
 
-function handleLeader(context: Context, request: ApiRequest<'leader'>): void {
+function handleLeader(context: Context, request: ApiRequest<'leader'>): undefined {
   const { partition } = request.body
   const topicId = context.cluster.topicIds.fromClient(request.body.topicId)
   if (topicId === undefined) {

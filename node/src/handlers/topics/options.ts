@@ -14,34 +14,33 @@ import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { reportedOptions } from '../../metadata/topic-config.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { afterChange, synchronized } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { applyChange } from '../common/metadata.ts'
 import { firstWithin } from '../common/page.ts'
-import { defaultReplicas } from '../common/topic-lookup.ts'
-import { seesTopic } from '../common/visibility.ts'
+import { defaultReplicas, visibleTopics } from '../common/topic-lookup.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
 
-function handleCreate(context: Context, request: ApiRequest<'create'>): void {
+function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTask<'create'> {
   const { topic: name, body } = request
   const {
     partitions = limits.autoCreatePartitions,
     replicas = defaultReplicas(context),
     ...config
   } = body
-  const command = { kind: 'create-topic', name, partitions, replicas, config } as const
-  afterChange(context, request, command, () => request.respond(summaryNow(context, name)))
+  yield* applyChange(context, { kind: 'create-topic', name, partitions, replicas, config })
+  return summaryNow(context, name)
 }
 
-function handleAlter(context: Context, request: ApiRequest<'alter'>): void {
+function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask<'alter'> {
   const { topic: name, body } = request
   if (Object.keys(body).length === 0) {
     const options = ['replicas', ...topicOptionList.map((option) => option.name)]
     throw invalidRequest(`there is nothing to change; give at least one of ${options.join(', ')}`)
   }
   const { replicas, ...config } = body
-  const command = { kind: 'alter-topic', name, config, replicas } as const
-  afterChange(context, request, command, () => request.respond(summaryNow(context, name)))
+  yield* applyChange(context, { kind: 'alter-topic', name, config, replicas })
+  return summaryNow(context, name)
 }
 
 function summaryNow(context: Context, name: string): TopicSummary {
@@ -50,30 +49,25 @@ function summaryNow(context: Context, name: string): TopicSummary {
   return topic === undefined ? ({ topic: name } as TopicSummary) : summaryOf(context, topic)
 }
 
-function handleList(context: Context, request: ApiRequest<'list'>): void {
+function* handleList(context: Context, request: ApiRequest<'list'>): ReplyTask<'list'> {
   const { pattern, after = '' } = request.body
   if (pattern !== undefined && !validTopicPattern(pattern))
     throw invalidRequest(`pattern must be ${topicPatternRule}`)
-  synchronized(context, request, () => {
-    // Dead-letter queues are left out, because programs often describe or delete every listed topic, and older
-    // clients refuse names that start with `$dlq.`.
-    const all = context
-      .metadata()
-      .topics()
-      .filter(({ name }) => validTopicName(name) && seesTopic(context, request, name))
-    if (pattern === undefined) {
-      // A request without a pattern comes from a client that does not use paging. All topics must then fit in one
-      // reply, so options that have their default value are left out.
-      request.respond({ topics: all.map((topic) => summaryOf(context, topic, topic.config)) })
-      return
-    }
-    const left = all.filter(({ name }) => name > after && subjectMatches(pattern, name))
-    const topics = firstWithin(left.map((topic) => summaryOf(context, topic)))
-    request.respond({
-      topics,
-      ...(topics.length < left.length && { next: left[topics.length - 1]!.name }),
-    })
-  })
+  const visible = yield* visibleTopics(context, request)
+  // Dead-letter queues are left out, because programs often describe or delete every listed topic, and older
+  // clients refuse names that start with `$dlq.`.
+  const all = visible.filter(({ name }) => validTopicName(name))
+  if (pattern === undefined) {
+    // A request without a pattern comes from a client that does not use paging. All topics must then fit in one
+    // reply, so options that have their default value are left out.
+    return { topics: all.map((topic) => summaryOf(context, topic, topic.config)) }
+  }
+  const left = all.filter(({ name }) => name > after && subjectMatches(pattern, name))
+  const topics = firstWithin(left.map((topic) => summaryOf(context, topic)))
+  return {
+    topics,
+    ...(topics.length < left.length && { next: left[topics.length - 1]!.name }),
+  }
 }
 
 export function summaryOf(

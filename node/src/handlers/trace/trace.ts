@@ -10,17 +10,18 @@ import {
   messageIdOf,
   originHeader,
   QuorateError,
-  type RecordTrace,
   readBatchHeader,
   shortKey,
 } from '@quorate/protocol'
 import { failedAttempt, groupBy, type Shape, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { AnyRequest, ApiRequest, Respond } from '../../api/request.ts'
+import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import { resultOf, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { invariant } from '../../observe/invariants.ts'
 import { unhandledReasons } from '../../partition/cursors/endings.ts'
 import {
   endOfDeadLetter,
@@ -29,14 +30,15 @@ import {
 } from '../../partition/delivery/find-dead-letter.ts'
 import type { StateHere } from '../../partition/inspection/inspection.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
-import { readEntries, walkBatch } from '../../partition/leader/log-reads.ts'
+import { type ReadyBatch, readEntries, walkBatch } from '../../partition/leader/log-reads.ts'
 import { idempotencyKeys } from '../../partition/parts/idempotency-keys.ts'
 import { batchesOf } from '../../storage/log/compound-entry.ts'
-import { shardKey } from '../../storage/log/log-entry.ts'
+import { type LogEntry, shardKey } from '../../storage/log/log-entry.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { synchronized } from '../common/metadata.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { synchronize } from '../common/metadata.ts'
 import { cutText, firstWithin, some } from '../common/page.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 import { seesAll, seesGroup, seesMessage } from '../common/visibility.ts'
 
@@ -128,16 +130,13 @@ const storedMethod: PeerMethod<RecordPlace, StoredHere | null, Context> = {
   name: 'trace-stored',
   request: s.inline(askedFields),
   reply: s.orNull(storedSchema),
-  serve: storedHere,
+  serve: servedBy(storedHere),
 }
 
-function storedHere(context: Context, place: RecordPlace, done: Respond<StoredHere | null>): void {
+function* storedHere(context: Context, place: RecordPlace): Task<StoredHere | null> {
   const { partition, offset } = place
   const leadership = context.held.led.get(shardKey(place))?.leadership
-  if (leadership === undefined) {
-    done({ value: null })
-    return
-  }
+  if (leadership === undefined) return null
   const { logStart, nextOffset } = leadership.machine
   if (offset < logStart.offset || offset >= nextOffset) {
     const range =
@@ -145,39 +144,28 @@ function storedHere(context: Context, place: RecordPlace, done: Respond<StoredHe
         ? `offsets ${logStart.offset} to ${nextOffset - 1}`
         : 'no records'
     const detail = `${offset}; partition ${partition} holds ${range}${offset < logStart.offset ? endsText(context, place) : ''}`
-    done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
-    return
+    throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
   }
-  readEntries(leadership, offset, 1, (error, [entry]) => {
-    if (entry === undefined) {
-      done({ error: error! })
-      return
-    }
-    const batch = batchesOf(entry).find((each) => each.nextOffset > offset)!
-    const { producerId } = readBatchHeader(batch.payload)
-    walkBatch(leadership, batch, ({ records }) => {
-      const stored = records && recordToShow(records, offset)
-      const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
-      const record = {
-        ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
-        storedTimestampMs: entry.appendTimeMs,
-        ...(producerId >= 0 && { producerId }),
-        ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
-      }
-      const states = groupsOf(context, place).flatMap(({ id: groupId }) => {
-        const led = context.groups.ledOf(groupId).find((each) => each.partition === partition)
-        return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
-      })
-      done({
-        value: {
-          term: leadership.host.term,
-          storedTerm: entry.term,
-          record,
-          states: firstWithin(states),
-        },
-      })
-    })
+  const entry = yield* resultOf<LogEntry>((resume) =>
+    readEntries(leadership, offset, 1, (error, [value]) => resume(value ? { value } : { error })),
+  )
+  const batch = batchesOf(entry).find((each) => each.nextOffset > offset)
+  invariant(batch !== undefined, 'the entry that was read contains the offset')
+  const { producerId } = readBatchHeader(batch.payload)
+  const { records } = yield* waitFor<ReadyBatch>((resume) => walkBatch(leadership, batch, resume))
+  const stored = records && recordToShow(records, offset)
+  const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
+  const record = {
+    ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
+    storedTimestampMs: entry.appendTimeMs,
+    ...(producerId >= 0 && { producerId }),
+    ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
+  }
+  const states = groupsOf(context, place).flatMap(({ id: groupId }) => {
+    const led = context.groups.ledOf(groupId).find((each) => each.partition === partition)
+    return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
   })
+  return { term: leadership.host.term, storedTerm: entry.term, record, states: firstWithin(states) }
 }
 
 function groupsOf(context: Context, { topicId, groupIds }: RecordPlace): GroupRecord[] {
@@ -211,7 +199,7 @@ const memoryMethod: PeerMethod<
   name: 'trace-memory',
   request: wantedSchema,
   reply: memoriesSchema,
-  serve: (context, wanted, done) => {
+  serve: servedBy(function* (context, wanted) {
     const { topicId, partition, offset, storedTerm: term, producerId } = wanted
     const {
       groups,
@@ -224,33 +212,24 @@ const memoryMethod: PeerMethod<
       ...(row.door !== 'mesh' && { connection: row.connection }),
     }
     const found: MemoryHere[] = []
-    const recall = (
-      { id: groupId, name }: { id: number; name: string },
-      ended: () => void,
-    ): void => {
+    function* recall({ id: groupId, name }: GroupRecord): Task {
       const record = { groupId, partition, offset }
       const failures = context.attempts.of(record)?.failures ?? []
       const index = context.deadLetterIndexes.ofGroup(name)
-      const tell = (letter?: FoundDeadLetter | null): void => {
-        const gone =
-          index && letter === null
-            ? {
-                state: endOfDeadLetter(index, record),
-                arrived: index.deadLetters.tallyOf(groupId, partition).arrived,
-              }
-            : undefined
-        if (letter !== undefined || failures.length > 0)
-          found.push({ groupId, failures, letter, gone })
-        ended()
+      if (index === undefined) {
+        if (failures.length > 0) found.push({ groupId, failures })
+        return
       }
-      if (index === undefined) tell()
-      else
-        findDeadLetter(index, groups.replaysOf(groupId), record, (letter) => tell(letter ?? null))
+      const letter = yield* waitFor<FoundDeadLetter | undefined>((resume) =>
+        findDeadLetter(index, groups.replaysOf(groupId), record, resume),
+      )
+      const { arrived } = index.deadLetters.tallyOf(groupId, partition)
+      const gone = letter ? undefined : { state: endOfDeadLetter(index, record), arrived }
+      found.push({ groupId, failures, letter: letter ?? null, gone })
     }
-    fewAtOnce(context, groupsOf(context, wanted), recall, limits.peerQuestionTimeoutMs / 2, () =>
-      done({ value: { sender, groups: firstWithin(found) } }),
-    )
-  },
+    yield* fewAtOnce(groupsOf(context, wanted).map(recall), limits.peerQuestionTimeoutMs / 2)
+    return { sender, groups: firstWithin(found) }
+  }),
 }
 
 type KeysHere = { readonly led: readonly number[] } & Pick<FindKeyReply, 'sends'>
@@ -282,77 +261,59 @@ const keyMethod: PeerMethod<{ topicId: number; keyHash: string }, KeysHere, Cont
   },
 }
 
-function handleTrace(context: Context, request: ApiRequest<'trace'>): void {
+function* handleTrace(context: Context, request: ApiRequest<'trace'>): ReplyTask<'trace'> {
   const { partition, offset } = request.body
-  withNamedTopic(context, request, (topic) => {
-    checkPartition(topic, partition)
-    const shownIds = (): number[] =>
-      [...context.metadata().groupsOfTopic(topic.id)]
-        .filter(({ name }) => seesGroup(context, request, name))
-        .map(({ id }) => id)
-    const place = {
-      topicId: topic.id,
-      partition,
-      offset,
-      ...(!seesAll(context, request) && { groupIds: shownIds() }),
-    }
-    const found = (answers: (StoredHere | null)[], failures: QuorateError[]): void => {
-      const [stored] = answers
-        .filter((each) => each !== null)
-        .sort((one, other) => other.term - one.term)
-      if (stored !== undefined) complete(context, request, topic, place, stored)
-      else throw failures[0] ?? new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`)
-    }
-    context.peers.callAll(storedMethod, place, request.guard(found))
-  })
+  const topic = yield* latestTopic(context, request)
+  checkPartition(topic, partition)
+  const shownIds = (): number[] =>
+    [...context.metadata().groupsOfTopic(topic.id)]
+      .filter(({ name }) => seesGroup(context, request, name))
+      .map(({ id }) => id)
+  const place = {
+    topicId: topic.id,
+    partition,
+    offset,
+    ...(!seesAll(context, request) && { groupIds: shownIds() }),
+  }
+  const { answers, failures } = yield* callAll(context, storedMethod, place)
+  const [stored] = answers
+    .filter((each) => each !== null)
+    .sort((one, other) => other.term - one.term)
+  if (stored !== undefined) return yield* complete(context, request, topic, place, stored)
+  throw failures[0] ?? new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`)
 }
 
-function complete(
+function* complete(
   context: Context,
   request: ApiRequest<'trace'>,
   { name: topic }: TopicMetadata,
   place: RecordPlace,
   { record: stored, storedTerm, states }: StoredHere,
-): void {
+): ReplyTask<'trace'> {
   const { partition, offset } = place
   const { origin, ...withoutOrigin } = stored
   const record =
     origin === undefined || showsOrigin(context, request, origin) ? stored : withoutOrigin
   const wanted = { ...place, storedTerm, producerId: record.producerId ?? -1 }
-  context.peers.callAll(
-    memoryMethod,
-    wanted,
-    request.guard((answers) => {
-      const sender = answers.find((answer) => answer.sender !== undefined)?.sender
-      const memories = groupBy(
-        answers.flatMap(({ groups }) => groups),
-        ({ groupId }) => groupId,
-      )
-      const byGroup = new Map(states.map(({ groupId, ...state }) => [groupId, state]))
-      const groups = groupsOf(context, place).map((group) =>
-        groupTrace(
-          context,
-          group,
-          `${topic}/${partition}`,
-          byGroup.get(group.id),
-          memories.get(group.id) ?? [],
-        ),
-      )
-      const id = messageIdOf({ topic, partition, record: place })
-      const reply: RecordTrace = {
-        ...{
-          id,
-          topic,
-          partition,
-          offset,
-          ...record,
-          ...(sender && seesAll(context, request) && { sender }),
-        },
-        groups: firstWithin(groups, limits.pageBytesMax),
-      }
-      request.respond(reply)
-    }),
+  const { answers } = yield* callAll(context, memoryMethod, wanted)
+  const sender = answers.find((answer) => answer.sender !== undefined)?.sender
+  const memories = groupBy(
+    answers.flatMap(({ groups }) => groups),
+    ({ groupId }) => groupId,
   )
+  const byGroup = new Map(states.map(({ groupId, ...state }) => [groupId, state]))
+  const groups = groupsOf(context, place).map((group) =>
+    groupTrace(
+      context,
+      group,
+      `${topic}/${partition}`,
+      byGroup.get(group.id),
+      memories.get(group.id) ?? [],
+    ),
+  )
+  const id = messageIdOf({ topic, partition, record: place })
+  const ofSender = sender && seesAll(context, request) && { sender }
+  return { id, topic, partition, offset, ...record, ...ofSender, groups: firstWithin(groups) }
 }
 
 /**
@@ -408,41 +369,23 @@ function shown(log: string, here: StateHere = {}): Omit<GroupTrace, 'group' | 'f
  * Finds the records that were sent with the given idempotency key. It fails if any partition has no leader, because the
  * answer could then miss a record.
  */
-function handleFindKey(context: Context, request: ApiRequest<'find-key'>): void {
+function* handleFindKey(context: Context, request: ApiRequest<'find-key'>): ReplyTask<'find-key'> {
   const { keyHash } = request.body
-  withNamedTopic(context, request, ({ id: topicId, name, partitions }) =>
-    context.peers.callAll(
-      keyMethod,
-      { topicId, keyHash },
-      request.guard((answers) => {
-        const led = new Set(answers.flatMap((answer) => answer.led))
-        const missing = [...partitions.keys()].filter((partition) => !led.has(partition))
-        if (missing.length > 0)
-          throw new QuorateError('QUORATE_NO_LEADER', `${name}, ${some(missing)}`)
-        const found = new Map(
-          answers.flatMap(({ sends }) => sends).map((each) => [each.partition, each]),
-        )
-        const reply: FindKeyReply = {
-          topicId: context.cluster.topicIds.toClient(topicId),
-          sends: [...found.values()],
-        }
-        request.respond(reply)
-      }),
-    ),
-  )
+  const { id: topicId, name, partitions } = yield* latestTopic(context, request)
+  const { answers } = yield* callAll(context, keyMethod, { topicId, keyHash })
+  const led = new Set(answers.flatMap((answer) => answer.led))
+  const missing = [...partitions.keys()].filter((partition) => !led.has(partition))
+  if (missing.length > 0) throw new QuorateError('QUORATE_NO_LEADER', `${name}, ${some(missing)}`)
+  const found = new Map(answers.flatMap(({ sends }) => sends).map((each) => [each.partition, each]))
+  return { topicId: context.cluster.topicIds.toClient(topicId), sends: [...found.values()] }
 }
 
 /** Finds the topic after a linearizable read, so that groups that were registered through other nodes are known. */
-function withNamedTopic(
-  context: Context,
-  request: AnyRequest,
-  then: (topic: TopicMetadata) => void,
-): void {
-  synchronized(context, request, () => {
-    const topic = context.metadata().topicByName(request.topic)
-    if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', request.topic)
-    then(topic)
-  })
+function* latestTopic(context: Context, request: AnyRequest): Task<TopicMetadata> {
+  yield* synchronize(context)
+  const topic = context.metadata().topicByName(request.topic)
+  if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', request.topic)
+  return topic
 }
 
 export const traceModule = handlerModule({ trace: handleTrace, 'find-key': handleFindKey }, [

@@ -3,98 +3,87 @@
 // therefore be repeated, and two operators cannot commit it in one partition and roll it back in another.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
-import { type Need, s, type ValueOf } from '@quorate/protocol/private'
-import { type PeerMethod, together } from '../../api/peers.ts'
+import { invalid, type Need, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import { all, type Task } from '../../api/task.ts'
+import { required } from '../../observe/invariants.ts'
 import type { LedChecks } from '../../partition/checks/node-checks.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import { refusalOf } from '../common/authorize.ts'
-import { handlerModule } from '../common/context.ts'
+import { handlerModule, type ReplyTask } from '../common/context.ts'
 import { some } from '../common/page.ts'
+import { callPeer } from '../common/peer-calls.ts'
 import { askEverywhere } from './list.ts'
 import { type TransactContext, transactHere } from './transact.ts'
 
-function handleTransactionCheck(context: TransactContext, request: ApiRequest<'txn-check'>): void {
-  const search = { id: request.body.id, asks: !request.body.dryRun }
-  const report = (places: Participant[]): void => {
-    const states = places.map(({ state }) => state)
-    const decision = states.every(isFinal) ? agreed(context, places, states) : 'unknown'
-    request.respond(states.includes('asking') ? {} : { decision })
+function* handleTransactionCheck(
+  context: TransactContext,
+  request: ApiRequest<'txn-check'>,
+): ReplyTask<'txn-check'> {
+  let search: Lookup = { id: request.body.id, asks: !request.body.dryRun }
+  if (search.asks && context.guard.enforcesRights(request.caller)) {
+    // No member may be asked before the caller's rights are judged, and that needs the topics of the half message.
+    const allowed = yield* findParticipants(context, request, { ...search, asks: false })
+    search = { ...search, topicIds: allowed.map(({ shard }) => shard.topicId) }
   }
-  if (!search.asks || !context.guard.enforcesRights(request.caller)) {
-    withPlaces(context, request, search, report)
-    return
-  }
-  // No member may be asked before the caller's rights are judged, and that needs the topics of the half message.
-  withPlaces(context, request, { ...search, asks: false }, (places) => {
-    const topicIds = places.map(({ shard }) => shard.topicId)
-    withPlaces(context, request, { ...search, topicIds }, report)
-  })
+  const places = yield* findParticipants(context, request, search)
+  const states = places.map(({ state }) => state)
+  const decision = states.every(isFinal) ? agreed(context, places, states) : 'unknown'
+  return states.includes('asking') ? {} : { decision }
 }
 
-function handleTransactionDecide(
+function* handleTransactionDecide(
   context: TransactContext,
   request: ApiRequest<'txn-decide'>,
-): void {
+): ReplyTask<'txn-decide'> {
   const { id, decision: wanted } = request.body
-  const tell = (places: Participant[], decision: Final, then: (counted: Final[]) => void): void => {
-    together<Participant, CallResult<Final>>(
-      places,
-      ({ node, shard }, done) =>
-        context.peers.call(node, decideMethod, { shard, id, decision }, done),
-      request.guard((outcomes) => then(outcomes.map(finalOf))),
+  const tell = ({ node, shard }: Participant, decision: Final): Task<CallResult<Final>> =>
+    callPeer(context, node, decideMethod, { shard, id, decision })
+  const places = yield* findParticipants(context, request, { id, asks: false })
+  const earlier = places.map(({ state }) => state).find(isFinal)
+  if (earlier === undefined && wanted === 'commit' && places.some((place) => place.lacksParts)) {
+    throw invalid(
+      `half message ${id} cannot be committed, because not all of its records have arrived`,
     )
   }
-  withPlaces(context, request, { id, asks: false }, (places) => {
-    const earlier = places.map(({ state }) => state).find(isFinal)
-    if (earlier === undefined && wanted === 'commit' && places.some((place) => place.lacksParts)) {
-      throw refused(
-        `half message ${id} cannot be committed, because not all of its records have arrived`,
-      )
-    }
-    tell(places.slice(0, 1), earlier ?? wanted, ([first]) =>
-      tell(places.slice(1), first!, (others) => {
-        const decision = agreed(context, places, [first!, ...others])
-        request.respond({ decision })
-      }),
-    )
-  })
+  const first = finalOf(
+    yield* tell(required(places[0], 'there is a participant'), earlier ?? wanted),
+  )
+  const others = yield* all(places.slice(1).map((place) => tell(place, first)))
+  return { decision: agreed(context, places, [first, ...others.map(finalOf)]) }
 }
 
 /**
- * Calls `then` with the partitions that know the half message, or fails the request if there are none or the
+ * Returns the partitions that know the half message, or throws if there are none or the
  * caller may not decide it in all of them. Every node sorts them the same way, so all decide the same partition first.
  */
-function withPlaces(
+function* findParticipants(
   context: TransactContext,
   request: AnyRequest,
   search: Lookup,
-  then: (places: Participant[]) => void,
-): void {
-  askEverywhere(context, request, placesMethod, search, (answers) => {
-    const places = answers.flatMap((answer) => answer.places)
-    if (places.length === 0)
-      throw refused(
-        `there is no half message ${search.id}; it never existed, or it was decided too long ago`,
-      )
-    const needs = places.map(
-      ({ shard }): Need => ({ on: 'shard', use: 'decide', shard: shardKey(shard) }),
+): Task<Participant[]> {
+  const answers = yield* askEverywhere(context, request, placesMethod, search)
+  const places = answers.flatMap((answer) => answer.places)
+  if (places.length === 0)
+    throw invalid(
+      `there is no half message ${search.id}; it never existed, or it was decided too long ago`,
     )
-    const refusal = refusalOf(context, request, needs)
-    if (refusal !== undefined) throw refusal
-    if (places.some(({ state }) => state === 'records')) {
-      throw refused(
-        `${search.id} is a transaction, not a half message; it ends by itself at its deadline`,
-      )
-    }
-    then(
-      places.sort(
-        ({ shard: one }, { shard: other }) =>
-          one.topicId - other.topicId || one.partition - other.partition,
-      ),
+  const needs = places.map(
+    ({ shard }): Need => ({ on: 'shard', use: 'decide', shard: shardKey(shard) }),
+  )
+  const refusal = refusalOf(context, request, needs)
+  if (refusal !== undefined) throw refusal
+  if (places.some(({ state }) => state === 'records')) {
+    throw invalid(
+      `${search.id} is a transaction, not a half message; it ends by itself at its deadline`,
     )
-  })
+  }
+  return places.sort(
+    ({ shard: one }, { shard: other }) =>
+      one.topicId - other.topicId || one.partition - other.partition,
+  )
 }
 
 /**
@@ -127,10 +116,6 @@ function agreed(
 
 function isFinal(state: Participant['state']): state is Final {
   return state === 'commit' || state === 'rollback'
-}
-
-function refused(detail: string): QuorateError {
-  return new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
 }
 
 const idSchema = s.matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits')

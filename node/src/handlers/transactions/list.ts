@@ -5,29 +5,24 @@
 // coordinator's topic could commit it without its participants. On a locked node, an id is therefore shown only to
 // those who may decide it. Others get its deadline, followed by zeros.
 
-import {
-  deadlineOf,
-  QuorateError,
-  type TransactionListReply,
-  type TransactionSummary,
-  transactionId,
-} from '@quorate/protocol'
+import { deadlineOf, type TransactionSummary, transactionId } from '@quorate/protocol'
 import { onTopic, s, transactionSummary, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
 import { heldLevel } from '../../limits/level.ts'
 import type { Hold } from '../../partition/parts/held-change.ts'
-import { shardKey } from '../../storage/log/log-entry.ts'
 import { type Authorizing, isAllowed } from '../common/authorize.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
-import { synchronized } from '../common/metadata.ts'
-import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
-import { partitionsText, seesTopic } from '../common/visibility.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { checkAllLed } from '../common/leaders.ts'
+import { synchronize } from '../common/metadata.ts'
+import { byRank, firstWithin, mergedPage, pageStart } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
+import { visibleTopics } from '../common/topic-lookup.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'checks'>
 
-/** The sort key of a row: start time, topic id, partition, and order within the partition. */
-type Rank = readonly number[]
+/** The length of a row's sort key: start time, topic id, partition, and order within the partition. */
 const rankLength = 4
 const rowsMax = 2000
 
@@ -56,47 +51,24 @@ const undecidedMethod: PeerMethod<Search, Found, Context> = {
   serve: (context, search, done) => done({ value: searchHere(context, search) }),
 }
 
-function handleTransactionList(
+function* handleTransactionList(
   context: Context & Authorizing,
   request: ApiRequest<'txn-list'>,
-): void {
-  const search = { ...request.body, after: pageStart(request.body, rankLength) }
-  const ask = (body: Search): void =>
-    askEverywhere(context, request, undecidedMethod, body, (answers) =>
-      request.respond(pageOf(answers)),
-    )
-  if (context.guard.allows(request.caller, { right: 'admin' })) {
-    ask(search)
-    return
-  }
-  // The nodes leave out the hidden topics and ids themselves, so that no page is empty, no cursor points into a hidden
-  // topic, and `endsWith` cannot be used to guess an id.
-  synchronized(context, request, () => {
-    const topics = context
-      .metadata()
-      .topics()
-      .filter(({ name }) => seesTopic(context, request, name))
+): ReplyTask<'txn-list'> {
+  let search: Search = { ...request.body, after: pageStart(request.body, rankLength) }
+  if (!context.guard.allows(request.caller, { right: 'admin' })) {
+    // The nodes leave out the hidden topics and ids themselves, so that no page is empty, no cursor points into a hidden
+    // topic, and `endsWith` cannot be used to guess an id.
+    const topics = yield* visibleTopics(context, request)
     const decidable = topics.filter(({ name }) =>
       isAllowed(context, request.caller, onTopic('decide', name)),
     )
     const [topicIds, decidableIds] = [topics, decidable].map((all) => all.map(({ id }) => id))
-    ask({ ...search, topicIds, decidableIds })
-  })
-}
-
-function pageOf(answers: readonly Found[]): TransactionListReply {
-  const [until] = answers.flatMap(({ rows, isCut }) => (isCut ? rows.slice(-1) : [])).sort(byRank)
-  // While a leader changes, two nodes may answer for one partition.
-  const distinct = new Map(answers.flatMap(({ rows }) => rows).map((row) => [row.rank.join(), row]))
-  const certain = [...distinct.values()]
-    .filter((row) => byRank(row, until ?? row) <= 0)
-    .sort(byRank)
-  const page = firstWithin(certain)
-  const last = page.length < certain.length ? page.at(-1) : until
-  return {
-    transactions: page.map(({ summary }) => summary),
-    ...(last === undefined ? {} : { next: last.rank.join('-') }),
+    search = { ...search, topicIds, decidableIds }
   }
+  const answers = yield* askEverywhere(context, request, undecidedMethod, search)
+  const { rows, ...paging } = mergedPage(answers)
+  return { transactions: rows.map(({ summary }) => summary), ...paging }
 }
 
 function searchHere(context: Context, search: Search): Found {
@@ -157,10 +129,6 @@ function stateOf({ checks }: Hold): TransactionSummary['state'] {
   return checks.unanswered ? 'unanswered' : 'open'
 }
 
-function byRank(one: { readonly rank: Rank }, other: { readonly rank: Rank }): number {
-  return compareRanks(one.rank, other.rank)
-}
-
 interface OfLeaders {
   /** The keys of the shards that the answer covers. */
   readonly led: readonly string[]
@@ -170,32 +138,18 @@ interface OfLeaders {
  * Calls a method on the leaders of all partitions, because a transaction's id does not identify its partitions. The
  * request fails if any partition is not covered, because a partial result would look complete.
  */
-export function askEverywhere<Body, Answer extends OfLeaders>(
+export function* askEverywhere<Body, Answer extends OfLeaders>(
   context: Context,
   request: AnyRequest,
   method: PeerMethod<Body, Answer, never>,
   body: Body,
-  then: (answers: readonly Answer[]) => void,
-): void {
-  const answered = (answers: Answer[]): void => {
-    const led = new Set(answers.flatMap((answer) => answer.led))
-    const missing = context
-      .metadata()
-      .topics()
-      .flatMap(({ id: topicId, name, partitions }) =>
-        partitions.flatMap(({ partition }) =>
-          led.has(shardKey({ topicId, partition })) ? [] : { topic: name, partition },
-        ),
-      )
-    if (missing.length > 0)
-      throw new QuorateError('QUORATE_NO_LEADER', partitionsText(context, request, missing))
-    then(answers)
-  }
-  synchronized(context, request, () => {
-    // Below `heldLevel` there are no transactions or half messages, and older peers may not know the method.
-    if (!context.cluster.level.has(heldLevel)) then([])
-    else context.peers.callAll(method, body, request.guard(answered))
-  })
+): Task<Answer[]> {
+  yield* synchronize(context)
+  // Below `heldLevel` there are no transactions or half messages, and older peers may not know the method.
+  if (!context.cluster.level.has(heldLevel)) return []
+  const { answers } = yield* callAll(context, method, body)
+  checkAllLed(context, request, context.metadata().topics(), answers)
+  return answers
 }
 
 export const transactionListModule = handlerModule({ 'txn-list': handleTransactionList }, [

@@ -20,6 +20,7 @@ import type { AuditActor } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
 import { unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
@@ -47,13 +48,13 @@ export type TransactContext = Needs<
   | 'peers'
 >
 
-function handleClock(context: TransactContext, request: ApiRequest<'clock'>): void {
+function handleClock(context: TransactContext, request: ApiRequest<'clock'>): undefined {
   const { level } = request.body
   const nowMs = context.held.clusterTimeMs()
   request.respond({ nowMs, nodes: nodeAddresses(context), ...(level !== undefined && { level }) })
 }
 
-function handleTransact(context: TransactContext, request: ApiRequest<'transact'>): void {
+function handleTransact(context: TransactContext, request: ApiRequest<'transact'>): undefined {
   const { operations, partition, ...asked } = request.body
   const topicId = context.cluster.topicIds.fromClient(asked.topicId)
   if (topicId === undefined) {
@@ -86,6 +87,7 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
       ? result
       : { ...result, detail: shownRefusal(context, request, result.detail) }
   transactFor(context, request.onBehalfOf ?? request.caller, shard, admitted, (answers) => {
+    invariant(answers.length === admitted.length, 'each operation has a result')
     const rest = answers.values()
     const results = own.map((result) => result ?? shown(rest.next().value!))
     const leader = context.held.led.has(shardKey(shard)) ? undefined : leaderHint(context, shard)
@@ -218,7 +220,7 @@ function shardOf(context: TransactContext, name: PartitionName): ShardId {
   )
 }
 
-function handleChecks(context: TransactContext, request: ApiRequest<'checks'>): void {
+function handleChecks(context: TransactContext, request: ApiRequest<'checks'>): undefined {
   const { body, caller } = request
   // The reply has no place for a refusal, so what the member says about a forbidden half message is ignored.
   const mayAnswer = ({ shard }: HalfName): boolean =>

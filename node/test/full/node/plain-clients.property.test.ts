@@ -362,9 +362,9 @@ function singleRequest(job: Job): [payload: string, headers: Record<string, stri
  */
 function serveBatches(resultsOf: () => Map<string, Json[]>): void {
   const handle = handlers.send
-  const spy = vi.spyOn(handlers, 'send').mockImplementation((context, request) => {
+  const spy = vi.spyOn(handlers, 'send').mockImplementation(function* (context, request) {
     const [only] = request.body.records
-    if (only!.key !== undefined) return handle(context, request)
+    if (only!.key !== undefined) return yield* handle(context, request)!
     const batch = Buffer.concat(only!.value.pieces).toString()
     const records = JSON.parse(batch).jobs.map(
       ({ number, key, delay, idempotencyKey }: Job): SendRecord => ({
@@ -375,13 +375,9 @@ function serveBatches(resultsOf: () => Map<string, Json[]>): void {
         idempotencyKey,
       }),
     )
-    let isAnswered = false
-    const respond: typeof request.respond = (reply) => {
-      if (!isAnswered) resultsOf().set(batch, [...reply.results])
-      isAnswered = true
-      request.respond(reply)
-    }
-    handle(context, { ...request, body: { records }, respond })
+    const reply = yield* handle(context, { ...request, body: { records } })!
+    resultsOf().set(batch, [...reply.results])
+    return reply
   })
   onTestFinished(() => spy.mockRestore())
 }

@@ -1,0 +1,94 @@
+// Lets a task call other nodes, and lets a peer method be served by a task.
+
+import { QuorateError, type Verb } from '@quorate/protocol'
+import type { ReplyOf } from '@quorate/protocol/private'
+import type { PeerInvocation, PeerMethod, PeerOutcome } from '../../api/peers.ts'
+import type { CallResult } from '../../api/request.ts'
+import { all, runTask, type Task, type TaskScope, waitFor } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import { invariant } from '../../observe/invariants.ts'
+import type { Needs } from './context.ts'
+
+type Method<Body, Reply> = PeerMethod<Body, Reply, never>
+
+/** Calls a method on a node, which may be this one. */
+export function callPeer<Body, Reply>(
+  { peers }: Needs<'peers'>,
+  node: string,
+  method: Method<Body, Reply>,
+  body: Body,
+): Task<CallResult<Reply>> {
+  return waitFor((resume) => peers.call(node, method, body, resume))
+}
+
+/** Lets a report skip a node that is frozen or cut off, instead of waiting for the timeout. A failure gives undefined. */
+export function* callUnlessSilent<Body, Reply>(
+  context: Needs<'cluster' | 'peers'>,
+  node: string,
+  method: Method<Body, Reply>,
+  body: Body,
+): Task<Reply | undefined> {
+  if (context.cluster.isSilent(node)) return undefined
+  const outcome = yield* callPeer(context, node, method, body)
+  return 'value' in outcome ? outcome.value : undefined
+}
+
+/** Calls a method on these nodes concurrently, and returns the outcomes in the same order. */
+export function callEach<Body, Reply>(
+  context: Needs<'peers'>,
+  nodes: readonly string[],
+  method: Method<Body, Reply>,
+  body: Body,
+): Task<CallResult<Reply>[]> {
+  return all(nodes.map((node) => callPeer(context, node, method, body)))
+}
+
+/** Calls a method on every node that is up, including this one. */
+export function callAll<Body, Reply>(
+  { peers }: Needs<'peers'>,
+  method: Method<Body, Reply>,
+  body: Body,
+): Task<{ answers: Reply[]; failures: QuorateError[] }> {
+  return waitFor((resume) =>
+    peers.callAll(method, body, (answers, failures) => resume({ answers, failures })),
+  )
+}
+
+/** Runs an API operation on another node, which trusts this node to have authorized it. */
+export function invokePeer<Each extends Verb>(
+  { cluster, peers }: Needs<'cluster' | 'peers'>,
+  node: string,
+  request: PeerInvocation<Each>,
+  timeoutMs: number = limits.plainRequestTimeoutMs,
+): Task<PeerOutcome<ReplyOf<Each>>> {
+  invariant(node !== cluster.self, 'a node does not forward a request to itself')
+  return waitFor((resume) => peers.invoke(node, request, timeoutMs, resume))
+}
+
+/** Returns the scope of a task that serves no request. Its exceptions are logged, as those of the node's timers are. */
+export function inBackground({ host }: Needs<'host'>): TaskScope {
+  const failed = (error: unknown): void =>
+    host.after(0, () => {
+      throw error
+    })
+  return { host, failed }
+}
+
+/** Returns the `serve` of a peer method that replies with the result of a task, or with the error that it throws. */
+export function servedBy<Body, Reply, Context extends Needs<'host'>>(
+  task: (context: Context, body: Body) => Task<Reply>,
+): PeerMethod<Body, Reply, Context>['serve'] {
+  return (context, body, done) => {
+    const scope = inBackground(context)
+    function* outcome(): Task<CallResult<Reply>> {
+      try {
+        return { value: yield* task(context, body) }
+      } catch (error) {
+        if (error instanceof QuorateError) return { error }
+        scope.failed(error)
+        return { error: new QuorateError('QUORATE_INTERNAL') }
+      }
+    }
+    runTask(scope, outcome(), done)
+  }
+}
