@@ -623,3 +623,18 @@ describe('closing', () => {
     expect([waiting, cluster.requests.length]).toEqual([0, asked])
   })
 })
+
+test('a record times out on time although an earlier timeout has admitted a later record', () => {
+  const world = new World()
+  world.cluster.createTopic('t', 1)
+  world.cluster.interfere = ({ verb }) => (verb === 'route' ? 'drop-request' : undefined)
+  const settings = { maxBufferedBytes: 3000, maxBatchBytes: 1024, deliveryTimeoutMs: 10_000 }
+  const sender = new Sender(world, world.core(), settings)
+  const large = { value: new Uint8Array(1000) }
+  sender.send('t', 'first', large)
+  world.run(2000)
+  sender.send('t', 'second', large)
+  sender.send('t', 'without buffer space', large)
+  world.run(60_000)
+  expect(sender.sent.map(({ outcome }) => outcome?.atMs)).toEqual([10_001, 12_001, 20_001])
+})

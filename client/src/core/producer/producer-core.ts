@@ -1,7 +1,7 @@
 // The callback-based core of one idempotent producer. It admits records within the buffer limit, chooses
 // their partitions, queues them in lanes (one per partition) and enforces the delivery deadline. Once per
 // event loop iteration, it passes the lanes that may have something to send to delivery.ts.
-import type { Random, TimerHandle } from '@quorate/actors'
+import type { Random } from '@quorate/actors'
 import {
   type Compression,
   type PartitionName,
@@ -11,6 +11,7 @@ import {
 import { partitionForIdempotency, sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
 import type { ClientLimits } from '../../common/limits.ts'
+import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
@@ -53,7 +54,7 @@ export class ProducerCore {
   readonly #space: BufferSpace
   /** When a batch was last acknowledged. */
   #acknowledgedMs = Number.NEGATIVE_INFINITY
-  #deadlineTimer: TimerHandle | undefined
+  readonly #deadlines: Alarm
   #closed: QuorateError | undefined
   #ended = false
   readonly #gone: () => void
@@ -63,6 +64,7 @@ export class ProducerCore {
     this.#parts = parts
     this.#settings = settings
     this.#gone = gone
+    this.#deadlines = new Alarm(parts.environment.host, () => this.#expire())
     const { recordOverheadBytes } = parts.environment.limits
     this.#space = new BufferSpace(settings.maxBufferedBytes, recordOverheadBytes)
     const { bufferTimeoutMs: waitMs = Number.POSITIVE_INFINITY } = settings
@@ -179,9 +181,7 @@ export class ProducerCore {
     this.#closed ??= error
     this.#delivery.close()
     this.#identity.close()
-    const { host } = this.#parts.environment
-    if (this.#deadlineTimer !== undefined) host.clearTimer(this.#deadlineTimer)
-    this.#deadlineTimer = undefined
+    this.#deadlines.clear()
     // Remove the waiting sends first. Otherwise they would be admitted as the failed records free buffer
     // space.
     const waiting = this.#waiting.clear()
@@ -243,7 +243,7 @@ export class ProducerCore {
     const nowMs = this.#parts.environment.host.monotonicMs()
     this.#space.take(entry.sizeBytes)
     entry.deadlineMs = nowMs + this.#settings.deliveryTimeoutMs
-    if (this.#deadlineTimer === undefined) this.#armDeadline(entry.deadlineMs, nowMs)
+    this.#deadlines.at(entry.deadlineMs)
     this.#place(entry, nowMs)
   }
 
@@ -388,16 +388,6 @@ export class ProducerCore {
     this.#spans.release()
   }
 
-  #armDeadline(atMs: number, nowMs: number): void {
-    this.#deadlineTimer = this.#parts.environment.host.setTimer(
-      () => {
-        this.#deadlineTimer = undefined
-        this.#expire()
-      },
-      Math.max(atMs - nowMs, 1),
-    )
-  }
-
   /**
    * Fails all sends that are waiting for buffer space if the producer is closing and has received no
    * acknowledgement for `deliveryTimeoutMs`. Otherwise they would time out one full buffer at a time, and
@@ -436,9 +426,7 @@ export class ProducerCore {
     }
     let nextMs = Number.POSITIVE_INFINITY
     for (const topic of this.#topics.values()) nextMs = Math.min(nextMs, topic.nextDeadlineMs)
-    if (nextMs !== Number.POSITIVE_INFINITY && this.#deadlineTimer === undefined) {
-      this.#armDeadline(nextMs, nowMs)
-    }
+    this.#deadlines.at(nextMs)
   }
 }
 
