@@ -57,13 +57,23 @@ export class TimeShares {
 
   /**
    * Takes the first step now, and the others as time allows. Work that the payer adds afterwards with `run` waits until
-   * the steps have ended. `failed` is called with whatever they throw.
+   * the steps have ended. `failed` is called with whatever they throw, and otherwise `done` with their result.
    */
-  begin(payer: Payer, steps: Steps, failed: (error: unknown) => void): void {
+  begin<Result>(
+    payer: Payer,
+    steps: Steps<Result>,
+    failed: (error: unknown) => void,
+    done?: (result: Result) => void,
+  ): void {
     const advance = (): void => {
       try {
-        do if (steps.next().done) return
-        while (!this.isSpent)
+        do {
+          const step = steps.next()
+          if (step.done) {
+            done?.(step.value)
+            return
+          }
+        } while (!this.isSpent)
       } catch (error) {
         failed(error)
         return

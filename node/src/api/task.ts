@@ -8,6 +8,9 @@
 //
 // Unlike a promise, a task continues synchronously inside the callback that it has waited for, which keeps a simulation
 // deterministic. That callback runs in whichever actor produced the result, so no exception of a task ever reaches it.
+//
+// On a frequent path, do not declare a generator inside a function. V8 creates a prototype for each such declaration
+// every time that it runs, which takes several microseconds.
 
 /** Work that may wait. It does nothing until it is run, usually with `yield*`. */
 export type Task<Result = void> = Generator<Wait<unknown>, Result, unknown>
@@ -149,9 +152,10 @@ function concurrently<Result>(
       resume(ending)
     }
     const failed = (error: unknown): void => (isOver ? scope.failed(error) : end({ error }))
+    const inner = { host: scope.host, deadlineMs: (changes ?? scope).deadlineMs, failed }
     for (const [index, task] of tasks.entries()) {
       if (isOver) return
-      runTask({ ...scope, ...changes, failed }, task, (value) => {
+      runTask(inner, task, (value) => {
         if (!isOver && isLast(value, index)) end({ value })
       })
     }
@@ -178,29 +182,30 @@ export class Signal {
   }
 }
 
-export interface Deadline {
+export class Deadline {
+  readonly #host: TaskHost
   /** The deadline as a monotonic time. */
   readonly atMs: number
+
+  constructor({ host, deadlineMs = Infinity }: TaskScope, timeMs: number) {
+    this.#host = host
+    this.atMs = Math.min(deadlineMs, host.monotonicMs() + timeMs)
+  }
+
   /** Returns the time that is left, which is 0 once the deadline has passed. */
-  leftMs(): number
+  leftMs(): number {
+    return Math.max(0, Math.ceil(this.atMs - this.#host.monotonicMs()))
+  }
+
   /** Sleeps before another attempt. Returns false at once if no time would be left for that attempt. */
-  backOff(delayMs: number): Task<boolean>
+  *backOff(delayMs: number): Task<boolean> {
+    if (this.leftMs() <= delayMs) return false
+    yield* sleep(delayMs)
+    return true
+  }
 }
 
 /** Returns the deadline that is `timeMs` from now, or that of the scope if it is earlier. */
-export function* deadlineIn(timeMs: number): Task<Deadline> {
-  const { host, deadlineMs = Infinity } = yield* waitFor<TaskScope>((resume, scope) =>
-    resume(scope),
-  )
-  const atMs = Math.min(deadlineMs, host.monotonicMs() + timeMs)
-  const leftMs = (): number => Math.max(0, Math.ceil(atMs - host.monotonicMs()))
-  return {
-    atMs,
-    leftMs,
-    *backOff(delayMs) {
-      if (leftMs() <= delayMs) return false
-      yield* sleep(delayMs)
-      return true
-    },
-  }
+export function deadlineIn(timeMs: number): Task<Deadline> {
+  return waitFor((resume, scope) => resume(new Deadline(scope, timeMs)))
 }

@@ -12,7 +12,7 @@ import {
 } from '@quorate/protocol'
 import { operationOf, type ReplyOf } from '@quorate/protocol/private'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
-import { deadlineIn, type Task, unwrap, waitFor } from '../../api/task.ts'
+import { type Deadline, deadlineIn, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
@@ -60,23 +60,13 @@ export function* atLeader<Each extends Verb>(
 ): ReplyTask<Each> {
   const { cluster } = context
   const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
-  function* attempt(): Task<LocalOutcome<ReplyOf<Each>>> {
+  for (;;) {
     checkExists(context, shard.topicId)
     const leader = cluster.leaders.get(shard)?.node
-    const partition = context.replicas.get(shard)
-    if (leader === cluster.self && partition !== undefined)
-      return yield* waitFor<LocalOutcome<ReplyOf<Each>>>((resume) => serveHere(partition, resume))
-    if (leader === undefined || leader === cluster.self) return { retry: 'QUORATE_NO_LEADER' }
-    if (request.isForwarded) return { retry: 'QUORATE_NOT_LEADER' }
-    const outcome = yield* invokePeer(context, leader, request, Math.max(1, deadline.leftMs()))
-    if ('value' in outcome) return outcome
-    const { error, isReply } = outcome
-    const isSafe = operationOf(request.verb).retry === 'safe' || error.outcome === 'not-applied'
-    const mayRetry = isReply ? elsewhere.has(error.code) : isSafe && error.retriable
-    return mayRetry ? { retry: error.code } : outcome
-  }
-  for (;;) {
-    const outcome = yield* attempt()
+    const partition = leader === cluster.self ? context.replicas.get(shard) : undefined
+    const outcome = partition
+      ? yield* waitFor<LocalOutcome<ReplyOf<Each>>>((resume) => serveHere(partition, resume))
+      : yield* forward(context, request, leader, deadline)
     if (!('retry' in outcome)) return unwrap(outcome)
     const code = outcome.retry
     // The node that forwarded the request does the retrying.
@@ -84,6 +74,22 @@ export function* atLeader<Each extends Verb>(
     if (!(yield* deadline.backOff(retryMs)))
       throw new QuorateError(ofOneNode.has(code) ? 'QUORATE_NO_LEADER' : code)
   }
+}
+
+function* forward<Each extends Verb>(
+  context: Context,
+  request: ApiRequest<Each>,
+  leader: string | undefined,
+  deadline: Deadline,
+): Task<LocalOutcome<ReplyOf<Each>>> {
+  if (leader === undefined || leader === context.cluster.self) return { retry: 'QUORATE_NO_LEADER' }
+  if (request.isForwarded) return { retry: 'QUORATE_NOT_LEADER' }
+  const outcome = yield* invokePeer(context, leader, request, Math.max(1, deadline.leftMs()))
+  if ('value' in outcome) return outcome
+  const { error, isReply } = outcome
+  const isSafe = operationOf(request.verb).retry === 'safe' || error.outcome === 'not-applied'
+  const mayRetry = isReply ? elsewhere.has(error.code) : isSafe && error.retriable
+  return mayRetry ? { retry: error.code } : outcome
 }
 
 /**

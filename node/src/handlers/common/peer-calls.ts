@@ -80,15 +80,16 @@ export function servedBy<Body, Reply, Context extends Needs<'host'>>(
 ): PeerMethod<Body, Reply, Context>['serve'] {
   return (context, body, done) => {
     const scope = inBackground(context)
-    function* outcome(): Task<CallResult<Reply>> {
-      try {
-        return { value: yield* task(context, body) }
-      } catch (error) {
-        if (error instanceof QuorateError) return { error }
-        scope.failed(error)
-        return { error: new QuorateError('QUORATE_INTERNAL') }
-      }
-    }
-    runTask(scope, outcome(), done)
+    runTask(scope, caught(scope, task(context, body)), done)
+  }
+}
+
+function* caught<Reply>(scope: TaskScope, task: Task<Reply>): Task<CallResult<Reply>> {
+  try {
+    return { value: yield* task }
+  } catch (error) {
+    if (error instanceof QuorateError) return { error }
+    scope.failed(error)
+    return { error: new QuorateError('QUORATE_INTERNAL') }
   }
 }

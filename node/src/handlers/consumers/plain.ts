@@ -48,7 +48,7 @@ function* handleNext(context: Context, request: ApiRequest<'next'>): ReplyTask<'
   const usual = yield* deadlineIn(limits.plainWaitMs)
   const { group, isNew } = yield* plainGroup(context, request)
   const deadline = isNew && usual.leftMs() < startMs ? yield* deadlineIn(startMs) : usual
-  return yield* search(context, request, group, deadline)
+  return yield* askInTurn(context, request, group, deadline)
 }
 
 /** Finds the request's group at its topic, and registers it there first if it is new. */
@@ -107,36 +107,27 @@ export function leadersOf(context: Context, { topicId, name }: GroupRecord): str
   return [...nodes].filter((node) => context.cluster.isUp(node))
 }
 
+/** One `next` request in progress. */
+interface Search {
+  readonly context: Context
+  readonly request: ApiRequest<'next'>
+  readonly groupId: number
+  /** The nodes whose answer is outstanding. */
+  readonly asked: Set<string>
+  readonly over: Signal
+  /** The latest answer. Once there is one, running out of time means "no message" instead of "no leader". */
+  answer?: CallResult<PlainMessage | undefined>
+}
+
 /** Asks the leaders in turn until one returns a record or the time is up. */
-function* search(
+function* askInTurn(
   context: Context,
   request: ApiRequest<'next'>,
   group: GroupRecord,
   deadline: Deadline,
 ): ReplyTask<'next'> {
-  /** The nodes whose answer is outstanding. */
-  const asked = new Set<string>()
-  const over = new Signal()
-  /** The latest answer. Once there is one, running out of time means "no message" instead of "no leader". */
-  let answer: CallResult<PlainMessage | undefined> | undefined
-  function* ask(node: string, waitMs: number): Task {
-    const body = { groupId: group.id, waitMs }
-    asked.add(node)
-    const outcome =
-      node === context.cluster.self
-        ? { value: yield* nextHere(context, request, group.id, waitMs) }
-        : yield* invokePeer<'next'>(context, node, { ...request, body })
-    asked.delete(node)
-    if (
-      'error' in outcome &&
-      (!outcome.isReply || outcome.error.code === 'QUORATE_SHUTTING_DOWN')
-    ) {
-      yield* sleep(waitMs)
-    } else if (!over.hasFired) {
-      answer = outcome
-      if ('error' in outcome || outcome.value !== undefined) over.fire()
-    } else if ('value' in outcome && outcome.value) giveBack(context, outcome.value.lease)
-  }
+  const [asked, over] = [new Set<string>(), new Signal()]
+  const search: Search = { context, request, groupId: group.id, asked, over }
   const goesOn = (): boolean => !over.hasFired && deadline.leftMs() > 0
   try {
     // No node waits in the first round, because another one may have a record ready.
@@ -146,14 +137,31 @@ function* search(
       for (const node of round) {
         if (!goesOn()) break
         const waitMs = Math.min(roundMs, deadline.leftMs())
-        const turn = race(over.wait(), ask(node, waitMs))
+        const turn = race(over.wait(), ask(search, node, waitMs))
         yield* node === context.cluster.self ? turn : within(waitMs + silenceMs, turn)
       }
     }
   } finally {
     over.fire()
   }
-  return unwrap(answer ?? { error: new QuorateError('QUORATE_NO_LEADER', request.topic) })
+  return unwrap(search.answer ?? { error: new QuorateError('QUORATE_NO_LEADER', request.topic) })
+}
+
+/** Asks one node for a record. Its answer counts even if the search has gone on to other nodes. */
+function* ask(search: Search, node: string, waitMs: number): Task {
+  const { context, request, groupId, asked, over } = search
+  asked.add(node)
+  const outcome =
+    node === context.cluster.self
+      ? { value: yield* nextHere(context, request, groupId, waitMs) }
+      : yield* invokePeer<'next'>(context, node, { ...request, body: { groupId, waitMs } })
+  asked.delete(node)
+  if ('error' in outcome && (!outcome.isReply || outcome.error.code === 'QUORATE_SHUTTING_DOWN')) {
+    yield* sleep(waitMs)
+  } else if (!over.hasFired) {
+    search.answer = outcome
+    if ('error' in outcome || outcome.value !== undefined) over.fire()
+  } else if ('value' in outcome && outcome.value) giveBack(context, outcome.value.lease)
 }
 
 function* handleAck(context: Context, request: ApiRequest<'ack'>): ReplyTask<'ack'> {

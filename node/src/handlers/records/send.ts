@@ -26,7 +26,6 @@ import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import { invariant, required } from '../../observe/invariants.ts'
-import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { invokePeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
@@ -62,7 +61,15 @@ function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'
   const { length } = request.body.records
   if (length < 1 || length > sendRecordsMax)
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
-  const records = yield* checkedRecords(context, request)
+  const checks = checkRecords(request.body.records, context.held.clusterTimeMs())
+  const records = yield* resultOf<CheckedRecord[]>((resume) =>
+    context.shares.begin(
+      request.caller,
+      checks,
+      (error) => resume({ error }),
+      (value) => resume({ value }),
+    ),
+  )
   const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
   const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
   const results: Result[] = []
@@ -74,19 +81,6 @@ function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'
   // If no record has reached a leader, the request fails as a whole, so that the dispatcher names a missing quorum.
   if (results.every(isUnreached)) throw results[0]
   return { results: results.map(resultBody) }
-}
-
-/** Checks the records within the caller's share of the event loop. */
-function checkedRecords(
-  { shares, held }: Context,
-  { caller, body }: ApiRequest<'send'>,
-): Task<CheckedRecord[]> {
-  return resultOf((resume) => {
-    function* check(): Steps {
-      resume({ value: yield* checkRecords(body.records, held.clusterTimeMs()) })
-    }
-    shares.begin(caller, check(), (error) => resume({ error }))
-  })
 }
 
 function isUnreached(result: Result): boolean {
