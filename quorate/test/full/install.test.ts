@@ -20,7 +20,7 @@ const environment = {
   npm_config_audit: 'false',
   npm_config_prefer_offline: 'true',
 }
-const sizeBytesMax = 60 * 1024 * 1024
+const sizeBytesMax = 20_000_000
 const folder = temporaryFolder('install')
 const clone = join(folder, 'clone')
 
@@ -122,7 +122,7 @@ beforeAll(async () => {
 // Deleting several node_modules folders can take over a minute on a busy disk.
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-test('the package built here gives the command and the library, alone and in under 60 MB', async () => {
+test('the package built here gives the command and the library, alone and in under 20 MB', async () => {
   const own = await project('from-package', byPackage)
   expect(sizeOf(join(own, 'node_modules'))).toBeLessThan(sizeBytesMax)
   expect(readdirSync(join(own, 'node_modules/.bin'))).toContain('quorate')
