@@ -70,8 +70,9 @@ const passesMax = 3
 const cutsMax = 10
 
 /**
- * Starts a backup, and calls `done` once, never synchronously. Returns a function that stops the backup, after which
- * `done` is not called. What was copied stays in the directory in any case, so that the next run can reuse it.
+ * Starts a backup, and calls `done` once. That call is synchronous only if `options.request` throws. Returns a function
+ * that stops the backup, after which `done` is not called. What was copied stays in the directory in any case, so that
+ * the next run can reuse it.
  */
 export function backUpCluster(
   options: OnlineBackupOptions,

@@ -106,7 +106,10 @@ export function spawn(task: Task<unknown>): Task {
   })
 }
 
-/** Runs tasks concurrently, and returns their results in order. If one throws, so does `all`, and none is stopped. */
+/**
+ * Runs tasks concurrently, and returns their results in order. It throws the first exception at once. The tasks that
+ * have been started by then go on, and their exceptions go to the scope.
+ */
 export function all<One, Other>(tasks: readonly [Task<One>, Task<Other>]): Task<[One, Other]>
 export function all<Result>(tasks: readonly Task<Result>[]): Task<Result[]>
 export function* all(tasks: readonly Task<unknown>[]): Task<unknown[]> {
@@ -146,19 +149,33 @@ function concurrently<Result>(
   changes?: Pick<TaskScope, 'deadlineMs'>,
 ): Task<Result> {
   return resultOf((resume, scope) => {
-    let isOver = false
-    const end: typeof resume = (ending) => {
-      isOver = true
-      resume(ending)
+    const group: TaskGroup<Result> = {
+      scope: changes ? { ...scope, ...changes } : scope,
+      parent: { resume, isLast },
     }
-    const failed = (error: unknown): void => (isOver ? scope.failed(error) : end({ error }))
-    const inner = { host: scope.host, deadlineMs: (changes ?? scope).deadlineMs, failed }
-    for (const [index, task] of tasks.entries()) {
-      if (isOver) return
-      runTask(inner, task, (value) => {
-        if (!isOver && isLast(value, index)) end({ value })
-      })
-    }
+    for (const [index, task] of tasks.entries()) if (group.parent) runMember(group, task, index)
+  })
+}
+
+interface TaskGroup<Result> {
+  readonly scope: TaskScope
+  /** The waiting task. It is removed when it resumes, so that a timer which has lost a race keeps no result alive. */
+  parent:
+    | { resume(ending: Ending<Result>): void; isLast(result: Result, index: number): boolean }
+    | undefined
+}
+
+function runMember<Result>(group: TaskGroup<Result>, task: Task<Result>, index: number): void {
+  const { host, deadlineMs } = group.scope
+  const end = (ending: Ending<Result>): void => {
+    const { parent } = group
+    group.parent = undefined
+    parent?.resume(ending)
+  }
+  const failed = (error: unknown): void =>
+    group.parent ? end({ error }) : group.scope.failed(error)
+  runTask({ host, deadlineMs, failed }, task, (value) => {
+    if (group.parent?.isLast(value, index)) end({ value })
   })
 }
 
@@ -177,6 +194,7 @@ export class Signal {
     for (const resume of this.#waiting.splice(0)) resume(this.#ending)
   }
 
+  /** Each wait takes memory until the signal fires, even if it has lost a race, so do not wait in a long loop. */
   wait(): Task {
     return resultOf((resume) => (this.#ending ? resume(this.#ending) : this.#waiting.push(resume)))
   }

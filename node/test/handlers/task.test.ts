@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { QuorateError } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import {
@@ -14,6 +15,7 @@ import {
   withDeadline,
   within,
 } from '../../src/api/task.ts'
+import { servedBy } from '../../src/handlers/common/peer-calls.ts'
 import { FakeNode } from './fake-node.ts'
 
 function started(task: Task<unknown>, deadlineMs?: number) {
@@ -155,4 +157,37 @@ test('the first firing of a signal decides both earlier and later waits', () => 
   signal.fire({ error: first })
   signal.fire()
   expect([early.errors, started(signal.wait()).errors]).toEqual([[first], [first]])
+})
+
+test('a peer method replies with the first refusal, and only a defect is logged', () => {
+  const node = new FakeNode()
+  const replies: unknown[] = []
+  const refusal = new QuorateError('QUORATE_NOT_LEADER')
+  const serve = servedBy(() => all([after(1, first), after(2, refusal), after(9, second)]))
+  serve(node, undefined, (reply) => replies.push(reply))
+  expect(() => node.pass(5)).not.toThrow()
+  expect(() => node.pass(5)).toThrow(second)
+  expect(replies).toEqual([{ error: first }])
+})
+
+test('a timer that has lost a race does not keep the result in memory', () => {
+  const program = `
+    import { runTask, sleep, within } from '${new URL('../../src/api/task.ts', import.meta.url)}'
+    const timers = []
+    let result
+    function* read() {
+      yield* sleep(1)
+      result = new WeakRef({})
+      return result.deref()
+    }
+    const start = () => runTask({ host: { after: (_, run) => timers.push(run) } }, within(9, read()))
+    start()
+    setImmediate(() => timers.shift()())
+    setImmediate(() => {
+      gc()
+      console.log(JSON.stringify({ timers: timers.length, isKept: result.deref() !== undefined }))
+    })`
+  const words = ['--expose-gc', '--input-type=module', '-e', program]
+  const printed = execFileSync(process.execPath, words, { encoding: 'utf8' })
+  expect(JSON.parse(printed)).toEqual({ timers: 1, isKept: false })
 })

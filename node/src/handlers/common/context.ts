@@ -74,8 +74,8 @@ export type Needs<Service extends keyof NodeContext> = Pick<NodeContext, Service
 export type ReplyTask<Each extends Verb> = Task<ReplyOf<Each>>
 
 /**
- * Serves one operation. A handler that never waits, or that is on the path of every record, returns no task and calls
- * `request.respond` itself.
+ * Serves one operation. A handler returns no task, and calls `request.respond` itself, if it never waits or if it only
+ * passes the client library's request to a partition, as `write`, `take` and `settle` do.
  */
 type Handler<Each extends Verb> = (
   context: NodeContext,

@@ -65,12 +65,15 @@ export function invokePeer<Each extends Verb>(
   return waitFor((resume) => peers.invoke(node, request, timeoutMs, resume))
 }
 
-/** Returns the scope of a task that serves no request. Its exceptions are logged, as those of the node's timers are. */
+/** Returns the scope of a task that serves no request. A defect is logged, as that of a timer's callback is. */
 export function inBackground({ host }: Needs<'host'>): TaskScope {
-  const failed = (error: unknown): void =>
+  const failed = (error: unknown): void => {
+    // Concurrent tasks may be refused one after the other. Only the first refusal is anybody's reply.
+    if (error instanceof QuorateError) return
     host.after(0, () => {
       throw error
     })
+  }
   return { host, failed }
 }
 

@@ -5,16 +5,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { parseLease } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import {
-  type Deadline,
-  deadlineIn,
-  race,
-  Signal,
-  sleep,
-  spawn,
-  type Task,
-  within,
-} from '../../api/task.ts'
+import { type Deadline, deadlineIn, race, Signal, sleep, spawn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { invariant, required } from '../../observe/invariants.ts'
@@ -90,7 +81,7 @@ class Batch {
       }
       if (this.messages.length > 0) return
       if (deadline.leftMs() > 0) releases.push(longPolls.admit(cluster.nodeIds().length))
-      yield* this.#waitAtAll(deadline, grace)
+      yield* race(complete.wait(), this.#waitAtAll(deadline, grace))
     } finally {
       complete.fire()
       for (const release of releases) release()
@@ -124,7 +115,7 @@ class Batch {
       if (leftMs === 0 && this.#heard) return
       if (leftMs === 0) throw new QuorateError('QUORATE_NO_LEADER', this.#request.topic)
       for (const node of this.#context.cluster.nodeIds()) yield* spawn(this.#waitAt(node, deadline))
-      yield* within(Math.min(retryMs, leftMs), this.#complete.wait())
+      yield* sleep(Math.min(retryMs, leftMs))
     }
   }
 
