@@ -59,6 +59,7 @@ export interface BackupManifest extends BackupContents {
 const magic = 'quorate-backup'
 
 export const backupIdSchema = s.satisfying(s.text, isBackupId, 'a backup id')
+// A row must have exactly these items, so a further item needs a new format version.
 const fileItems = [s.hex(64), s.count] as const
 const markItems = [s.count, s.count, s.hex(16), s.count, s.count] as const
 const markSchema = s.tuple(...markItems)

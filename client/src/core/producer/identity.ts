@@ -2,9 +2,11 @@
 // discarded. The cluster hands out ids from ranges that it has durably reserved, so no two producers ever
 // share one.
 import type { QuorateError } from '@quorate/protocol'
-import { matches, operations } from '@quorate/protocol/private'
+import { matches, s } from '@quorate/protocol/private'
 import { RetryBackoff } from '../base/backoff.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
+
+const replySchema = s.inline({ producerId: s.count })
 
 export class ProducerIdentity {
   readonly #calls: Calls
@@ -56,7 +58,7 @@ export class ProducerIdentity {
         this.#refused(error)
         return
       }
-      if (!matches(operations.producer.reply, reply)) {
+      if (!matches(replySchema, reply)) {
         this.#failed(error ?? new Error('the reply contains no producer id'))
         return
       }
