@@ -63,7 +63,7 @@ export const forgetMethod: PeerMethod<ValueOf<typeof forgetSchema>, Forgotten, C
   }),
 }
 
-/** Discards the dead letters step by step. Returns the resets with those that the group will not receive again added. */
+/** Discards the dead letters step by step. Those that the group will not receive again are added to `skipped`. */
 export function* forgetDeadLetters(
   context: Context,
   { id, name: group }: GroupRecord,
