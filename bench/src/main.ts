@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
+import { cost } from './cost/cost.ts'
 import { delay } from './delay/delay.ts'
 import { schedules } from './delay/schedules.ts'
 import { timers } from './delay/timers.ts'
@@ -25,11 +26,11 @@ import { throughput } from './throughput.ts'
 import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          peers, fabric, throughput, latency, transactions, failover, steady, growth, partitions,
+  WHAT          peers, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
                 timers, schedules, delay, security, backup, simulation, large-cluster, limit or all
-  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers, 1.5 for fabric, 1 for growth,
-                and 30 for schedules)
-  --rounds N    of throughput, latency, transactions, simulation and fabric (default 3),
+  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
+                1 for growth, and 30 for schedules)
+  --rounds N    of throughput, latency, transactions, simulation, cost and fabric (default 3),
                 of partitions and growth (default 1), of peers (default 5), and of backup (default 6)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of delay and timers (default 1000000), and of schedules (default 10000)
@@ -42,13 +43,14 @@ const usage = `npm run bench -- WHAT [options]
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
+                cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
                 backup: any of load and size (default all)
-  --warm-up N   peers and fabric: seconds of the workload that end each system's warm-up (default 10 and 6)
+  --warm-up N   peers, cost and fabric: seconds of the workload that end each warm-up (default 10, 10 and 6)
                 backup: seconds of sends before the first round (default 10)
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
-                peers: also measure the quorate in DIR, with its own client; may be repeated
+                peers and cost: also measure the quorate in DIR, with its own client; may be repeated
   --profile     throughput: print where the time of a leader goes
   --out FILE    report, without ending (default bench/results/DATE-WHAT)
 `
@@ -109,6 +111,7 @@ async function main(): Promise<number> {
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
+    cost: () => cost({ ...options, ...peersOptionsOf(values, 10) }),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
     all: async () =>
@@ -140,7 +143,10 @@ function numbersOf(what: string, values: Values): number[] {
     values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', backup: '6' }[what] || '3')
   const givenSeconds =
     values.seconds ??
-    ({ security: '0.2', peers: '2', fabric: '1.5', growth: '1', schedules: '30' }[what] || '5')
+    ({ security: '0.2', peers: '2', cost: '2', fabric: '1.5', growth: '1', schedules: '30' }[
+      what
+    ] ||
+      '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   const sizes = [
     values.records ?? 1,

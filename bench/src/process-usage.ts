@@ -44,6 +44,36 @@ export function peakResidentBytes(pids: readonly number[]): () => number {
   return () => Math.max(...withChildren(pids).map(peakOf))
 }
 
+/** What the kernel has counted for a process since its start. */
+export interface KernelCounters {
+  /** `wakeUps` is the number of times that the thread was given a core. */
+  readonly threads: readonly { name: string; seconds: number; wakeUps: number }[]
+  readonly kernelSeconds: number
+  readonly pageFaults: number
+  /** The system calls that read or write a file or a socket. */
+  readonly ioCalls: number
+  readonly diskBytes: number
+}
+
+export function kernelCounters(pid: number): KernelCounters {
+  const threads = readdirSync(`/proc/${pid}/task`).map((thread) => {
+    const [nanoseconds = 0, , wakeUps = 0] = read(`${pid}/task/${thread}/schedstat`)
+      .split(' ')
+      .map(Number)
+    return { name: read(`${pid}/task/${thread}/comm`), seconds: nanoseconds / 1e9, wakeUps }
+  })
+  const [stat, io] = [statOf(pid), read(`${pid}/io`)]
+  const ioField = (name: string): number =>
+    Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(io)?.[1])
+  return {
+    threads,
+    kernelSeconds: Number(stat[12]) * tickSeconds,
+    pageFaults: Number(stat[7]),
+    ioCalls: ioField('syscr') + ioField('syscw'),
+    diskBytes: ioField('write_bytes'),
+  }
+}
+
 function cpuCounters(pids: readonly number[]): { threads: Map<string, number>; ticks: number } {
   const threads = new Map<string, number>()
   let ticks = 0

@@ -109,7 +109,7 @@ function chosenSystems({ systems, checkouts = [] }: PeersOptions): System[] {
   return all
 }
 
-function rotated(entrants: readonly Entrant[], round: number): Entrant[] {
+export function rotated<Item>(entrants: readonly Item[], round: number): Item[] {
   const first = round % entrants.length
   return [...entrants.slice(first), ...entrants.slice(0, first)]
 }
@@ -199,7 +199,7 @@ async function withTopic<Result>(
 }
 
 /** Waits until the servers use less than a fifth of a core, but no longer than `secondsMax`. */
-async function untilQuiet(pids: readonly number[], secondsMax: number): Promise<void> {
+export async function untilQuiet(pids: readonly number[], secondsMax: number): Promise<void> {
   const untilMs = performance.now() + 1000 * secondsMax
   while (performance.now() < untilMs) {
     const cpu = cpuSeconds(pids)
@@ -221,6 +221,6 @@ async function stop(entrant: Entrant): Promise<void> {
   await servers?.stop()
 }
 
-function progress(text: string): void {
+export function progress(text: string): void {
   process.stderr.write(`${Math.round(process.uptime())} s: ${text}\n`)
 }

@@ -127,7 +127,7 @@ export async function writeGap(topic: BenchmarkTopic, single: boolean): Promise<
  * `timerSlackMs` after the scheduled time if the call is later than that. A stalled client therefore cannot hide a
  * delay, while the timer's own error, which is as large as the latencies, stays out.
  */
-async function sendAtRate(
+export async function sendAtRate(
   topic: BenchmarkTopic,
   perSecond: number,
   seconds: number,
@@ -152,7 +152,7 @@ async function sendAtRate(
 }
 
 /** Keeps `inFlight` sends outstanding for `seconds`, waits for the last ones, and returns their number. */
-async function sendUnderLoad(topic: BenchmarkTopic, seconds: number): Promise<number> {
+export async function sendUnderLoad(topic: BenchmarkTopic, seconds: number): Promise<number> {
   const untilMs = performance.now() + 1000 * seconds
   let records = 0
   const sendInTurn = async (): Promise<void> => {
@@ -166,7 +166,7 @@ async function sendUnderLoad(topic: BenchmarkTopic, seconds: number): Promise<nu
 }
 
 /** Returns records per second. The time starts with the first delivery, so it leaves out joining the group. */
-async function drain(topic: BenchmarkTopic, records: number): Promise<number> {
+export async function drain(topic: BenchmarkTopic, records: number): Promise<number> {
   let startMs = 0
   let handled = 0
   await topic.drain!(records, () => {

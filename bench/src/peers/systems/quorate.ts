@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as ownLibrary from '@quorate/client'
 import { differences, PlannedCluster, waitUntil } from '@quorate/cluster-tests'
-import { parseCheckout } from '../../checkout.ts'
+import { type Checkout, parseCheckout } from '../../checkout.ts'
 import { machine } from '../../machine.ts'
 import { pidsOf } from '../../process-usage.ts'
 import { killServers } from '../processes.ts'
@@ -42,11 +42,16 @@ export function ownVersion(): string {
 export function quorateCheckout(given: string): System {
   const { name, root, script } = parseCheckout(given)
   const start = async (folder: string): Promise<BrokerServers> => {
-    const library: Library = await import(pathToFileURL(join(root, 'client/src/index.ts')).href)
+    const library = await libraryOf({ root })
     const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
     return serversOf(await PlannedCluster.start({ folder, script }), library, version)
   }
   return { ...quorate, name, label: name, charted: false, start }
+}
+
+/** Loads the client library of another checkout. */
+export function libraryOf({ root }: Pick<Checkout, 'root'>): Promise<Library> {
+  return import(pathToFileURL(join(root, 'client/src/index.ts')).href)
 }
 
 function serversOf(cluster: PlannedCluster, library: Library, versions: string): BrokerServers {
