@@ -158,7 +158,7 @@ export class TappedClient {
       for (let work = consumer.start(); work; work = consumer.start()) run(work)
     }
     const consumer = this.core.consumer(
-      { ...usual, ...settings },
+      { ...usualSettings, ...settings },
       {
         started: ready,
         ready,
@@ -190,7 +190,7 @@ export class TappedClient {
   }
 }
 
-const usual: ConsumerSettings = {
+export const usualSettings: ConsumerSettings = {
   group: 'g',
   topic: 'jobs',
   from: 'earliest',
