@@ -8,6 +8,7 @@ import type { Part, PartKind, PartStep, Section } from '../../src/partition/part
 import { partKinds } from '../../src/partition/parts/part-kinds.ts'
 import { type Row, type Rows, Table } from '../../src/partition/tables/table.ts'
 import { TableLayer } from '../../src/partition/tables/table-layer.ts'
+import { EntryType } from '../../src/storage/log/log-entry.ts'
 
 export interface BallastSize {
   readonly rowBytes: number
@@ -20,7 +21,7 @@ const frameBytes = 6
 
 export function ballast(size: BallastSize): PartKind<Ballast> {
   const create = (): Ballast => new Ballast(size, new Table(() => size.rowBytes))
-  return { tag: 0xffff, entryTypes: [], rowBytesMax: size.rowBytes, create }
+  return { tag: 0xffff, entryTypes: [EntryType.records], rowBytesMax: size.rowBytes, create }
 }
 
 /**

@@ -47,12 +47,21 @@ const logEntryTypes: readonly EntryType[] = [
   EntryType.logStart,
 ]
 
+/** The entry types that make up nearly all of a log. An empty part that owns neither is not called for them. */
+function isFrequent(type: EntryType): boolean {
+  return type === EntryType.records || type === EntryType.cursor
+}
+
 export class PartitionMachine {
   readonly #rule: SegmentRule
   readonly #kinds: readonly PartKind[]
   readonly #log: LogProgress
   /** One part of each kind, in the order of `#kinds`. */
   readonly #parts: readonly Part[]
+  /** The position in `#parts` for each tag. */
+  readonly #places: number[] = []
+  /** The positions of the parts that take frequent entries. Any other entry or change resets it, because it may fill a part. */
+  #busyPlaces: readonly number[] | undefined
   /** The element of `#parts` that has the gaps, if `#kinds` includes it. */
   readonly #gaps: GapsPart | undefined
   /** The compound entry whose changes a leader is adding one by one. */
@@ -62,6 +71,7 @@ export class PartitionMachine {
   constructor(rule: SegmentRule, kinds: readonly PartKind[] = partKinds, state?: MachineState) {
     this.#rule = rule
     this.#kinds = kinds
+    for (const [place, { tag }] of kinds.entries()) this.#places[tag] = place
     this.#log = new LogProgress(rule, state?.log)
     this.#parts = state?.parts ?? kinds.map((kind) => kind.create())
     this.#gaps = this.#placeOf(gaps) === -1 ? undefined : this.part(gaps)
@@ -103,7 +113,7 @@ export class PartitionMachine {
   }
 
   #placeOf({ tag }: PartKind): number {
-    return this.#kinds.findIndex((kind) => kind.tag === tag)
+    return this.#places[tag] ?? -1
   }
 
   /** The latest change of the topic's settings that the log has recorded. */
@@ -154,6 +164,7 @@ export class PartitionMachine {
 
   /** Applies one change of the compound entry that a leader is building. Throws like `apply`. */
   change(change: HeldChange, appendTimeMs: number): void {
+    this.#busyPlaces = undefined
     this.#compound ??= this.#beginCompound(appendTimeMs)
     this.#compound.obey(change)
   }
@@ -179,20 +190,39 @@ export class PartitionMachine {
       endOffset: log.nextOffset,
       retiredIndex: logStart && logStart.index > log.logStart.index ? logStart.index : undefined,
     }
-    const objection = this.#objection(step)
+    const places = this.#placesFor(entry.type)
+    const objection = this.#objection(step, places)
     if (objection !== undefined) throw new MachineDisagreement(entry.index, objection)
 
     if (entry.type === EntryType.compound) this.#applyChanges(entry)
     if (step.clockJumpMs !== 0) log.jump(step.clockJumpMs)
     const moved = logStart !== undefined && log.begin(logStart)
-    const ofParts = this.#parts.map((part) => part.apply(step))
+    const ofParts: unknown[] = new Array(this.#parts.length)
+    for (const place of places) ofParts[place] = this.#parts[place]!.apply(step)
     if (entry.type === EntryType.alteration) log.rule = this.altered ?? this.#rule
     // A gap is skipped before `advance`, which would take it for new records and make the segment look newer.
     if (restore !== undefined) log.nextOffset = restore.offset
     const nextOffset = Math.max(log.nextOffset, entry.nextOffset)
-    const roll = log.advance(entry, nextOffset, logStart?.roll === true, this.#segmentBytesMin())
+    const roll = log.advance(
+      entry,
+      nextOffset,
+      logStart?.roll === true,
+      this.#segmentBytesMin(places),
+    )
     const { index, baseOffset } = entry
     return { index, baseOffset, nextOffset, roll, logStart: moved ? logStart : undefined, ofParts }
+  }
+
+  /** Returns the positions of the parts that must see an entry of this type. All other parts are empty. */
+  #placesFor(type: EntryType): readonly number[] {
+    if (!isFrequent(type)) {
+      this.#busyPlaces = undefined
+      return this.#parts.map((_, place) => place)
+    }
+    this.#busyPlaces ??= this.#kinds.flatMap(({ entryTypes }, place) =>
+      entryTypes.some(isFrequent) || this.#parts[place]!.byteLength > 0 ? [place] : [],
+    )
+    return this.#busyPlaces
   }
 
   #gapsUpTo(offset: number): OffsetGaps {
@@ -211,14 +241,14 @@ export class PartitionMachine {
     if (compound.position > 0) this.#log.lastRecordsTimeMs = entry.appendTimeMs
   }
 
-  #objection(step: PartStep): string | undefined {
+  #objection(step: PartStep, places: readonly number[]): string | undefined {
     const { entry, header } = step
     const isOfPart = this.#kinds.some(({ entryTypes }) => entryTypes.includes(entry.type))
     if (!isOfPart && !logEntryTypes.includes(entry.type)) {
       return `entry type ${entry.type} is not valid in a partition`
     }
     let objection = header && wrongStampOf(entry, header, this.#log.nextOffset)
-    for (const part of this.#parts) objection ??= part.objection(step)
+    for (const place of places) objection ??= this.#parts[place]!.objection(step)
     return objection
   }
 
@@ -226,9 +256,9 @@ export class PartitionMachine {
    * Returns the minimum segment size, which grows with the state because each segment ends with a checkpoint.
    * The producer table is left out: its size is bounded, and replicas at feature level 1 do not count it.
    */
-  #segmentBytesMin(): number {
+  #segmentBytesMin(places: readonly number[]): number {
     let stateBytes = 0
-    for (let at = 1; at < this.#parts.length; at += 1) stateBytes += this.#parts[at]!.byteLength
+    for (const place of places) if (place > 0) stateBytes += this.#parts[place]!.byteLength
     return Math.min(stateBytes * limits.logBytesPerStateByte, topicOptions.segmentBytes.max)
   }
 }

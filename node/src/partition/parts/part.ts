@@ -40,7 +40,10 @@ export interface ChangeStep extends Pick<PartStep, 'startOffset' | 'endOffset' |
 
 /** One part of the state, either as applied or as it is at the end of the log. */
 export interface Part<Result = unknown> {
-  /** The size of the part's rows in a checkpoint. */
+  /**
+   * The size of the part's rows in a checkpoint. While it is 0, the machine may skip the part for `records` and
+   * `cursor` entries, unless the part owns one of these types.
+   */
   readonly byteLength: number
   /**
    * Validates an entry without changing anything. Returns why no correct leader could have written it, or
