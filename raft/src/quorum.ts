@@ -44,9 +44,11 @@ function reachedBy<Peer>(
   pick: (peer: Peer) => number,
   scratch: number[],
 ): number {
-  scratch.length = 0
-  if (half.hasSelf) scratch.push(own)
-  for (const peer of half.peers) scratch.push(pick(peer))
+  let count = 0
+  if (half.hasSelf) scratch[count++] = own
+  for (const peer of half.peers) scratch[count++] = pick(peer)
+  // Emptying the array first would free its memory on every call.
+  if (scratch.length > count) scratch.length = count
   return quorumValue(scratch)
 }
 

@@ -1,17 +1,26 @@
 // A fast path for idle shards: sending a heartbeat, answering it, and receiving the answer. A node
-// with many shards does little else, so this path creates no effects and touches little memory. Any
-// other input is left untouched for step.ts. The resulting state is the same on both paths.
+// with many shards does little else, so this path creates no effects and touches little memory. It
+// also takes the acknowledgement of entries that are committed already, which follows every lone write.
+// Any other input is left untouched for step.ts. The resulting state is the same on both paths.
 import { isQuiet, nextBeatMs } from './beat.ts'
 import type { Progress } from './progress.ts'
 import { quorumOver } from './quorum.ts'
 import type { Leadership, Raft } from './raft.ts'
 import { originOf } from './reply.ts'
-import type { Heartbeat, HeartbeatReply, RaftEntry, RaftMessage, ReplicaId } from './types.ts'
+import type {
+  AppendReply,
+  Heartbeat,
+  HeartbeatReply,
+  RaftEntry,
+  RaftMessage,
+  ReplicaId,
+} from './types.ts'
 
 /**
- * A fast path that handles a heartbeat or heartbeat reply on an idle shard without creating
- * effects. Returns the reply to send for a heartbeat, and `'heard'` for a reply. Returns undefined
- * if the message needs more work, in which case the caller must pass it to `step`.
+ * A fast path that handles a heartbeat or heartbeat reply on an idle shard, or a late
+ * acknowledgement, without creating effects. Returns the reply to send for a heartbeat, and `'heard'`
+ * for a reply. Returns undefined if the message needs more work, in which case the caller must pass it
+ * to `step`.
  */
 export function hearRoutine<Entry extends RaftEntry>(
   raft: Raft<Entry>,
@@ -21,6 +30,7 @@ export function hearRoutine<Entry extends RaftEntry>(
 ): HeartbeatReply | 'heard' | undefined {
   if (raft.halted || message.term !== raft.term) return undefined
   if (message.type === 'heartbeat') return hearLeader(raft, from, message, nowMs)
+  if (message.type === 'append-reply') return hearLateAck(raft, from, message, nowMs)
   return message.type === 'heartbeat-reply' ? hearFollower(raft, from, message, nowMs) : undefined
 }
 
@@ -55,6 +65,31 @@ function hearFollower<Entry extends RaftEntry>(
   if (nowMs > raft.nowMs) raft.nowMs = nowMs
   peer.heardMs = raft.nowMs
   if (read > peer.read) peer.read = read
+  return 'heard'
+}
+
+/** Handles an acknowledgement that can commit nothing, from a peer to which nothing is left to send. */
+function hearLateAck<Entry extends RaftEntry>(
+  raft: Raft<Entry>,
+  from: ReplicaId,
+  { success, recovering, match, reached, session: bootId }: AppendReply,
+  nowMs: number,
+): 'heard' | undefined {
+  const { leadership, log } = raft
+  if (leadership === undefined || leadership.transfer !== undefined) return undefined
+  if (!success || recovering || match !== reached || reached > log.commit) return undefined
+  if (log.commit < log.lastIndex) return undefined
+  let peer: Progress | undefined
+  for (const progress of leadership.progress) {
+    // The acknowledgement may be what a fenced peer is waiting for.
+    if (progress.fence !== undefined) return undefined
+    if (progress.id === from) peer = progress
+  }
+  if (peer?.session !== bootId || peer.state !== 'replicate') return undefined
+  if (peer.next <= log.lastIndex) return undefined
+  if (nowMs > raft.nowMs) raft.nowMs = nowMs
+  peer.heardMs = raft.nowMs
+  peer.acked(match, reached, raft.nowMs)
   return 'heard'
 }
 

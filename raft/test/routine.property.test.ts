@@ -14,7 +14,7 @@ import {
 import { effectText, inputText, type TestEntry } from '../src/testing/index.ts'
 import { play } from './run.ts'
 import { anySchedule, type Schedule } from './schedule.ts'
-import { type Effect, heartbeat, heartbeatReply, type Message, Solo } from './solo.ts'
+import { appendReply, type Effect, heartbeat, heartbeatReply, type Message, Solo } from './solo.ts'
 
 const runs = Number(process.env['RAFT_RUNS'] ?? 200)
 
@@ -95,4 +95,17 @@ test('the short way takes the answer of a peer that has all there is, in the boo
   expect(hearRoutine(solo.raft, 2, { ...answer, session: 78 }, solo.nowMs)).toBe(undefined)
   solo.propose('news')
   expect(hearRoutine(solo.raft, 2, answer, solo.nowMs)).toBe(undefined)
+})
+
+test('the fast path takes an acknowledgement only if its entries are already committed', () => {
+  const solo = new Solo()
+  solo.becomeServingLeader()
+  solo.propose('news')
+  solo.store()
+  const ack = appendReply(1, 2)
+  expect(hearRoutine(solo.raft, 2, ack, solo.nowMs)).toBe(undefined)
+  solo.receive(2, ack)
+  expect(hearRoutine(solo.raft, 3, { ...ack, session: 78 }, solo.nowMs)).toBe(undefined)
+  expect(hearRoutine(solo.raft, 3, ack, solo.nowMs)).toBe('heard')
+  expect(solo.raft.leadership?.progress.map(({ match }) => match)).toEqual([2, 2])
 })
