@@ -56,9 +56,9 @@ export class ApplyFeed {
     return this.#commit
   }
 
+  /** Raises the commit index. The next call of `run` applies the entries. */
   committed(index: number): void {
     this.#commit = index
-    this.run()
   }
 
   /**

@@ -21,6 +21,7 @@ import {
 import {
   EntryType,
   type LogEntry,
+  metadataShard,
   type ShardId,
   type ShardKey,
   shardKey,
@@ -39,6 +40,12 @@ import { SnapshotIntake } from './snapshot-intake.ts'
 const retainedEntries = 512
 /** The minimum number of entries to drop from memory in one go, because each removal shifts the remaining entries. */
 const releasedAtLeast = 64
+/**
+ * A partition's follower receives up to this many bytes of entries before an append makes it apply the committed ones.
+ * Until then, it applies them together at the next heartbeat. No write waits for that work, and the limit bounds what a
+ * new leader has to catch up on.
+ */
+export const deferredBytesMax = 64 * 1024
 
 export class RaftHost {
   readonly shard: ShardId
@@ -65,6 +72,10 @@ export class RaftHost {
    * return another input for the Raft core.
    */
   #due: (() => RaftInput<LogEntry> | undefined)[] = []
+  /** The size of the entries that have arrived since entries were last applied. */
+  #deferredBytes = 0
+  /** True if committed entries wait for the next message that is not an append. */
+  #hasDeferred = false
   #halted = false
   #defect: unknown
   /** True during a step or an apply. The owner must not start another step from inside one. */
@@ -204,17 +215,18 @@ export class RaftHost {
         this.#owner.damagedMessage(from, reason)
         return
       }
-    }
+      for (const entry of message.entries) this.#deferredBytes += entry.sizeBytes
+    } else if (this.#hasDeferred) this.applyCommitted()
     this.step({ type: 'message', from, message })
   }
 
   /**
-   * Handles a routine heartbeat or its reply immediately, bypassing the mailbox. On a node with many shards
+   * Handles a routine heartbeat or reply immediately, bypassing the mailbox. On a node with many shards
    * most messages are of this kind, and delaying one can cause an election. Returns false if the message must
    * go through the mailbox.
    */
   receiveAhead(from: ReplicaId, node: string, message: RaftMessage<LogEntry>): boolean {
-    if (this.#busy || this.#halted) return false
+    if (message.type === 'append' || this.#hasDeferred || this.#busy || this.#halted) return false
     const answer = hearRoutine(this.#raft, from, message, this.#options.clock.monotonicMs())
     if (answer === undefined) return false
     if (answer !== 'heard') this.#options.send(node, this.shard, this.replicaId, from, answer)
@@ -301,6 +313,7 @@ export class RaftHost {
   /** Applies the entries in `read`, if a disk read has just finished, and then any further committed entries. */
   #feedOn(read: AppliedRead | undefined): void {
     this.#enter()
+    this.#hasDeferred = false
     try {
       if (read === undefined) this.#feed.run()
       else this.#feed.read(read)
@@ -315,12 +328,12 @@ export class RaftHost {
   #run(input: RaftInput<LogEntry>): void {
     const effects = step(this.#raft, input, this.#options.clock.monotonicMs())
     for (const effect of effects) {
-      this.#execute(effect)
+      this.#execute(effect, input)
       if (this.#halted) return
     }
   }
 
-  #execute(effect: RaftEffect<LogEntry>): void {
+  #execute(effect: RaftEffect<LogEntry>, input: RaftInput<LogEntry>): void {
     switch (effect.type) {
       case 'send':
         this.#send(effect.to, effect.message)
@@ -330,6 +343,8 @@ export class RaftHost {
         return
       case 'commit':
         this.#feed.committed(effect.index)
+        this.#hasDeferred = this.#defersApplying(input)
+        if (!this.#hasDeferred) this.#feed.run()
         return
       case 'role':
         this.#becomes(effect.role, effect.term, effect.leader)
@@ -366,6 +381,14 @@ export class RaftHost {
     }
   }
 
+  /** A follower of the metadata log never defers, because its node serves requests from that state. */
+  #defersApplying(input: RaftInput<LogEntry>): boolean {
+    if (input.type !== 'message' || input.message.type !== 'append') return false
+    if (this.shard.topicId === metadataShard.topicId) return false
+    // A follower that is catching up receives committed entries, which come in large appends anyway.
+    return this.#deferredBytes <= deferredBytesMax && this.commit < this.log.lastIndex
+  }
+
   /** Called when storage has found damage in the log, or has repaired some. */
   holesChanged(): void {
     this.step({ type: 'holes', ...holesOf(this.log) })
@@ -389,12 +412,7 @@ export class RaftHost {
     const snapshot = effect.snapshot && this.#intake.install(effect.snapshot)
     this.#options.storage.persist(
       this.#key,
-      {
-        entries,
-        ...(snapshot === undefined ? {} : { snapshot }),
-        ...(hardState === undefined ? {} : { hardState }),
-        ...(truncateAfter === undefined ? {} : { truncateAfter }),
-      },
+      { entries, snapshot, hardState, truncateAfter },
       (error) => {
         this.#owner.completeLater(
           error === undefined
@@ -467,6 +485,7 @@ export class RaftHost {
   }
 
   #apply(entries: readonly LogEntry[]): boolean {
+    this.#deferredBytes = 0
     this.#owner.apply(entries)
     if (this.#halted) return false
     const { index } = entries.at(-1)!

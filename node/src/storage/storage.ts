@@ -83,10 +83,10 @@ export interface InstalledSnapshot {
 }
 
 export interface PersistRequest {
-  readonly hardState?: HardState
+  readonly hardState?: HardState | undefined
   /** A snapshot to which the log is reset first. `entries` then continue after `snapshot.mark`. */
-  readonly snapshot?: InstalledSnapshot
-  readonly truncateAfter?: number
+  readonly snapshot?: InstalledSnapshot | undefined
+  readonly truncateAfter?: number | undefined
   readonly entries: readonly LogEntry[]
 }
 

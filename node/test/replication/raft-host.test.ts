@@ -3,7 +3,7 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint, RaftMessage } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
 import { EntryRun } from '../../src/replication/entry-run.ts'
-import { RaftHost } from '../../src/replication/raft-host.ts'
+import { deferredBytesMax, RaftHost } from '../../src/replication/raft-host.ts'
 import {
   type HostCompletion,
   type RaftHostOwner,
@@ -743,3 +743,32 @@ function runOf(rig: Rig): ReturnType<RaftHost['draft']> {
   run.add(EntryType.termStart, { pieces: [], byteLength: 0 })
   return run
 }
+
+describe('a follower that receives one write at a time', () => {
+  function following(count: number, valueBytes: number): { rig: Rig; entries: LogEntry[] } {
+    const rig = new Rig(three)
+    const builder = new LogBuilder()
+    const entries = Array.from({ length: count }, () => builder.records({ valueBytes }))
+    for (const entry of entries) rig.append(1, [entry], entry.index - 1)
+    rig.settle()
+    return { rig, entries }
+  }
+
+  test('acknowledges each, and applies them together at the next heartbeat', () => {
+    const { rig } = following(5, 100)
+    expect(rig.sent.at(-1)?.message).toMatchObject({ type: 'append-reply', match: 5 })
+    expect(rig.applied).toEqual([])
+    const heartbeat = { type: 'heartbeat', term: 1, commit: 4, read: 0 } as const
+    expect(rig.host.receiveAhead(2, 'n2', heartbeat)).toBe(false)
+    rig.receive(2, heartbeat)
+    expect(rig.steps.filter((step) => step.startsWith('apply'))).toEqual(['apply 1..4'])
+    expect(rig.host.receiveAhead(2, 'n2', heartbeat)).toBe(true)
+  })
+
+  test('keeps a bounded size of committed entries unapplied without heartbeats', () => {
+    const { rig, entries } = following(200, 1000)
+    const waitingBytes = (rig.host.commit - rig.host.applied) * entries[0]!.sizeBytes
+    expect(waitingBytes).toBeLessThanOrEqual(deferredBytesMax)
+    expect(rig.steps.filter((step) => step.startsWith('apply'))).toHaveLength(3)
+  })
+})
