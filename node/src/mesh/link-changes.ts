@@ -81,14 +81,6 @@ export function raftChannel(shard: ShardId, message: RaftMessage<LogEntry>): Mes
   return message.type === 'append' || message.type === 'append-reply' ? 'bulk' : 'control'
 }
 
-/**
- * Returns true for a heartbeat or its reply. These may bypass the link's mailbox: they need no
- * ordering, and are most of the traffic of a node with many shards.
- */
-export function isHeartbeat({ type }: RaftMessage<LogEntry>): boolean {
-  return type === 'heartbeat' || type === 'heartbeat-reply'
-}
-
 export function tellLinks({ links }: PeerEntry, message: PeerLinkMessage): void {
   for (const channel of meshChannels) links[channel].ref.reply(message)
 }

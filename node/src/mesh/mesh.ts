@@ -15,7 +15,6 @@ import { type AcceptedPeer, Inbox, type RefusedPeer } from './inbox.ts'
 import { defaultMeshLimits, type MeshLimits } from './limits.ts'
 import {
   coreLink,
-  isHeartbeat,
   LinkChanges,
   type OutgoingLink,
   type PeerEntry,
@@ -106,12 +105,8 @@ export class Mesh {
     const entry = this.#peers.get(toNode)
     if (entry === undefined) return
     const link = entry.links[raftChannel(shard, message)]
-    if (isHeartbeat(message) && link.actor !== undefined) {
-      link.actor.sendNow(shard, from, to, message)
-      return
-    }
-    if (link.ref.send({ type: 'raft', shard, from, to, message })) return
-    link.counters.droppedFull += 1
+    if (link.actor === undefined) link.counters.droppedDown += 1
+    else link.actor.sendNow(shard, from, to, message)
   }
 
   /** Sends pending heartbeats now, instead of after all other ready actors have run. */

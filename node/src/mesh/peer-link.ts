@@ -31,13 +31,6 @@ import { SilenceDetector } from './silence-detector.ts'
 const resetAfterMs = 5_000
 
 export type PeerLinkMessage =
-  | {
-      readonly type: 'raft'
-      readonly shard: ShardId
-      readonly from: ReplicaId
-      readonly to: ReplicaId
-      readonly message: RaftMessage<LogEntry>
-    }
   /** Sends a request or a reply with this `id`. For a reply, `bootId` identifies the requester's process. */
   | {
       readonly type: 'item'
@@ -49,6 +42,8 @@ export type PeerLinkMessage =
   | { readonly type: 'messages' }
   /** Closes the connection and redials, for example after an essential message was lost or the peer was replaced. */
   | { readonly type: 'drop'; readonly error: QuorateError }
+  /** Restarts the actor, because `sendNow` has thrown outside its turn. */
+  | { readonly type: 'fail'; readonly error: unknown }
   /** Sends the current frame, which holds the items queued since the last flush. */
   | { readonly type: 'flush' }
   /** Dials now, because the backoff has ended, the peer has connected or its address changed. */
@@ -191,9 +186,6 @@ export class PeerLink implements Actor<PeerLinkMessage> {
 
   receive(message: PeerLinkMessage, context: ActorContext<PeerLinkMessage>): void {
     switch (message.type) {
-      case 'raft':
-        this.sendNow(message.shard, message.from, message.to, message.message)
-        return
       case 'item':
         this.#add(message.item, message.id, message.bootId)
         return
@@ -205,6 +197,8 @@ export class PeerLink implements Actor<PeerLinkMessage> {
       case 'drop':
         this.#ended('failed', message.error)
         return
+      case 'fail':
+        throw message.error
       case 'flush':
         this.#flushAsked = false
         this.#outbox.flush()
@@ -463,9 +457,15 @@ export class PeerLink implements Actor<PeerLinkMessage> {
 
   // ── Sending ───────────────────────────────────────────────────────────────────────────────────
 
-  /** Adds the message to the current frame, ahead of the messages in the mailbox. */
+  /** Adds a Raft message to the current frame. It bypasses the mailbox, because it needs no order with other items. */
   sendNow(shard: ShardId, from: ReplicaId, to: ReplicaId, message: RaftMessage<LogEntry>): void {
-    this.#placed(this.#outbox.addRaft(shard, from, to, message), 'raft')
+    try {
+      this.#placed(this.#outbox.addRaft(shard, from, to, message), 'raft')
+    } catch (error) {
+      // The frame may hold half an item, so it must not be sent.
+      this.#dropUnsent()
+      this.#context.self.reply({ type: 'fail', error })
+    }
   }
 
   flushNow(): void {

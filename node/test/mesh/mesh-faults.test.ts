@@ -342,7 +342,6 @@ test('a damaged frame closes its link with an event, and nothing of it is delive
 
 test('a link actor that fails is rebuilt and dials again', () => {
   const { world, n1, n2 } = pair('failure')
-  // What is no sign of life goes through the actor's mailbox.
   n1.mesh.sendRaft('n2', partition, 1, 2, { type: 'timeout-now', term: 0.5 })
   world.run(2_000)
   expect(n1.peers).toEqual(['up n2', 'down n2', 'up n2'])
