@@ -47,7 +47,19 @@ export function createDispatch(context: NodeContext, { defect, times }: Dispatch
       if (!(error instanceof QuorateError)) defect(call.verb, error)
     }
     const scope = { host: context.host, deadlineMs: call.deadlineMs, failed: abort }
-    runTask(scope, serve(context, { ...call, abort }, laterNeeds))
+    const request = { ...call, abort }
+    try {
+      const hasLevel = operationOf(call.verb).level !== undefined
+      const mayWait = hasLevel || laterNeeds !== undefined || needsLatestTable(context, call)
+      // The most frequent requests wait for nothing here and their handlers take callbacks, so they need no task.
+      if (mayWait) runTask(scope, serve(context, request, laterNeeds))
+      else {
+        const task = handlers[request.verb](context, request)
+        if (task !== undefined) runTask(scope, task, request.respond)
+      }
+    } catch (error) {
+      abort(error)
+    }
   }
 }
 

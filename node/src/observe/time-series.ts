@@ -47,7 +47,8 @@ export class TimeSeries {
   /** Adds to a count. The step may lie in the past. */
   add(step: number, amount: number): void {
     this.#advance(step)
-    const [fine, coarse] = [this.#fineCell(step), this.#coarseCell(step)]
+    const fine = this.#fineCell(step)
+    const coarse = this.#coarseCell(step)
     if (fine !== -1) this.#cells[fine]! += amount
     if (coarse !== -1) this.#cells[coarse]! += amount
   }
@@ -55,7 +56,8 @@ export class TimeSeries {
   /** Sets a gauge. A coarse interval keeps the value of its last step. */
   set(step: number, value: number): void {
     this.#advance(step)
-    const [fine, coarse] = [this.#fineCell(step), this.#coarseCell(step)]
+    const fine = this.#fineCell(step)
+    const coarse = this.#coarseCell(step)
     if (fine !== -1) this.#cells[fine] = value
     if (coarse !== -1 && (step + 1) % coarseSteps === 0) this.#cells[coarse] = value
   }

@@ -113,7 +113,7 @@ export class WriteService implements LeaderService {
     } else if (decision.kind === 'append') {
       const { baseOffset } = decision
       const payload = stampBatch(batch, baseOffset, host.term)
-      const entry = run.addRecords(payload, { ...header, baseOffset, leaderEpoch: host.term })
+      const entry = run.addRecords(payload, { baseOffset, lastOffsetDelta: header.lastOffsetDelta })
       admission.appended(entry)
       this.#queue.await(entry.index, write)
     } else if (decision.kind === 'refused') {

@@ -34,9 +34,12 @@ export class EntryRun {
 
   /**
    * Adds an entry with a record batch. `payload` must already have its base offset and leader epoch, and
-   * `recordsHeader` must be its parsed header.
+   * `recordsHeader` must agree with it.
    */
-  addRecords(payload: Chunks, recordsHeader: BatchHeader): LogEntry {
+  addRecords(
+    payload: Chunks,
+    recordsHeader: Pick<BatchHeader, 'baseOffset' | 'lastOffsetDelta'>,
+  ): LogEntry {
     const { appendTimeMs } = this
     const fields = {
       term: this.term,

@@ -30,7 +30,7 @@ export function feedWal(
 ): void {
   const runs = splitEntries(work.entries, partBytes(parts))
   if (runs.length === 0) runs.push([])
-  for (const [number, entries] of runs.entries()) {
+  for (let number = 0; number < runs.length; number += 1) {
     const isFirst = number === 0
     parts.wal.reply({
       type: 'append',
@@ -42,7 +42,7 @@ export function feedWal(
         copied: work.copied,
         truncateAfter: isFirst ? work.truncateAfter : undefined,
         cut: isFirst ? work.cut : [],
-        entries,
+        entries: runs[number]!,
         written: number === runs.length - 1 ? written : ignore,
       },
     })

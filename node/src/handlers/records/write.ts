@@ -53,7 +53,8 @@ function* writeItems(context: WriteContext & Authorizing, request: ApiRequest<'w
   }
   if (open === 0) request.respond([])
   const isChecked = context.guard.auditsRights(request.caller)
-  for (const [position, item] of items.entries()) {
+  for (let position = 0; position < items.length; position += 1) {
+    const item = items[position]!
     if (position > 0) yield
     const refusal = isChecked
       ? refusalOf(context, request, [onTopicId('produce', item.topicId)])

@@ -260,7 +260,6 @@ export class WalActor implements Actor<WalMessage> {
       records: this.#batch.records,
     }
     this.#busy = true
-    this.#context.cancelTimer('seal')
     this.metrics.writes.sinceMs = this.#context.clock.monotonicMs()
     const { position } = file
     file.position += sizeBytes
@@ -330,6 +329,7 @@ export class WalActor implements Actor<WalMessage> {
     this.#flush()
   }
 
+  /** Sets or postpones the timer. A write need not cancel it, because `#seal` does nothing while one is in progress. */
   #armSeal(): void {
     this.#context.setTimer('seal', this.#options.settings.sealIdleMs, { type: 'seal' })
   }
@@ -368,6 +368,7 @@ export function splitEntries(
   entries: readonly LogEntry[],
   partBytes: number,
 ): (readonly LogEntry[])[] {
+  if (entries.length === 1) return [entries]
   const parts: LogEntry[][] = []
   let part: LogEntry[] = []
   let bytes = 0
