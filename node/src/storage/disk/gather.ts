@@ -18,7 +18,7 @@ const slabBytes = 64 * 1024
  * that are reused after `reset`, so `pieces` must not be read once the write has completed.
  */
 export class Gatherer {
-  readonly pieces: Uint8Array[] = []
+  pieces: Uint8Array[] = []
   byteLength = 0
   readonly #slabs: Uint8Array[] = []
   #slab: Uint8Array
@@ -41,7 +41,8 @@ export class Gatherer {
     const { byteLength } = piece
     if (byteLength === 0) return
     if (byteLength < copyBelowBytes) {
-      this.reserve(byteLength).set(piece)
+      const from = this.#claim(byteLength)
+      this.#slab.set(piece, from)
       return
     }
     this.#closeOpen()
@@ -51,11 +52,16 @@ export class Gatherer {
 
   /** Appends `byteLength` bytes of slab space, which the caller must fill immediately. */
   reserve(byteLength: number): Uint8Array {
+    const from = this.#claim(byteLength)
+    return this.#slab.subarray(from, from + byteLength)
+  }
+
+  /** Appends slab space, and returns its position in `#slab`, which may be another slab than before. */
+  #claim(byteLength: number): number {
     if (this.#used + byteLength > this.#slab.byteLength) this.#nextSlab(byteLength)
-    const reserved = this.#slab.subarray(this.#used, this.#used + byteLength)
     this.#used += byteLength
     this.byteLength += byteLength
-    return reserved
+    return this.#used - byteLength
   }
 
   /** Returns the finished list. Nothing may be added until `reset` is called. */
@@ -65,7 +71,7 @@ export class Gatherer {
   }
 
   reset(): void {
-    this.pieces.length = 0
+    this.pieces = []
     this.byteLength = 0
     this.#slabIndex = 0
     this.#slab = this.#slabs[0]!

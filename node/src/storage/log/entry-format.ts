@@ -174,9 +174,14 @@ export function encodeEntryHeader(entry: LogEntry): Uint8Array {
   return bytes
 }
 
+/** Headers are encoded here and then copied, which costs less than creating two views of each destination. */
+const scratch = new Uint8Array(entryHeaderBytes)
+const scratchView = viewOf(scratch)
+const scratchAfterCrc = scratch.subarray(4)
+
 /** Writes an entry's header, overwriting exactly `entryHeaderBytes` bytes. */
 export function writeEntryHeader(into: Uint8Array, entry: Omit<EntryHeader, 'payloadBytes'>): void {
-  const view = viewOf(into)
+  const view = scratchView
   view.setUint32(at.payloadBytes, entry.sizeBytes - entryHeaderBytes)
   writeUint64(view, at.index, entry.index)
   writeUint64(view, at.term, entry.term)
@@ -189,7 +194,8 @@ export function writeEntryHeader(into: Uint8Array, entry: Omit<EntryHeader, 'pay
   view.setUint32(at.payloadCrc, entry.payloadCrc)
   view.setUint32(at.type, entry.type * 0x100_0000)
   view.setUint32(60, 0)
-  view.setUint32(at.headerCrc, crc32c(into.subarray(4, entryHeaderBytes)))
+  view.setUint32(at.headerCrc, crc32c(scratchAfterCrc))
+  into.set(scratch)
 }
 
 /** Decodes an entry's header. Returns undefined if its CRC or one of its fields is invalid. */

@@ -213,10 +213,10 @@ export class WalBatch {
     file: { readonly number: number; readonly salt: number },
   ): { pieces: readonly Uint8Array[]; crc: number } {
     const { directoryBytes } = this.measure(previous.records.length)
-    if (this.#directory.byteLength < directoryBytes) {
+    if (this.#directory.byteLength !== directoryBytes) {
       this.#directory = new Uint8Array(directoryBytes)
     }
-    const directory = this.#directory.subarray(0, directoryBytes)
+    const directory = this.#directory
     const crc = writeDirectory(
       directory,
       {
@@ -230,7 +230,10 @@ export class WalBatch {
       file.salt,
     )
     const missing = blocksFor(this.payloadBytes) * blockBytes - this.payloadBytes
-    if (missing > 0) this.#payload.add(padding.subarray(0, missing))
-    return { pieces: [directory, ...this.#payload.finish()], crc }
+    const payload = this.#payload.finish()
+    const pieces: Uint8Array[] = [directory]
+    for (const piece of payload) pieces.push(piece)
+    if (missing > 0) pieces.push(padding.subarray(0, missing))
+    return { pieces, crc }
   }
 }
