@@ -1,7 +1,8 @@
+import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
 import type { QuorateError } from '@quorate/protocol'
 import { chunksOf } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { TimedOffset } from '../../src/storage/log/log-view.ts'
 import type { ReadFrom } from '../../src/storage/storage.ts'
@@ -45,6 +46,29 @@ function layered(name: string): { node: TestNode; entries: LogEntry[] } {
   node.run(500)
   return { node, entries }
 }
+
+test.each(['index', 'offset'])(
+  'a sequential reader by %s needs one read of a segment for each request',
+  (by) => {
+    const node = new TestNode(by, {
+      walFileBytes: 4 << 20,
+      cacheBytesMax: 0,
+      indexIntervalBytes: 4 << 20,
+    }).open()
+    node.append(Array(20).fill(100_000), 1)
+    node.log().roll(20)
+    node.log().commit(20)
+    node.run(1000)
+    const reads = vi.spyOn(SimulatedContent.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    for (let index = 1; index <= 20; index += 4) {
+      const from = by === 'index' ? { index } : { offset: index - 1 }
+      const [, previous, entries] = read(node, from, 20, 450_000)
+      expect([previous, ...entries].map((each) => each.index - index)).toEqual([-1, 0, 1, 2, 3])
+    }
+    expect(reads).toHaveBeenCalledTimes(5)
+  },
+)
 
 describe('a log in segments, WAL and memory', () => {
   const { node, entries } = layered('layers')

@@ -11,7 +11,7 @@ import type { ManifestSegment } from '../folder/manifest.ts'
 import { sameChain } from '../log/chain.ts'
 import { decodeEntryHeader, entryHeaderBytes } from '../log/entry-format.ts'
 import type { ShardId } from '../log/log-entry.ts'
-import type { LogMark, SegmentSummary } from '../log/log-view.ts'
+import type { LogMark, ReadFrom, SegmentSummary } from '../log/log-view.ts'
 import {
   decodeIndexBlock,
   decodeSegmentHeader,
@@ -21,6 +21,29 @@ import {
 } from './segment-format.ts'
 import type { WalIdentity } from './wal-file.ts'
 import { blockBytes } from './wal-format.ts'
+
+/** The number of readers of one segment whose places are remembered. */
+const bookmarksMax = 4
+
+/**
+ * The places at which the latest reads of a segment stopped. A sequential reader continues from there. Starting at a
+ * row of the sparse index, it would read and verify the entries in between a second time.
+ */
+class Bookmarks {
+  readonly #rows: IndexRow[] = []
+
+  add(row: IndexRow): void {
+    if (this.#rows.push(row) > bookmarksMax) this.#rows.shift()
+  }
+
+  /** Removes and returns the bookmark at exactly this index or offset, if there is one. */
+  take(from: ReadFrom): IndexRow | undefined {
+    const at = this.#rows.findIndex((row) =>
+      'index' in from ? row.index === from.index : row.offsetBefore === from.offset,
+    )
+    return at === -1 ? undefined : this.#rows.splice(at, 1)[0]
+  }
+}
 
 export class Segment {
   readonly path: string
@@ -36,6 +59,8 @@ export class Segment {
   worn = false
   /** The sparse index, in increasing order. The first row points to the first readable entry. */
   readonly rows: IndexRow[]
+  /** A rewrite replaces this object, so that a read that is still running on the old file cannot add to the new one. */
+  bookmarks: Bookmarks = new Bookmarks()
 
   constructor(path: string, previous: LogMark, state: ManifestSegment, rows: IndexRow[]) {
     this.path = path
@@ -80,6 +105,7 @@ export class Segment {
     this.sizeBytes = state.sizeBytes
     this.indexPosition = state.indexPosition
     this.worn = false
+    this.bookmarks = new Bookmarks()
     this.rows.length = 0
     for (const row of rows) this.rows.push(row)
   }

@@ -42,14 +42,17 @@ export class EntryScanner {
     this.#available += block.byteLength
   }
 
+  /** Like `next`, but returns only the header, and does not advance. */
+  peek(): EntryHeader | 'damaged' | undefined {
+    if (this.#available < entryHeaderBytes) return undefined
+    this.#header ??= decodeEntryHeader(viewOf(this.#peekHeader()), 0)
+    return this.#header ?? 'damaged'
+  }
+
   /** Returns the next entry, `damaged` for a bad header, or undefined if more bytes are needed. */
   next(): ScannedEntry | 'damaged' | undefined {
-    if (this.#header === undefined) {
-      if (this.#available < entryHeaderBytes) return undefined
-      this.#header = decodeEntryHeader(viewOf(this.#peekHeader()), 0)
-      if (this.#header === undefined) return 'damaged'
-    }
-    const header = this.#header
+    const header = this.peek()
+    if (typeof header !== 'object') return header
     if (this.#available < header.sizeBytes) return undefined
     this.#take(entryHeaderBytes)
     const payload = this.#take(header.payloadBytes)

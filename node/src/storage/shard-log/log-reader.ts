@@ -2,14 +2,14 @@
 // background IO. The header, payload and chain of every entry from disk are verified, so damage
 // never spreads to a peer or a reader. A read returns entries from memory or from a single file, so
 // it may return fewer than were requested.
-import { QuorateError } from '@quorate/protocol'
+import { allocate, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { type DiskFile, ofDisk } from '../disk/disk.ts'
 import type { IoGate } from '../disk/io-gate.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
 import type { Pending } from '../disk/pending.ts'
 import type { LogHole } from '../log/damage.ts'
-import { entryOf, verifyEntry } from '../log/entry-format.ts'
+import { entryHeaderBytes, entryOf, verifyEntry } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { ReadDone, ReadFrom, ReadLimit, TimedOffset, TimeRange } from '../log/log-view.ts'
@@ -30,7 +30,7 @@ import type { ShardLogState } from './shard-log.ts'
 import type { TailRecord } from './tail.ts'
 
 /** The maximum size of one background read. */
-const readPieceBytes = 256 * 1024
+const readPieceBytes = 512 * 1024 + entryHeaderBytes
 /** The smaller read size that is used to retry after a read has failed. */
 const carefulPieceBytes = 4096
 /** The preferred minimum size of a read, which is about the distance between two index rows. */
@@ -45,6 +45,8 @@ interface Scan {
   readonly previous: LogPoint
   readonly wanted: (entry: LogEntry) => boolean
   readonly limit: ReadLimit
+  /** Receives the place of the first entry that exceeded `limit.bytes`. */
+  readonly stopped?: ((row: IndexRow) => void) | undefined
 }
 
 export class LogReader {
@@ -223,7 +225,11 @@ export class LogReader {
       done(damaged(`${log.key} holds nothing at ${JSON.stringify(from)}`), log.base, [])
       return
     }
-    const row = 'index' in from ? segment.rowOfIndex(from.index) : segment.rowOfOffset(from.offset)
+    // Only the rows of the sparse index are kept in step with the holes.
+    const resumed = log.holes().length === 0 ? segment.bookmarks.take(from) : undefined
+    const row =
+      resumed ??
+      ('index' in from ? segment.rowOfIndex(from.index) : segment.rowOfOffset(from.offset))
     // Stop at the next known hole, so that the entries before it can still be returned.
     const next = log.damaged.after((row?.index ?? segment.firstIndex) - 1)
     if (row === undefined || (next !== undefined && next.firstIndex <= row.index)) {
@@ -276,11 +282,19 @@ export class LogReader {
         done(collector.atEnd(scanner.position), collector.previous, collector.entries)
         return
       }
-      const wished = Math.max(scanner.missingBytes, scan.limit.bytes, smallestPieceBytes)
+      // Also read the next header, which tells whether its entry still fits into the limit.
+      const neededBytes = Math.max(
+        scanner.missingBytes,
+        collector.roomBytes - (position - scanner.position),
+      )
+      const wished = Math.max(
+        neededBytes + entryHeaderBytes,
+        collector.entries.length === 0 ? smallestPieceBytes : carefulPieceBytes,
+      )
       // End a small read at the device's block boundary, because the next block may be the bad one.
       const pieceEnd = pieceBytes - (pieceBytes === carefulPieceBytes ? position % pieceBytes : 0)
       const length = Math.min(wished, pieceEnd)
-      const into = new Uint8Array(Math.min(length, scan.end - position))
+      const into = allocate(Math.min(length, scan.end - position))
       this.#gate.run((release) => {
         file.read(into, position, (error, read) => {
           release()
@@ -328,11 +342,17 @@ class Collector {
     this.#last = scan.previous
   }
 
+  /** The bytes that may still be collected. */
+  get roomBytes(): number {
+    return this.#scan.limit.bytes - this.#bytes
+  }
+
   /** Returns undefined when finished, `more` if the scanner needs bytes, or the damage it found. */
   collect(scanner: EntryScanner): ReadDamage | 'more' | undefined {
     const { limit, wanted } = this.#scan
     for (;;) {
       if (this.#last.index >= limit.index) return undefined
+      if (this.#stopsAt(scanner)) return undefined
       const scanned = scanner.next()
       if (scanned === undefined) return 'more'
       if (scanned === 'damaged') return this.damaged(scanner.position, 'entry header')
@@ -341,12 +361,29 @@ class Collector {
       const fault = verifyEntry(this.#last, entry)
       if (fault !== undefined) return this.damaged(scanned.position, fault, entry)
       if (this.entries.length > 0 || wanted(entry)) {
-        if (this.entries.length > 0 && this.#bytes + entry.sizeBytes > limit.bytes) return undefined
         this.entries.push(entry)
         this.#bytes += entry.sizeBytes
       } else this.previous = entry
       this.#last = entry
     }
+  }
+
+  /** Returns true if the header of the scanner's next entry shows that it exceeds the limit. */
+  #stopsAt(scanner: EntryScanner): boolean {
+    const header = this.entries.length > 0 ? scanner.peek() : undefined
+    if (typeof header !== 'object' || header.type === indexBlockType) return false
+    if (header.sizeBytes <= this.roomBytes) return false
+    const offsetBefore = this.entries.findLast(({ nextOffset }) => nextOffset >= 0)?.nextOffset
+    if (offsetBefore === undefined) return true
+    const { index, term, chain } = this.#last
+    this.#scan.stopped?.({
+      index: index + 1,
+      position: scanner.position,
+      appendTimeMs: header.appendTimeMs,
+      previous: { index, term, chain },
+      offsetBefore,
+    })
+    return true
   }
 
   atEnd(position: number): ReadDamage | undefined {
@@ -400,10 +437,18 @@ function scanOf(
   limit: ReadLimit,
   wanted: (entry: LogEntry) => boolean,
 ): Scan {
-  const { path, sizeBytes, last } = segment
+  const { path, sizeBytes, last, bookmarks } = segment
   const { position, previous } = row
   const index = Math.min(limit.index, last.index)
-  return { path, from: position, end: sizeBytes, previous, wanted, limit: { ...limit, index } }
+  return {
+    path,
+    from: position,
+    end: sizeBytes,
+    previous,
+    wanted,
+    limit: { index, bytes: limit.bytes },
+    stopped: (next) => bookmarks.add(next),
+  }
 }
 
 function closed(log: ShardLogState): QuorateError {
