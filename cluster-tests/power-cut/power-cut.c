@@ -317,7 +317,10 @@ static void watch(int fd, const char *path, int flags) {
 }
 
 static int open_watched(const char *path, int flags, mode_t mode) {
-  if ((flags & O_TMPFILE) == O_TMPFILE || flags & O_DIRECT) refuse("unsupported open", path);
+  if ((flags & O_TMPFILE) == O_TMPFILE) refuse("unsupported open", path);
+  // A direct write may stay in the device's cache until a sync, so it is journaled like any other.
+  // The old bytes must be read through a descriptor without O_DIRECT, which only O_WRONLY gets.
+  if (flags & O_DIRECT && (flags & O_ACCMODE) != O_WRONLY) refuse("unsupported open", path);
   pthread_mutex_lock(&name_lock);
   uint64_t existing = inode_of(path), intent = 0;
   if (flags & O_CREAT && !existing) {

@@ -31,6 +31,16 @@ const calls = {
       const bytes = content(letter, size)
       file.writeDurable([bytes.subarray(0, 10), bytes.subarray(10)], at, done)
     }),
+  writeDirect: (path: string, letter: string, size: number, at: number) =>
+    withFile(path, 'write', (file, done) => {
+      file.bypassCache?.(true)
+      file.write([content(letter, size)], at, done)
+    }),
+  writeDirectDurable: (path: string, letter: string, size: number, at: number) =>
+    withFile(path, 'write', (file, done) => {
+      file.bypassCache?.(true)
+      file.writeDurable([content(letter, size)], at, done)
+    }),
   sync: (path: string) => withFile(path, 'write', (file, done) => file.sync(done)),
   syncSync: (path: string) =>
     withFile(path, 'write', (file, done) => {

@@ -35,6 +35,7 @@ function markOf(entry: LogEntry, before: LogMark): LogMark {
 type ReadDone = Parameters<ShardLog['read']>[2]
 
 export class FakeLog implements ShardLog {
+  servesReads = false
   readonly shard: ShardId
   readonly replicaId: number
   entries: LogEntry[] = []

@@ -2,10 +2,15 @@
 
 import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { DiskFile } from '../../src/storage/disk/disk.ts'
 import { ManifestActor } from '../../src/storage/folder/manifest-store.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
-import { movePieceBytes } from '../../src/storage/segments/segment-move.ts'
+import {
+  MovePacer,
+  movePieceBytes,
+  movePieceBytesMax,
+} from '../../src/storage/segments/move-pacer.ts'
 import { smallOptions, TestNode } from './harness.ts'
 
 const kib = 1024
@@ -69,6 +74,38 @@ describe('entries move before their WAL file is full', () => {
   })
 })
 
+describe('the page cache', () => {
+  /** Returns a map that says, for each file of this kind from now on, whether its writes bypass the cache. */
+  function watchBypasses(node: TestNode, kind: string): Map<string, boolean> {
+    const bypasses = new Map<string, boolean>()
+    const prototype: DiskFile = Object.getPrototypeOf([...node.disk.open.keys()][0])
+    prototype.bypassCache = function (isBypassed) {
+      if (this.path.includes(kind)) bypasses.set(this.path, isBypassed)
+    }
+    onTestFinished(() => void delete prototype.bypassCache)
+    return bypasses
+  }
+
+  test.each([true, false])('gets a segment only if its replica serves reads: %s', (servesReads) => {
+    const node = new TestNode('segment-cache', roomy).open()
+    const bypasses = watchBypasses(node, '/seg-')
+    node.log().servesReads = servesReads
+    commit(node, 20)
+    node.run(1000)
+    expect([...bypasses.values()]).toEqual([!servesReads])
+  })
+
+  test.each([true, false])('gets the WAL only if entries are read back from it: %s', (isRead) => {
+    const node = new TestNode('wal-cache', {
+      walFileBytes: mib,
+      cacheBytesMax: isRead ? 0 : 8 * mib,
+    }).open()
+    const bypasses = watchBypasses(node, '/wal-')
+    for (let round = 0; round < 20; round += 1) commit(node.run(200), 1)
+    expect([...bypasses.values()].includes(false)).toBe(isRead)
+  })
+})
+
 describe('a large move', () => {
   test.each([
     ['many entries', 20, 120 * kib],
@@ -100,6 +137,22 @@ describe('a large move', () => {
     commit(node, 20)
     for (let round = 0; round < 10; round += 1) node.run(10).append([260 * kib], 1)
     expect(moved(node)).toBe(20)
+  })
+
+  test('writes larger pieces while the WAL is busy, and small ones again afterwards', () => {
+    let walBytes = 0
+    const pacer = new MovePacer({
+      walBytes: () => walBytes,
+      isUrgent: () => false,
+      runAfter: (_delayMs, run) => run(),
+    })
+    const sizes = [8 * kib, 256 * kib, 4 * mib, 0].map((bytes) => {
+      const written = pacer.beginWrite(pacer.pieceBytes)
+      walBytes += bytes
+      written(() => {})
+      return pacer.pieceBytes
+    })
+    expect(sizes).toEqual([movePieceBytes, mib, movePieceBytesMax, movePieceBytes])
   })
 
   test('does not pause while several full WAL files wait for it', () => {

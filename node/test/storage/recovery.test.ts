@@ -254,6 +254,8 @@ describe('files that must be there', () => {
       log.commit(log.lastIndex)
       node.run(50)
     }
+    // Without this sync, the power cut may bring a deleted segment back, which tells where the log begins.
+    node.disk.process().syncFolderSync(`${folder}/groups/${metadata}.1`)
     node.crash('power')
     expect(() => remove().open()).toThrow(/neither is readable, and no other file records where/)
   })

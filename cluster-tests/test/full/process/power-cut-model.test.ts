@@ -134,6 +134,19 @@ const cases: readonly Case[] = [
     },
   },
   {
+    title: 'a write that bypasses the page cache is sure to stay only if it is durable',
+    before: synced,
+    steps: [
+      ['writeDirect', 'a', 'y', page, 0],
+      ['writeDirectDurable', 'a', 'x', page, 2 * page],
+    ],
+    states: {
+      'lose-all': ['a=oox'],
+      'keep-pages': ['a=oox', 'a=yox'],
+      'keep-names': ['a=oox', 'a=yox'],
+    },
+  },
+  {
     title: 'of a write over several pages each stays or goes alone',
     before: synced,
     steps: [['write', 'a', 'x', 2 * page, 0]],

@@ -2,7 +2,7 @@
 // is opened with O_DSYNC, which needs only one trip through the thread pool. Elsewhere it is writev
 // followed by fdatasync. After a durable write or an fsync has failed, the file is never written or
 // synced again: the kernel has marked the lost pages clean, so a second fsync would falsely
-// succeed.
+// succeed. On Linux, a file can also be written with O_DIRECT, from the buffers of staging.ts.
 import * as fs from 'node:fs'
 import {
   type Disk,
@@ -16,6 +16,7 @@ import {
 } from './disk.ts'
 import { fewEnough } from './gather.ts'
 import { copyOpenFile, isSameFile } from './open-file-copy.io.ts'
+import { StagingPool } from './staging.ts'
 
 const openFlags: Record<OpenMode, number> = {
   read: fs.constants.O_RDONLY,
@@ -28,6 +29,8 @@ const openFlags: Record<OpenMode, number> = {
  */
 const fileMode = 0o600
 const folderMode = 0o700
+
+const { O_WRONLY, O_DSYNC, O_DIRECT } = fs.constants
 
 const codes: Readonly<Record<string, DiskErrorCode>> = {
   ENOSPC: 'ENOSPC',
@@ -62,6 +65,7 @@ class NodeDisk implements Disk {
   }
   #pinned: readonly NodeFile[] = []
   readonly #synchronousWrites: boolean
+  readonly #staging = new StagingPool()
 
   constructor(synchronousWrites: boolean) {
     this.#synchronousWrites = synchronousWrites
@@ -159,7 +163,8 @@ class NodeDisk implements Disk {
           return
         }
         fs.fsync(descriptor, (error) => {
-          fs.close(descriptor, () => done(error === null ? undefined : wrap(folder, error)))
+          fs.close(descriptor, ignore)
+          done(error === null ? undefined : wrap(folder, error))
         })
       })
     })
@@ -183,7 +188,7 @@ class NodeDisk implements Disk {
   }
 
   #wrap(path: string, descriptor: number): DiskFile {
-    return new NodeFile(path, descriptor, this.#synchronousWrites)
+    return new NodeFile(path, descriptor, this.#synchronousWrites, this.#staging)
   }
 }
 
@@ -191,8 +196,12 @@ class NodeFile implements DiskFile {
   readonly path: string
   #descriptor: number
   readonly #synchronousWrites: boolean
-  /** The O_DSYNC descriptor, or -1 until the first durable write opens it. */
-  #durable = -1
+  readonly #staging: StagingPool
+  /** The descriptors with O_DSYNC, O_DIRECT or both, by their flags. The first write that needs one opens it. */
+  readonly #writers = new Map<number, number>()
+  #bypassesCache = false
+  /** The device and inode of `#descriptor`, once `checkPlace` has read them. */
+  #identity: fs.BigIntStats | undefined
   /** The error of the first failed fsync or durable write. Every later write and fsync fails with the same error. */
   #failed: DiskError | undefined
   #closed = false
@@ -203,8 +212,9 @@ class NodeFile implements DiskFile {
   /** Starts the restore that waits for the operations in progress. */
   #whenIdle: (() => void) | undefined
 
-  constructor(path: string, descriptor: number, synchronousWrites: boolean) {
+  constructor(path: string, descriptor: number, synchronousWrites: boolean, staging: StagingPool) {
     this.path = path
+    this.#staging = staging
     this.#descriptor = descriptor
     this.#synchronousWrites = synchronousWrites
   }
@@ -271,35 +281,77 @@ class NodeFile implements DiskFile {
     })
   }
 
-  write(pieces: readonly Uint8Array[], position: number, done: Done): void {
-    this.#run(done, (ended) => this.#write(pieces, position, ended))
+  bypassCache(isBypassed: boolean): void {
+    this.#bypassesCache = isBypassed && this.#synchronousWrites && O_DIRECT !== undefined
   }
 
-  #write(pieces: readonly Uint8Array[], position: number, done: Done): void {
-    if (this.#failed !== undefined) {
-      this.#failLater(done)
-      return
-    }
-    writeAll(this.path, this.#descriptor, pieces, position, done)
+  write(pieces: readonly Uint8Array[], position: number, done: Done): void {
+    this.#write(pieces, position, false, done)
   }
 
   writeDurable(pieces: readonly Uint8Array[], position: number, done: Done): void {
-    this.#run(done, (ended) => this.#writeDurable(pieces, position, ended))
+    this.#write(pieces, position, true, done)
   }
 
-  #writeDurable(pieces: readonly Uint8Array[], position: number, done: Done): void {
-    if (this.#failed !== undefined) {
-      this.#failLater(done)
+  #write(pieces: readonly Uint8Array[], position: number, isDurable: boolean, done: Done): void {
+    if (this.#held !== undefined) {
+      this.#held.push(() => this.#write(pieces, position, isDurable, done))
       return
     }
-    if (!this.#opensDurable()) {
-      writeAll(this.path, this.#descriptor, pieces, position, (error) => {
-        if (error === undefined) this.#sync(done)
-        else done(this.#remember(error))
-      })
+    this.#running += 1
+    const ended: Done = (error) => {
+      if (isDurable) this.#remember(error)
+      this.#ended()
+      done(error)
+    }
+    if (this.#failed !== undefined) this.#failLater(ended)
+    else if (this.#bypassesCache) this.#writeDirect(pieces, position, isDurable, ended)
+    else this.#writeCached(pieces, position, isDurable, ended)
+  }
+
+  /** Writes with O_DIRECT. Whatever cannot be written that way goes through the page cache. */
+  #writeDirect(
+    pieces: readonly Uint8Array[],
+    position: number,
+    isDurable: boolean,
+    done: Done,
+  ): void {
+    const staged = this.#staging.stage(pieces, position)
+    const writer = staged && this.#writer(isDurable ? O_DIRECT | O_DSYNC : O_DIRECT)
+    if (staged === undefined || writer === undefined) {
+      staged?.release()
+      this.#writeCached(pieces, position, isDurable, done)
       return
     }
-    writeAll(this.path, this.#durable, pieces, position, (error) => done(this.#remember(error)))
+    const { bytes, usedBytes } = staged
+    fs.write(writer, bytes, 0, usedBytes, position, (error, written) => {
+      staged.release()
+      if (error === null) {
+        if (written === usedBytes) done(undefined)
+        else this.#writeCached(dropBytes(pieces, written), position + written, isDurable, done)
+      } else if (error.code === 'EINVAL') {
+        // The file system needs another alignment, and has refused the write before starting it.
+        this.#staging.disable()
+        this.#writeCached(pieces, position, isDurable, done)
+      } else done(wrap(this.path, error))
+    })
+  }
+
+  #writeCached(
+    pieces: readonly Uint8Array[],
+    position: number,
+    isDurable: boolean,
+    done: Done,
+  ): void {
+    const writer = isDurable ? this.#writer(O_DSYNC) : this.#descriptor
+    if (writer !== undefined) {
+      writeAll(this.path, writer, pieces, position, done)
+      return
+    }
+    writeAll(this.path, this.#descriptor, pieces, position, (error) => {
+      if (error === undefined) this.#sync(done)
+      else done(error)
+    })
   }
 
   syncSync(): void {
@@ -338,13 +390,24 @@ class NodeFile implements DiskFile {
   }
 
   checkPlace(done: Done): void {
+    const compare = (found: fs.BigIntStats, own: fs.BigIntStats): void =>
+      done(
+        isSameFile(found, own)
+          ? undefined
+          : new DiskError('ENOENT', this.path, 'it has been replaced'),
+      )
     fs.stat(this.path, { bigint: true }, (error, found) => {
       if (this.#closed) done(undefined)
       else if (error !== null) done(wrap(this.path, error))
+      else if (this.#identity !== undefined) compare(found, this.#identity)
       else {
-        fs.fstat(this.#descriptor, { bigint: true }, (ownError, own) => {
-          if (this.#closed || ownError !== null || isSameFile(found, own)) done(undefined)
-          else done(new DiskError('ENOENT', this.path, 'it has been replaced'))
+        const descriptor = this.#descriptor
+        fs.fstat(descriptor, { bigint: true }, (ownError, own) => {
+          if (this.#closed || ownError !== null) done(undefined)
+          else {
+            if (descriptor === this.#descriptor) this.#identity = own
+            compare(found, own)
+          }
         })
       }
     })
@@ -402,7 +465,7 @@ class NodeFile implements DiskFile {
     }
     this.#closeDescriptors()
     this.#descriptor = descriptor
-    this.#durable = -1
+    this.#identity = undefined
   }
 
   /** Starts an asynchronous operation, or holds it back while the file is being restored. */
@@ -416,32 +479,38 @@ class NodeFile implements DiskFile {
     }
     this.#running += 1
     start((...result) => {
-      this.#running -= 1
-      if (this.#running === 0) this.#whenIdle?.()
+      this.#ended()
       done(...result)
     })
   }
 
-  #closeDescriptors(): void {
-    fs.close(this.#descriptor, ignore)
-    if (this.#durable !== -1) fs.close(this.#durable, ignore)
+  #ended(): void {
+    this.#running -= 1
+    if (this.#running === 0) this.#whenIdle?.()
   }
 
-  /** Opens the O_DSYNC descriptor if needed. Returns false if writes must use fdatasync instead. */
-  #opensDurable(): boolean {
-    if (!this.#synchronousWrites || this.#durable !== -1) return this.#synchronousWrites
+  #closeDescriptors(): void {
+    fs.close(this.#descriptor, ignore)
+    for (const writer of this.#writers.values()) fs.close(writer, ignore)
+    this.#writers.clear()
+  }
+
+  /** Returns a descriptor that writes to this file with these flags, or undefined if none can be opened. */
+  #writer(flags: number): number | undefined {
+    const known = this.#writers.get(flags)
+    if (known !== undefined || !this.#synchronousWrites) return known
     try {
-      const durable = fs.openSync(this.path, fs.constants.O_WRONLY | fs.constants.O_DSYNC)
+      const writer = fs.openSync(this.path, O_WRONLY | flags)
       const statOf = (descriptor: number) => fs.fstatSync(descriptor, { bigint: true })
       // If another file has taken this path, the writes must not go there.
-      if (isSameFile(statOf(durable), statOf(this.#descriptor))) this.#durable = durable
-      else fs.close(durable, ignore)
-      return this.#durable !== -1
-    } catch {
-      // The usual cause is that no file descriptor is free. Nothing has been written yet, so it is
-      // safe to fall back to fdatasync.
-      return false
+      if (isSameFile(statOf(writer), statOf(this.#descriptor))) this.#writers.set(flags, writer)
+      else fs.close(writer, ignore)
+    } catch (error) {
+      // Either no file descriptor is free, or the file system has no direct IO (EINVAL). Nothing has
+      // been written yet, so it is safe to fall back to the page cache and fdatasync.
+      if ((error as NodeJS.ErrnoException).code === 'EINVAL') this.#staging.disable()
     }
+    return this.#writers.get(flags)
   }
 
   #remember(error: DiskError | undefined): DiskError | undefined {

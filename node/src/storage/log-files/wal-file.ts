@@ -18,6 +18,8 @@ export class WalFile {
   liveBytes = 0
   /** The number of reads in progress. The file must not be recycled until they finish. */
   readers = 0
+  /** The size of the entries that were read back from this file, because they had been evicted from memory. */
+  readBytes = 0
 
   constructor(number: number, path: string, file: DiskFile, sizeBytes: number, salt: number) {
     this.number = number
@@ -25,6 +27,7 @@ export class WalFile {
     this.file = file
     this.sizeBytes = sizeBytes
     this.salt = salt
+    file.bypassCache?.(true)
   }
 
   changeLive(entries: number, bytes: number): void {

@@ -71,6 +71,11 @@ export interface ShardLog {
   readonly lastAppendTimeMs: number
   /** The size of the segments plus that of the entries that are not yet in a segment. */
   readonly sizeBytes: number
+  /**
+   * The replication host sets this while the replica leads. Only then are new segments kept in the page cache, because
+   * consumers never read from a follower.
+   */
+  servesReads: boolean
   /** Returns the damaged ranges in increasing order. */
   holes(): readonly LogHole[]
   /** The index before the first unreadable entry, or Infinity if there is none. */

@@ -2,6 +2,8 @@
 // so under light load it pauses between its writes. Under heavy load it keeps up with the WAL instead. It runs in the
 // segment actor (segment-writer.ts), and segment-move.ts asks it before and after each write.
 
+import { blockBytes, blocksFor } from '../log-files/wal-format.ts'
+
 export interface MovePacerOptions {
   /** Returns the number of bytes that the WAL has written so far. */
   readonly walBytes: () => number
@@ -11,6 +13,12 @@ export interface MovePacerOptions {
   readonly runAfter: (delayMs: number, run: () => void) => void
 }
 
+/** The size of one write under light load. A write of the WAL may have to wait until the disk has stored this much. */
+export const movePieceBytes: number = 512 * 1024
+/** The size of one write under heavy load. */
+export const movePieceBytesMax: number = 2 * 1024 * 1024
+/** How many bytes a move writes at once for each byte that the WAL wrote during one of the move's waits. */
+const piecePerWalByte = 4
 /** The longest pause after a write. It lets one move write about 10 MiB per second on an idle node. */
 const pauseMaxMs = 50
 /** The interval at which a paused move checks whether it must continue. */
@@ -18,6 +26,8 @@ const checkEveryMs = 10
 
 export class MovePacer {
   readonly #options: MovePacerOptions
+  /** The most that the WAL wrote during the latest write of a move, or between two checks of the pause after it. */
+  #walStepBytes = 0
 
   constructor(options: MovePacerOptions) {
     this.#options = options
@@ -29,15 +39,29 @@ export class MovePacer {
   }
 
   /**
+   * The size of the next write, in whole blocks. It grows with the load, because each write takes at least one turn of
+   * the event loop. A move that falls behind finds its entries evicted from the cache, and must read them from the WAL.
+   */
+  get pieceBytes(): number {
+    if (this.isUrgent) return movePieceBytesMax
+    const wantedBytes = blocksFor(piecePerWalByte * this.#walStepBytes) * blockBytes
+    return Math.min(Math.max(wantedBytes, movePieceBytes), movePieceBytesMax)
+  }
+
+  /**
    * Registers the start of a write of `bytes` bytes, and returns a function to call after that write. The function
    * runs `next` once the WAL has written half as many bytes, so that a move can be twice as fast as new records
    * arrive. It waits no longer than `pauseMaxMs`.
    */
   beginWrite(bytes: number): (next: () => void) => void {
     const { walBytes, runAfter } = this.#options
-    const dueBytes = walBytes() + bytes / 2
+    let seenBytes = walBytes()
+    const dueBytes = seenBytes + bytes / 2
     const check = (pausedMs: number, next: () => void): void => {
-      if (pausedMs >= pauseMaxMs || walBytes() >= dueBytes || this.isUrgent) next()
+      const stepBytes = walBytes() - seenBytes
+      seenBytes += stepBytes
+      if (pausedMs === 0 || stepBytes > this.#walStepBytes) this.#walStepBytes = stepBytes
+      if (pausedMs >= pauseMaxMs || seenBytes >= dueBytes || this.isUrgent) next()
       else runAfter(checkEveryMs, () => check(pausedMs + checkEveryMs, next))
     }
     return (next) => check(0, next)

@@ -28,9 +28,6 @@ import { blockBytes } from '../log-files/wal-format.ts'
 import type { MovedConfiguration, ShardLogState } from '../shard-log/shard-log.ts'
 import type { MovePacer } from './move-pacer.ts'
 
-/** The maximum size of one write. A write of the WAL may have to wait until the disk has stored this much. */
-export const movePieceBytes: number = 512 * 1024
-
 export interface MoveOptions {
   readonly disk: Disk
   readonly identity: WalIdentity
@@ -85,6 +82,8 @@ export class SegmentMove {
   readonly #gatherer = new Gatherer()
   /** The last entry written so far. */
   #at: LogMark
+  /** The maximum size of the write that is being gathered. */
+  #pieceBytes = 0
   #entries = 0
   #bytes = 0
   #configuration: MovedConfiguration | undefined
@@ -162,19 +161,14 @@ export class SegmentMove {
     create(disk, path, (openError, file) => {
       this.#then(openError, () => {
         const header = encodeSegmentHeader({ identity, shard, replicaId, previous })
-        this.#gated(
-          (settle) => file.write([header], 0, settle),
-          (error) => {
-            const part = this.#begin(segment, file, true, blockBytes)
-            if (error !== undefined) this.#abandon(part, error)
-            else this.#fill(part)
-          },
-        )
+        this.#gatherer.add(header)
+        this.#fill(this.#begin(segment, file, true, 0))
       })
     })
   }
 
   #begin(segment: Segment, file: DiskFile, isNew: boolean, position: number): OpenPart {
+    file.bypassCache?.(!this.#log.servesReads)
     const end = this.#endAfter()
     this.#part = { segment, file, isNew, position, rows: [], end, sinceRow: 0 }
     return this.#part
@@ -185,10 +179,11 @@ export class SegmentMove {
    * a few entries, so several reads can share one write.
    */
   #fill(part: OpenPart): void {
-    const { probe } = this.#options
+    const { probe, pacer } = this.#options
+    if (this.#gatherer.byteLength <= blockBytes) this.#pieceBytes = pacer.pieceBytes
     const from = { index: this.#at.index + 1 }
     const isSmall = probe.provoke('storage.move-piece-small')
-    const bytes = isSmall ? 1 : movePieceBytes - this.#gatherer.byteLength
+    const bytes = isSmall ? 1 : this.#pieceBytes - this.#gatherer.byteLength
     this.#log.read(from, { index: part.end, bytes }, (error, _previous, entries) => {
       this.#continue(() => {
         mayFail(probe, 'segments')
@@ -197,8 +192,8 @@ export class SegmentMove {
           return
         }
         for (const entry of entries) this.#add(part, entry)
-        const enoughBytes = isSmall ? blockBytes : movePieceBytes / 2
-        if (this.#at.index >= part.end) this.#writeLast(part)
+        const enoughBytes = isSmall ? blockBytes : this.#pieceBytes / 2
+        if (this.#at.index >= part.end) this.#close(part)
         else if (this.#gatherer.byteLength >= enoughBytes) this.#writeBlocks(part)
         else this.#fill(part)
       })
@@ -219,13 +214,6 @@ export class SegmentMove {
       gatherer.reset()
       for (const piece of kept) gatherer.add(piece)
       this.#fill(part)
-    })
-  }
-
-  #writeLast(part: OpenPart): void {
-    this.#write(part, this.#gatherer.finish(), true, () => {
-      this.#gatherer.reset()
-      this.#close(part)
     })
   }
 
@@ -265,13 +253,13 @@ export class SegmentMove {
   }
 
   /**
-   * Writes the pieces, in several writes if they exceed `movePieceBytes`. `isLast` says that no more entries follow
+   * Writes the pieces, in several writes if they exceed `#pieceBytes`. `isLast` says that no more entries follow
    * in this file. Every write but the last is durable and paced, unless the move is urgent. Otherwise the final fsync
    * would send many megabytes to the disk at once, and the WAL's writes would wait for all of them.
    */
   #write(part: OpenPart, pieces: readonly Uint8Array[], isLast: boolean, then: () => void): void {
     const { pacer } = this.#options
-    const { head, rest } = cut(pieces, movePieceBytes)
+    const { head, rest } = cut(pieces, this.#pieceBytes)
     const { file, position } = part
     for (const piece of head) part.position += piece.byteLength
     const isPaced = (!isLast || rest.length > 0) && !pacer.isUrgent
@@ -290,12 +278,15 @@ export class SegmentMove {
     )
   }
 
+  /** Writes the remaining entries together with the index block, which ends on a block boundary, and syncs the file. */
   #close(part: OpenPart): void {
     const { segment, file, rows, end } = part
-    const indexPosition = part.position
+    const indexPosition = part.position + this.#gatherer.byteLength
     const previousPosition = segment.indexPosition
     const block = encodeIndexBlock(indexPosition, this.#at, { previousPosition, rows })
-    this.#write(part, [block], true, () => {
+    this.#gatherer.add(block)
+    this.#write(part, this.#gatherer.finish(), true, () => {
+      this.#gatherer.reset()
       this.#gated(
         (settle) => file.sync(settle),
         (error) => {

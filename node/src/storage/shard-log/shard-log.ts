@@ -90,6 +90,7 @@ export class ShardLogState implements ShardLog {
   commitIndex: number
   durableIndex: number
   dropped = false
+  servesReads = false
   /** The newest configuration entry that was evicted from memory. */
   configuration: MovedConfiguration | undefined
   /** The memory that the cached entries use. */
