@@ -480,6 +480,7 @@ export class RaftHost {
     this.#role = role
     this.#term = term
     this.#leader = leader
+    this.log.servesReads = role === 'leader'
     if (startsLeading) this.#due.push(() => this.#termStart())
     this.#owner.roleChanged(role, term, leader)
   }
