@@ -15,7 +15,7 @@ import {
   withDeadline,
   within,
 } from '../../src/api/task.ts'
-import { servedBy } from '../../src/handlers/common/peer-calls.ts'
+import { inBackground, servedBy } from '../../src/handlers/common/peer-calls.ts'
 import { FakeNode } from './fake-node.ts'
 
 function started(task: Task<unknown>, deadlineMs?: number) {
@@ -168,6 +168,12 @@ test('a peer method replies with the first refusal, and only a defect is logged'
   expect(() => node.pass(5)).not.toThrow()
   expect(() => node.pass(5)).toThrow(second)
   expect(replies).toEqual([{ error: first }])
+})
+
+test('a refusal that ends a background task is logged, because it is not a reply to anybody', () => {
+  const node = new FakeNode()
+  runTask(inBackground(node), after(1, first))
+  expect(() => node.pass(5)).toThrow(first)
 })
 
 test('a timer that has lost a race does not keep the result in memory', () => {

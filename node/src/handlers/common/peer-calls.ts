@@ -65,11 +65,9 @@ export function invokePeer<Each extends Verb>(
   return waitFor((resume) => peers.invoke(node, request, timeoutMs, resume))
 }
 
-/** Returns the scope of a task that serves no request. A defect is logged, as that of a timer's callback is. */
+/** Returns the scope of a task that serves no request. Every exception is logged, as that of a timer's callback is. */
 export function inBackground({ host }: Needs<'host'>): TaskScope {
   const failed = (error: unknown): void => {
-    // Concurrent tasks may be refused one after the other. Only the first refusal is anybody's reply.
-    if (error instanceof QuorateError) return
     host.after(0, () => {
       throw error
     })
@@ -82,7 +80,12 @@ export function servedBy<Body, Reply, Context extends Needs<'host'>>(
   task: (context: Context, body: Body) => Task<Reply>,
 ): PeerMethod<Body, Reply, Context>['serve'] {
   return (context, body, done) => {
-    const scope = inBackground(context)
+    const background = inBackground(context)
+    const failed = (error: unknown): void => {
+      // Concurrent tasks may be refused one after the other. The first refusal is the reply, and the others are no defects.
+      if (!(error instanceof QuorateError)) background.failed(error)
+    }
+    const scope = { host: context.host, failed }
     runTask(scope, caught(scope, task(context, body)), done)
   }
 }
