@@ -51,6 +51,11 @@ export interface Submission {
   /** The number of requests in flight that carry this operation. */
   attempts: number
   /**
+   * How long the next attempt waits for its reply. The leader answers even a repeated operation only after another
+   * commit, so with a fixed timeout, a partition whose commits take longer could never finish a transaction.
+   */
+  attemptMs: number
+  /**
    * Whether an attempt may have been applied. Invariant: once true it stays true, whatever later replies say.
    */
   uncertain: boolean
@@ -112,6 +117,7 @@ export class TransactSender {
       serial: this.#serial,
       done,
       attempts: 0,
+      attemptMs: this.#parts.environment.limits.writeTimeoutMs,
       uncertain: false,
       refusal: undefined,
     }
@@ -373,9 +379,17 @@ class TransactLane {
     const operations = submissions.map(({ operation }) => operation)
     const payload = encodeTransactRequest({ ...this.target, operations })
     const isHasty = probe.provoke('client.write-timeout-early')
-    const timeoutMs = isHasty ? limits.silenceMs : limits.writeTimeoutMs
+    // A request occupies a place in the lane, so its extra time ends at the deadlines of its operations.
+    const usefulMs = submissions.map((each) =>
+      Math.min(each.attemptMs, Math.ceil(each.untilMs - sentMs)),
+    )
+    const timeoutMs = isHasty ? limits.silenceMs : Math.max(limits.writeTimeoutMs, ...usefulMs)
     connections.request(address, apiSubject('transact'), payload, timeoutMs, (failure, message) => {
       silence.forget(request)
+      if (failure === 'timeout') {
+        for (const each of submissions)
+          each.attemptMs = Math.min(2 * timeoutMs, transactLimits.attemptMsMax)
+      }
       this.#answered(request, replyTo(request, failure, message))
     })
   }

@@ -44,7 +44,6 @@ export function withColdStart({ provoke: _, ...plan }: Plan): fc.Arbitrary<Plan>
     const durationMs = Math.max(plan.workload.durationMs, atMs + lastMs + afterwardsMs)
     return {
       ...plan,
-      settings: { ...plan.settings, writeTimeoutMs: Math.max(plan.settings.writeTimeoutMs, 1_000) },
       workload: { ...plan.workload, durationMs },
       steps: [...others, ...outages, jump],
     }

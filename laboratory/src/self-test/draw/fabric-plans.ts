@@ -2,7 +2,7 @@
 // It keeps its own faults, and gets a few faults of the NATS system too.
 import fc from 'fast-check'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
-import type { Plan, PlanSettings } from '../../simulator/plan/plan.ts'
+import type { Plan } from '../../simulator/plan/plan.ts'
 import { type PlanFabric, tameFabric } from '../../simulator/plan/plan-fabric.ts'
 import { forMenuMs } from '../../simulator/plan/plan-menu.ts'
 import { stepDraft, stepOf } from './steps.ts'
@@ -35,20 +35,10 @@ const fabrics: fc.Arbitrary<PlanFabric> = fc.record({
   listen: fc.constantFrom(0, 0, 0, 0, 0, 1),
 })
 
-/**
- * Returns the plan's settings, with a write timeout that allows for one commit if the plan has transactions. A client
- * that gives up every attempt before its answer can never finish one, with or without a fabric.
- */
-function bearable({ settings, held }: Plan): PlanSettings {
-  const commitMs = held === undefined ? 0 : settings.diskMaxMs + 4 * settings.latencyMaxMs
-  return { ...settings, writeTimeoutMs: Math.max(settings.writeTimeoutMs, commitMs) }
-}
-
 /** Returns the versions of `plan` that run over a fabric. */
 export function overFabric(plan: Plan): fc.Arbitrary<Plan> {
   const { durationMs } = plan.workload
-  const settings = bearable(plan)
-  const { calendarSpeed, heartbeatMs } = settings
+  const { calendarSpeed, heartbeatMs } = plan.settings
   // Probes would account for most of the cost of a soak test, so it sends them no more often than heartbeats.
   const calm = calendarSpeed === undefined ? {} : { controlProbeMs: heartbeatMs }
   const drafts = fc.array(stepDraft, { minLength: 1, maxLength: stepsMax })
@@ -56,6 +46,6 @@ export function overFabric(plan: Plan): fc.Arbitrary<Plan> {
     .noBias(fc.record({ fabric: fabrics, swarm: fc.constantFrom(...swarms), drafts }))
     .map(({ fabric, swarm, drafts }) => {
       const steps = drafts.map((draft) => stepOf(draft, swarm, durationMs, lengthsMs))
-      return { ...plan, settings, steps: [...plan.steps, ...steps], fabric: { ...fabric, ...calm } }
+      return { ...plan, steps: [...plan.steps, ...steps], fabric: { ...fabric, ...calm } }
     })
 }

@@ -119,9 +119,6 @@ export class TimerTraffic {
 
   /** Returns a violation if a wrong clock has left the partitions unable to commit a transaction. */
   #commitAfterCorrection(): string[] {
-    const { writeTimeoutMs, diskMaxMs, latencyMaxMs } = this.#cluster.plan.settings
-    // A client that gives up on each request sooner than a few commits take may never finish a transaction.
-    if (writeTimeoutMs < 4 * (diskMaxMs + 4 * latencyMaxMs)) return []
     const [sender] = this.#senders.values()
     if (!isOutvoted(this.#cluster.plan)) this.#pause(refusedMs)
     let violations: string[] | undefined
