@@ -195,9 +195,30 @@ class Run {
   }
 
   #settleGroups(): boolean {
-    const open = this.#combined?.finish() ?? this.#groups.settleAll()
+    let open = this.#combined?.finish() ?? this.#groups.settleAll()
+    if (open.length > 0 && this.#finishUpgrade()) open = this.#groups.settleAll()
     this.#violations.push(...open)
     return open.length === 0
+  }
+
+  /**
+   * Starts or replaces the absent nodes if dead letters wait for a feature level, which rises only while all nodes are
+   * connected. The groups must have settled all other records without those nodes. Returns true if they are back.
+   */
+  #finishUpgrade(): boolean {
+    const { groups, away, violated } = this.#cluster
+    if (violated || this.#plan.groups === undefined) return false
+    if (groups.canMoveDeadLetters || groups.ledger.unsettled().length > 0) return false
+    const absent = [...away].filter((node) => !this.#membership.leaving.has(node))
+    if (absent.length === 0) return false
+    this.#cluster.trace('called-back', { nodes: absent, waiting: ['the feature level'] })
+    const lost = absent.filter((node) => this.#damages.atlas.out.has(node))
+    this.#cluster.away = new Set(
+      [...away].filter((node) => lost.includes(node) || !absent.includes(node)),
+    )
+    this.#faults.healAll(this.#cluster.away)
+    for (const node of lost) this.#membership.bringBack(this.#cluster.node(node))
+    return this.#checks.becomeHealthy(this.#membership)
   }
 
   #settleTimers(): boolean {

@@ -6,7 +6,7 @@ import { eventClass } from '@quorate/actors/testing'
 import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
-import { groupsLevel } from '@quorate/node/limits/level'
+import { groupsLevel, heldLevel } from '@quorate/node/limits/level'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { type CursorChange, decodeCursorEntry } from '@quorate/node/partition/parts/cursor-entry'
 import { decodeLogStart } from '@quorate/node/replication/log-start'
@@ -83,6 +83,11 @@ export class GroupWitness {
     for (const { context } of this.#watched.values())
       if (!context.cluster.level.has(groupsLevel)) return false
     return true
+  }
+
+  /** Whether any node has reached the feature level at which dead letters move to the dead-letter queue. */
+  get canMoveDeadLetters(): boolean {
+    return [...this.#watched.values()].some(({ context }) => context.cluster.level.has(heldLevel))
   }
 
   /** Returns the observer that reports the requests and applied entries of one node process. */
