@@ -32,6 +32,7 @@ function leading(
           deadLetters: 0,
           lost: 0,
         }),
+        isAgeStale: true,
         describe(done) {
           done(this.state())
         },

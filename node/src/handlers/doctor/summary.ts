@@ -159,10 +159,12 @@ function progressHere(state: GroupPartition, flow: FlowFacts, obstacles: Obstacl
 export function sumOf(all: readonly Summary[]): Summary {
   const oldest = all.map(({ oldestTimestampMs }) => oldestTimestampMs)
   const handlerMs = all.flatMap(({ usualHandlerMs }) => usualHandlerMs ?? [])
-  const total = (name: (typeof sums)[number]): number => sum(all.map((each) => each.sums[name]))
   return {
     lags: all.flatMap(({ lags }) => lags),
-    sums: Object.fromEntries(sums.map((name) => [name, total(name)])) as Summary['sums'],
+    sums: totalsOf(
+      sums,
+      all.map((each) => each.sums),
+    ),
     oldestTimestampMs: oldest.every((ms) => ms !== null) ? Math.min(noOldestMs, ...oldest) : null,
     now: sumOfRates(all.map(({ now }) => now)),
     usual: sumOfRates(all.map(({ usual }) => usual)),
@@ -193,7 +195,7 @@ export function progressOf({ progress, now }: Summary): GroupProgress {
   const { settle, failure } = now ?? still
   return (
     progress ?? {
-      counts: { ...countsOf(() => 0), attemptRate: settle + failure },
+      counts: { ...totalsOf(counts, []), attemptRate: settle + failure },
       sinceAckMs: settle > 0 ? 0 : neverMs,
       sinceFailureMs: failure > 0 ? 0 : neverMs,
       acksAgoMs: [],
@@ -218,14 +220,27 @@ function sumOfProgress(all: readonly GroupProgress[]): GroupProgress {
       all.flatMap(({ crashed }) => crashed),
       ({ crashes }) => crashes,
     ),
-    counts: countsOf((name) => sum(all.map((each) => each.counts[name]))),
+    counts: totalsOf(
+      counts,
+      all.map((each) => each.counts),
+    ),
     sinceAckMs: Math.min(neverMs, ...all.map(({ sinceAckMs }) => sinceAckMs)),
     nextAttemptMs: Math.min(neverMs, ...all.map(({ nextAttemptMs }) => nextAttemptMs)),
   }
 }
 
-function countsOf(count: (name: (typeof counts)[number]) => number): GroupProgress['counts'] {
-  return Object.fromEntries(counts.map((name) => [name, count(name)])) as GroupProgress['counts']
+/** Adds up each of the named fields over the rows. */
+function totalsOf<Name extends string>(
+  names: readonly Name[],
+  rows: readonly Readonly<Record<Name, number>>[],
+): Record<Name, number> {
+  const totals = {} as Record<Name, number>
+  for (const name of names) {
+    let total = 0
+    for (const row of rows) total += row[name]
+    totals[name] = total
+  }
+  return totals
 }
 
 function sumOfRates(all: readonly (Rates | null)[]): Rates | null {

@@ -152,9 +152,10 @@ export function* readStates(
 ): Task<ReadonlyMap<LedGroup, GroupPartition>> {
   const states = new Map(all.map((led) => [led, led.state()]))
   // Reads are made a few at a time, so leave out the partitions for which the log has nothing to add.
-  const needsRead = (state: GroupPartition): boolean =>
-    inDetail ? state.lag !== 0 || state.stopped !== undefined : lacksAge(state)
-  const unread = all.filter((led) => needsRead(states.get(led)!))
+  const unread = all.filter((led) => {
+    const state = states.get(led)!
+    return inDetail ? led.isAgeStale || state.stopped !== undefined : lacksAge(state)
+  })
   function* read(led: LedGroup): Task {
     states.set(led, yield* waitFor<GroupPartition>((resume) => led.describe(resume)))
   }

@@ -424,6 +424,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     return this.#withOwner(this.#report.state())
   }
 
+  get isAgeStale(): boolean {
+    return this.#report.isAgeStale
+  }
+
   describe(done: (state: GroupPartition) => void): void {
     this.#report.describe((state) => done(this.#withOwner(state)))
   }

@@ -42,6 +42,11 @@ export class GroupReport {
     return this.#oldest?.timeMs
   }
 
+  get isAgeStale(): boolean {
+    const offset = firstOpen(this.#group.cursor)
+    return offset < this.#group.endOffset && this.#oldest?.offset !== offset
+  }
+
   state(): GroupPartition {
     const { partition, cursor, endOffset, group } = this.#group
     const offset = firstOpen(cursor)
@@ -49,23 +54,24 @@ export class GroupReport {
     const leased = this.#handOut()?.leases.leased ?? 0
     const waiting = this.#waiting()
     const blocked = this.#blocked(lag, leased + waiting)
-    const oldest = lag === 0 ? undefined : this.#oldest
-    return {
+    const state: { -readonly [Field in keyof GroupPartition]: GroupPartition[Field] } = {
       partition,
       offset,
       lag,
       lagBytes: lag === 0 ? 0 : Math.round(lag * this.#meanBytesFrom(offset)),
-      ...(oldest === undefined ? {} : { oldestTimestampMs: oldest.timeMs }),
-      leased,
-      waiting,
-      ...(blocked === undefined ? {} : { blocked }),
-      deadLetters: cursor.failures.dead.length,
-      parked: parkedCount(cursor),
-      lost: cursor.lost,
-      ...(cursor.endings && { unhandled: cursor.endings.counts }),
-      heldBytes: this.#led.heldBytesOf(group.id),
-      ...(this.#isFull() ? { stopped: this.#whyStopped(this.#blockers().map(String)) } : {}),
     }
+    // A listing calls this for every group in every partition, and spreading objects would be several times slower.
+    if (lag > 0 && this.#oldest !== undefined) state.oldestTimestampMs = this.#oldest.timeMs
+    state.leased = leased
+    state.waiting = waiting
+    if (blocked !== undefined) state.blocked = blocked
+    state.deadLetters = cursor.failures.dead.length
+    state.parked = parkedCount(cursor)
+    state.lost = cursor.lost
+    if (cursor.endings) state.unhandled = cursor.endings.counts
+    state.heldBytes = this.#led.heldBytesOf(group.id)
+    if (this.#isFull()) state.stopped = this.#whyStopped(this.#blockers().map(String))
+    return state
   }
 
   describe(done: (state: GroupPartition) => void): void {
@@ -185,9 +191,8 @@ export class GroupReport {
 
   #readOldest(done: () => void): void {
     const offset = firstOpen(this.#group.cursor)
-    const hasLag = offset < this.#group.endOffset
-    if (!hasLag) this.#oldest = undefined
-    if (!hasLag || this.#oldest?.offset === offset) done()
+    if (offset >= this.#group.endOffset) this.#oldest = undefined
+    if (!this.isAgeStale) done()
     else {
       this.#led.appendTimes.ask(offset, (timeMs) => {
         this.#oldest = timeMs === undefined ? undefined : { offset, timeMs }

@@ -75,6 +75,8 @@ export interface LedGroup {
    * old, and `stopped` names no keys.
    */
   state(): GroupPartition
+  /** Whether `describe` would read the log, because the oldest unsettled record has changed since the last read. */
+  readonly isAgeStale: boolean
   describe(done: (state: GroupPartition) => void): void
   /**
    * Moves the group to `to`. This ends all leases, and forgets failed attempts and the dead letters that are

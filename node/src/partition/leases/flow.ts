@@ -126,56 +126,39 @@ export class Flow {
     const peak = Math.max(this.#peak, now?.arrival ?? 0)
     const sums = this.#usual
     const { ms, timed, handlerMs } = sums
-    const behindMs = this.#behindMs
-    const progress = Object.assign(this.#progress(from, sample), this.#history(sample))
-    if (ms === 0) return { now, work, peak, behindMs, ...progress }
-    const usual = ratesOf(sums.arrived, sums.settled, sums.failed, ms)
+    const usual = ms === 0 ? undefined : ratesOf(sums.arrived, sums.settled, sums.failed, ms)
     const calm = this.#calm
-    const excess = arrived - calm.arrived - (usual.arrival * (nowMs - calm.atMs)) / 1000
+    const [dead, expired] = [sample.dead - from.dead, sample.expired - from.expired]
+    const acknowledged = handled - dead
+    const spanMs = Math.max(spanMsMin, Math.min(nowMs - from.atMs, nowSpanMs))
     return {
       now,
       work,
       usual,
       usualHandlerMs: timed > 0 ? handlerMs / timed : undefined,
       peak,
-      behindMs,
-      excess,
-      ...progress,
-    }
-  }
-
-  #progress(
-    from: Sample,
-    to: Sample,
-  ): Pick<FlowFacts, 'attemptRate' | 'outcomes' | 'sinceAckMs' | 'hasAck'> {
-    const [dead, expired] = [to.dead - from.dead, to.expired - from.expired]
-    const acknowledged = to.handled - from.handled - dead
-    const filtered = to.passedOver - from.passedOver - expired
-    const ms = Math.max(spanMsMin, Math.min(to.atMs - from.atMs, nowSpanMs))
-    return {
-      attemptRate: (1000 * (acknowledged + to.failed - from.failed)) / ms,
-      outcomes: { acknowledged, dead, expired, filtered },
-      sinceAckMs: to.atMs - this.acknowledgedMs,
-      hasAck: to.handled > to.dead,
-    }
-  }
-
-  #history(
-    now: Sample,
-  ): Pick<FlowFacts, 'acksAgoMs' | 'sinceFailureMs' | 'totals' | 'sessionEnds'> {
-    const endsAgoMs = this.#sessionEndsMs.map((ms) => now.atMs - ms)
-    const isRecent = endsAgoMs.some((ms) => ms <= lastSessionEndMs)
-    return {
-      acksAgoMs: [...this.#samples, now].flatMap(({ handled, dead, acknowledgedMs }) =>
-        handled > dead ? now.atMs - acknowledgedMs : [],
-      ),
-      sinceFailureMs: this.#failedMs === undefined ? undefined : now.atMs - this.#failedMs,
+      behindMs: this.#behindMs,
+      excess: usual && arrived - calm.arrived - (usual.arrival * (nowMs - calm.atMs)) / 1000,
+      attemptRate: (1000 * (acknowledged + sample.failed - from.failed)) / spanMs,
+      outcomes: { acknowledged, dead, expired, filtered: passedOver - expired },
+      sinceAckMs: nowMs - this.acknowledgedMs,
+      hasAck: sample.handled > sample.dead,
+      acksAgoMs: [...this.#samples, sample]
+        .filter((each) => each.handled > each.dead)
+        .map(({ acknowledgedMs }) => nowMs - acknowledgedMs),
+      sinceFailureMs: this.#failedMs === undefined ? undefined : nowMs - this.#failedMs,
       totals: {
-        everAcknowledged: now.handled - now.dead,
-        everFiltered: now.passedOver - now.expired,
+        everAcknowledged: sample.handled - sample.dead,
+        everFiltered: sample.passedOver - sample.expired,
       },
-      sessionEnds: isRecent ? endsAgoMs.filter((ms) => ms <= sessionEndsSpanMs).length : 0,
+      sessionEnds: this.#recentSessionEnds(nowMs),
     }
+  }
+
+  #recentSessionEnds(nowMs: number): number {
+    const endsAgoMs = this.#sessionEndsMs.map((ms) => nowMs - ms)
+    const isRecent = endsAgoMs.some((ms) => ms <= lastSessionEndMs)
+    return isRecent ? endsAgoMs.filter((ms) => ms <= sessionEndsSpanMs).length : 0
   }
 
   #learn(from: Sample, to: Sample, handlerMs: number | undefined): void {
