@@ -136,6 +136,28 @@ describe('the console', needs('chromium'), () => {
     }
   })
 
+  test('the overview needs six requests, none of which waits for another', async () => {
+    await using tab = await browser.newPage()
+    const paths: string[] = []
+    const all = Promise.withResolvers<void>()
+    await tab.route('**/api/v1/**', async (route) => {
+      const request = route.request()
+      if (request.resourceType() === 'fetch') {
+        if (paths.push(new URL(request.url()).pathname.replace('/api/v1/', '')) === 6) all.resolve()
+        await all.promise
+      }
+      await route.continue()
+    })
+    await tab.goto(dev.file.console)
+    await untilLoaded(tab)
+    await shows('records in', tab)
+    // On a slow machine, the page may have repeated some of them by now.
+    expect(new Set(paths)).toEqual(
+      new Set(['cluster', 'cluster/partitions', 'diagnoses', 'groups', 'rates', 'topics']),
+    )
+    await tab.unrouteAll({ behavior: 'ignoreErrors' })
+  })
+
   test('a user creates a topic and sends a record with the keyboard', async () => {
     await open('#/topics')
     await button('Create topic').press('Enter')

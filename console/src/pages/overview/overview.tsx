@@ -1,5 +1,5 @@
 // The first page. It says whether the cluster is healthy, what doctor has found, and how busy the cluster is.
-import type { ClusterStatus } from '@quorate/protocol'
+import type { ClusterStatus, GroupSummary } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { sumOf, useDiagnoses, useGroups, useStatus, useTopics } from '../../api/listings.ts'
@@ -31,7 +31,11 @@ export function OverviewPage({ session }: { session: Session }): VNode {
 }
 
 function ClusterOverview({ hasPlayground }: { hasPlayground: boolean }): VNode {
+  // All requests start here, so that none waits for the reply to another.
   const status = useStatus()
+  const groups = current(useGroups())
+  // The status also counts the dead-letter queues.
+  const topics = current(useTopics())?.length
   const leaderless = current(
     useLoad(
       'leaderless',
@@ -57,7 +61,7 @@ function ClusterOverview({ hasPlayground }: { hasPlayground: boolean }): VNode {
         {(data) => (
           <>
             <ProblemList problems={problems ?? []} />
-            <Figures status={data} leaderless={leaderless} />
+            <Figures status={data} leaderless={leaderless} groups={groups} topics={topics} />
           </>
         )}
       </Await>
@@ -92,13 +96,14 @@ function Verdict({ tones }: { tones: readonly Tone[] }): VNode {
 function Figures({
   status,
   leaderless,
+  groups,
+  topics,
 }: {
   status: ClusterStatus
   leaderless: number | undefined
+  groups: readonly GroupSummary[] | undefined
+  topics: number | undefined
 }): VNode {
-  const groups = current(useGroups())
-  // The status also counts the dead-letter queues.
-  const topics = current(useTopics())
   const up = status.nodes.filter((node) => node.up).length
   // Only a leader knows which of its replicas are behind.
   const underReplicated = underReplicatedPartitions(status) || (leaderless === 0 ? 0 : undefined)
@@ -108,7 +113,7 @@ function Figures({
       <Stat label="Nodes up" tone={up < status.nodes.length ? 'warning' : undefined}>
         {up} of {status.nodes.length}
       </Stat>
-      <Stat label="Topics" value={topics?.length} />
+      <Stat label="Topics" value={topics} />
       <Stat
         label="Leaderless"
         note="partitions"
