@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
+import { consoleOverview } from './console.ts'
 import { cost } from './cost/cost.ts'
 import { delay } from './delay/delay.ts'
 import { schedules } from './delay/schedules.ts'
@@ -27,17 +28,17 @@ import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          peers, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
-                timers, schedules, delay, security, backup, simulation, large-cluster, limit or all
+                timers, schedules, delay, security, backup, console, simulation, large-cluster, limit or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
                 1 for growth, and 30 for schedules)
-  --rounds N    of throughput, latency, transactions, simulation, cost and fabric (default 3),
+  --rounds N    of throughput, latency, transactions, simulation, cost, console and fabric (default 3),
                 of partitions and growth (default 1), of peers (default 5), and of backup (default 6)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of delay and timers (default 1000000), and of schedules (default 10000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
-                the larger sizes of growth (default 1000, 500, 100 and 100000)
+                the larger sizes of growth (default 1000, 500, 100 and 100000); console takes --groups too
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
@@ -45,6 +46,7 @@ const usage = `npm run bench -- WHAT [options]
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
+                console: any of one, many and wide (default all)
                 backup: any of load and size (default all)
   --warm-up N   peers, cost and fabric: seconds of the workload that end each warm-up (default 10, 10 and 6)
                 backup: seconds of sends before the first round (default 10)
@@ -99,6 +101,8 @@ async function main(): Promise<number> {
     throughput: () => throughput({ ...options, profile: values.profile }),
     latency: () => latency(options),
     failover,
+    console: () =>
+      consoleOverview({ rounds, groups: Number(values.groups), parts: values.parts?.split(',') }),
     transactions: () => transactions(rounds, seconds),
     security: () => security({ minutes, seconds }),
     partitions: () => manyPartitions(rounds),

@@ -12,6 +12,7 @@ export {
   temporaryFolder,
   waitUntil,
 } from 'quorate/laboratory'
+export { chromiumPath, launchBrowser } from './console/browser.ts'
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'
