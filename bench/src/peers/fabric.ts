@@ -77,6 +77,7 @@ async function openCounted(
   let isLeaderKilled = false
   return {
     ...topic,
+    natsMessages: () => publishedTo(nats),
     leader() {
       isLeaderKilled = true
       return topic.leader!()
@@ -93,6 +94,14 @@ async function openCounted(
       }
     },
   }
+}
+
+/** Sums over the servers' clients, because the totals in `varz` count a message again at each server that it passes. */
+async function publishedTo(nats: NatsCluster): Promise<number> {
+  const pages = await Promise.all(
+    nats.servers.map((server) => server.monitor<{ connections: { in_msgs: number }[] }>('connz')),
+  )
+  return pages.flatMap((page) => page.connections).reduce((sum, each) => sum + each.in_msgs, 0)
 }
 
 async function countsOf(
