@@ -4,4 +4,4 @@
 export { Fabric, viaNetwork } from './fabric.io.ts'
 export { meantCluster } from './meant-cluster.io.ts'
 export { FabricNetwork, type FabricNetworkOptions } from './transport/fabric-network.ts'
-export { type FabricConnection, NatsBus } from './transport/nats-bus.io.ts'
+export { type FabricConnection, NatsBus, SocketMessage } from './transport/nats-bus.io.ts'

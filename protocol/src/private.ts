@@ -247,6 +247,7 @@ export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as c
 export { compactRecord } from './compact-record.ts'
 export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
 export { withExpiry } from './expiry.ts'
+export { PieceGatherer } from './piece-gatherer.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'

@@ -58,6 +58,29 @@ describe('a stream', () => {
     expect([client.closes, node.closes, world.timers]).toEqual([[undefined], [undefined], 0])
   })
 
+  test('`writeNow` sends within the call as much as the window allows, and the rest later', () => {
+    const world = new World(small)
+    const [client, node] = connected(world)
+    client.stream!.write(counting(10))
+    client.stream!.writeNow([counting(70, 10), counting(0), counting(70, 80)])
+    expect(client.stream!.backlogBytes).toBe(50)
+    world.run(10)
+    expect([node.bytes, client.drains]).toEqual([counting(150), 1])
+  })
+
+  test.each([1, 17, 18, 19, 47])('a message that is split after %i bytes counts in full', (at) => {
+    const world = new World(small)
+    world.splitAt = at
+    const [client, node] = connected(world)
+    client.stream!.write(counting(300))
+    world.run(20)
+    expect([node.bytes, node.closes]).toEqual([counting(300), []])
+    const tooLarge = newStreamMessage(StreamKind.data, 300, 100, 101)
+    world.buses.client.publish(client.stream!.peerSubject, node.stream!.peerSubject, tooLarge)
+    world.run(1)
+    expect(node.message).toContain('more than it was allowed')
+  })
+
   test('a paused receiver stops the sender at its window, and gets everything after resume', () => {
     const world = new World(small)
     const [client, node] = connected(world)
@@ -159,6 +182,20 @@ describe('a stream', () => {
     expect(node.closes).toEqual([])
     world.run(2)
     expect([node.closes, client.closes]).toEqual([['ECONNRESET'], ['ECONNRESET']])
+  })
+
+  test('the accepting end of a control channel probes rarely, but reveals a loss within 25 ms', () => {
+    const world = new World()
+    const [client, node] = connected(world, 'control')
+    world.run(2_000)
+    world.published.length = 0
+    world.run(2_000)
+    const sentBy = (bus: string) => world.published.filter(({ from }) => from === bus).length
+    expect([sentBy('client'), sentBy('control')]).toEqual([80, 2])
+    world.fate = (message) => (decoded(message).bytes.length > 0 ? [] : [1])
+    node.stream!.write(counting(10))
+    world.run(27)
+    expect([node.closes, client.closes, world.timers]).toEqual([['ECONNRESET'], ['ECONNRESET'], 0])
   })
 
   test('a dead process breaks the stream at the next probe, and refuses the next dial', () => {

@@ -1,4 +1,5 @@
 // A small NATS system and a clock for the tests of streams. Each message takes 1 ms, unless `fate` says otherwise.
+import { type Chunks, chunksOf, joinChunks } from '../src/chunks.ts'
 import {
   type Bus,
   type BusListener,
@@ -49,6 +50,8 @@ export class End {
 export class World {
   nowMs = 0
   payloadBytesMax = 1024 * 1024
+  /** If set, each payload arrives in two pieces, of which the first has at most this size. */
+  splitAt: number | undefined
   /** Returns one delay for each delivery of a message: none if it is lost, and several if it is repeated. */
   fate: (message: Published) => number[] = () => [1]
   readonly published: Published[] = []
@@ -138,7 +141,8 @@ export class World {
       get payloadBytesMax() {
         return world.payloadBytesMax
       },
-      publish: (subject: string, reply: string | undefined, payload: Uint8Array) => {
+      publish: (subject: string, reply: string | undefined, bytes: Chunks | Uint8Array) => {
+        const payload = bytes instanceof Uint8Array ? bytes : joinChunks(bytes)
         if (bus.isUp) this.#route({ from, subject, reply, payload })
       },
       subscribe: (pattern: string, receive: (message: BusMessage) => void) => {
@@ -186,7 +190,9 @@ export class World {
     const matching = [...this.#subscriptions].filter(({ pattern }) =>
       [message.subject, wildcard, '>'].includes(pattern),
     )
-    for (const { receive } of matching) receive(message)
+    const [{ payload }, at] = [message, this.splitAt]
+    const split = at !== undefined && { chunks: chunksOf(payload.slice(0, at), payload.slice(at)) }
+    for (const { receive } of matching) receive({ ...message, ...split })
     return matching.length > 0
   }
 }

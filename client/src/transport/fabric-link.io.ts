@@ -64,8 +64,8 @@ class BufferingSocket extends Duplex {
 
   override _read(): void {}
 
-  override _write(chunk: Uint8Array, _encoding: string, done: () => void): void {
-    this.#stream.write(chunk)
+  override _writev(writes: { readonly chunk: Uint8Array }[], done: () => void): void {
+    this.#stream.writeNow(writes.map(({ chunk }) => chunk))
     done()
   }
 

@@ -1,5 +1,7 @@
 // Implements `Bus` over a connection of the official NATS client for JavaScript. The connection is taken by its shape,
 // so this package does not depend on that client. The bus never closes the connection.
+import { Buffer } from 'node:buffer'
+import { type Chunks, joinChunks } from '@quorate/protocol'
 import type { Bus, BusListener, BusMessage, Unsubscribe } from '@quorate/protocol/private'
 
 interface NatsMessage {
@@ -41,6 +43,30 @@ const noRespondersCode = 503
 /** The default `max_payload` of a NATS server. */
 const usualPayloadBytes = 1024 * 1024
 
+/** A message without headers that was read from the connection's socket, bypassing the NATS client. */
+export class SocketMessage implements BusMessage {
+  readonly subject: string
+  readonly reply: string | undefined
+  readonly chunks: Chunks
+  readonly isNoResponders = false
+  #payload: Uint8Array | undefined
+
+  constructor(subject: string, reply: string | undefined, chunks: Chunks) {
+    this.subject = subject
+    this.reply = reply
+    this.chunks = chunks
+  }
+
+  get payload(): Uint8Array {
+    this.#payload ??= joinChunks(this.chunks)
+    return this.#payload
+  }
+
+  headers(): undefined {
+    return undefined
+  }
+}
+
 export class NatsBus implements Bus {
   readonly #listeners = new Set<BusListener>()
   readonly #subscriptions = new Set<Subscription>()
@@ -79,25 +105,25 @@ export class NatsBus implements Bus {
   publish(
     subject: string,
     reply: string | undefined,
-    payload: Uint8Array,
+    payload: Chunks | Uint8Array,
     headers?: Uint8Array,
   ): void {
     if (!this.#isConnected) return
-    const options = {
-      ...(reply !== undefined && { reply }),
-      ...(headers !== undefined && { headers: { encode: () => headers } }),
-    }
+    const options: { reply?: string; headers?: unknown } = reply === undefined ? {} : { reply }
+    if (headers !== undefined) options.headers = { encode: () => headers }
+    const bytes = payload instanceof Uint8Array ? payload : pooledCopy(payload)
     try {
-      this.#connection?.publish(subject, payload, options)
+      this.#connection?.publish(subject, bytes, options)
     } catch {
       // The connection is closing, or a stranger's reply subject is invalid. The message counts as lost.
     }
   }
 
   subscribe(subject: string, receive: (message: BusMessage) => void, queue?: string): Unsubscribe {
-    const callback = (error: Error | null, message: NatsMessage): void => {
+    const callback = (error: Error | null, message: NatsMessage | SocketMessage): void => {
       try {
-        if (error === null) receive(busMessage(message))
+        if (error === null)
+          receive(message instanceof SocketMessage ? message : busMessage(message))
         else subscription.active = undefined
       } catch (thrown) {
         // The client would catch this and stop reading for all subscriptions. It is uncaught instead, as with a socket.
@@ -162,6 +188,17 @@ export class NatsBus implements Bus {
     const action = operation === 'publish' ? 'publish' : 'subscribe'
     for (const listener of [...this.#listeners]) listener.denied?.(action, subject)
   }
+}
+
+/** Joins pieces for the NATS client, which needs them only until it has made its own copy. */
+function pooledCopy({ pieces, byteLength }: Chunks): Uint8Array {
+  const copy = Buffer.allocUnsafe(byteLength)
+  let position = 0
+  for (const piece of pieces) {
+    copy.set(piece, position)
+    position += piece.byteLength
+  }
+  return copy
 }
 
 function stop(subscription: Subscription): void {

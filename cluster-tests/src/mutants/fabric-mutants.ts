@@ -19,12 +19,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'stream-without-probe',
     harm: 'an idle stream never notices that its other end has gone',
-    patches: [
-      inStream(
-        'probeMs) this.#send(this.#message(StreamKind.data))',
-        'probeMs) this.#sentMs = nowMs',
-      ),
-    ],
+    patches: [inStream('this.#publish(this.#message(StreamKind.data))', 'this.#sentMs = nowMs')],
     says: /stays open after its other end has gone/,
   },
 ]

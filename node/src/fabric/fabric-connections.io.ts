@@ -9,6 +9,7 @@ import type { EventLog } from '../observe/log.ts'
 import type { FabricBuses, FabricOptions } from './fabric-options.ts'
 import { eachOnce, type FabricTarget } from './fabric-target.ts'
 import { connectFabric, reconnectPauseMs } from './nats-connection.io.ts'
+import { SocketBus } from './socket-bus.io.ts'
 import { linkOfStream } from './stream-link.io.ts'
 
 export interface FabricConnections extends Pick<FabricOptions, 'buses' | 'linkOf'> {
@@ -32,9 +33,11 @@ export async function openFabricConnections(
 ): Promise<FabricConnections> {
   const failed = failureLog(log)
   const skipped = eachOnce((reason) => log.warn('tls.certificate-skipped', { reason }))
-  const keep = (name: keyof FabricBuses): KeptConnection =>
-    new KeptConnection({ ...target, skipped, name: `${target.name} ${name}` }, failed)
-  const [control, bulk, plain] = [keep('control'), keep('bulk'), keep('plain')]
+  const keep = (name: keyof FabricBuses, bus: NatsBus): KeptConnection =>
+    new KeptConnection(bus, { ...target, skipped, name: `${target.name} ${name}` }, failed)
+  const control = keep('control', new SocketBus())
+  const bulk = keep('bulk', new SocketBus())
+  const plain = keep('plain', new NatsBus())
   const all = [control, bulk, plain]
   const close = async (): Promise<void> => void (await Promise.all(all.map((one) => one.close())))
   const errors = await Promise.all(all.map((one) => one.attempt()))
@@ -60,7 +63,7 @@ function failureLog(log: EventLog): (error: QuorateError) => void {
 }
 
 class KeptConnection {
-  readonly bus: NatsBus = new NatsBus()
+  readonly bus: NatsBus
   readonly #target: FabricTarget
   readonly #failed: (error: QuorateError) => void
   #connection: NatsConnection | undefined
@@ -69,7 +72,8 @@ class KeptConnection {
   #isAttempting = false
   #isClosed = false
 
-  constructor(target: FabricTarget, failed: (error: QuorateError) => void) {
+  constructor(bus: NatsBus, target: FabricTarget, failed: (error: QuorateError) => void) {
+    this.bus = bus
     this.#target = target
     this.#failed = failed
     this.bus.watch({

@@ -52,7 +52,7 @@ class BackpressureSocket extends Duplex {
   }
 
   override _writev(writes: { readonly chunk: Uint8Array }[], done: () => void): void {
-    for (const { chunk } of writes) this.#stream.write(chunk)
+    this.#stream.writeNow(writes.map(({ chunk }) => chunk))
     if (this.#stream.backlogBytes < sendBufferBytes) done()
     else this.#written = done
   }

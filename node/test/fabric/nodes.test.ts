@@ -80,6 +80,30 @@ describe('three nodes on a fabric', () => {
     expect(valuesIn(topicId)).toEqual([large, 'after'])
   })
 
+  test('need six NATS messages for a lone write, beside their heartbeats and probes', () => {
+    cluster = TestCluster.ready('counted', 3, { fabric: {} })
+    cluster.client('n1').create('orders')
+    const client = cluster.client(leaderOf(cluster.client('n1')))
+    // Nodes ping each other more often for 10 seconds after an append.
+    cluster.pass(11_000)
+    const publishedInOneSecond = (every5Ms: () => void): number => {
+      const before = cluster.nats.counters.published
+      for (let step = 0; step < 200; step += 1) {
+        every5Ms()
+        cluster.pass(5)
+      }
+      return cluster.nats.counters.published - before
+    }
+    const writes: Pending[] = []
+    const idle = publishedInOneSecond(() => {})
+    const busy = publishedInOneSecond(() => writes.push(client.askProduce('orders', 'v')))
+    cluster.pass(100)
+    expect(JSON.parse(writes.at(-1)!.answer!.text)).toMatchObject({ offset: 199 })
+    expect(idle).toBeLessThanOrEqual(400)
+    // The six are the request, an append to each of two followers, and the three answers.
+    expect((busy - idle) / writes.length).toBeLessThanOrEqual(6.2)
+  })
+
   test('say which channel they open, and give a peer that has proved the secret its full window', () => {
     cluster = new TestCluster('window', 3, { fabric: {} })
     const roles = new Set<string>()

@@ -50,7 +50,8 @@ function memoryBus(published: Uint8Array[]): Bus {
   return {
     isUp: true,
     payloadBytesMax: 65_536,
-    publish: (subject, reply, payload) => {
+    publish: (subject, reply, bytes) => {
+      const payload = bytes instanceof Uint8Array ? bytes : Buffer.concat(bytes.pieces)
       published.push(payload)
       const receive = receivers.get(subject) ?? receivers.get(subject.replace(/[^.]+$/, '*'))
       const message = { subject, reply, payload, isNoResponders: false, headers: () => undefined }

@@ -1,11 +1,14 @@
 // The interface to one connection to an external NATS system, which quorate calls the fabric. The client package implements
 // it over the official NATS client, and the simulator has its own. A bus may lose, repeat and reorder messages.
+import type { Chunks } from '../chunks.ts'
 
 export interface BusMessage {
   readonly subject: string
   readonly reply: string | undefined
   /** The receiver may keep the payload, because it is never reused. */
   readonly payload: Uint8Array
+  /** The payload in the pieces in which it has arrived, if the bus has them. Reading `payload` may then copy them. */
+  readonly chunks?: Chunks
   /** True for the status message by which a server reports that nobody subscribes to a request's subject. */
   readonly isNoResponders: boolean
   /** Returns the NATS header block as it was sent, if there is one. It may be malformed. */
@@ -32,11 +35,14 @@ export interface Bus {
   readonly isUp: boolean
   /** The server's `max_payload`, which covers a message's headers and payload. */
   readonly payloadBytesMax: number
-  /** Sends a message. It never throws, and discards the message if the bus is down or a subject is invalid. */
+  /**
+   * Sends a message, whose bytes must not change afterwards. It never throws, and discards the message if the bus is
+   * down or a subject is invalid.
+   */
   publish(
     subject: string,
     reply: string | undefined,
-    payload: Uint8Array,
+    payload: Chunks | Uint8Array,
     headers?: Uint8Array,
   ): void
   /** Subscribes, also across reconnections, until the returned function is called. */

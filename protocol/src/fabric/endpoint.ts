@@ -3,10 +3,16 @@
 // streams, accepts those that acceptor.ts passes to it, and resets them all when its connection goes down.
 import { type Bus, type BusMessage, deniedError, FabricError, type FabricHost } from './bus.ts'
 import type { FabricLimits } from './limits.ts'
-import { FabricStream, type StreamHandlers, type StreamWindow } from './stream.ts'
+import {
+  FabricStream,
+  type ProbeIntervals,
+  type StreamHandlers,
+  type StreamWindow,
+} from './stream.ts'
 import {
   decodeStreamMessage,
   newStreamMessage,
+  piecesWithHeader,
   StreamKind,
   type StreamMessage,
   type StreamRole,
@@ -129,7 +135,7 @@ export class FabricEndpoint {
       isPending = false
       cancel()
       const probeMs = role === 'client' ? limits.clientProbeMs : this.#probeMs(role)
-      const stream = this.#add(subject, reply, message, window, probeMs)
+      const stream = this.#add(subject, reply, message, window, { minMs: probeMs, maxMs: probeMs })
       stream.handlers = handlers
       open(stream)
     }
@@ -151,7 +157,9 @@ export class FabricEndpoint {
     const subject = this.#newEnd()
     const accepting = newStreamMessage(StreamKind.accept, 0, window.bytes)
     this.#options.bus.publish(peerSubject, subject, accepting)
-    return this.#add(subject, peerSubject, opening, window, this.#probeMs(role), released)
+    // A node detects a dead peer on the control channel that it has dialled, so the accepting end may back off.
+    const probes = { minMs: this.#probeMs(role), maxMs: this.#options.limits.probeMs }
+    return this.#add(subject, peerSubject, opening, window, probes, released)
   }
 
   /** Whether the endpoint can send and receive. */
@@ -184,7 +192,7 @@ export class FabricEndpoint {
     peerSubject: string,
     { limit: sendLimit }: StreamMessage,
     window: StreamWindow,
-    probeMs: number,
+    probes: ProbeIntervals,
     releasedWindow?: () => void,
   ): FabricStream {
     const { bus, host, limits } = this.#options
@@ -194,7 +202,7 @@ export class FabricEndpoint {
     }
     const receiveLimit = window.bytes
     const stream = new FabricStream(
-      { bus, host, limits, subject, peerSubject, sendLimit, receiveLimit, probeMs, released },
+      { bus, host, limits, subject, peerSubject, sendLimit, receiveLimit, probes, released },
       window,
     )
     this.#streams.set(subject, stream)
@@ -216,12 +224,13 @@ export class FabricEndpoint {
       request.answered(message)
       return
     }
-    const decoded = decodeStreamMessage(message.payload)
+    const pieces = message.chunks ? piecesWithHeader(message.chunks) : [message.payload]
+    const decoded = decodeStreamMessage(pieces[0]!)
     if (decoded === undefined) return
     const isReset = decoded.kind === StreamKind.reset
     // A message from another end belongs to a second stream, which a repeated `open` has created there.
     if (stream !== undefined && (reply === stream.peerSubject || (isReset && reply === undefined)))
-      stream.receive(decoded)
+      stream.receive(decoded, pieces.slice(1))
     else if (!isReset && this.#options.subjects.mayAnswer(reply)) refuse(this.#options.bus, reply)
   }
 

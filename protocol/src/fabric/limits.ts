@@ -1,7 +1,10 @@
 // The fixed limits and intervals of streams over a fabric.
 
 export interface FabricLimits {
-  /** The maximum size of one NATS message of a stream. The server's `max_payload` applies if it is lower. */
+  /**
+   * The maximum size of one NATS message that a stream sends. The server's `max_payload` applies if it is lower. Servers
+   * and clients read at most 64 KiB at a time, and copy a message that spans two reads, so most should fit into one.
+   */
   readonly messageBytesMax: number
   /** The number of bytes that the other end of a stream may send ahead of what has been consumed. */
   readonly windowBytes: number
@@ -14,7 +17,10 @@ export interface FabricLimits {
   readonly unprovenWindowBytes: number
   /** The maximum number of client streams at one node. */
   readonly clientStreamsMax: number
-  /** A node sends a probe on a control channel on which it has sent nothing for this long. */
+  /**
+   * A node sends a probe on a control channel on which it has sent nothing for this long. At the accepting end, the
+   * interval doubles with each further probe, up to `probeMs`.
+   */
   readonly controlProbeMs: number
   /** A client sends a probe on a stream on which it has sent nothing for this long. */
   readonly clientProbeMs: number
@@ -27,7 +33,7 @@ export interface FabricLimits {
 }
 
 export const fabricLimits: FabricLimits = {
-  messageBytesMax: 64 * 1024,
+  messageBytesMax: 16 * 1024,
   windowBytes: 2 * 1024 * 1024,
   clientWindowsBytes: 32 * 1024 * 1024,
   unprovenWindowBytes: 16 * 1024,

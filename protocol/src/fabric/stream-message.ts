@@ -1,6 +1,7 @@
 // The format of the NATS messages that carry a stream: `version:uint8 kind:uint8 offset:uint64 limit:uint64 bytes`,
 // in big-endian order. `offset` counts the bytes that the sender has sent before this message, and `limit` is the
 // offset up to which the receiver may send in the other direction.
+import { type Chunks, joinChunks } from '../chunks.ts'
 
 export const StreamKind = { open: 1, accept: 2, data: 3, end: 4, reset: 5 } as const
 export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind]
@@ -45,6 +46,12 @@ export function decodeStreamMessage(payload: Uint8Array): StreamMessage | undefi
   const offset = readUint64(payload, 2)
   const limit = readUint64(payload, 10)
   return { kind, offset, limit, bytes: payload.subarray(streamHeaderBytes) }
+}
+
+/** Returns the pieces of a payload, of which the first holds the whole header if the payload has one. */
+export function piecesWithHeader(payload: Chunks): readonly Uint8Array[] {
+  const isWhole = (payload.pieces[0]?.byteLength ?? 0) >= streamHeaderBytes
+  return isWhole ? payload.pieces : [joinChunks(payload)]
 }
 
 function writeUint64(into: Uint8Array, position: number, value: number): void {

@@ -26,6 +26,12 @@ export interface StreamWindow {
   readonly bytes: number
 }
 
+/** A probe follows `minMs` after any other message. The interval then doubles with each probe, up to `maxMs`. */
+export interface ProbeIntervals {
+  readonly minMs: number
+  readonly maxMs: number
+}
+
 export interface FabricStreamOptions {
   readonly bus: Bus
   readonly host: FabricHost
@@ -38,13 +44,15 @@ export interface FabricStreamOptions {
   readonly sendLimit: number
   /** The limit that this end has told, or is about to tell, in its first message. */
   readonly receiveLimit: number
-  readonly probeMs: number
+  readonly probes: ProbeIntervals
   /** Called once, when the stream needs no more messages. */
   readonly released: () => void
 }
 
 /** A waiting chunk below this size is joined with the next one, because each chunk costs memory beyond its bytes. */
 const smallChunkBytes = 4096
+/** A timer can fire this much too early. A probe is then sent early, which saves a second timer. */
+const timerSlackMs = 2
 
 export class FabricStream {
   handlers: StreamHandlers | undefined
@@ -62,6 +70,8 @@ export class FabricStream {
   /** The offset up to which this end may send. It may fall below `#sent`. */
   #sendLimit: number
   #sentMs: number
+  /** The time from `#sentMs` to the next probe. */
+  #probeMs: number
   #lingerUntilMs = Number.POSITIVE_INFINITY
   /** The received bytes that wait while the stream is paused. */
   #undelivered: Uint8Array[] = []
@@ -81,7 +91,8 @@ export class FabricStream {
     this.#toldLimit = options.receiveLimit
     this.#highestLimit = options.receiveLimit
     this.#sentMs = options.host.monotonicMs()
-    this.#timer = options.host.setTimer(this.#probe, options.probeMs)
+    this.#probeMs = options.probes.minMs
+    this.#timer = options.host.setTimer(this.#probe, this.#probeMs)
   }
 
   get subject(): string {
@@ -100,10 +111,19 @@ export class FabricStream {
   /** Queues bytes, which must not change afterwards. Everything that is written in one turn is sent together. */
   write(bytes: Chunks | Uint8Array): void {
     if (this.#state !== 'open' || bytes.byteLength === 0) return
-    if (bytes instanceof Uint8Array) this.#unsent.push(bytes)
-    else for (const piece of bytes.pieces) this.#unsent.push(piece)
-    this.#unsentBytes += bytes.byteLength
+    if (bytes instanceof Uint8Array) this.#queue(bytes)
+    else for (const piece of bytes.pieces) this.#queue(piece)
     this.#requestTurn()
+  }
+
+  /**
+   * Like `write`, but sends at once as much as the other end allows. It is for a caller that has already collected the
+   * writes of a turn. `drained` follows only if `backlogBytes` is above zero afterwards.
+   */
+  writeNow(pieces: readonly Uint8Array[]): void {
+    if (this.#state !== 'open') return
+    for (const piece of pieces) this.#queue(piece)
+    this.#flush()
   }
 
   /** Stops delivering bytes and granting credit until `resume` is called. */
@@ -142,8 +162,8 @@ export class FabricStream {
     if (this.#isLimitStale) this.#requestTurn()
   }
 
-  /** Handles a message from the other end. */
-  receive({ kind, offset, limit, bytes }: StreamMessage): void {
+  /** Handles a message from the other end. `rest` holds the pieces of its payload that follow `bytes`. */
+  receive({ kind, offset, limit, bytes }: StreamMessage, rest: readonly Uint8Array[]): void {
     if (!this.#isConnected) return
     if (kind === StreamKind.reset) {
       this.#close(new FabricError('ECONNRESET', 'the other end has reset the stream'))
@@ -153,13 +173,16 @@ export class FabricStream {
       this.#reset('NATS has lost, repeated or reordered a message of the stream')
       return
     }
-    if (offset + bytes.byteLength > this.#highestLimit) {
+    let end = offset + bytes.byteLength
+    for (const piece of rest) end += piece.byteLength
+    if (end > this.#highestLimit) {
       this.#reset('the other end has sent more than it was allowed to')
       return
     }
-    this.#received += bytes.byteLength
+    this.#received = end
     this.#sendLimit = this.#clamped(limit)
     if (bytes.byteLength > 0) this.#enqueue(bytes)
+    for (const piece of rest) this.#enqueue(piece)
     if (kind === StreamKind.end) this.#disconnect('ended')
     this.#deliver()
     if ((this.#unsentBytes > 0 && limit > this.#sent) || this.#isLimitStale) this.#requestTurn()
@@ -170,10 +193,15 @@ export class FabricStream {
     return Math.min(limit, this.#sent + this.#options.limits.windowBytes)
   }
 
+  #queue(piece: Uint8Array): void {
+    if (piece.byteLength > 0) this.#unsent.push(piece)
+    this.#unsentBytes += piece.byteLength
+  }
+
   #enqueue(bytes: Uint8Array): void {
     const chunks = this.#undelivered
     const last = chunks.at(-1)
-    if (last === undefined || last.byteLength >= smallChunkBytes) {
+    if (!this.#isPaused || last === undefined || last.byteLength >= smallChunkBytes) {
       chunks.push(bytes)
       return
     }
@@ -229,11 +257,11 @@ export class FabricStream {
     for (;;) {
       const sizeBytes = Math.min(this.#unsentBytes, this.#sendLimit - this.#sent, roomBytes)
       if (sizeBytes <= 0) break
-      const message = this.#message(StreamKind.data, sizeBytes)
-      taken = this.#fill(message, taken)
+      const pieces = [this.#message(StreamKind.data)]
+      taken = this.#take(pieces, sizeBytes, taken)
       this.#sent += sizeBytes
       this.#unsentBytes -= sizeBytes
-      this.#send(message)
+      this.#send({ pieces, byteLength: streamHeaderBytes + sizeBytes })
     }
     if (taken > 0) this.#unsent.splice(0, taken)
     if (this.#state === 'ending' && this.#unsentBytes === 0) {
@@ -242,35 +270,44 @@ export class FabricStream {
     } else if (this.#isLimitStale) this.#send(this.#message(StreamKind.data))
   }
 
-  /** Fills the message from the unsent pieces, beginning with piece `first`. Returns the next piece to use. */
-  #fill(message: Uint8Array, first: number): number {
+  /** Moves `sizeBytes` unsent bytes to `pieces`, beginning with unsent piece `first`. Returns the next piece to use. */
+  #take(pieces: Uint8Array[], sizeBytes: number, first: number): number {
     let index = first
-    for (let position = streamHeaderBytes; position < message.byteLength; ) {
+    for (let roomBytes = sizeBytes; roomBytes > 0; ) {
       const piece = this.#unsent[index]!
-      const roomBytes = message.byteLength - position
       if (piece.byteLength > roomBytes) {
-        message.set(piece.subarray(0, roomBytes), position)
+        pieces.push(piece.subarray(0, roomBytes))
         this.#unsent[index] = piece.subarray(roomBytes)
         break
       }
-      message.set(piece, position)
-      position += piece.byteLength
+      pieces.push(piece)
+      roomBytes -= piece.byteLength
       index += 1
     }
     return index
   }
 
-  /** Starts the next message, which tells the current limit. The caller must send it. */
-  #message(kind: StreamKind, sizeBytes = 0): Uint8Array {
+  /** Returns the header of the next message, which tells the current limit. The caller must send it. */
+  #message(kind: StreamKind): Uint8Array {
     if (this.#consumed > this.#received || this.#received > this.#highestLimit) {
       throw new Error('assertion failed: a stream has consumed <= received <= its highest limit')
     }
     this.#toldLimit = this.#consumed + this.window.bytes
     this.#highestLimit = Math.max(this.#highestLimit, this.#toldLimit)
-    return newStreamMessage(kind, this.#sent, this.#toldLimit, sizeBytes)
+    return newStreamMessage(kind, this.#sent, this.#toldLimit)
   }
 
-  #send(message: Uint8Array): void {
+  /** Sends a message other than a probe. */
+  #send(message: Chunks | Uint8Array): void {
+    this.#publish(message)
+    const { host, probes } = this.#options
+    if (this.#probeMs === probes.minMs) return
+    this.#probeMs = probes.minMs
+    host.clearTimer(this.#timer)
+    this.#timer = host.setTimer(this.#probe, probes.minMs)
+  }
+
+  #publish(message: Chunks | Uint8Array): void {
     const { bus, host, peerSubject, subject } = this.#options
     this.#sentMs = host.monotonicMs()
     bus.publish(peerSubject, subject, message)
@@ -281,14 +318,19 @@ export class FabricStream {
    * credit, and the server answers it with "no responders" if the other process is gone.
    */
   readonly #probe = (): void => {
-    const { host, probeMs } = this.#options
+    const { host, probes } = this.#options
     const nowMs = host.monotonicMs()
     if (nowMs >= this.#lingerUntilMs) {
       this.destroy(new FabricError('ETIMEDOUT', 'the other end did not accept the last bytes'))
       return
     }
-    if (nowMs >= this.#sentMs + probeMs) this.#send(this.#message(StreamKind.data))
-    this.#timer = host.setTimer(this.#probe, Math.max(1, this.#sentMs + probeMs - nowMs))
+    let waitMs = Math.floor(this.#sentMs + this.#probeMs - nowMs)
+    if (waitMs < timerSlackMs) {
+      this.#publish(this.#message(StreamKind.data))
+      this.#probeMs = Math.min(2 * this.#probeMs, probes.maxMs)
+      waitMs = this.#probeMs
+    }
+    this.#timer = host.setTimer(this.#probe, waitMs)
   }
 
   #reset(reason: string): void {

@@ -2,7 +2,7 @@
 // learns that its server is gone only when its process runs, tries the servers in turn, and then subscribes again.
 // simulated-nats.ts creates the connections and routes the messages between them.
 import { eventClass } from '@quorate/actors/testing'
-import { validPattern, validSubject } from '@quorate/protocol'
+import { type Chunks, chunksOf, joinChunks, validPattern, validSubject } from '@quorate/protocol'
 import type { Bus, BusListener, BusMessage, Unsubscribe } from '@quorate/protocol/private'
 import type { HostIncarnation, NetworkScheduler } from './simulated-link.ts'
 
@@ -55,6 +55,8 @@ export interface NatsServers {
 const reconnectMs = 50
 /** The time for which a draining subscription still delivers. It stands for one round trip to the server. */
 const drainMs = 20
+/** A larger payload arrives in two pieces, as if it spanned two reads from a socket. */
+const firstReadBytes = 1000
 
 export class SimulatedBus implements Bus {
   readonly incarnation: HostIncarnation
@@ -97,7 +99,7 @@ export class SimulatedBus implements Bus {
   publish(
     subject: string,
     reply: string | undefined,
-    payload: Uint8Array,
+    payload: Chunks | Uint8Array,
     headers?: Uint8Array,
   ): void {
     const session = this.#session
@@ -109,7 +111,7 @@ export class SimulatedBus implements Bus {
     this.#servers.publish(session, {
       subject,
       reply,
-      payload: new Uint8Array(payload),
+      payload: new Uint8Array(payload instanceof Uint8Array ? payload : joinChunks(payload)),
       headers: headers && new Uint8Array(headers),
       isNoResponders: false,
     })
@@ -180,7 +182,18 @@ export class SimulatedBus implements Bus {
   #deliver(subscription: NatsSubscription, message: NatsPublication): void {
     if (!this.#subscriptions.has(subscription) && !this.#draining.has(subscription)) return
     const { subject, reply, payload, headers, isNoResponders } = message
-    subscription.receive({ subject, reply, payload, isNoResponders, headers: () => headers })
+    const chunks =
+      payload.byteLength > firstReadBytes
+        ? chunksOf(payload.subarray(0, firstReadBytes), payload.subarray(firstReadBytes))
+        : chunksOf(payload)
+    subscription.receive({
+      subject,
+      reply,
+      payload,
+      chunks,
+      isNoResponders,
+      headers: () => headers,
+    })
   }
 
   #connect(): void {
