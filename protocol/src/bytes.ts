@@ -7,7 +7,7 @@ const high = 0x1_0000_0000
 export function writeUint64(view: DataView, position: number, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`not a uint53: ${value}`)
   view.setUint32(position, Math.floor(value / high))
-  view.setUint32(position + 4, value % high)
+  view.setUint32(position + 4, value >>> 0)
 }
 
 /** Reads a big-endian uint64. Throws RangeError if it exceeds 2^53 - 1. */

@@ -3,7 +3,7 @@
 // api-codec.ts, define the layout of each message.
 
 import { Buffer } from 'node:buffer'
-import { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes.ts'
+import { allocate, viewOf, writeInt64, writeUint64 } from './bytes.ts'
 import { type Chunks, joinChunks } from './chunks.ts'
 import { QuorateError } from './error.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
@@ -98,7 +98,7 @@ export class FieldWriter {
   #advance(byteLength: number): number {
     const start = this.#position
     const end = start + byteLength
-    if (end > this.#bytes.byteLength) {
+    if (end > this.#bytes.length) {
       const larger = allocate(Math.max(end, this.#bytes.byteLength * 2))
       larger.set(this.#bytes)
       this.#bytes = larger
@@ -112,11 +112,13 @@ export class FieldWriter {
 export class FieldReader {
   readonly #bytes: Uint8Array
   readonly #view: DataView
+  readonly #end: number
   #position = 0
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
     this.#view = viewOf(bytes)
+    this.#end = bytes.byteLength
   }
 
   static of(chunks: Chunks): FieldReader {
@@ -124,7 +126,7 @@ export class FieldReader {
   }
 
   get remaining(): number {
-    return this.#bytes.byteLength - this.#position
+    return this.#end - this.#position
   }
 
   uint8(): number {
@@ -140,11 +142,15 @@ export class FieldReader {
   }
 
   uint64(): number {
-    return this.#safe(readUint64)
+    const start = this.#advance(8)
+    const upper = this.#view.getUint32(start)
+    const lower = this.#view.getUint32(start + 4)
+    return upper === 0 ? lower : safeInteger(upper, lower)
   }
 
   int64(): number {
-    return this.#safe(readInt64)
+    const start = this.#advance(8)
+    return safeInteger(this.#view.getInt32(start), this.#view.getUint32(start + 4))
   }
 
   string(): string {
@@ -174,15 +180,6 @@ export class FieldReader {
     return items
   }
 
-  #safe(read: (view: DataView, position: number) => number): number {
-    const start = this.#advance(8)
-    try {
-      return read(this.#view, start)
-    } catch (cause) {
-      throw new QuorateError('QUORATE_INVALID_REQUEST', 'integer above 2^53 - 1', { cause })
-    }
-  }
-
   #advance(byteLength: number): number {
     const start = this.#position
     if (byteLength > this.remaining) {
@@ -191,6 +188,13 @@ export class FieldReader {
     this.#position = start + byteLength
     return start
   }
+}
+
+/** Joins the halves of a 64-bit integer, and throws if a Number cannot hold it exactly. */
+function safeInteger(upper: number, lower: number): number {
+  const value = upper * 2 ** 32 + lower
+  if (Number.isSafeInteger(value)) return value
+  throw new QuorateError('QUORATE_INVALID_REQUEST', 'integer above 2^53 - 1')
 }
 
 /** Throws for a value out of range, which DataView would silently wrap around. */

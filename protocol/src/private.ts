@@ -250,6 +250,7 @@ export { withExpiry } from './expiry.ts'
 export { PieceGatherer } from './piece-gatherer.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
+export { encodeSettleRanges } from './settle-codec.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'
 export { topicOptionText } from './topic-options.ts'
 export {

@@ -18,7 +18,7 @@ import {
   writeHead,
   writeVersion,
 } from './session-head.ts'
-import { type RunName, writeRunName } from './take-codec.ts'
+import type { RunName } from './take-codec.ts'
 
 /**
  * What a member did with a record. Every kind except `ack` ends the record's run (see `RunName`), which cancels the
@@ -76,17 +76,35 @@ export function encodeSettleRequest(
   head: SessionHead,
   settlements: readonly Settlement[],
 ): Uint8Array {
-  const fields = new FieldWriter(64 + 16 * head.credits.length + 29 * settlements.length)
+  return encodeSettleRanges(head, settlements)
+}
+
+/** Works like `encodeSettleRequest`, but an item stands for `count` records with consecutive tokens and offsets. */
+export function encodeSettleRanges(
+  head: SessionHead,
+  ranges: readonly (Settlement & { readonly count?: number })[],
+): Uint8Array {
+  const records = ranges.reduce((sum, { count = 1 }) => sum + count, 0)
+  const fields = new FieldWriter(64 + 16 * head.credits.length + 29 * records)
   writeHead(fields, head)
-  for (const settlement of settlements) {
-    writeRunName(fields, settlement)
-    fields.uint64(settlement.offset)
-    fields.uint8(settlement.abandoned ? abandonedKind : kinds.indexOf(settlement.kind))
-    if (!isFailure(settlement.kind)) continue
-    fields.int64(settlement.afterMs ?? -1)
-    fields.string(keptError(settlement.error ?? ''))
-  }
+  for (const range of ranges) writeRange(fields, range, range.count ?? 1)
   return fields.finish()
+}
+
+function writeRange(fields: FieldWriter, first: Settlement, count: number): void {
+  const { member, partition, term, token, offset, kind } = first
+  const number = first.abandoned ? abandonedKind : kinds.indexOf(kind)
+  for (let at = 0; at < count; at += 1) {
+    fields.uint32(member)
+    fields.uint32(partition)
+    fields.uint32(term)
+    fields.uint64(token + at)
+    fields.uint64(offset + at)
+    fields.uint8(number)
+    if (!isFailure(kind)) continue
+    fields.int64(first.afterMs ?? -1)
+    fields.string(keptError(first.error ?? ''))
+  }
 }
 
 function isFailure(kind: SettlementKind): boolean {
@@ -145,7 +163,7 @@ export function encodeSettleReply(reply: SettleReply): Chunks {
   const fields = new FieldWriter(9 + reply.results.length)
   writeVersion(fields)
   fields.uint64(reply.answers)
-  for (const result of reply.results) fields.uint8(results.indexOf(result))
+  for (const result of reply.results) fields.uint8(result === 'done' ? 0 : results.indexOf(result))
   return chunksOf(fields.finish())
 }
 

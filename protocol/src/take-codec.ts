@@ -14,7 +14,7 @@
 import { ChunkCursor } from './chunk-cursor.ts'
 import { type Chunks, chunksOf, joinChunks } from './chunks.ts'
 import { FieldReader, FieldWriter } from './fields.ts'
-import { type DecodedRecord, readRecord } from './record-codec.ts'
+import { type DecodedRecord, type RecordHeader, readRecord } from './record-codec.ts'
 import { RecordPieces } from './record-pieces.ts'
 import type { WalkedBatch } from './record-walk.ts'
 import {
@@ -25,6 +25,7 @@ import {
   writeHead,
   writeVersion,
 } from './session-head.ts'
+import type { VarintReader } from './varint.ts'
 
 export interface TakeRequest extends SessionHead {
   /** The client has received every reply to `take` up to this reply number. */
@@ -179,7 +180,7 @@ export class TakeReplyWriter {
   }
 }
 
-export function writeRunName(fields: FieldWriter, run: RunName): void {
+function writeRunName(fields: FieldWriter, run: RunName): void {
   fields.uint32(run.member)
   fields.uint32(run.partition)
   fields.uint32(run.term)
@@ -214,36 +215,83 @@ function nextFields(cursor: ChunkCursor, byteLength: number): FieldReader {
   return FieldReader.of(cursor.take(Math.min(byteLength, cursor.remaining)))
 }
 
+interface BatchOfReply {
+  readonly partition: number
+  readonly term: number
+  readonly baseOffset: number
+  readonly baseTimestampMs: number
+}
+
 function readRecords(fields: FieldReader, pieces: RecordPieces): TakenRecord[] {
   const records: TakenRecord[] = []
-  let [partition, term, baseOffset, baseTimestampMs] = [0, 0, 0, 0]
+  let batch: BatchOfReply | undefined
   while (fields.remaining > 0) {
     const flags = fields.uint8()
     if (flags >= 2 * flagIdentity) throw invalid(`flags ${flags}`)
     if ((flags & flagBatch) !== 0) {
-      partition = fields.uint32()
-      term = fields.uint32()
-      baseOffset = fields.uint64()
-      baseTimestampMs = fields.int64()
-    } else if (records.length === 0) throw invalid('a record without its batch')
-    const stored = pieces.next()
-    const from = stored.position
-    records.push({
-      partition,
-      term,
-      member: fields.uint32(),
-      token: fields.uint64(),
-      attempt: fields.uint32(),
-      keyHash: (flags & flagOrdered) === 0 ? undefined : fields.uint32() | 0,
-      resets: (flags & flagResets) === 0 ? undefined : fields.uint32(),
-      identity: (flags & flagIdentity) === 0 ? undefined : fields.string(),
-      last: (flags & flagLast) !== 0,
-      isolated: (flags & flagIsolated) !== 0,
-      dedicated: (flags & flagDedicated) !== 0,
-      record: readRecord(stored, baseOffset, baseTimestampMs),
-      byteLength: stored.position - from,
-    })
+      batch = {
+        partition: fields.uint32(),
+        term: fields.uint32(),
+        baseOffset: fields.uint64(),
+        baseTimestampMs: fields.int64(),
+      }
+    } else if (batch === undefined) throw invalid('a record without its batch')
+    records.push(new ArrivedDelivery(flags, fields, batch, pieces.next()))
   }
   if (!pieces.isAtEnd) throw invalid('bytes after the last record')
   return records
+}
+
+/**
+ * One delivery of a reply. It is a class, because V8 allocates an object literal in the old generation from the moment
+ * that most of its instances survive a collection, as prefetched records can. There they would keep their buffers alive.
+ */
+class ArrivedDelivery implements TakenRecord {
+  readonly partition: number
+  readonly term: number
+  readonly member: number
+  readonly token: number
+  readonly attempt: number
+  readonly keyHash: number | undefined
+  readonly resets: number | undefined
+  readonly identity: string | undefined
+  readonly last: boolean
+  readonly isolated: boolean
+  readonly dedicated: boolean
+  readonly record: DecodedRecord
+  readonly byteLength: number
+
+  constructor(flags: number, fields: FieldReader, batch: BatchOfReply, stored: VarintReader) {
+    const from = stored.position
+    this.partition = batch.partition
+    this.term = batch.term
+    this.member = fields.uint32()
+    this.token = fields.uint64()
+    this.attempt = fields.uint32()
+    this.keyHash = (flags & flagOrdered) === 0 ? undefined : fields.uint32() | 0
+    this.resets = (flags & flagResets) === 0 ? undefined : fields.uint32()
+    this.identity = (flags & flagIdentity) === 0 ? undefined : fields.string()
+    this.last = (flags & flagLast) !== 0
+    this.isolated = (flags & flagIsolated) !== 0
+    this.dedicated = (flags & flagDedicated) !== 0
+    this.record = new ArrivedRecord(readRecord(stored, batch.baseOffset, batch.baseTimestampMs))
+    this.byteLength = stored.position - from
+  }
+}
+
+/** The record of an `ArrivedDelivery`, which is a class for the same reason. */
+class ArrivedRecord implements DecodedRecord {
+  readonly offset: number
+  readonly timestampMs: number
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+  readonly headers: readonly RecordHeader[]
+
+  constructor(record: DecodedRecord) {
+    this.offset = record.offset
+    this.timestampMs = record.timestampMs
+    this.key = record.key
+    this.value = record.value
+    this.headers = record.headers
+  }
 }
