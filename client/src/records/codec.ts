@@ -1,6 +1,7 @@
 // The codecs that convert values to bytes and back. The broker never interprets a value: it stores the
 // bytes that the codec produced, and every reader of the topic gets those bytes.
 import { viewOfBytes } from './bytes.ts'
+import { copyOfValue } from './value-copy.ts'
 
 /** Converts a topic's values to bytes and back. Implement it for formats such as Protobuf or Avro. */
 export interface Codec<Value> {
@@ -56,7 +57,7 @@ const bytes: Codec<unknown> = {
   },
   // Copy the value. Otherwise a program that keeps the value would keep its whole batch in memory, and
   // transferring the value to another thread would detach the batch's buffer.
-  decode: (stored) => new Uint8Array(stored),
+  decode: copyOfValue,
 }
 
 export const codecs: Readonly<Record<CodecName, Codec<unknown>>> = { json, text, bytes }
