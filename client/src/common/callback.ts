@@ -1,6 +1,6 @@
 // The rules for functions that a program gives to the library to be called later: which kinds of
 // function can work, and in which asynchronous context they run.
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { AsyncResource } from 'node:async_hooks'
 import { invalid } from './arguments.ts'
 
 /** Runs a function in a captured asynchronous context, and returns its result. */
@@ -11,9 +11,13 @@ export type InContext = <Result>(run: () => Result) => Result
  * one callback makes with `AsyncLocalStorage.enterWith` does not affect later callbacks.
  */
 export function captureContext(): InContext {
-  const captured = AsyncLocalStorage.snapshot()
-  // Before Node 24, `enterWith` changes the current `AsyncResource`, so each callback gets a new one.
-  return (run) => captured(() => new AsyncResource('quorate.callback').runInAsyncScope(run))
+  const captured = new AsyncResource('quorate.context')
+  return (run) => captured.runInAsyncScope(inNewResource, undefined, run) as ReturnType<typeof run>
+}
+
+/** Before Node 24, `enterWith` changes the current `AsyncResource`, so each callback gets a new one. */
+function inNewResource(run: () => unknown): unknown {
+  return new AsyncResource('quorate.callback').runInAsyncScope(run)
 }
 
 /** Throws for a generator function. Calling one runs none of its body, which would look like success. */

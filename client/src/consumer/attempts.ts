@@ -66,8 +66,8 @@ export class AttemptSteps<Value> {
     const collector = GivenMessage.collectorOf(lease)
     const verdict = collector === undefined ? acknowledged : acknowledgedWithRecords
     if (!this.#core.settle(lease, verdict, done)) return false
-    // The lease lives until the node has answered. If it kept the message, the decoded value could reach V8's
-    // old generation, which only a full garbage collection frees.
+    // A prefetched lease may be in V8's old generation. If it kept the message, the decoded value would get there
+    // too, and only a full garbage collection would free it.
     if (collector === undefined) lease.message = undefined
     else void this.#supply(lease, collector)
     return true

@@ -4,7 +4,7 @@
 
 import { isGiven } from '../common/arguments.ts'
 import type { ConsumerSettings } from '../core/group/consumer-settings.ts'
-import type { Work } from '../core/group/lease.ts'
+import type { Lease, Work } from '../core/group/lease.ts'
 import { isLater, type Topic } from '../records/topic.ts'
 import { AttemptSteps } from './attempts.ts'
 import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
@@ -40,6 +40,8 @@ export interface Consumer extends AsyncDisposable {
 }
 
 export type Handler<Value> = (given: Message<Value> | readonly Message<Value>[]) => unknown
+
+const isStarted = ({ state }: Lease): boolean => state === 'started'
 
 export class HandlerRunner<Value> {
   readonly #lifecycle: ConsumerLifecycle
@@ -102,19 +104,22 @@ export class HandlerRunner<Value> {
     }
   }
 
-  #pump(): void {
+  #pump(finishedMs?: number): void {
     const { core } = this.#lifecycle
-    for (let work = core.start(); work !== undefined; work = core.start()) this.#run(work)
+    let work = core.start(finishedMs)
+    while (work !== undefined) work = core.start(this.#run(work))
   }
 
-  #run(work: Work): void {
+  /** Calls the handler. If it succeeds synchronously, returns the result of `ConsumerCore.finish`. */
+  #run(work: Work): number | undefined {
     try {
       const result = this.#enter(() => this.#begin(work), work)
-      if (isLater(result)) void this.#await(work, result)
-      else this.#returned(work)
+      if (!isLater(result)) return this.#returned(work)
+      void this.#await(work, result)
     } catch (error) {
       this.#threw(work, error)
     }
+    return undefined
   }
 
   #begin(work: Work): unknown {
@@ -124,22 +129,26 @@ export class HandlerRunner<Value> {
   }
 
   async #await(work: Work, result: PromiseLike<unknown>): Promise<void> {
+    let finishedMs: number | undefined
     try {
       await result
-      this.#returned(work)
+      finishedMs = this.#returned(work)
     } catch (error) {
       this.#threw(work, error)
     }
-    this.#pump()
+    this.#pump(finishedMs)
   }
 
   #decode({ leases }: Work): Promise<void>[] | undefined {
+    const { clock } = this.#attempts
+    if (!this.#isBatch) {
+      const check = this.#attempts.decode(leases[0]!, new GivenMessage<Value>(leases[0]!, clock))
+      return check && [check]
+    }
     // Create all messages before decoding any, because a decoding failure can abort the later messages of the
     // batch.
-    const messages = leases.map((lease) =>
-      this.#isBatch
-        ? new GivenManualMessage<Value>(lease, this.#attempts.clock, this.#settle)
-        : new GivenMessage<Value>(lease, this.#attempts.clock),
+    const messages = leases.map(
+      (lease) => new GivenManualMessage<Value>(lease, clock, this.#settle),
     )
     let checks: Promise<void>[] | undefined
     for (let position = 0; position < leases.length; position += 1) {
@@ -154,18 +163,15 @@ export class HandlerRunner<Value> {
   /** Do not rename this method: `errorText` looks for its name to remove the library's frames from stack traces. */
   #callHandler({ leases }: Work): unknown {
     const handler = this.#handler
-    const messages: Message<Value>[] = []
-    for (const { state, message } of leases) {
-      if (state === 'started') messages.push(message as Message<Value>)
-    }
-    if (messages.length === 0) return undefined
+    if (!leases.some(isStarted)) return undefined
     if (this.#marking !== undefined) return new MarkedAttempt(this.#marking, leases[0]!).run()
-    return handler(this.#isBatch ? messages : messages[0]!)
+    if (!this.#isBatch) return handler(leases[0]!.message as Message<Value>)
+    return handler(leases.filter(isStarted).map(({ message }) => message as Message<Value>))
   }
 
-  #returned(work: Work): void {
+  #returned(work: Work): number | undefined {
     for (const lease of work.leases) this.#attempts.ack(lease)
-    this.#lifecycle.core.finish(work)
+    return this.#lifecycle.core.finish(work)
   }
 
   #threw(work: Work, thrown: unknown): void {

@@ -71,6 +71,27 @@ export interface ManualMessage<Value> extends Message<Value> {
 /** Abort listeners run in this context, so that they never see the context of another message's handler. */
 const outsideHandlers = captureContext()
 
+const lastDigits = Array.from({ length: 1000 }, (_, number) => String(number).padStart(3, '0'))
+let idStart = { topic: '', partition: 0, thousands: 0, text: '' }
+
+/**
+ * Returns the same text as `messageIdOf`. Neighbouring records share all but its last three digits, which saves
+ * converting each offset to a string.
+ */
+export function idOf(topic: string, partition: number, offset: number): string {
+  const thousands = Math.floor(offset / 1000)
+  if (thousands <= 0) return messageIdOf({ topic, partition, record: { offset } })
+  if (
+    idStart.thousands !== thousands ||
+    idStart.partition !== partition ||
+    idStart.topic !== topic
+  ) {
+    const text = messageIdOf({ topic, partition, record: { offset: thousands } })
+    idStart = { topic, partition, thousands, text }
+  }
+  return idStart.text + lastDigits[offset - 1000 * thousands]!
+}
+
 export class GivenMessage<Value> implements Message<Value> {
   readonly id: string
   value: Value
@@ -92,7 +113,7 @@ export class GivenMessage<Value> implements Message<Value> {
   constructor(lease: Lease, clock: Clock) {
     const { original } = lease
     const record = streamRecord(original.record, original.topic, original.partition, undefined)
-    this.id = messageIdOf(original)
+    this.id = idOf(original.topic, original.partition, record.offset)
     this.value = undefined as Value
     this.key = record.key
     this.keyBytes = record.keyBytes

@@ -67,6 +67,12 @@ function headerTexts(headers: readonly RecordHeader[]): Readonly<Record<string, 
 const smallBytes = 64
 
 function textOf(bytes: Uint8Array): string {
-  const isPlain = bytes.length <= smallBytes && bytes.every((byte) => byte < 0x80)
-  return isPlain ? Reflect.apply(String.fromCharCode, undefined, bytes) : decoder.decode(bytes)
+  if (bytes.length > smallBytes) return decoder.decode(bytes)
+  // An ordinary array is much faster as a list of arguments than a typed one.
+  const codes = new Array<number>(bytes.length)
+  for (let at = 0; at < codes.length; at += 1) {
+    if (bytes[at]! >= 0x80) return decoder.decode(bytes)
+    codes[at] = bytes[at]!
+  }
+  return String.fromCharCode.apply(undefined, codes)
 }

@@ -81,26 +81,33 @@ export class ConsumerCore {
       : undefined
   }
 
-  get running(): ReadonlySet<Work> {
+  get running(): Iterable<Work> & { readonly size: number } {
     return this.#watch.running
   }
 
   /**
    * Returns the work for the next handler call. If there is none, call it again after the listener's `ready`
-   * event or after `finish`.
+   * event or after `finish`. To save a clock read, pass the result of `finish` if no user code has run since.
    */
-  start(): Work | undefined {
+  start(finishedMs?: number): Work | undefined {
     this.#isAsking = true
     this.#wake()
     if (this.#buffer.waiting === 0 || this.running.size >= this.#settings.concurrency)
       return undefined
-    const nowMs = this.#parts.nowMs()
+    const nowMs = finishedMs ?? this.#parts.nowMs()
     this.#sliceMs ??= nowMs
     this.#hasYielded ||= nowMs - this.#sliceMs >= groupLimits.sliceMs
     if (this.#hasYielded) return undefined
     const leases = this.#isAlone() ? this.#buffer.nextIsolated() : this.#buffer.next(nowMs)
     if (leases === undefined) return undefined
-    const work: Work = { leases, startedMs: nowMs, abortedMs: undefined, isOver: false }
+    const work: Work = {
+      leases,
+      startedMs: nowMs,
+      abortedMs: undefined,
+      isOver: false,
+      older: undefined,
+      newer: undefined,
+    }
     for (const lease of leases) lease.work = work
     this.#watch.add(work)
     this.#isAsking = false
@@ -126,12 +133,15 @@ export class ConsumerCore {
     return true
   }
 
-  /** Called when a handler has ended. Gives back the records that it has not settled. */
-  finish(work: Work): void {
-    if (work.isOver) return
+  /**
+   * Called when a handler has ended. Gives back the records that it has not settled. Returns the current time for
+   * `start`, unless the call was aborted, is still committing or had already finished.
+   */
+  finish(work: Work): number | undefined {
+    if (work.isOver) return undefined
     const nowMs = this.#parts.nowMs()
     this.#giveBackStarted(work)
-    if (this.commits.keeps(work)) return
+    if (this.commits.keeps(work)) return undefined
     work.isOver = true
     this.#watch.delete(work, nowMs)
     this.#report.finished(work, nowMs)
@@ -139,6 +149,7 @@ export class ConsumerCore {
     this.#tempo.finished(work.leases.length, work.startedMs, nowMs)
     if (work.abortedMs !== undefined) this.#parts.keyFreed()
     this.#wake()
+    return work.abortedMs === undefined ? nowMs : undefined
   }
 
   /**

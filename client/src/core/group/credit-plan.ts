@@ -53,6 +53,8 @@ export class CreditPlan {
    * is set, the consumer's other members for the same topic get no credit.
    */
   #dedicated: TopicMember | undefined
+  /** The member that received the last record. It is cleared whenever `#sources` may change in another way. */
+  #latest: TopicMember | undefined
   #standing = 0
   #baseBytes = 0
 
@@ -75,6 +77,7 @@ export class CreditPlan {
   }
 
   remove(member: TopicMember): void {
+    this.#latest = undefined
     this.#budget.members -= 1
     this.#budget.release(member)
     if (member === this.#dedicated) this.#dedicate(undefined)
@@ -85,6 +88,8 @@ export class CreditPlan {
   delivered(member: TopicMember, isDedicated = false): void {
     if (isDedicated && this.#dedicated === undefined) this.#dedicate(member)
     else if (!isDedicated && this.#dedicated === member) this.#dedicate(undefined)
+    if (member === this.#latest) return
+    this.#latest = member
     if (this.#standsBack(member)) this.#watched.add(member)
     else this.#sources.set(member, undefined)
     this.#misses = 0
@@ -92,6 +97,7 @@ export class CreditPlan {
 
   #dedicate(to: TopicMember | undefined): void {
     this.#dedicated = to
+    this.#latest = undefined
     for (const member of this.#members) {
       this.#watched.add(member)
       if (this.#standsBack(member)) this.#sources.delete(member)
@@ -104,6 +110,7 @@ export class CreditPlan {
 
   /** Updates the credit of the members. Returns the time at which to plan again if nothing else happens. */
   plan(demand: CreditDemand, nowMs: number): number {
+    this.#latest = undefined
     if (this.#dedicated?.inFlight === 0 && this.#dedicated.unanswered === 0)
       this.#dedicate(undefined)
     const takesTurns = demand.ahead < this.#sources.size

@@ -1,6 +1,6 @@
 // Defines the linked structure that says which records a consumer holds. A `TopicMember` has a `LeaseRun` for each
 // leased key, a run has a `Lease` for each record, and a `Work` is one handler call. prefetch-buffer.ts manages their
-// state. Once a record is acknowledged, failed or given back, its `Lease` is also the settlement sent to the node.
+// state. Once a record is acknowledged, failed or given back, its `Lease` also describes the settlement for the node.
 import {
   type Credit,
   type JoinedTopic,
@@ -16,6 +16,7 @@ import {
   type TakenRecord,
 } from '@quorate/protocol'
 import type { ProcessSpan, Tracing } from '../../tracing/tracing.ts'
+import { type Linked, LinkedList } from '../base/linked-list.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import type { EndedRuns } from './ended-runs.ts'
 
@@ -30,7 +31,8 @@ export type Verdict = Pick<Settlement, 'kind' | 'afterMs' | 'error'> & {
 export type Settled = (committed: boolean, failure?: { readonly thrown: unknown }) => void
 
 /** A run: the records of one key that are leased to a member, as a linked list in delivery order. */
-export interface LeaseRun {
+export class LeaseRun implements Linked<LeaseRun> {
+  readonly siblings: PartitionRuns
   readonly member: TopicMember
   /** The oldest record whose settlement has not been passed to the session yet. */
   first: Lease | undefined
@@ -38,11 +40,25 @@ export interface LeaseRun {
   unstarted: Lease | undefined
   last: Lease | undefined
   /** Whether the lease on this key has ended. If so, any further records that arrive for this run are ignored. */
-  isEnded: boolean
+  isEnded = false
+  older: LeaseRun | undefined
+  newer: LeaseRun | undefined
+
+  constructor(member: TopicMember, siblings: PartitionRuns) {
+    this.member = member
+    this.siblings = siblings
+  }
+}
+
+/** The runs of one member in one partition. */
+export interface PartitionRuns {
+  readonly all: LinkedList<LeaseRun>
+  /** The runs of ordered records. An unordered record is always alone in its run, so nothing looks that run up. */
+  readonly byToken: Map<number, LeaseRun>
 }
 
 /** One call of a handler. */
-export interface Work {
+export interface Work extends Linked<Work> {
   readonly leases: readonly Lease[]
   /** The time from which the handler's timeout counts. */
   startedMs: number
@@ -89,8 +105,6 @@ export class Lease implements Settlement {
   abandoned: boolean | undefined
   afterMs: number | undefined
   error: string | undefined
-  /** The sequence number of this settlement in its session, which keeps resent settlements in order. */
-  serial = 0
   done: Settled | undefined
 
   constructor(run: LeaseRun, taken: TakenRecord, nowMs: number) {
@@ -191,10 +205,10 @@ export class TopicMember<Session extends MemberSession = MemberSession> {
   readonly number: number
   readonly #terms: TermFence
   /**
-   * The member's runs (the leased records of one key), by partition and lease token. Invariant: no run is
+   * The member's runs (the leased records of one key), by partition. Invariant: no run is
    * empty, and each was leased in its partition's highest known term.
    */
-  readonly #runs = new Map<number, Map<number, LeaseRun>>()
+  readonly #runs = new Map<number, PartitionRuns>()
   /** For each partition, the term and token of the newest lease that the node has revoked along with all older ones. */
   readonly #endedThrough = new Map<number, RunName>()
   /** For each partition, the offset up to which records are handled one by one because their batch failed. */
@@ -253,38 +267,39 @@ export class TopicMember<Session extends MemberSession = MemberSession> {
   accepts(taken: TakenRecord): boolean {
     if (!this.#terms.admit(taken.partition, taken.term)) return false
     if (this.session.endedRuns.has(taken)) return false
+    if (this.#endedThrough.size === 0) return true
     const through = this.#endedThrough.get(taken.partition)
     return through === undefined || isAfter(taken, through)
   }
 
-  runsOf(partition: number): Map<number, LeaseRun> {
+  runsOf(partition: number): PartitionRuns {
     let runs = this.#runs.get(partition)
     if (runs === undefined) {
-      runs = new Map()
+      runs = { all: new LinkedList(), byToken: new Map() }
       this.#runs.set(partition, runs)
     }
     return runs
   }
 
   runs(): LeaseRun[] {
-    return [...this.#runs.values()].flatMap((runs) => [...runs.values()])
+    return [...this.#runs.values()].flatMap((runs) => [...runs.all])
   }
 
   loseRun({ partition, term, token }: RunName): void {
-    const run = this.#runs.get(partition)?.get(token)
+    const run = this.#runs.get(partition)?.byToken.get(token)
     if (run?.first?.term === term)
       this.owner.lose(run, "the partition's leader no longer knows this lease")
   }
 
   loseBefore(partition: number, term: number): void {
-    for (const run of this.#runs.get(partition)?.values() ?? []) {
+    for (const run of this.#runs.get(partition)?.all ?? []) {
       if (run.first!.term < term) this.owner.lose(run, 'its partition has a new leader')
     }
   }
 
   loseThrough(through: RunName): void {
     this.#endedThrough.set(through.partition, through)
-    for (const run of this.#runs.get(through.partition)?.values() ?? []) {
+    for (const run of this.#runs.get(through.partition)?.all ?? []) {
       if (isAfter(run.first!, through)) continue
       this.owner.lose(
         run,

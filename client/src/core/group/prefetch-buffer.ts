@@ -5,7 +5,7 @@ import { QuorateError, type TakenRecord } from '@quorate/protocol'
 import { Queue } from '../base/queue.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
-import { Lease, type LeaseRun, type TopicMember, type Verdict, type Work } from './lease.ts'
+import { Lease, LeaseRun, type TopicMember, type Verdict, type Work } from './lease.ts'
 
 type Abort = (lease: Lease, reason: Error) => void
 
@@ -57,17 +57,13 @@ export class PrefetchBuffer {
 
   add(member: TopicMember, taken: TakenRecord, isWanted: boolean, nowMs: number): void {
     const runs = member.runsOf(taken.partition)
-    const known = runs.get(taken.token)
+    const isOrdered = taken.keyHash !== undefined
+    const known = isOrdered ? runs.byToken.get(taken.token) : undefined
     if (known?.isEnded) return
-    const run = known ?? {
-      member,
-      first: undefined,
-      unstarted: undefined,
-      last: undefined,
-      isEnded: false,
-    }
+    const run = known ?? new LeaseRun(member, runs)
     const lease = new Lease(run, taken, nowMs)
-    if (run.last === undefined) runs.set(taken.token, run)
+    if (isOrdered && known === undefined) runs.byToken.set(taken.token, run)
+    if (run.last === undefined) runs.all.add(run)
     else run.last.next = lease
     run.last = lease
     run.first ??= lease
@@ -271,10 +267,11 @@ export class PrefetchBuffer {
     this.waiting -= 1
   }
 
-  #forget({ run, partition, token }: Lease): void {
+  #forget({ run, taken, token }: Lease): void {
     run.first = undefined
     run.last = undefined
-    run.member.runsOf(partition).delete(token)
+    run.siblings.all.delete(run)
+    if (taken.keyHash !== undefined) run.siblings.byToken.delete(token)
     if (this.#parked.size > 0) this.#parked.delete(run)
   }
 }

@@ -57,7 +57,7 @@ export class SelfReport {
   }
 
   /** Returns the report for the nodes, or undefined if there is nothing to report. */
-  report(works: ReadonlySet<Work>, isAsking: boolean, nowMs: number): MemberReport | undefined {
+  report(works: Iterable<Work>, isAsking: boolean, nowMs: number): MemberReport | undefined {
     const handler = this.#times.times()
     const load = this.#load(works, isAsking, nowMs)
     const errors = [...this.#errors.values()].reverse()
@@ -76,7 +76,7 @@ export class SelfReport {
     }
   }
 
-  #load(works: ReadonlySet<Work>, isAsking: boolean, nowMs: number): Load {
+  #load(works: Iterable<Work>, isAsking: boolean, nowMs: number): Load {
     const { isLoop, marks } = this.#settings
     const { busy, waiting } = this.#occupancy.averages(works, nowMs)
     return {
@@ -147,7 +147,8 @@ function kindOf(error: string): string {
 type Load = NonNullable<MemberReport['load']>
 
 class Period {
-  readonly buckets = new Map<number, number>()
+  /** The number of calls in each bucket. */
+  readonly buckets: number[] = [0]
   calls = 0
   records = 0
   /** The minimum duration of a successful handler call, divided by its number of records. */
@@ -185,8 +186,9 @@ class CallTimes {
       this.#sinceMs = nowMs
     }
     const period = this.#now
-    const bucket = Math.round(Math.log1p(durationMs) / Math.log(growth))
-    period.buckets.set(bucket, (period.buckets.get(bucket) ?? 0) + 1)
+    const bucket = durationMs > 0 ? Math.round(Math.log1p(durationMs) / Math.log(growth)) : 0
+    while (period.buckets.length <= bucket) period.buckets.push(0)
+    period.buckets[bucket]! += 1
     period.calls += 1
     period.records += records
     if (!succeeded) return
@@ -220,7 +222,9 @@ class CallTimes {
     const [before, now] = [this.#before, this.#now]
     const calls = before.calls + now.calls
     if (calls === 0) return undefined
-    const buckets = [...before.buckets, ...now.buckets].sort(([one], [other]) => one - other)
+    const buckets = [...before.buckets.entries(), ...now.buckets.entries()].sort(
+      ([one], [other]) => one - other,
+    )
     const percentile = (share: number): number => {
       let below = 0
       for (const [bucket, count] of buckets) {

@@ -7,7 +7,6 @@ import {
   type Chunks,
   decodeSettleReply,
   decodeTakeReply,
-  encodeSettleRequest,
   encodeTakeRequest,
   isErrorCode,
   joinChunks,
@@ -18,7 +17,7 @@ import {
   type SettleReply,
   type TakeReply,
 } from '@quorate/protocol'
-import { matches, s } from '@quorate/protocol/private'
+import { encodeSettleRanges, matches, s } from '@quorate/protocol/private'
 import { payloadChunks } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
@@ -301,11 +300,13 @@ export class NodeSession implements MemberSession {
     this.#backoff.reset()
     for (const through of ended) this.#members.get(through.member)?.loseThrough(through)
     const owners = new Set<MemberOwner>()
+    let last: TopicMember | undefined
     for (const taken of records) {
-      const member = this.#members.get(taken.member)
+      const member = last?.number === taken.member ? last : this.#members.get(taken.member)
       if (member === undefined || !member.accepts(taken)) continue
       member.owner.receive(member, taken, nowMs)
-      owners.add(member.owner)
+      if (member !== last) owners.add(member.owner)
+      last = member
     }
     this.endedRuns.received(answer)
     this.wake()
@@ -325,24 +326,25 @@ export class NodeSession implements MemberSession {
 
   #sendSettlements(nowMs: number): void {
     if (this.#tellMs === 0) this.#sendSession(nowMs)
-    const leases = this.#settlements.take(nowMs)
+    const ranges = this.#settlements.take(nowMs)
+    const records = ranges.reduce((sum, { count }) => sum + count, 0)
     const credited = [...this.#credits]
     for (const member of credited) member.unansweredCredits += 1
     const read = (bytes: Chunks): SettleReply => {
       const reply = decodeSettleReply(joinChunks(bytes))
-      if (reply.results.length === leases.length) return reply
-      throw new Error(`${reply.results.length} results for ${leases.length} settlements`)
+      if (reply.results.length === records) return reply
+      throw new Error(`${reply.results.length} results for ${records} settlements`)
     }
-    this.#line.request('settle', encodeSettleRequest(this.#head(), leases), read, (reply) => {
+    this.#line.request('settle', encodeSettleRanges(this.#head(), ranges), read, (reply) => {
       for (const member of credited) {
         member.unansweredCredits -= 1
         if (member.told.records <= member.inFlight) member.owner.wake()
       }
       this.wake()
       if (reply instanceof QuorateError) {
-        this.#settlements.repeat(leases)
+        this.#settlements.repeat(ranges)
         this.#refused(reply)
-      } else this.#settlements.answered(leases, reply)
+      } else this.#settlements.answered(ranges, reply)
     })
   }
 

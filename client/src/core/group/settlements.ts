@@ -1,9 +1,9 @@
 // Tracks the settlements (acks, failures and give-backs) of one session until the node has answered them.
 // They are sent in the order in which they were made, even when they are resent, and are batched while
 // earlier requests are in flight.
-import type { SettleReply } from '@quorate/protocol'
+import type { Settlement, SettlementResult, SettleReply } from '@quorate/protocol'
 import type { EndedRuns } from './ended-runs.ts'
-import type { Lease } from './lease.ts'
+import type { Lease, Settled, TopicMember } from './lease.ts'
 
 /**
  * Once this many `settle` requests are in flight, the next one waits until it has `worthRecords` settlements
@@ -13,6 +13,7 @@ const requestsAtOnce = 2
 const worthRecords = 64
 const gatherMs = 5
 const requestsMax = 32
+const rangeRecordsMax = 256
 /**
  * The maximum size of the settlements in one request. It leaves room in the payload for all members' credit
  * updates.
@@ -20,10 +21,24 @@ const requestsMax = 32
 const requestBytes = 512 * 1024
 const [plainBytes, failureBytes] = [29, 551]
 
+/**
+ * The settlements of `count` records with consecutive tokens and offsets. It does not refer to their leases, so that the
+ * records can be garbage collected while the node commits.
+ */
+export interface SettlementRange extends Settlement {
+  readonly of: TopicMember
+  /** The sequence number of the first settlement in its session, which keeps resent settlements in order. */
+  readonly serial: number
+  readonly done: Settled | undefined
+  /** Invariant: it is 1, unless these are acks without `done`. */
+  count: number
+}
+
 export class Settlements {
   readonly #endedRuns: EndedRuns
-  readonly #out = new Set<readonly Lease[]>()
-  #unsent: Lease[] = []
+  readonly #out = new Set<readonly SettlementRange[]>()
+  readonly #unsent: SettlementRange[] = []
+  #unsentRecords = 0
   #serial = 0
   #sentMs = 0
   /**
@@ -37,34 +52,55 @@ export class Settlements {
   }
 
   get unsent(): number {
-    return this.#unsent.length
+    return this.#unsentRecords
   }
 
   /** When the next request may be sent. Infinity means that it must wait for a reply. */
   get dueMs(): number {
     const out = this.#out.size
     if (out >= (this.#isRepeating ? 1 : requestsMax)) return Number.POSITIVE_INFINITY
-    const isWorth = out < requestsAtOnce || this.#unsent.length >= worthRecords
+    const isWorth = out < requestsAtOnce || this.#unsentRecords >= worthRecords
     return isWorth && !this.#isRepeating ? Number.NEGATIVE_INFINITY : this.#sentMs + gatherMs
   }
 
   add(lease: Lease): void {
     this.#serial += 1
-    lease.serial = this.#serial
-    lease.run.member.unanswered += 1
-    this.#unsent.push(lease)
+    this.#unsentRecords += 1
+    const { member, partition, term, token, offset, kind, abandoned, afterMs, error, done } = lease
+    const of = lease.run.member
+    const serial = this.#serial
+    of.unanswered += 1
+    const last = this.#unsent.at(-1)
+    if (last !== undefined && !this.#isRepeating && continues(last, lease)) last.count += 1
+    else
+      this.#unsent.push({
+        member,
+        partition,
+        term,
+        token,
+        offset,
+        kind,
+        abandoned,
+        afterMs,
+        error,
+        done,
+        of,
+        serial,
+        count: 1,
+      })
     if (lease.kind !== 'ack') this.#endedRuns.add(lease)
   }
 
   /** Removes and returns the settlements for the next request. */
-  take(nowMs: number): Lease[] {
+  take(nowMs: number): SettlementRange[] {
     const unsent = this.#unsent
     if (this.#isRepeating) unsent.sort((one, other) => one.serial - other.serial)
     this.#isRepeating = false
     let count = 0
     for (let bytes = 0; count < unsent.length && bytes < requestBytes; count += 1) {
-      const { kind } = unsent[count]!
-      bytes += kind === 'ack' || kind === 'give-back' ? plainBytes : failureBytes
+      const { kind, count: records } = unsent[count]!
+      bytes += kind === 'ack' || kind === 'give-back' ? records * plainBytes : failureBytes
+      this.#unsentRecords -= records
     }
     const request = unsent.splice(0, count)
     this.#out.add(request)
@@ -73,27 +109,37 @@ export class Settlements {
   }
 
   /** Applies the node's results, and empties `request`. */
-  answered(request: Lease[], { answers, results }: SettleReply): void {
+  answered(request: SettlementRange[], { answers, results }: SettleReply): void {
     this.#out.delete(request)
-    for (let position = 0; position < request.length; position += 1) {
-      const lease = request[position]!
-      const result = results[position]
-      if (result === 'retry') {
-        this.#again(lease)
-        continue
+    let position = 0
+    for (const range of request) {
+      let committed = 0
+      while (committed < range.count && results[position + committed] === 'done') committed += 1
+      if (committed === range.count) this.#apply(range, 'done', answers)
+      else {
+        for (let at = 0; at < range.count; at += 1)
+          this.#apply(singleOf(range, at), results[position + at]!, answers)
       }
-      if (result === 'lost' || lease.kind !== 'ack') this.#endedRuns.add(lease, answers)
-      if (result === 'lost') lease.run.member.loseRun(lease)
-      finish(lease, result === 'done')
+      position += range.count
     }
     // The discarded tables of a Set or Map keep their contents alive until a full garbage collection. That would
-    // include these leases, and through them the buffers in which their records arrived.
+    // include the `done` callbacks, and through them the buffers in which their records arrived.
     request.length = 0
   }
 
-  repeat(request: readonly Lease[]): void {
+  #apply(range: SettlementRange, result: SettlementResult, answers: number): void {
+    if (result === 'retry') {
+      this.#again(range)
+      return
+    }
+    if (result === 'lost' || range.kind !== 'ack') this.#endedRuns.add(range, answers)
+    if (result === 'lost') range.of.loseRun(range)
+    finish(range, result === 'done')
+  }
+
+  repeat(request: readonly SettlementRange[]): void {
     this.#out.delete(request)
-    for (const lease of request) this.#again(lease)
+    for (const range of request) this.#again(range)
   }
 
   repeatAll(): void {
@@ -102,19 +148,34 @@ export class Settlements {
 
   loseAll(): void {
     this.repeatAll()
-    for (const lease of this.#unsent.splice(0)) finish(lease, false)
+    this.#unsentRecords = 0
+    for (const range of this.#unsent.splice(0)) finish(range, false)
     this.#endedRuns.clear()
   }
 
-  #again(lease: Lease): void {
-    this.#unsent.push(lease)
+  #again(range: SettlementRange): void {
+    this.#unsent.push(range)
+    this.#unsentRecords += range.count
     this.#isRepeating = true
   }
 }
 
-function finish(lease: Lease, committed: boolean): void {
-  const { member } = lease.run
-  member.unanswered -= 1
+/** Whether the lease's settlement can be appended to the range. */
+function continues(range: SettlementRange, lease: Lease): boolean {
+  const { token, offset, count } = range
+  if (lease.token !== token + count || lease.offset !== offset + count) return false
+  if (range.kind !== 'ack' || lease.kind !== 'ack' || range.done || lease.done) return false
+  const isSameLeader = range.partition === lease.partition && range.term === lease.term
+  return isSameLeader && range.of === lease.run.member && count < rangeRecordsMax
+}
+
+function singleOf(range: SettlementRange, at: number): SettlementRange {
+  const { token, offset, serial } = range
+  return { ...range, token: token + at, offset: offset + at, serial: serial + at, count: 1 }
+}
+
+function finish({ of: member, count, done }: SettlementRange, committed: boolean): void {
+  member.unanswered -= count
   if (member.unanswered === 0) member.owner.wake()
-  lease.done?.(committed)
+  done?.(committed)
 }

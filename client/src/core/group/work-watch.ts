@@ -4,6 +4,7 @@ import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { durationText } from '../../common/duration.ts'
 import { Alarm } from '../base/alarm.ts'
 import type { CoreEnvironment } from '../base/environment.ts'
+import { LinkedList } from '../base/linked-list.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
 import { groupLimits } from './group-limits.ts'
 import { idsOf, isCommitting, type Lease, type Work } from './lease.ts'
@@ -19,7 +20,7 @@ const longTimeoutMs = 60_000
 
 export class WorkWatch {
   /** The running handler calls, oldest first. */
-  readonly running: Set<Work> = new Set()
+  readonly running: LinkedList<Work> = new LinkedList()
   readonly #environment: CoreEnvironment
   readonly #settings: ConsumerSettings
   readonly #listener: WorkListener
