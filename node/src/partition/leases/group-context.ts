@@ -47,7 +47,7 @@ export interface GroupContext {
   /** The high watermark. */
   readonly endOffset: number
   readonly writer: CursorWriter
-  readonly batches: Pick<PartitionBatches, 'at' | 'walkedBytes'>
+  readonly batches: Pick<PartitionBatches, 'at' | 'readAhead' | 'walkedBytes'>
   readonly counts: NodeCounts
   readonly flow: Flow
   readonly abandoned: AbandonedRecords

@@ -6,6 +6,7 @@ import { maxDecompressedBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
+import type { OffsetSet } from '../cursors/offset-set.ts'
 import { identifiedBatchesOf } from '../leader/identities.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
 import { type ReadyBatch, readyBatch } from '../leader/log-reads.ts'
@@ -26,6 +27,8 @@ interface Stretch extends Kept {
   batchBytes: number
   /** True if any of these batches was used since the last call of `tidy`. */
   isUsed: boolean
+  /** True once `readAhead` has been called for these batches. */
+  hasReadAhead: boolean
 }
 
 /**
@@ -75,6 +78,19 @@ export class PartitionBatches {
     const last = this.#last
     if (last !== undefined && offset >= last.from && offset < last.to) return last
     return this.#find(offset, reader)
+  }
+
+  /**
+   * Starts the read that follows the cached one with `offset`, unless its first record is in `passed`. A group with a
+   * backlog then fills whole replies from one partition, so that their acks need few cursor entries.
+   */
+  readAhead(offset: number, reader: Reader, passed: OffsetSet): void {
+    const stretch = this.#stretchAt(offset)
+    if (stretch === undefined || stretch.hasReadAhead) return
+    stretch.hasReadAhead = true
+    const { to } = stretch
+    if (to >= this.#leadership.machine.nextOffset || passed.has(to)) return
+    if (this.#stretchAt(to) === undefined) this.#read(to, reader)
   }
 
   /** Called periodically. Drops the batches that were not used since the last call. */
@@ -196,6 +212,7 @@ export class PartitionBatches {
       entries,
       batches: new Map(),
       isUsed: true,
+      hasReadAhead: false,
       batchBytes: 0,
       byteLength: 0,
       forget,
@@ -238,9 +255,12 @@ export class BatchBudget {
     this.#counts = counts
   }
 
-  /** How many bytes to read at once. Partitions are served in rotation, so the cache must hold one read of each. */
+  /** How many bytes to read at once. Partitions are served in rotation, so the cache must hold two reads of each. */
   get readBytes(): number {
-    return Math.min(512 * 1024, Math.floor(limits.deliveryBatchBytesMax / 4 / this.partitions.size))
+    return Math.min(
+      1024 * 1024,
+      Math.floor(limits.deliveryBatchBytesMax / 4 / this.partitions.size),
+    )
   }
 
   /** Returns whether the group may start a read. The limit is higher for a group that has none in progress. */

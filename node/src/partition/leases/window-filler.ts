@@ -166,6 +166,7 @@ export class WindowFiller {
       this.#metTo = this.#position
       if (this.#position < known) this.#position = passed.nextMissing(this.#position)
     }
+    if (batch.to < endOffset) batches.readAhead(batch.from, this.#reader, passed)
     return 'walked'
   }
 
