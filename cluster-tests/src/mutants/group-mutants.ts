@@ -10,8 +10,8 @@ const inClient = (name: string) => inFile(`client/src/core/group/${name}.ts`)
 /** A patch that credits a settlement of an unknown run to the run that holds its record. */
 const anyRun = (when: string): Patch =>
   inLeases('leases')(
-    'const run = this.#byToken.get(settlement.token)\n',
-    `const run = this.#byToken.get(settlement.token) ?? this.runs().find((each) =>
+    'const run = this.runOf(settlement.token)\n',
+    `const run = this.runOf(settlement.token) ?? this.runs().find((each) =>
       ${when} && each.leased > 0 && this.#window.offsetAt(this.#window.firstOf(each.key)) === offset)\n`,
   )
 
@@ -63,7 +63,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'lost-answer-kept',
     harm: 'records that were lost with a connection stay leased for ever',
-    patches: [inNode('open-takes')('run.leases.giveBack(run, offsets[at]!)', 'continue')],
+    patches: [inNode('open-takes')('leases.giveBack(run, offset + at)', 'continue')],
     says: /is never settled/,
   },
   {

@@ -32,7 +32,11 @@ function leasedWindow() {
   const leases = new Leases(context as GroupContext, window, undefined as never)
   for (const [offset, hash] of [1, 1, 1, 2].entries()) leases.place(hash, offset, 10)
   leases.free.ready.shift()
-  const run = leases.begin(window.keyOf(1), new Member(undefined as never, { name: 'a' } as never))
+  const run = leases.begin(
+    window.keyOf(1),
+    new Member(undefined as never, { name: 'a' } as never),
+    0,
+  )
   leases.lease(run)
   leases.lease(run)
   return { window, leases, run }

@@ -176,7 +176,9 @@ export function fullSpan(from: number, to: number): Span {
 /** Converts offsets in any order to ranges. */
 export function rangesOf(offsets: readonly number[]): Ranges {
   const ranges: number[] = []
-  for (const offset of new Float64Array(offsets).sort()) {
+  // Sorting integers is several times faster than sorting floating-point numbers.
+  const areSmall = offsets.every((offset) => offset === (offset | 0))
+  for (const offset of (areSmall ? new Int32Array(offsets) : new Float64Array(offsets)).sort()) {
     if (offset <= (ranges.at(-1) ?? -1)) ranges[ranges.length - 1] = offset + 1
     else ranges.push(offset, offset + 1)
   }

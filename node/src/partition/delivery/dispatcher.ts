@@ -59,13 +59,16 @@ export class Dispatcher {
   rosterOf(groupId: number): Roster {
     let roster = this.rosters.get(groupId)
     if (roster === undefined) {
-      roster = new Roster((due) => {
-        this.#due.add(due)
-        this.#askTurn()
-      })
+      roster = new Roster(this.#makeDue)
       this.rosters.set(groupId, roster)
     }
     return roster
+  }
+
+  /** All rosters share this function, because a new one for each group would deoptimize its callers. */
+  readonly #makeDue = (roster: Roster): void => {
+    this.#due.add(roster)
+    this.#askTurn()
   }
 
   /**

@@ -337,10 +337,14 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   /** Applies a member's settlement. The result `done` is final only after the writer's next `afterCommit`. */
-  settle(member: Member, settlement: Settlement): SettlementResult {
+  settle(
+    member: Member,
+    settlement: Settlement,
+    nowMs: number = this.clock.monotonicMs(),
+  ): SettlementResult {
     if (settlement.term !== this.term || this.#handOut === undefined) return 'lost'
     try {
-      return this.#handOut.leases.settle(member, settlement)
+      return this.#handOut.leases.settle(member, settlement, nowMs)
     } catch (error) {
       this.#led.failed(error)
       return 'lost'

@@ -11,7 +11,7 @@ import {
 } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
-import type { Run } from '../leases/leases.ts'
+import type { Leases } from '../leases/leases.ts'
 
 export interface Take {
   readonly untilMs: number
@@ -19,11 +19,17 @@ export interface Take {
   respond(reply: Chunks | undefined): void
 }
 
+/** Records of one partition that follow each other in an answer, and have consecutive tokens and offsets. */
+interface Sent {
+  readonly leases: Leases
+  readonly token: number
+  readonly offset: number
+  count: number
+}
+
 interface Answer {
   readonly number: number
-  /** `runs` and `offsets` are parallel arrays, with one entry for each record of the answer. */
-  readonly runs: Run[]
-  readonly offsets: number[]
+  readonly sent: Sent[]
   ended: readonly RunName[]
 }
 
@@ -73,11 +79,18 @@ export class OpenTakes {
     return this.#takes.length > 0
   }
 
-  deliver(run: Run, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
+  deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
     const { writer, answer } = this.#filling ?? this.#begin()
     writer.add(fields, records, offset)
-    answer.runs.push(run)
-    answer.offsets.push(offset)
+    const { token } = fields
+    const last = answer.sent.at(-1)
+    if (
+      last?.leases === leases &&
+      last.token + last.count === token &&
+      last.offset + last.count === offset
+    )
+      last.count += 1
+    else answer.sent.push({ leases, token, offset, count: 1 })
   }
 
   runsEnded(through: RunName): void {
@@ -102,19 +115,17 @@ export class OpenTakes {
    */
   takeBack(): boolean {
     const lost = this.#unconfirmed.splice(0)
-    for (const { runs, offsets, ended } of lost) {
-      for (const [at, run] of runs.entries()) {
-        if (run !== runs[at - 1]) run.leases.giveBack(run, offsets[at]!)
-      }
+    for (const { sent, ended } of lost) {
+      for (const records of sent) giveBack(records)
       this.#ended = this.#ended.concat(ended)
     }
-    return lost.some(({ runs }) => runs.length > 0)
+    return lost.some(({ sent }) => sent.length > 0)
   }
 
   #begin(): { readonly writer: TakeReplyWriter; readonly answer: Answer } {
     if (this.#filling !== undefined) return this.#filling
     this.#answers += 1
-    const answer = { number: this.#answers, runs: [], offsets: [], ended: [] }
+    const answer = { number: this.#answers, sent: [], ended: [] }
     const filling = { writer: new TakeReplyWriter(), answer }
     this.#filling = filling
     this.#soon(() => {
@@ -131,5 +142,12 @@ export class OpenTakes {
     this.#unconfirmed.push(answer)
     const reply = writer.finish(answer.number, answer.ended)
     this.#soon(() => take.respond(reply))
+  }
+}
+
+function giveBack({ leases, token, offset, count }: Sent): void {
+  for (let at = 0; at < count; at += 1) {
+    const run = leases.runOf(token + at)
+    if (run !== undefined) leases.giveBack(run, offset + at)
   }
 }

@@ -15,7 +15,7 @@ import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { required } from '../../observe/invariants.ts'
 import { boundedRecord } from '../leader/batch-decoder.ts'
-import type { Run } from '../leases/leases.ts'
+import type { Leases, Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
@@ -266,12 +266,13 @@ class PlainRequest implements Recipient {
     return this.asks
   }
 
-  deliver(run: Run, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
+  deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
     const { member, partition, term, token, attempt, isolated: isIsolated } = fields
     const taken = required(this.#taken, 'a request gets no record after it has ended')
     this.#roomRecords = isIsolated ? 0 : this.#roomRecords - 1
     this.#isEmpty = false
-    run.leases.end(run)
+    const run = required(leases.runOf(token), 'a delivered record is leased')
+    leases.end(run)
     const lease = [this.member.groupId, partition, term, token, offset].join('-')
     taken(
       { run, of: { member, partition, term, token, offset }, attempt, endMs: 0 },

@@ -21,7 +21,7 @@ import { limits } from '../../limits/limits.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { NodeCounts } from '../leases/group-context.ts'
-import type { Run } from '../leases/leases.ts'
+import type { Leases } from '../leases/leases.ts'
 import { Member, type Recipient, type Reports } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
@@ -175,8 +175,8 @@ class Session implements Recipient {
     return this.#takes.makeRoom(byteLength)
   }
 
-  deliver(run: Run, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
-    this.#takes.deliver(run, fields, records, offset)
+  deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void {
+    this.#takes.deliver(leases, fields, records, offset)
   }
 
   runsEnded(through: RunName): void {
@@ -266,20 +266,7 @@ class Session implements Recipient {
     this.#check(caller)
     this.#credit(request.head)
     const results: SettlementResult[] = []
-    const places = new Map<GroupDelivery, number[]>()
-    let admitted: Member | undefined
-    while (request.next()) {
-      const member = this.#members.get(request.member)
-      // Settlements come in runs of one member, so the rights are judged once for each run.
-      if (member !== admitted) admitted = member?.isAdmitted() ? member : undefined
-      const delivery =
-        admitted && this.#dispatcher.rosterOf(admitted.groupId).led.get(request.partition)
-      if (delivery !== undefined) {
-        if (!places.has(delivery)) places.set(delivery, [])
-        places.get(delivery)!.push(results.length)
-      }
-      results.push(delivery?.settle(member!, request) ?? 'lost')
-    }
+    const places = this.#applySettlements(request, results)
     const { answers } = this
     let open = places.size + 1
     const answered = (): void => {
@@ -289,12 +276,35 @@ class Session implements Recipient {
     for (const [delivery, ofDelivery] of places) {
       delivery.wake()
       delivery.writer.afterCommit((isCommitted) => {
-        if (!isCommitted) for (const place of ofDelivery) results[place] = 'lost'
+        if (!isCommitted) for (const { from, to } of ofDelivery) results.fill('lost', from, to)
         answered()
       })
     }
     answered()
     this.#wake()
+  }
+
+  /** Applies the settlements and appends their results. Returns which results depend on each partition's commit. */
+  #applySettlements(
+    request: SettleRequestReader,
+    results: SettlementResult[],
+  ): Map<GroupDelivery, ResultRange[]> {
+    const places = new Map<GroupDelivery, ResultRange[]>()
+    const nowMs = this.#dispatcher.nowMs()
+    let admitted: Member | undefined
+    for (let hasNext = request.next(); hasNext; ) {
+      const member = this.#members.get(request.member)
+      // Settlements come in runs of one member, so the rights are judged once for each run.
+      if (member !== admitted) admitted = member?.isAdmitted() ? member : undefined
+      const delivery =
+        admitted && this.#dispatcher.rosterOf(admitted.groupId).led.get(request.partition)
+      const from = results.length
+      hasNext = settleAlike(request, delivery, member, nowMs, results)
+      if (delivery === undefined) continue
+      if (!places.has(delivery)) places.set(delivery, [])
+      places.get(delivery)!.push({ from, to: results.length })
+    }
+    return places
   }
 
   acknowledge({ topicId, partition }: ShardId, ack: TransactionAck): SettlementResult {
@@ -347,6 +357,30 @@ class Session implements Recipient {
   #wake(): void {
     for (const { groupId } of this.#members.values()) this.#dispatcher.rosterOf(groupId).wake()
   }
+}
+
+interface ResultRange {
+  readonly from: number
+  readonly to: number
+}
+
+/**
+ * Applies the request's current settlement, and those after it that have the same member and partition. Returns whether
+ * the request stands at a further settlement.
+ */
+function settleAlike(
+  request: SettleRequestReader,
+  delivery: GroupDelivery | undefined,
+  member: Member | undefined,
+  nowMs: number,
+  results: SettlementResult[],
+): boolean {
+  const { member: number, partition } = request
+  while (request.member === number && request.partition === partition) {
+    results.push(delivery?.settle(member!, request, nowMs) ?? 'lost')
+    if (!request.next()) return false
+  }
+  return true
 }
 
 /** Returns, for each consumer name, the lowest revision of the group's settings among that consumer's members. */

@@ -91,7 +91,7 @@ export class CursorWriter {
   flushInto(append: (payload: Uint8Array) => number): void {
     const round = this.#gathering
     if (round === undefined) return
-    this.#gathering = undefined
+    this.#endGathering()
     this.#outstanding.push(round)
     const progress = [...round.progress].map(([groupId, gathered]) => gathered.asChange(groupId))
     for (const payload of inEntries(progress.concat(round.changes))) {
@@ -115,6 +115,11 @@ export class CursorWriter {
     for (const round of [...this.#outstanding.splice(0), this.#gathering]) {
       for (const done of round?.waiting ?? []) done(false)
     }
+    this.#endGathering()
+  }
+
+  #endGathering(): void {
+    for (const progress of this.#gathering?.progress.values() ?? []) progress.isOpen = false
     this.#gathering = undefined
   }
 
@@ -175,6 +180,8 @@ export class GatheredEnds {
  * results of already leased records can be added, at most 26 bytes each. Error texts have a separate limit.
  */
 export class GatheredProgress {
+  /** True while `CursorWriter.progressOf` returns this object, so that more can be added to it. */
+  isOpen = true
   readonly settled: number[] = []
   readonly ended: GatheredEnds = new GatheredEnds()
   readonly deferred: number[] = []

@@ -3,14 +3,17 @@
 // HandOut owns the window, and is discarded with it whenever something other than delivery moves the cursor,
 // such as a reset. ../delivery/group-delivery.ts creates and calls it.
 
-import type { DeliveryFields, WalkedBatch } from '@quorate/protocol'
+import { type DeliveryFields, neverMs, type WalkedBatch } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
+import { required } from '../../observe/invariants.ts'
 import { resetsAt } from '../cursors/cursor.ts'
 import type { RateGate } from '../rate/rate-gate.ts'
 import { CutKeys } from './cut-keys.ts'
 import type { KeyQueue } from './free-keys.ts'
 import type { GroupContext } from './group-context.ts'
+import { HotKey } from './hot-key.ts'
+import type { LeaseRange } from './lease-ranges.ts'
 import { Leases, type Run } from './leases.ts'
 import type { Member, Takers } from './member.ts'
 import { mix, preferred } from './preference.ts'
@@ -42,7 +45,8 @@ export class HandOut {
   readonly #fields: { -readonly [Name in keyof DeliveryFields]: DeliveryFields[Name] }
   #rate: RateGate | undefined
   #walkedBytesMax = 0
-  #turnEndMs = 0
+  /** The monotonic time at which the current turn began. Leases count from then. */
+  #turnStartMs = 0
   #isLate = false
   /** Counts the bytes that are handed out. At `givenBytesPerCheck`, the clock is read and the count starts again. */
   #givenBytes = 0
@@ -91,7 +95,8 @@ export class HandOut {
   /** Ends the turn if its time is used up. Call it only after processing a record, so that every turn makes progress. */
   checkTime(): void {
     const { clock, probe } = this.#context
-    if (clock.monotonicMs() < this.#turnEndMs && !probe.provoke('delivery.turn-short')) return
+    if (clock.monotonicMs() < this.#turnStartMs + turnMs && !probe.provoke('delivery.turn-short'))
+      return
     this.#isLate = true
     this.#context.wake()
   }
@@ -160,7 +165,7 @@ export class HandOut {
 
   #beginTurn(): void {
     this.#walkedBytesMax = this.#context.batches.walkedBytes + walkedBytesPerTurn
-    this.#turnEndMs = this.#context.clock.monotonicMs() + turnMs
+    this.#turnStartMs = this.#context.clock.monotonicMs()
     this.#isLate = false
   }
 
@@ -200,10 +205,50 @@ export class HandOut {
       const member = preferred(takers.withRoom, window.hashOf(key) || window.offsetAt(place))
       const records = member && this.#recordsAt(place)
       if (member === undefined || records === undefined) return false
-      this.#begin(ready, member, records)
+      const most = this.#rangeRecords(key, takers)
+      if (most > 1) this.#giveRange(ready, member, records, most)
+      else this.#begin(ready, member, records)
       takers.check(member)
     }
     return true
+  }
+
+  /** Returns how many records may be leased as one range that begins with this free key. */
+  #rangeRecords(key: number, takers: Takers): number {
+    const offset = this.window.offsetAt(this.window.firstOf(key))
+    if (!this.#fitsRange(key, offset) || this.#rate !== undefined || this.#fronts.hasFilterChanged)
+      return 1
+    const records = takers.rangeRecords(this.#context.endOffset - offset)
+    return Math.min(records, limits.leasedRecordsMax - this.leases.leased)
+  }
+
+  /** Returns whether the key holds the record at `offset`, and that record is unordered, has no ttl and has never failed. */
+  #fitsRange(key: number, offset: number): boolean {
+    const { window } = this
+    if (key === none || window.hashOf(key) !== unordered) return false
+    const place = window.firstOf(key)
+    if (window.offsetAt(place) !== offset || window.expiryAt(place) !== neverMs) return false
+    return this.#context.cursor.failures.at(offset) === undefined
+  }
+
+  /** Leases up to `most` consecutive records of one batch from the front of the queue, and delivers them. */
+  #giveRange(queue: KeyQueue, member: Member, records: WalkedBatch, most: number): void {
+    const { leases, window } = this
+    const from = window.offsetAt(window.firstOf(queue.first))
+    const batch = required(this.#context.batches.at(from, this.#context), 'the batch is cached')
+    const to = Math.min(from + most, batch.to)
+    let range: LeaseRange | undefined
+    for (let offset = from; offset < to && member.asks && !this.#isLate; offset += 1) {
+      const key = queue.first
+      if (!this.#fitsRange(key, offset)) return
+      if (!member.recipient.makeRoom(records.byteLengthOf(offset))) return
+      queue.shift()
+      if (range === undefined) {
+        range = leases.beginRange(member, this.#turnStartMs)
+        this.#describe(member, unordered, 1, false)
+      }
+      this.#deliver(member, leases.leaseInRange(range, key), records, offset)
+    }
   }
 
   /**
@@ -216,7 +261,7 @@ export class HandOut {
     const place = window.firstOf(key)
     if (!member.recipient.makeRoom(window.bytesAt(place))) return false
     queue.shift()
-    const run = leases.begin(key, member)
+    const run = leases.begin(key, member, this.#turnStartMs)
     const attempts = this.#context.cursor.failures.at(window.offsetAt(place))?.attempts ?? 0
     if (attempts === 0 && this.#hot.consider(run)) this.#context.wake()
     this.#give(run, records, attempts + 1, queue === leases.free.isolated)
@@ -287,23 +332,32 @@ export class HandOut {
   }
 
   #give(run: Run, records: WalkedBatch, attempt: number, isolated: boolean): void {
-    const fields = this.#fields
-    const hash = this.window.hashOf(run.key)
     const offset = this.window.offsetAt(run.next)
-    fields.member = run.member.number
-    fields.token = run.token
+    this.#rate?.use()
+    this.leases.lease(run)
+    this.#describe(run.member, this.window.hashOf(run.key), attempt, isolated)
+    this.#deliver(run.member, run.token, records, offset)
+  }
+
+  /** Sets the fields that all records of a range share, for the following calls of `#deliver`. */
+  #describe(member: Member, hash: number, attempt: number, isolated: boolean): void {
+    const fields = this.#fields
+    fields.member = member.number
     fields.attempt = attempt
     fields.keyHash = hash === unordered ? undefined : hash
     fields.last = isLastAttempt(this.#context.group.retry, attempt)
     fields.isolated = isolated
-    fields.resets = run.member.told.marks ? resetsAt(this.#context.cursor, offset) : undefined
-    fields.identity = run.member.told.identities
+    fields.dedicated = member.isDedicated
+  }
+
+  #deliver({ told, recipient }: Member, token: number, records: WalkedBatch, offset: number): void {
+    const fields = this.#fields
+    fields.token = token
+    fields.resets = told.marks ? resetsAt(this.#context.cursor, offset) : undefined
+    fields.identity = told.identities
       ? this.#context.batches.at(offset, this.#context)?.identityAt?.(offset)
       : undefined
-    this.#rate?.use()
-    this.leases.lease(run)
-    fields.dedicated = run.member.isDedicated
-    run.member.recipient.deliver(run, fields, records, offset)
+    recipient.deliver(this.leases, fields, records, offset)
     this.#givenBytes += records.byteLengthOf(offset)
     if (this.#givenBytes < givenBytesPerCheck) return
     this.#givenBytes = 0
@@ -326,7 +380,7 @@ class Fronts {
   /** The group's settings at the last call of `checkPaused`. */
   #group: GroupRecord
   /** While this is false, every record in the window has passed the current filter. */
-  #hasFilterChanged = false
+  hasFilterChanged = false
 
   constructor(context: GroupContext, open: HandOut) {
     this.#context = context
@@ -360,7 +414,7 @@ class Fronts {
     const { group, isCounting } = this.#context
     if (group === this.#group || !isCounting) return
     if (JSON.stringify(group.filter) !== JSON.stringify(this.#group.filter)) {
-      this.#hasFilterChanged = true
+      this.hasFilterChanged = true
       this.#open.leases.free.filterChanged()
     }
     this.#group = group
@@ -372,7 +426,7 @@ class Fronts {
    * be handed out anyway.
    */
   refusalAt(place: number): Refusal | undefined {
-    if (!this.#hasFilterChanged || this.#open.isLate) return undefined
+    if (!this.hasFilterChanged || this.#open.isLate) return undefined
     const offset = this.#open.window.offsetAt(place)
     const records = this.#context.batches.at(offset, this.#context)?.records
     const refusal = records && this.#sieve.refusalOf(records, offset)
@@ -400,66 +454,6 @@ class Fronts {
     if (next === none) window.removeKey(key)
     else leases.free.add(key, window.offsetAt(next))
     context.wake()
-    return true
-  }
-}
-
-const hotRecordsMin = 16
-/** The minimum fraction of the window's records that a key must have waiting in order to become the hot key. */
-const hotShareMin = 1 / 8
-
-/**
- * Tracks the hot key: the key of a partition that has by far the most unsettled records. Only one handler can
- * work on it, so the group finishes no sooner than that handler does. The hot key is therefore served before
- * other keys, and if its member has a single handler, that member gets nothing else. This applies only while
- * the group has more handlers than its topic has partitions, so that some are always left for the other keys.
- */
-export class HotKey {
-  readonly #window: Window
-  #run: Run | undefined
-  /** The hash of the most recent hot key. It lets the key stay hot when it moves to another member. */
-  #hash: number | undefined
-  #isAllowed = false
-
-  constructor(window: Window) {
-    this.#window = window
-  }
-
-  /** The current lease on the hot key, or undefined once it has ended or has no more records to hand out. */
-  get run(): Run | undefined {
-    if (this.#run?.ended || this.#run?.next === none) this.#run = undefined
-    return this.#run
-  }
-
-  /**
-   * True if the window has few records of the hot key left, so the log must be read even though other keys are
-   * ready.
-   */
-  get runsShort(): boolean {
-    const { run } = this
-    const window = this.#window
-    if (run === undefined || 4 * window.size >= window.room) return false
-    return window.countOf(run.key) - run.leased < 2 * hotRecordsMin
-  }
-
-  allow(isAllowed: boolean): void {
-    this.#isAllowed = isAllowed
-    if (!isAllowed) this.#run = undefined
-  }
-
-  /** Makes `run.key` the hot key if enough of its records are waiting, and returns whether it did. */
-  consider(run: Run): boolean {
-    if (!this.#isAllowed || run.ended || run.member.isDedicated) return false
-    const window = this.#window
-    const behind = window.countOf(run.key) - run.leased
-    if (behind < hotRecordsMin) return false
-    if (window.hashOf(run.key) !== this.#hash && behind < hotShareMin * window.size) return false
-    if (this.run !== undefined && behind < 2 * window.countOf(this.run.key)) return false
-    this.#run = run
-    this.#hash = window.hashOf(run.key)
-    run.wasHot = true
-    const { concurrency, batch = 1 } = run.member.told
-    if (concurrency * batch === 1) run.member.hotKey = this
     return true
   }
 }

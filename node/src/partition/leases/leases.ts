@@ -5,15 +5,16 @@
 // ../leader/cursor-writer.ts.
 
 import { keptError, type Settlement, type SettlementResult } from '@quorate/protocol'
-import { invariant } from '../../observe/invariants.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
 import type { GatheredProgress } from '../leader/cursor-writer.ts'
 import type { CutKeys } from './cut-keys.ts'
 import { FreeKeys } from './free-keys.ts'
 import type { GroupContext } from './group-context.ts'
+import { keyIn, type LeaseRange, LeaseRanges } from './lease-ranges.ts'
 import type { Member } from './member.ts'
 import { isLastAttempt, retryPauseMs } from './retry.ts'
-import { none, type Window } from './window.ts'
+import { none, unordered, type Window } from './window.ts'
 
 /** A run is one member's lease on one key. The member gets that key's records in order until the key is free again. */
 export interface Run {
@@ -42,6 +43,15 @@ export interface Run {
   outrankedSinceMs: number | undefined
 }
 
+/** The progress gathered for the next cursor entry, and the leases that wait for that entry to commit. */
+interface Gathering {
+  readonly progress: GatheredProgress
+  /** A run is listed once per settlement. */
+  readonly runs: Run[]
+  /** The tokens of the acknowledged records of ranges. */
+  readonly tokens: number[]
+}
+
 type Cause = 'fail' | 'terminal' | 'crash'
 
 export const sessionEnded: ErrorText = errorText(
@@ -56,12 +66,9 @@ export class Leases {
   readonly #window: Window
   readonly #cuts: CutKeys
   readonly #byToken = new Map<number, Run>()
-  readonly #byKey: (Run | undefined)[] = []
-  /**
-   * The progress gathered for the next cursor entry, and the leases (`runs`) that wait for that entry to
-   * commit. A lease is listed once per settlement.
-   */
-  #gathering: { readonly progress: GatheredProgress; readonly runs: Run[] } | undefined
+  readonly #byKey: (Run | undefined)[] = [undefined]
+  readonly #ranges = new LeaseRanges()
+  #gathering: Gathering | undefined
   #leased = 0
 
   constructor(context: GroupContext, window: Window, cuts: CutKeys) {
@@ -76,11 +83,26 @@ export class Leases {
     return this.#leased
   }
   get size(): number {
-    return this.#byToken.size
+    return this.#byToken.size + this.#ranges.size
   }
 
+  /** Returns the runs, oldest first. They include all leased records, because those in ranges are moved into runs. */
   runs(): Run[] {
-    return [...this.#byToken.values()]
+    for (const token of this.#ranges.tokens()) this.runOf(token)
+    return [...this.#byToken.values()].sort((one, other) => one.token - other.token)
+  }
+
+  /** Returns the run with this token. If it is the token of a leased record in a range, a run is created for it. */
+  runOf(token: number): Run | undefined {
+    const range = this.#ranges.find(token)
+    if (range === undefined) return this.#byToken.get(token)
+    const place = this.#window.firstOf(keyIn(range, token))
+    if (place === none) return undefined
+    const run = this.#addRun(token, this.#ranges.remove(range, token), range.member, range.sinceMs)
+    run.leased = 1
+    run.next = none
+    run.to = this.#window.offsetAt(place) + 1
+    return run
   }
 
   /** Adds a record to the window, after the other records of its key. */
@@ -99,19 +121,40 @@ export class Leases {
   }
 
   /** Gives a free key to a member. The caller must call `lease` for its first record immediately afterwards. */
-  begin(key: number, member: Member): Run {
+  begin(key: number, member: Member, nowMs: number): Run {
     const { counts } = this.#context
     counts.token += 1
     counts.runs += 1
+    return this.#addRun(counts.token, key, member, nowMs)
+  }
+
+  /** Begins an empty range. The caller must call `leaseInRange` for its records before it leases anything else. */
+  beginRange(member: Member, nowMs: number): LeaseRange {
+    return this.#ranges.begin(member, this.#context.counts.token + 1, nowMs)
+  }
+
+  /** Leases a free, unordered key as the next record of the range, and returns its token. */
+  leaseInRange(range: LeaseRange, key: number): number {
+    const { counts } = this.#context
+    range.member.took(this.#window.bytesAt(this.#window.firstOf(key)))
+    this.#ranges.append(range, key)
+    this.#leased += 1
+    counts.delivered += 1
+    counts.runs += 1
+    counts.token += 1
+    return counts.token
+  }
+
+  #addRun(token: number, key: number, member: Member, sinceMs: number): Run {
     const run: Run = {
       leases: this,
-      token: counts.token,
+      token,
       key,
       member,
       leased: 0,
       next: this.#window.firstOf(key),
       to: 0,
-      sinceMs: this.#context.clock.monotonicMs(),
+      sinceMs,
       uncommitted: 0,
       ended: false,
       wasHot: false,
@@ -138,9 +181,23 @@ export class Leases {
   }
 
   /** Applies a member's settlement. The result `done` is final only after the writer's next `afterCommit`. */
-  settle(member: Member, settlement: Settlement): SettlementResult {
+  settle(member: Member, settlement: Settlement, nowMs: number): SettlementResult {
+    const { token, offset, kind } = settlement
+    const range = this.#ranges.find(token)
+    if (range === undefined) return this.#settleRun(member, settlement, nowMs)
+    if (range.member !== member) return 'lost'
+    const place = this.#window.firstOf(keyIn(range, token))
+    if (place === none) return 'done'
+    if (kind !== 'ack' || offset !== this.#window.offsetAt(place))
+      return this.#settleRun(member, settlement, nowMs)
+    this.#release(member, place)
+    this.#acknowledged(keyIn(range, token), offset, nowMs).tokens.push(token)
+    return 'done'
+  }
+
+  #settleRun(member: Member, settlement: Settlement, nowMs: number): SettlementResult {
     const { offset, kind } = settlement
-    const run = this.#byToken.get(settlement.token)
+    const run = this.runOf(settlement.token)
     if (run === undefined || run.member !== member) return 'lost'
     if (kind === 'give-back') {
       if (settlement.abandoned) return this.#abandon(run, offset)
@@ -152,7 +209,7 @@ export class Leases {
     if (offset < first) return 'done'
     if (offset > first) return this.#early(run, offset)
     if (kind === 'ack') {
-      this.#acknowledge(run, offset)
+      this.#acknowledge(run, offset, nowMs)
       return 'done'
     }
     return this.#failWith(run, kind, settlement.error ?? '', settlement.afterMs)
@@ -191,14 +248,22 @@ export class Leases {
     return isLeased || offset < run.to ? 'retry' : 'lost'
   }
 
-  #acknowledge(run: Run, offset: number): void {
-    this.#release(run, this.#window.firstOf(run.key))
-    this.#finishFirst(run, offset)
-    this.#progressFor(run).settled.push(offset)
-    this.#context.counts.acknowledged += 1
-    run.sinceMs = this.#context.clock.monotonicMs()
-    this.#context.flow.acknowledgedMs = run.sinceMs
+  #acknowledge(run: Run, offset: number, nowMs: number): void {
+    this.#releaseFrom(run, this.#window.firstOf(run.key))
+    this.#acknowledged(run.key, offset, nowMs).runs.push(run)
+    run.uncommitted += 1
+    run.sinceMs = nowMs
     if (run.next !== none && !run.ended) this.extendable.add(run)
+  }
+
+  /** Removes the key's first record from the window, and adds its ack to the next cursor entry. */
+  #acknowledged(key: number, offset: number, nowMs: number): Gathering {
+    this.#finishFirst(key, offset)
+    const gathering = this.#gather()
+    gathering.progress.settled.push(offset)
+    this.#context.counts.acknowledged += 1
+    this.#context.flow.acknowledgedMs = nowMs
+    return gathering
   }
 
   /**
@@ -215,7 +280,7 @@ export class Leases {
     run.next = place
     if (left > 0) run.to = window.offsetAt(place)
     for (; left > 0; left -= 1) {
-      this.#release(run, place)
+      this.#releaseFrom(run, place)
       place = window.after(place)
     }
     this.#freeIfOver(run)
@@ -243,41 +308,53 @@ export class Leases {
     const pauseMs = dead ? 0 : retryPauseMs(retry, attempts, offset + run.token, afterMs)
     const timeMs = Math.floor(context.logTimeMs() + pauseMs)
     const failure = { offset, attempts, crashes, dead, timeMs, error }
-    this.#progressFor(run).failures.push(failure)
+    const { progress, runs } = this.#gather()
+    progress.failures.push(failure)
+    runs.push(run)
+    run.uncommitted += 1
     context.attemptFailed(run, failure)
     this.giveBack(run, offset)
     if (!dead) return
     context.flow.dead += 1
-    this.#finishFirst(run, offset)
+    this.#finishFirst(run.key, offset)
   }
 
-  #release(run: Run, place: number): void {
-    run.member.gave(this.#window.bytesAt(place))
+  #releaseFrom(run: Run, place: number): void {
     run.leased -= 1
+    this.#release(run.member, place)
+  }
+
+  #release(member: Member, place: number): void {
+    member.gave(this.#window.bytesAt(place))
     this.#leased -= 1
   }
 
-  #finishFirst({ key }: Run, offset: number): void {
+  #finishFirst(key: number, offset: number): void {
     this.#context.flow.handled += 1
     this.#window.removeFirst(key)
     this.#cuts.finished(this.#window.hashOf(key), offset)
   }
 
-  #progressFor(run: Run): GatheredProgress {
-    const { writer, group } = this.#context
-    const progress = writer.progressOf(group.id)
-    if (this.#gathering?.progress !== progress) {
-      const runs: Run[] = []
-      this.#gathering = { progress, runs }
-      writer.afterCommit(() => this.#committed(runs))
-    }
-    this.#gathering.runs.push(run)
-    run.uncommitted += 1
-    return progress
+  #gather(): Gathering {
+    const gathering = this.#gathering
+    return gathering?.progress.isOpen ? gathering : this.#beginGathering()
   }
 
-  #committed(runs: readonly Run[]): void {
-    if (this.#byToken.size === 0) return
+  #beginGathering(): Gathering {
+    const { writer, group } = this.#context
+    const gathering: Gathering = { progress: writer.progressOf(group.id), runs: [], tokens: [] }
+    this.#gathering = gathering
+    writer.afterCommit(() => this.#committed(gathering))
+    return gathering
+  }
+
+  #committed({ runs, tokens }: Gathering): void {
+    if (this.size === 0) return
+    for (const token of tokens) {
+      const range = required(this.#ranges.find(token), 'an ack stays in its range until the commit')
+      this.#window.removeKey(this.#ranges.remove(range, token))
+    }
+    this.#context.counts.runs -= tokens.length
     for (const run of runs) {
       run.uncommitted -= 1
       this.#freeIfOver(run)
@@ -312,6 +389,12 @@ export class Leases {
       keys.add(run.key)
       leased += run.leased
     }
+    for (const token of this.#ranges.tokens()) {
+      const key = keyIn(required(this.#ranges.find(token), 'the tokens of ranges rise'), token)
+      invariant(this.#window.hashOf(key) === unordered, 'a range has only unordered records')
+      keys.add(key)
+      leased += this.#window.countOf(key)
+    }
     invariant(keys.size === free.length + this.size, 'a key is either free or in one run')
     invariant(leased === this.#leased, 'the leased records are those of the runs')
     for (const { token } of this.extendable) {
@@ -340,17 +423,18 @@ export class Leases {
   close(): void {
     const { partition, term, counts } = this.#context
     const told = new Set<Member>()
-    for (const run of this.#byToken.values()) {
+    for (const run of this.runs()) {
       if (run.leased > 0) told.add(run.member)
       for (
         let place = this.#window.firstOf(run.key);
         run.leased > 0;
         place = this.#window.after(place)
       ) {
-        this.#release(run, place)
+        this.#releaseFrom(run, place)
       }
     }
-    counts.runs -= this.#byToken.size
+    counts.runs -= this.size
+    this.#ranges.clear()
     this.#byToken.clear()
     for (const { recipient, number } of told) {
       recipient.runsEnded({ member: number, partition, term, token: counts.token })

@@ -14,8 +14,8 @@ import {
 } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import type { HotKey } from './hand-out.ts'
-import type { Run } from './leases.ts'
+import type { HotKey } from './hot-key.ts'
+import type { Leases, Run } from './leases.ts'
 
 /** What a session last reported about its process and its consumers. */
 export interface Reports {
@@ -38,7 +38,7 @@ export interface Recipient {
   admits(groupId: number): boolean
   /** Returns whether an open request can take a record of this size. If not, `asks` is false afterwards. */
   makeRoom(byteLength: number): boolean
-  deliver(run: Run, fields: DeliveryFields, records: WalkedBatch, offset: number): void
+  deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void
   runsEnded(through: RunName): void
 }
 
@@ -161,6 +161,7 @@ export class Member {
  * reservation, and this is longer than two tick intervals.
  */
 const reservedMs = 600
+const [rangeRecordsMax, rangesPerHandler] = [64, 2]
 
 /** The members that can be given records in one round of delivery. roster.ts creates the list for hand-out.ts. */
 export class Takers {
@@ -178,6 +179,20 @@ export class Takers {
     this.#members = members
     this.handlers = members.reduce((sum, { told }) => sum + told.concurrency, 0)
     this.withRoom = members.filter((member) => member.hasRoom(nowMs))
+  }
+
+  /**
+   * Returns how many consecutive unordered records a member may get at once, if `backlog` records are waiting. The
+   * number is the same for all members, so that their shares stay equal. It is no more than any of them accepts of
+   * one key, and leaves several ranges for every handler.
+   */
+  rangeRecords(backlog: number): number {
+    let records = Math.min(
+      rangeRecordsMax,
+      Math.floor(backlog / (rangesPerHandler * this.handlers)),
+    )
+    for (const { credit } of this.withRoom) records = Math.min(records, credit.run)
+    return records
   }
 
   /** Removes the member from `withRoom` if it has no room left. Call it after each delivery. */

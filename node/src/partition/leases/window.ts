@@ -84,7 +84,7 @@ export class Window {
   }
 
   keyOf(hash: number): number {
-    return this.#keyByHash.get(hash) ?? none
+    return hash === unordered ? none : (this.#keyByHash.get(hash) ?? none)
   }
   /** Returns all keys except those of unordered records. */
   orderedKeys(): Iterable<number> {
@@ -130,7 +130,7 @@ export class Window {
 
   /** Removes a key, which must have no records. */
   removeKey(key: number): void {
-    this.#keyByHash.delete(this.hashOf(key))
+    if (this.hashOf(key) !== unordered) this.#keyByHash.delete(this.hashOf(key))
     this.#keys[4 * key] = this.#freeKey
     this.#freeKey = key
   }
