@@ -35,11 +35,30 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
+/** Allocations up to this size are cut from a shared block. */
+const smallBytesMax = 512
+/** A block is just small enough to come from Node's own pool, which cannot be transferred to another thread. */
+const blockBytes = 4088
+/** The unused part of the current block. No byte of a block is handed out twice. */
+const block = { buffer: new ArrayBuffer(0) as ArrayBufferLike, position: 0, end: 0 }
+
 /**
  * Allocates memory without clearing it, so the caller must write every byte. Clearing would cost
  * more than encoding. Small allocations come from a shared pool.
  */
 export function allocate(byteLength: number): Uint8Array {
-  const buffer = Buffer.allocUnsafe(byteLength)
-  return new Uint8Array(buffer.buffer, buffer.byteOffset, byteLength)
+  if (!(byteLength > 0 && byteLength <= smallBytesMax)) {
+    const { buffer, byteOffset } = Buffer.allocUnsafe(byteLength)
+    return new Uint8Array(buffer, byteOffset, byteLength)
+  }
+  if (block.position + byteLength > block.end) {
+    const { buffer, byteOffset } = Buffer.allocUnsafe(blockBytes)
+    block.buffer = buffer
+    block.position = byteOffset
+    block.end = byteOffset + blockBytes
+  }
+  const { position } = block
+  // Keep the alignment of 8 bytes that Node's pool has.
+  block.position += (byteLength + 7) & ~7
+  return new Uint8Array(block.buffer, position, byteLength)
 }

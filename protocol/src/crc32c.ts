@@ -25,9 +25,9 @@ function loadNative(): Checksum | undefined {
 /** The lookup tables of slice-by-8, each with 256 entries. Table k has the CRC of a byte followed by k zero bytes. */
 const tables = makeTables()
 
-function makeTables(): Uint32Array {
+function makeTables(): Int32Array {
   const polynomial = 0x82f63b78
-  const made = new Uint32Array(8 * 256)
+  const made = new Int32Array(8 * 256)
   for (let byte = 0; byte < 256; byte++) {
     let value = byte
     for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ polynomial : value >>> 1

@@ -6,6 +6,7 @@ import { readStrictUtf8, readUtf8 } from './utf8.ts'
 const tab = 0x09
 const space = 0x20
 const maxArguments = 5
+const noBytes = new Uint8Array(0)
 
 export type NatsOperation =
   | 'connect'
@@ -50,7 +51,7 @@ function pack(word: string): number {
 }
 
 export class ControlLine {
-  #bytes: Uint8Array = new Uint8Array(0)
+  #bytes: Uint8Array = noBytes
   #argumentsFrom = 0
   #end = 0
   /** The start and end position of each argument. */
@@ -79,6 +80,11 @@ export class ControlLine {
     const [word, operation] = entry
     if (word.length !== position - start) return undefined
     return word.length <= 4 || beginsWith(bytes, start, word) ? operation : undefined
+  }
+
+  /** Drops the reference to the input, so that an idle connection does not keep its last chunk in memory. */
+  forget(): void {
+    this.#bytes = noBytes
   }
 
   /** Locates the arguments and returns their count, or `maxArguments + 1` if there are too many. */

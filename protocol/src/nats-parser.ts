@@ -112,6 +112,7 @@ export class NatsParser {
           ? this.#readLine(chunk, position)
           : this.#readPayload(chunk, position)
     }
+    this.#line.forget()
     if (this.#paused && !this.#ended && position < chunk.length)
       this.#rest.push(chunk.subarray(position))
   }
@@ -319,15 +320,20 @@ export class NatsParser {
   #endMessage(): void {
     const all = this.#payload.finish()
     const headerBytes = this.#headerBytes
-    const message = {
-      subject: this.#subject,
-      ...(this.#reply === undefined ? undefined : { reply: this.#reply }),
-      ...(headerBytes < 0 ? undefined : { headers: joinChunks(sliceChunks(all, 0, headerBytes)) }),
-      payload: headerBytes < 0 ? all : sliceChunks(all, headerBytes),
-    }
+    const subject = this.#subject
+    const payload = headerBytes < 0 ? all : sliceChunks(all, headerBytes)
     this.#payloadBytes = -1
-    if (this.#server === undefined) this.#client!.msg({ ...message, sid: this.#sid })
-    else this.#server.pub(message)
+    if (this.#server !== undefined) this.#server.pub(this.#complete({ subject, payload }, all))
+    else this.#client!.msg(this.#complete({ subject, payload, sid: this.#sid }, all))
+  }
+
+  /** Adds the optional fields to a new message. Spreading them into it would cost more than the parsing. */
+  #complete<Message extends NatsMessage>(message: Message, all: Chunks): Message {
+    const optional: { reply?: string; headers?: Uint8Array } = message
+    if (this.#reply !== undefined) optional.reply = this.#reply
+    if (this.#headerBytes >= 0)
+      optional.headers = joinChunks(sliceChunks(all, 0, this.#headerBytes))
+    return message
   }
 
   /**

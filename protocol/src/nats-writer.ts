@@ -101,5 +101,7 @@ function message(
 function behind(head: Uint8Array[], payload: Chunks): Chunks {
   let byteLength = payload.byteLength + crlf.byteLength
   for (const piece of head) byteLength += piece.byteLength
-  return { pieces: [...head, ...payload.pieces, crlf], byteLength }
+  for (const piece of payload.pieces) head.push(piece)
+  head.push(crlf)
+  return { pieces: head, byteLength }
 }

@@ -263,3 +263,4 @@ export {
   sizeUnits,
   type Units,
 } from './units.ts'
+export { utf8ByteLength, writeUtf8 } from './utf8.ts'

@@ -38,7 +38,9 @@ export function writeUtf8(bytes: Uint8Array, position: number, text: string): nu
 }
 
 function writeEncoded(bytes: Uint8Array, position: number, text: string): number {
-  return position + encoder.encodeInto(text, bytes.subarray(position)).written
+  return (
+    position + encoder.encodeInto(text, position === 0 ? bytes : bytes.subarray(position)).written
+  )
 }
 
 /** Encodes a string into newly allocated bytes. */
