@@ -35,7 +35,7 @@ import { warnOnce } from '../common/warning.io.ts'
 import type { Entry, PendingRecord, TopicReceipt } from '../core/producer/batch.ts'
 import type { ProducerCore } from '../core/producer/producer-core.ts'
 import { releaseBytes, takeBytes } from '../records/bytes.ts'
-import { givesNewMemory } from '../records/codec.ts'
+import { encodeValue } from '../records/codec.ts'
 import { isPassedOn } from '../records/passed-on-headers.ts'
 import type { Key, Topic } from '../records/topic.ts'
 
@@ -318,13 +318,13 @@ function keyBytes(
 }
 
 function valueBytes(topic: Topic<never, unknown>, value: unknown): Uint8Array | null {
-  let encoded: Uint8Array | null
+  let encoded: Uint8Array | string | null
   try {
-    encoded = topic.codec.encode(value)
+    encoded = encodeValue(topic.codec, value)
   } catch (cause) {
     throw invalid(`cannot encode the value for ${topic.name}: ${textOf(cause)}`, cause)
   }
-  if (encoded === null || givesNewMemory(topic.codec)) return encoded
+  if (encoded === null) return null
   return takeBytes(`the result of the codec of ${topic.name}`, encoded)
 }
 

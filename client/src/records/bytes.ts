@@ -1,11 +1,9 @@
 // Converts the keys, header values and encoded values that a program passes into bytes that the library
 // owns. Each is encoded or copied once, during the call, so the caller can reuse its memory immediately.
-import { Buffer } from 'node:buffer'
 import { isAnyArrayBuffer } from 'node:util/types'
 import { allocate } from '@quorate/protocol'
+import { utf8ByteLength, writeUtf8 } from '@quorate/protocol/private'
 import { invalid, shown } from '../common/arguments.ts'
-
-const encoder = new TextEncoder()
 
 /**
  * Returns the bytes of a buffer or view without copying them. Returns undefined for any other value,
@@ -13,6 +11,8 @@ const encoder = new TextEncoder()
  * runner's, are accepted.
  */
 export function viewOfBytes(value: unknown): Uint8Array | undefined {
+  // Reading `buffer` calls into the runtime, so the usual case avoids it.
+  if (value instanceof Uint8Array && ArrayBuffer.isView(value) && value.length > 0) return value
   if (ArrayBuffer.isView(value)) {
     const { buffer, byteOffset, byteLength } = value
     if (byteLength === 0 && isDetached(buffer)) return undefined
@@ -34,8 +34,8 @@ function isDetached(buffer: ArrayBufferLike): boolean {
 /** Encodes a string or copies bytes. Throws for any other value, with `what` as the argument's name. */
 export function takeBytes(what: string, value: unknown): Uint8Array {
   if (typeof value === 'string') {
-    const encoded = room(Buffer.byteLength(value))
-    encoder.encodeInto(value, encoded)
+    const encoded = room(utf8ByteLength(value))
+    writeUtf8(encoded, 0, value)
     return encoded
   }
   const given = viewOfBytes(value)

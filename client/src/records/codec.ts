@@ -32,20 +32,24 @@ function stringified(value: unknown): unknown {
   }
 }
 
+function jsonText(value: unknown): string {
+  const text = stringified(value)
+  if (typeof text === 'string') return text
+  throw new TypeError(`a value of type ${typeof value} cannot be encoded as JSON`)
+}
+
+function plainText(value: unknown): string {
+  if (typeof value === 'string') return value
+  throw new TypeError(`the codec 'text' takes a string, not a value of type ${typeof value}`)
+}
+
 const json: Codec<unknown> = {
-  encode(value) {
-    const text = stringified(value)
-    if (typeof text === 'string') return encoder.encode(text)
-    throw new TypeError(`a value of type ${typeof value} cannot be encoded as JSON`)
-  },
+  encode: (value) => encoder.encode(jsonText(value)),
   decode: (bytes) => JSON.parse(decoder.decode(bytes)) as unknown,
 }
 
 const text: Codec<unknown> = {
-  encode(value) {
-    if (typeof value === 'string') return encoder.encode(value)
-    throw new TypeError(`the codec 'text' takes a string, not a value of type ${typeof value}`)
-  },
+  encode: (value) => encoder.encode(plainText(value)),
   decode: (bytes) => decoder.decode(bytes),
 }
 
@@ -62,9 +66,13 @@ const bytes: Codec<unknown> = {
 
 export const codecs: Readonly<Record<CodecName, Codec<unknown>>> = { json, text, bytes }
 
-/** Whether the codec always encodes into a new buffer, so that the client need not copy the result. */
-export function givesNewMemory(codec: Codec<unknown>): boolean {
-  return codec === json || codec === text
+/**
+ * Encodes a value for `takeBytes`. The codecs `'json'` and `'text'` stop at the string, because a buffer for each value
+ * would cost more than the rest of a send.
+ */
+export function encodeValue(codec: Codec<unknown>, value: unknown): Uint8Array | string | null {
+  if (codec === json) return jsonText(value)
+  return codec === text ? plainText(value) : codec.encode(value)
 }
 
 /** Whether the codec is `'json'` or inherits from it, as a test cluster's observing codec does. */

@@ -1,8 +1,9 @@
 // The client's TCP and TLS connections. Writes are collected until the next `process.nextTick` callback, and then sent
-// together without copying. A connection attempt can be cancelled at any time, and a closing socket is
+// together. A connection attempt can be cancelled at any time, and a closing socket is
 // destroyed within a second even if the peer hangs, so no socket keeps a finished process alive.
-import { connect } from 'node:net'
-import { nextTick } from 'node:process'
+import { Buffer } from 'node:buffer'
+import { connect, type OnReadOpts } from 'node:net'
+import { nextTick, versions } from 'node:process'
 import type { Duplex } from 'node:stream'
 import { setTimeout } from 'node:timers'
 import type { Chunks } from '@quorate/protocol'
@@ -12,6 +13,8 @@ import { TlsFailure, type TlsSettings } from './handshake.ts'
 
 /** How long a closing socket may take to flush its last bytes to a peer that does not read. */
 const lastWriteMs = 1_000
+/** Pieces are copied together if they have at most this size in all, which costs less than a vectored write. */
+const joinedBytesMax = 4000
 
 /** The part of a TCP socket that a link uses. */
 interface Socket extends Duplex {
@@ -24,10 +27,31 @@ export function nodeNetwork(): ByteNetwork {
   return {
     connect(address, handlers, open) {
       const port = Number(address.slice(address.lastIndexOf(':') + 1))
-      const socket = connect({ host: hostOf(address), port, noDelay: true })
+      const socket = connect({ host: hostOf(address), port, noDelay: true, onread: sharedReads() })
       const link = new SocketLink(socket, address, handlers)
       socket.on('connect', () => open(link))
       handlers.dialing?.(() => link.destroy())
+    },
+  }
+}
+
+/**
+ * The buffer that all sockets read into, which saves two allocations for each read. Invariant: no view of it leaves
+ * `sharedReads`, so reusing it cannot change bytes that are in use.
+ */
+let readBuffer: Uint8Array | undefined
+
+/** Returns the option that makes a socket bypass its stream's queue. Bun and Deno keep their own way of reading. */
+function sharedReads(): OnReadOpts | undefined {
+  if ('bun' in versions || 'deno' in versions) return undefined
+  readBuffer ??= new Uint8Array(256 * 1024)
+  return {
+    buffer: readBuffer,
+    callback(this: Socket, sizeBytes, buffer) {
+      const chunk = Buffer.allocUnsafeSlow(sizeBytes)
+      chunk.set(buffer.subarray(0, sizeBytes))
+      this.emit('data', chunk)
+      return true
     },
   }
 }
@@ -44,7 +68,9 @@ export class SocketLink implements ByteLink {
   readonly #data = (chunk: Uint8Array): void => this.#handlers.data(chunk)
   readonly #closed = (): void => this.#handlers.closed(this.#failure)
   #failure: Error | undefined
-  #isCorked = false
+  /** The pieces that wait for `#flush`. Invariant: a flush is scheduled unless this is empty. */
+  readonly #pending: Uint8Array[] = []
+  readonly #flushLater = (): void => this.#flush()
 
   constructor(socket: Socket, address: string, handlers: ByteLinkHandlers) {
     this.#socket = socket
@@ -90,20 +116,15 @@ export class SocketLink implements ByteLink {
   }
 
   write(bytes: Chunks | Uint8Array): void {
-    const socket = this.#socket
-    if (!socket.writable) return
-    if (!this.#isCorked) {
-      this.#isCorked = true
-      socket.cork()
-      nextTick(() => this.#uncork())
-    }
-    if (bytes instanceof Uint8Array) socket.write(bytes)
-    else for (const piece of bytes.pieces) if (piece.byteLength > 0) socket.write(piece)
+    const pending = this.#pending
+    if (pending.length === 0) nextTick(this.#flushLater)
+    if (bytes instanceof Uint8Array) pending.push(bytes)
+    else for (const piece of bytes.pieces) if (piece.length > 0) pending.push(piece)
   }
 
   end(): void {
     const socket = this.#socket
-    this.#uncork()
+    this.#flush()
     socket.destroySoon()
     if (!socket.destroyed) setTimeout(() => socket.destroy(), lastWriteMs).unref()
     socket.unref()
@@ -120,8 +141,29 @@ export class SocketLink implements ByteLink {
     this.#failure ??= new Error(text || error.code, { cause: error })
   }
 
-  #uncork(): void {
-    if (this.#isCorked) this.#socket.uncork()
-    this.#isCorked = false
+  #flush(): void {
+    const socket = this.#socket
+    const pieces = this.#pending.splice(0)
+    if (pieces.length === 0 || !socket.writable) return
+    let sizeBytes = 0
+    for (const piece of pieces) sizeBytes += piece.length
+    if (pieces.length === 1) socket.write(pieces[0])
+    else if (sizeBytes <= joinedBytesMax) socket.write(smallCopy(pieces, sizeBytes))
+    else {
+      socket.cork()
+      for (const piece of pieces) socket.write(piece)
+      socket.uncork()
+    }
   }
+}
+
+/** Joins the pieces of a small write in Node's buffer pool. `joinChunks` would allocate a buffer for each write. */
+function smallCopy(pieces: readonly Uint8Array[], sizeBytes: number): Buffer {
+  const copy = Buffer.allocUnsafe(sizeBytes)
+  let position = 0
+  for (const piece of pieces) {
+    copy.set(piece, position)
+    position += piece.length
+  }
+  return copy
 }

@@ -317,3 +317,20 @@ describe('over TCP nothing stays', () => {
     await vi.waitFor(() => expect(openSockets()).toBe(before))
   })
 })
+
+test('later reads of a socket leave the chunks that it has delivered unchanged', async () => {
+  const sent = new Uint8Array(Uint32Array.from({ length: 500_000 }, (_, at) => at).buffer)
+  const server = createServer((socket) => socket.end(sent))
+  onTestFinished(() => void server.close())
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const { port } = server.address() as { port: number }
+  const chunks: Uint8Array[] = []
+  await new Promise((closed) => {
+    nodeNetwork().connect(
+      `127.0.0.1:${port}`,
+      { data: (chunk) => chunks.push(chunk), closed },
+      () => {},
+    )
+  })
+  expect(Buffer.concat(chunks).equals(sent)).toBe(true)
+})

@@ -37,6 +37,8 @@ interface DeliveryListener extends FormerListener {
   answered(entries: readonly Entry[], answer: BundleAnswer): void
 }
 
+const writeSubject = apiSubject('write')
+
 export class Delivery {
   readonly degraded: DegradedTopics
   readonly #parts: CoreParts
@@ -226,10 +228,9 @@ export class Delivery {
         return bundledMs === undefined ? item : { ...item, bundle: true }
       }),
     )
-    const subject = apiSubject('write')
     const isHasty = environment.probe.provoke('client.write-timeout-early')
     const timeoutMs = isHasty ? limits.silenceMs : limits.writeTimeoutMs
-    connections.request(address, subject, payload, timeoutMs, (failure, reply) => {
+    connections.request(address, writeSubject, payload, timeoutMs, (failure, reply) => {
       this.#completed(attempt, failure, reply)
     })
   }
@@ -252,7 +253,8 @@ export class Delivery {
       const result = results?.[index]
       if (result !== undefined) this.#result(lane, batch, attempt, result)
       else this.#noAnswer(lane, batch, attempt, failure)
-      this.#listener.wake(lane)
+      // Waking a lane that has nothing left to do would cost a turn of the event loop.
+      if (!lane.idle || lane.renumbering || lane.retired) this.#listener.wake(lane)
     }
     for (const lane of this.#gate.release(address)) this.#listener.wake(lane)
   }
