@@ -1,4 +1,4 @@
-// The real `Network`, over TCP. Everything written to a link during one event-loop callback is sent in one vectored
+// The real `Network`, over TCP. Everything written to a link during one event-loop callback is sent in one
 // write, or in several if it exceeds about 1 MiB. Pieces below 512 bytes are copied together, and larger ones are
 // passed by reference. This is one of the few files that may import node:net.
 import net from 'node:net'
@@ -36,6 +36,11 @@ const writeStepBytes = 1024 * 1024
  * repeated only after a second or more. Node.js keeps 511 by default, fewer than may wait to log in.
  */
 const acceptBacklog = 4096
+/**
+ * Every TCP socket reads into this buffer. By default, Node.js allocates 64 KiB for each read, and a second buffer if
+ * the read is shorter. Invariant: no view of it leaves `sharedReads`, so reusing it cannot change bytes that are in use.
+ */
+const readBuffer = new Uint8Array(256 * 1024)
 const noContext = Buffer.alloc(0)
 const noListener: Listener = { address: '', close: () => {} }
 
@@ -48,7 +53,8 @@ function listen(
   accept: (link: NetworkLink) => LinkHandlers,
   done: (error: Error | undefined, listener: Listener) => void,
 ): void {
-  const server = net.createServer({ noDelay: true }, (socket) => {
+  const server = net.createServer({ noDelay: true, pauseOnConnect: true }, (accepted) => {
+    const socket = withSharedReads(accepted)
     const link = new TcpLink(socket, peerOf(socket))
     link.attach(accept(link))
   })
@@ -79,7 +85,7 @@ function connect(
 ): void {
   let socket: net.Socket
   try {
-    socket = net.connect({ ...parseAddress(address), noDelay: true })
+    socket = net.connect({ ...parseAddress(address), noDelay: true, onread: sharedReads })
   } catch (error) {
     process.nextTick(() => handlers.closed(error as Error))
     return
@@ -101,6 +107,29 @@ function connect(
 export function connectTimeoutError(address: string, timeoutMs: number): Error {
   const error = new Error(`no connection to ${address} within ${timeoutMs} ms`)
   return Object.assign(error, { code: 'ETIMEDOUT' })
+}
+
+const sharedReads: net.OnReadOpts = {
+  buffer: readBuffer,
+  callback(this: net.Socket, sizeBytes) {
+    const chunk = new Uint8Array(readBuffer.subarray(0, sizeBytes))
+    // The stream's own queue is needed only for a paused link.
+    if (this.readableFlowing !== true || this.readableLength > 0) return this.push(chunk)
+    this.emit('data', chunk)
+    return true
+  },
+}
+
+/**
+ * Moves a paused connection to a new socket that uses `sharedReads`, because a server has no `onread` option. That needs
+ * the socket's handle, which is not a documented interface, so other versions of Node.js keep the original socket.
+ */
+function withSharedReads(accepted: net.Socket): net.Socket {
+  if (!process.versions.node.startsWith('24.')) return accepted.resume()
+  const options = { handle: Reflect.get(accepted, '_handle'), onread: sharedReads }
+  Reflect.set(accepted, '_handle', null)
+  accepted.destroy()
+  return new net.Socket(options)
 }
 
 function peerOf(socket: net.Socket): string {
@@ -205,11 +234,12 @@ export class TcpLink implements NetworkLink {
   }
 
   pause(): void {
-    this.#socket.pause()
+    // With `onread`, the socket's own `pause` stops reading at once, and would not notice that the other end closes.
+    Duplex.prototype.pause.call(this.#socket)
   }
 
   resume(): void {
-    this.#socket.resume()
+    Duplex.prototype.resume.call(this.#socket)
   }
 
   end(): void {
@@ -230,6 +260,13 @@ export class TcpLink implements NetworkLink {
     this.#pendingBytes = 0
     if (!this.#socket.writable) return
     const isIdle = this.#waitingBytes + this.#socket.writableLength === 0
+    if (isIdle && sizeBytes <= pooledCopyBytes) {
+      // One plain write of a small copy costs less than a vectored write.
+      const bytes =
+        pieces.length === 1 ? pieces[0]! : copyRun(pieces, 0, pieces.length, sizeBytes, true)
+      this.#socket.write(bytes, this.#taken)
+      return
+    }
     const gathered = gather(pieces, isIdle)
     if (isIdle && sizeBytes <= writeStepBytes) {
       this.#give(gathered)

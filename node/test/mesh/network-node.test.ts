@@ -94,6 +94,42 @@ describe('links', () => {
     expect(await near.closed).toBeUndefined()
   })
 
+  test('deliver each chunk in memory of its own, which later reads leave unchanged', async () => {
+    const { near, far } = await pair()
+    const sent: Uint8Array[] = []
+    for (const sizeBytes of [1, 100, 5000, 600_000, 7]) {
+      sent.push(new Uint8Array(sizeBytes).fill(sent.length + 1))
+      for (const { link } of [near, far]) link.write(sent.at(-1)!)
+      await vi.waitUntil(() => byteCount([...near.chunks, ...far.chunks]) === 2 * byteCount(sent))
+    }
+    for (const { chunks } of [near, far]) {
+      expect(Buffer.concat(chunks).equals(Buffer.concat(sent))).toBe(true)
+      for (const chunk of chunks) expect(chunk.buffer.byteLength).toBe(chunk.byteLength)
+    }
+  })
+
+  test('keep the order of bytes across pauses', async () => {
+    const { near, far } = await pair()
+    const sent = new Uint8Array(Uint32Array.from({ length: 1_000_000 }, (_, at) => at).buffer)
+    near.link.write(sent)
+    while (byteCount(far.chunks) < sent.byteLength) {
+      far.link.pause()
+      const count = far.chunks.length
+      await new Promise(setImmediate)
+      expect(far.chunks).toHaveLength(count)
+      far.link.resume()
+      await new Promise(setImmediate)
+    }
+    expect(Buffer.concat(far.chunks).equals(sent)).toBe(true)
+  })
+
+  test('notice that the other end closes while they are paused', async () => {
+    const { near, far } = await pair()
+    far.link.pause()
+    near.link.end()
+    expect(await far.closed).toBeUndefined()
+  })
+
   test('carry 8 MiB both ways', async () => {
     const { near, far } = await pair()
     const half = new Uint8Array(4 * 1024 * 1024).map((_, index) => index % 251)
