@@ -3,6 +3,7 @@
 // which is crash-safe.
 import { pbkdf2, randomBytes, randomInt } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
+import { flushCompileCache } from 'node:module'
 import { BlockList } from 'node:net'
 import { join } from 'node:path'
 import type { Host, Random } from '@quorate/actors'
@@ -60,6 +61,8 @@ export async function runServer(
   config: ServerConfig,
   network: Network = networkOfNode(),
 ): Promise<number> {
+  // Node.js would write its compile cache only on a clean exit, and V8 rejects code that was saved under other flags.
+  flushCompileCache()
   tuneGarbageCollection()
   const lock = await lockDataFolder(config.data)
   let connections: FabricConnections | undefined
