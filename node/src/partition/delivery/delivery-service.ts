@@ -109,7 +109,12 @@ export class DeliveryService implements LeaderService, LedPartition {
       this.#groups,
     )
     this.writer.died = (groupId) => this.#mover.add(groupId)
-    this.batches = new PartitionBatches(leadership, node.batchBudget, () => this.#wakeAll())
+    this.batches = new PartitionBatches(
+      leadership,
+      node.batchBudget,
+      () => this.#wakeAll(),
+      () => this.#lowestFloor(),
+    )
   }
 
   get draining(): boolean {
@@ -151,6 +156,12 @@ export class DeliveryService implements LeaderService, LedPartition {
 
   checkInvariants(checker: InvariantChecker): void {
     for (const group of this.#groups.values()) group.checkInvariants(checker)
+  }
+
+  #lowestFloor(): number {
+    let floor = Number.POSITIVE_INFINITY
+    for (const { cursor } of this.#groups.values()) floor = Math.min(floor, cursor.passed.floor)
+    return floor
   }
 
   #wakeAll(): void {

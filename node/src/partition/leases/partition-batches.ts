@@ -29,6 +29,8 @@ interface Stretch extends Kept {
   isUsed: boolean
   /** True once `readAhead` has been called for these batches. */
   hasReadAhead: boolean
+  /** True if all groups had passed these batches before they were read. A reader then needs them for another reason. */
+  readonly wasPassed: boolean
 }
 
 /**
@@ -49,6 +51,8 @@ export class PartitionBatches {
   readonly #leadership: LeaderContext
   readonly #budget: BatchBudget
   readonly #arrived: () => void
+  /** Returns the offset below which every group has passed all records. */
+  readonly #floor: () => number
   /** The cached results of reads. Invariant: they are sorted by offset and do not overlap. */
   readonly #stretches: Stretch[] = []
   /**
@@ -67,10 +71,16 @@ export class PartitionBatches {
   #failed: { readonly offset: number; readonly untilMs: number } | undefined
   #closed = false
 
-  constructor(leadership: LeaderContext, budget: BatchBudget, arrived: () => void) {
+  constructor(
+    leadership: LeaderContext,
+    budget: BatchBudget,
+    arrived: () => void,
+    floor: () => number,
+  ) {
     this.#leadership = leadership
     this.#budget = budget
     this.#arrived = arrived
+    this.#floor = floor
   }
 
   /** Returns the batch that contains `offset`, or undefined while it is being read or cannot be read. */
@@ -194,7 +204,16 @@ export class PartitionBatches {
     inline = false
   }
 
+  /** Drops the batches that all groups are done with, while a minor garbage collection can still free them. */
+  #dropPassed(floor: number): void {
+    for (const stretch of this.#stretches.slice(0, this.#placeOf(floor))) {
+      if (!stretch.wasPassed) this.#budget.drop(stretch)
+    }
+  }
+
   #keep(offset: number, read: readonly LogEntry[]): void {
+    const floor = this.#floor()
+    this.#dropPassed(floor)
     const place = this.#placeOf(offset)
     const end = this.#stretches[place]?.from ?? Number.POSITIVE_INFINITY
     const entries = read
@@ -213,6 +232,7 @@ export class PartitionBatches {
       batches: new Map(),
       isUsed: true,
       hasReadAhead: false,
+      wasPassed: to <= floor,
       batchBytes: 0,
       byteLength: 0,
       forget,
