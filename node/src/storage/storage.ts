@@ -492,6 +492,7 @@ export class Storage {
   }
 
   #committed(log: ShardLogState): void {
+    this.#cache.evictMoved(log)
     this.#cache.trim()
     const { segmentActor, segments, walActor } = this.#parts
     if (segmentActor.tickScheduled) return

@@ -1,6 +1,10 @@
 // Limits the memory that the cached entries of all shards use together, by evicting the oldest
 // first. Only entries that are committed and on disk can be evicted, so a shard without a quorum
 // keeps its uncommitted entries in memory.
+//
+// A busy log's entries are evicted earlier, soon after they have moved to a segment. Their buffers
+// then die young, and a minor garbage collection frees them. Only a full collection can free the
+// buffers that have passed through the whole cache.
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { ShardLogState } from './shard-log.ts'
 
@@ -13,6 +17,10 @@ interface Share {
 const attemptsMax = 16
 /** The fraction of the cache limit that the entries of dropped replicas may occupy before they are purged. */
 const droppedShare = 1 / 8
+/** Entries are evicted early only while the cache holds more than this. */
+const earlyFromBytes = 8 * 1024 * 1024
+/** Early eviction leaves each log about this much, for followers and consumers that are slightly behind. */
+const recentBytes = 2 * 1024 * 1024
 
 export class EntryCache {
   readonly #bytesMax: number
@@ -22,6 +30,13 @@ export class EntryCache {
   #bytes = 0
   /** The size of the cached entries that belong to dropped replicas but are still referenced from `#shares`. */
   #droppedBytes = 0
+  /**
+   * The bytes of each log that were evicted early, but whose shares are still queued. They count against the limit, so
+   * that quiet logs lose their old entries too. A small entry can keep a much larger buffer in memory.
+   */
+  readonly #early = new Map<ShardLogState, number>()
+  /** Invariant: this is the sum of `#early`. */
+  #earlyBytes = 0
 
   constructor(bytesMax: number, probe: NodeProbe) {
     this.#bytesMax = bytesMax
@@ -49,19 +64,35 @@ export class EntryCache {
    * memory. Eviction would do that only when the cache is full, which may never happen if topics
    * are short-lived.
    */
-  dropped({ cachedBytes }: ShardLogState): void {
+  dropped(log: ShardLogState): void {
+    const { cachedBytes } = log
     this.removed(cachedBytes)
-    this.#droppedBytes += cachedBytes
+    this.#droppedBytes += cachedBytes + this.#takeEarly(log, Number.POSITIVE_INFINITY)
     if (this.#droppedBytes <= this.#bytesMax * droppedShare) return
     this.#droppedBytes = 0
-    this.#shares = this.#shares.slice(this.#taken).filter(({ log }) => !log.dropped)
+    this.#shares = this.#shares.slice(this.#taken).filter((share) => !share.log.dropped)
     this.#taken = 0
+  }
+
+  /** Evicts the entries of a busy log that have moved to a segment, except for the most recent ones. */
+  evictMoved(log: ShardLogState): void {
+    while (
+      this.#bytes > earlyFromBytes &&
+      log.cachedBytes > recentBytes &&
+      log.cachedFrom <= log.settled.index
+    ) {
+      const freed = log.evictOldest()
+      if (freed === 0) return
+      this.#bytes -= freed
+      this.#earlyBytes += freed
+      this.#early.set(log, (this.#early.get(log) ?? 0) + freed)
+    }
   }
 
   trim(): void {
     let attempts = 0
     const bytesMax = this.#probe.provoke('storage.cache-emptied') ? 0 : this.#bytesMax
-    while (this.#bytes > bytesMax && attempts < attemptsMax) {
+    while (this.#bytes + this.#earlyBytes > bytesMax && attempts < attemptsMax) {
       const share = this.#shares[this.#taken]
       if (share === undefined) return
       this.#taken += 1
@@ -76,6 +107,7 @@ export class EntryCache {
   /** Evicts a log's oldest entries to free `share.bytes` bytes. Returns false if an entry cannot be evicted yet. */
   #evict(share: Share): boolean {
     const { log } = share
+    share.bytes -= this.#takeEarly(log, share.bytes)
     while (share.bytes > 0 && log.cachedBytes > 0) {
       const freed = log.evictOldest()
       if (freed === 0) return false
@@ -83,6 +115,17 @@ export class EntryCache {
       this.#bytes -= freed
     }
     return true
+  }
+
+  /** Stops counting up to `bytesMax` of the bytes that a log has lost early, and returns their number. */
+  #takeEarly(log: ShardLogState, bytesMax: number): number {
+    const bytes = this.#early.get(log)
+    if (bytes === undefined) return 0
+    const taken = Math.min(bytes, bytesMax)
+    if (taken === bytes) this.#early.delete(log)
+    else this.#early.set(log, bytes - taken)
+    this.#earlyBytes -= taken
+    return taken
   }
 
   #compact(): void {
