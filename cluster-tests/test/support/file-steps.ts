@@ -33,12 +33,12 @@ const calls = {
     }),
   writeDirect: (path: string, letter: string, size: number, at: number) =>
     withFile(path, 'write', (file, done) => {
-      file.bypassCache?.(true)
+      file.bypassCache?.()
       file.write([content(letter, size)], at, done)
     }),
   writeDirectDurable: (path: string, letter: string, size: number, at: number) =>
     withFile(path, 'write', (file, done) => {
-      file.bypassCache?.(true)
+      file.bypassCache?.()
       file.writeDurable([content(letter, size)], at, done)
     }),
   sync: (path: string) => withFile(path, 'write', (file, done) => file.sync(done)),

@@ -74,37 +74,22 @@ describe('entries move before their WAL file is full', () => {
   })
 })
 
-describe('the page cache', () => {
-  /** Returns a map that says, for each file of this kind from now on, whether its writes bypass the cache. */
-  function watchBypasses(node: TestNode, kind: string): Map<string, boolean> {
-    const bypasses = new Map<string, boolean>()
+test.each([true, false])(
+  'a segment bypasses the page cache unless its replica serves reads: %s',
+  (servesReads) => {
+    const node = new TestNode('segment-cache', roomy).open()
+    const paths: string[] = []
     const prototype: DiskFile = Object.getPrototypeOf([...node.disk.open.keys()][0])
-    prototype.bypassCache = function (isBypassed) {
-      if (this.path.includes(kind)) bypasses.set(this.path, isBypassed)
+    prototype.bypassCache = function () {
+      paths.push(this.path)
     }
     onTestFinished(() => void delete prototype.bypassCache)
-    return bypasses
-  }
-
-  test.each([true, false])('gets a segment only if its replica serves reads: %s', (servesReads) => {
-    const node = new TestNode('segment-cache', roomy).open()
-    const bypasses = watchBypasses(node, '/seg-')
     node.log().servesReads = servesReads
     commit(node, 20)
-    node.run(1000)
-    expect([...bypasses.values()]).toEqual([!servesReads])
-  })
-
-  test.each([true, false])('gets the WAL only if entries are read back from it: %s', (isRead) => {
-    const node = new TestNode('wal-cache', {
-      walFileBytes: mib,
-      cacheBytesMax: isRead ? 0 : 8 * mib,
-    }).open()
-    const bypasses = watchBypasses(node, '/wal-')
-    for (let round = 0; round < 20; round += 1) commit(node.run(200), 1)
-    expect([...bypasses.values()].includes(false)).toBe(isRead)
-  })
-})
+    expect(moved(node.run(1000))).toBe(20)
+    expect(paths.some((path) => path.includes('/seg-'))).toBe(!servesReads)
+  },
+)
 
 describe('a large move', () => {
   test.each([

@@ -18,11 +18,11 @@ afterEach(() => {
   syncBuiltinESMExports()
 })
 
-function directFile() {
+function directFile(writeBytesMax?: number) {
   syncBuiltinESMExports()
   const folder = fs.mkdtempSync(join(tmpdir(), 'quorate-direct-'))
   const file = createNodeDisk().openSync(join(folder, 'a'), 'create')
-  file.bypassCache?.(true)
+  file.bypassCache?.(writeBytesMax)
   onTestFinished(() => {
     file.close()
     fs.rmSync(folder, { recursive: true })
@@ -95,6 +95,16 @@ onLinux.each([
   const { append, isIntact } = directFile()
   expect([await append(3 * block), await append(2 * block)]).toEqual([undefined, undefined])
   expect(write).toHaveBeenCalledTimes(attempts)
+  expect(isIntact()).toBe(true)
+})
+
+onLinux('after a write above the limit, a file stays with the page cache for a while', async () => {
+  const write = faultyWrites()
+  const { append, isIntact } = directFile(block)
+  for (const blocks of [1, 2, ...Array(15).fill(1)]) await append(blocks * block)
+  expect(write).toHaveBeenCalledTimes(1)
+  await append(block)
+  expect(write).toHaveBeenCalledTimes(2)
   expect(isIntact()).toBe(true)
 })
 

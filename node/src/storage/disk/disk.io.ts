@@ -14,7 +14,7 @@ import {
   folderOf,
   type OpenMode,
 } from './disk.ts'
-import { fewEnough } from './gather.ts'
+import { fewEnough, sizeOfPieces } from './gather.ts'
 import { copyOpenFile, isSameFile } from './open-file-copy.io.ts'
 import { StagingPool } from './staging.ts'
 
@@ -31,6 +31,11 @@ const fileMode = 0o600
 const folderMode = 0o700
 
 const { O_WRONLY, O_DSYNC, O_DIRECT } = fs.constants
+/**
+ * The number of writes that use the page cache once one was too large to bypass it. A direct write evicts the cached
+ * pages around it, so a file must not alternate between the two ways.
+ */
+const cachedWritesInRow = 16
 
 const codes: Readonly<Record<string, DiskErrorCode>> = {
   ENOSPC: 'ENOSPC',
@@ -199,7 +204,10 @@ class NodeFile implements DiskFile {
   readonly #staging: StagingPool
   /** The descriptors with O_DSYNC, O_DIRECT or both, by their flags. The first write that needs one opens it. */
   readonly #writers = new Map<number, number>()
-  #bypassesCache = false
+  /** The size of the largest write that bypasses the page cache, or 0 if none does. */
+  #directBytesMax = 0
+  /** The number of writes that still go through the page cache because of a larger one. */
+  #cachedWritesLeft = 0
   /** The device and inode of `#descriptor`, once `checkPlace` has read them. */
   #identity: fs.BigIntStats | undefined
   /** The error of the first failed fsync or durable write. Every later write and fsync fails with the same error. */
@@ -281,8 +289,9 @@ class NodeFile implements DiskFile {
     })
   }
 
-  bypassCache(isBypassed: boolean): void {
-    this.#bypassesCache = isBypassed && this.#synchronousWrites && O_DIRECT !== undefined
+  bypassCache(writeBytesMax: number = Number.POSITIVE_INFINITY): void {
+    if (this.#synchronousWrites && O_DIRECT !== undefined) this.#directBytesMax = writeBytesMax
+    this.#cachedWritesLeft = 0
   }
 
   write(pieces: readonly Uint8Array[], position: number, done: Done): void {
@@ -304,8 +313,10 @@ class NodeFile implements DiskFile {
       this.#ended()
       done(error)
     }
+    if (sizeOfPieces(pieces) > this.#directBytesMax) this.#cachedWritesLeft = cachedWritesInRow
+    else if (this.#cachedWritesLeft > 0) this.#cachedWritesLeft -= 1
     if (this.#failed !== undefined) this.#failLater(ended)
-    else if (this.#bypassesCache) this.#writeDirect(pieces, position, isDurable, ended)
+    else if (this.#cachedWritesLeft === 0) this.#writeDirect(pieces, position, isDurable, ended)
     else this.#writeCached(pieces, position, isDurable, ended)
   }
 

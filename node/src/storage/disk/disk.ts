@@ -51,11 +51,11 @@ export interface DiskFile {
   ): void
   writeSync(bytes: Uint8Array, position: number): void
   /**
-   * Pass true if what is written from now on is unlikely to be read soon. Asynchronous writes of whole 4 KiB blocks then
-   * bypass the page cache where the platform allows it. This changes neither what reads return nor what is durable,
-   * so only the real disk has it.
+   * Says that what is written from now on is unlikely to be read soon. Asynchronous writes of whole 4 KiB blocks, up
+   * to `writeBytesMax` each, may then bypass the page cache. This changes neither what reads return nor what is
+   * durable, so only the real disk has it.
    */
-  bypassCache?(isBypassed: boolean): void
+  bypassCache?(writeBytesMax?: number): void
   /** Writes without a sync. The data is not durable until the file is synced. */
   write(pieces: readonly Uint8Array[], position: number, done: Done): void
   /** Writes durably, with one O_DSYNC writev on Linux, and with writev and fdatasync elsewhere. */

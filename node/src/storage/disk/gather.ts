@@ -110,11 +110,15 @@ export function fewEnough(pieces: readonly Uint8Array[]): readonly Uint8Array[] 
   return merged
 }
 
-function join(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0]!
+export function sizeOfPieces(pieces: readonly Uint8Array[]): number {
   let byteLength = 0
   for (const piece of pieces) byteLength += piece.byteLength
-  const joined = new Uint8Array(byteLength)
+  return byteLength
+}
+
+function join(pieces: readonly Uint8Array[]): Uint8Array {
+  if (pieces.length === 1) return pieces[0]!
+  const joined = new Uint8Array(sizeOfPieces(pieces))
   let position = 0
   for (const piece of pieces) {
     joined.set(piece, position)

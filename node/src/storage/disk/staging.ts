@@ -1,15 +1,16 @@
 // The staging buffers for direct IO, which bypasses the page cache. The kernel accepts a direct
 // write only if its memory, its position and its length are aligned, so disk.io.ts first copies the
 // pieces into one of these buffers. That replaces the kernel's copy into newly allocated pages.
+import { sizeOfPieces } from './gather.ts'
 
 /** The alignment that direct IO needs on common devices and file systems. */
 const alignmentBytes = 4096
 const mebibyte = 1024 * 1024
 /**
- * The sizes of the buffers, in increasing order. There is one for each write that usually runs at the same time, and
- * the last one holds the largest WAL batch. A buffer uses memory only as far as it has been filled.
+ * The sizes of the buffers, in increasing order: one for the WAL, and one for each concurrent move to a segment. A
+ * buffer uses memory only as far as it has been filled.
  */
-const bufferSizes = [mebibyte / 2, 2 * mebibyte, 2 * mebibyte, 5 * mebibyte]
+const bufferSizes = [64 * 1024, 2 * mebibyte, 2 * mebibyte]
 
 export class StagingBuffer {
   readonly bytes: Uint8Array
@@ -42,8 +43,7 @@ export class StagingPool {
    */
   stage(pieces: readonly Uint8Array[], position: number): StagingBuffer | undefined {
     if (this.#isDisabled || position % alignmentBytes !== 0) return undefined
-    let sizeBytes = 0
-    for (const piece of pieces) sizeBytes += piece.length
+    const sizeBytes = sizeOfPieces(pieces)
     if (sizeBytes === 0 || sizeBytes % alignmentBytes !== 0) return undefined
     this.#buffers ??= bufferSizes.map((size) => new StagingBuffer(size))
     for (const buffer of this.#buffers) {

@@ -5,6 +5,12 @@
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { blockBytes, encodeWalFileHeader } from './wal-format.ts'
 
+/**
+ * The size of the largest batch that bypasses the page cache. Larger ones reach the disk sooner through the cache,
+ * whose pages a recycled file already has, and their entries are more likely to be read back.
+ */
+const directBatchBytesMax = 4 * blockBytes
+
 export class WalFile {
   readonly number: number
   readonly path: string
@@ -18,8 +24,6 @@ export class WalFile {
   liveBytes = 0
   /** The number of reads in progress. The file must not be recycled until they finish. */
   readers = 0
-  /** The size of the entries that were read back from this file, because they had been evicted from memory. */
-  readBytes = 0
 
   constructor(number: number, path: string, file: DiskFile, sizeBytes: number, salt: number) {
     this.number = number
@@ -27,7 +31,7 @@ export class WalFile {
     this.file = file
     this.sizeBytes = sizeBytes
     this.salt = salt
-    file.bypassCache?.(true)
+    file.bypassCache?.(directBatchBytesMax)
   }
 
   changeLive(entries: number, bytes: number): void {

@@ -168,7 +168,7 @@ export class SegmentMove {
   }
 
   #begin(segment: Segment, file: DiskFile, isNew: boolean, position: number): OpenPart {
-    file.bypassCache?.(!this.#log.servesReads)
+    if (!this.#log.servesReads) file.bypassCache?.()
     const end = this.#endAfter()
     this.#part = { segment, file, isNew, position, rows: [], end, sinceRow: 0 }
     return this.#part

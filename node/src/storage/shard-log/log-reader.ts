@@ -204,7 +204,6 @@ export class LogReader {
     const scanned: ScanDone = (damage, previous, entries) => {
       file.readers -= 1
       ended()
-      for (const entry of entries) file.readBytes += entry.sizeBytes
       if (damage !== undefined) foundInWal(log, damage)
       done(damage === undefined ? undefined : damage.error, previous, entries)
     }

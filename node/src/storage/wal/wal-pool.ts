@@ -52,14 +52,6 @@ const fillSyncBytes = 8 * fillPieceBytes
 /** The maximum number of unneeded WAL files that are kept for reuse. Any others are deleted. */
 const recycledMax = 2
 
-/**
- * Returns true if so much was read from the file that the next one should be written through the page cache. That
- * happens when many partitions share the load, so that their entries are evicted before they move to segments.
- */
-function isReadBack({ readBytes, sizeBytes }: WalFile): boolean {
-  return readBytes > sizeBytes / 8
-}
-
 export class WalPool {
   readonly #options: WalPoolOptions
   /** The files in use, oldest first. The last one receives the writes. */
@@ -69,8 +61,6 @@ export class WalPool {
   #preparing = false
   /** True while a write is waiting for a spare. */
   #isAwaited = false
-  /** True if much was read from the files that were released last. */
-  #isReadBack = false
   #nextNumber: number
 
   constructor(used: WalFile[], nextNumber: number, options: WalPoolOptions) {
@@ -123,7 +113,6 @@ export class WalPool {
       return false
     }
     this.#spare = undefined
-    spare.file.bypassCache?.(!this.#isReadBack && !this.#used.some(isReadBack))
     this.#used.push(spare)
     this.prepare()
     return true
@@ -156,7 +145,6 @@ export class WalPool {
       given.push(this.#used.shift()!)
     }
     if (given.length === 0) return
-    this.#isReadBack = given.some(isReadBack)
     const numbers = new Set(given.map((file) => file.number))
     this.#options.manifest.reply({
       type: 'change',
@@ -216,10 +204,7 @@ export class WalPool {
     const path = walPath(folder, number)
     create(disk, path, (error, file) => {
       if (error !== undefined) this.#preparationFailed(error, path)
-      else {
-        file.bypassCache?.(true)
-        this.#fill(number, path, file, blockBytes)
-      }
+      else this.#fill(number, path, file, blockBytes)
     })
   }
 
