@@ -85,7 +85,7 @@ function connect(
 ): void {
   let socket: net.Socket
   try {
-    socket = net.connect({ ...parseAddress(address), noDelay: true, onread: sharedReads })
+    socket = sharedReadSocket({ noDelay: true }).connect(parseAddress(address))
   } catch (error) {
     process.nextTick(() => handlers.closed(error as Error))
     return
@@ -121,15 +121,24 @@ const sharedReads: net.OnReadOpts = {
 }
 
 /**
+ * Creates a socket that uses `sharedReads`, with the flow control of an ordinary stream. With `onread`, a socket's own
+ * `pause` would not notice that the other end closes, and its `read` and `resume` would read however much is queued.
+ */
+function sharedReadSocket(options: { noDelay: true } | { handle: unknown }): net.Socket {
+  const { pause, read, resume } = Duplex.prototype
+  return Object.assign(new net.Socket({ ...options, onread: sharedReads }), { pause, read, resume })
+}
+
+/**
  * Moves a paused connection to a new socket that uses `sharedReads`, because a server has no `onread` option. That needs
  * the socket's handle, which is not a documented interface, so other versions of Node.js keep the original socket.
  */
 function withSharedReads(accepted: net.Socket): net.Socket {
   if (!process.versions.node.startsWith('24.')) return accepted.resume()
-  const options = { handle: Reflect.get(accepted, '_handle'), onread: sharedReads }
+  const handle: unknown = Reflect.get(accepted, '_handle')
   Reflect.set(accepted, '_handle', null)
   accepted.destroy()
-  return new net.Socket(options)
+  return sharedReadSocket({ handle })
 }
 
 function peerOf(socket: net.Socket): string {
@@ -234,12 +243,11 @@ export class TcpLink implements NetworkLink {
   }
 
   pause(): void {
-    // With `onread`, the socket's own `pause` stops reading at once, and would not notice that the other end closes.
-    Duplex.prototype.pause.call(this.#socket)
+    this.#socket.pause()
   }
 
   resume(): void {
-    Duplex.prototype.resume.call(this.#socket)
+    this.#socket.resume()
   }
 
   end(): void {

@@ -123,6 +123,22 @@ describe('links', () => {
     expect(Buffer.concat(far.chunks).equals(sent)).toBe(true)
   })
 
+  test('queue a bounded number of bytes, however often they are resumed and paused again', async () => {
+    const { near, far } = await pair()
+    const push = vi.spyOn(net.Socket.prototype, 'push')
+    far.link.pause()
+    near.link.write(new Uint8Array(16 * 1024 * 1024))
+    await vi.waitUntil(() => push.mock.calls.length > 0)
+    for (let round = 0; round < 100; round += 1) {
+      far.link.resume()
+      far.link.pause()
+      await new Promise(setImmediate)
+    }
+    const queuedBytes = byteCount(push.mock.calls.flatMap(([chunk]) => chunk ?? []))
+    push.mockRestore()
+    expect(queuedBytes).toBeLessThan(512 * 1024)
+  })
+
   test('notice that the other end closes while they are paused', async () => {
     const { near, far } = await pair()
     far.link.pause()
