@@ -41,7 +41,7 @@ const acceptBacklog = 4096
  * the read is shorter. Invariant: no view of it leaves `sharedReads`, so reusing it cannot change bytes that are in use.
  */
 const readBuffer = new Uint8Array(256 * 1024)
-const noContext = Buffer.alloc(0)
+const noBytes = Buffer.alloc(0)
 const noListener: Listener = { address: '', close: () => {} }
 
 export function networkOfNode(): Network {
@@ -210,7 +210,7 @@ export class TcpLink implements NetworkLink {
     socket.once(side === 'dial' ? 'secureConnect' : 'secure', () => {
       // A renegotiation would repeat the handshake's cost outside the limit on handshakes.
       socket.disableRenegotiation()
-      const exporter = socket.exportKeyingMaterial(tlsExporter.bytes, tlsExporter.label, noContext)
+      const exporter = socket.exportKeyingMaterial(tlsExporter.bytes, tlsExporter.label, noBytes)
       secured({ exporter: exporter.toString('hex'), version: socket.getProtocol() ?? '' })
     })
   }
@@ -233,13 +233,14 @@ export class TcpLink implements NetworkLink {
     return this.#pendingBytes + this.#waitingBytes + this.#socket.writableLength
   }
 
-  write(bytes: Chunks | Uint8Array): void {
+  write(bytes: Chunks | Uint8Array, isBatched = false): void {
     if (!this.#socket.writable) return
     // Flush once the current callback ends. All ready actors have run by then, so their writes are sent together.
-    if (this.#pending.length === 0) process.nextTick(this.#flush)
+    if (this.#pending.length === 0 && !isBatched) process.nextTick(this.#flush)
     if (bytes instanceof Uint8Array) this.#pending.push(bytes)
     else for (const piece of bytes.pieces) this.#pending.push(piece)
     this.#pendingBytes += bytes.byteLength
+    if (isBatched) this.#flushPending()
   }
 
   pause(): void {
@@ -272,7 +273,7 @@ export class TcpLink implements NetworkLink {
       // One plain write of a small copy costs less than a vectored write.
       const bytes =
         pieces.length === 1 ? pieces[0]! : copyRun(pieces, 0, pieces.length, sizeBytes, true)
-      this.#socket.write(bytes, this.#taken)
+      this.#giveSmall(bytes)
       return
     }
     const gathered = gather(pieces, isIdle)
@@ -295,6 +296,17 @@ export class TcpLink implements NetworkLink {
     }
     this.#waitingBytes -= givenBytes
     this.#give(this.#waiting.splice(0, count))
+  }
+
+  /** Writes to an idle socket. A callback would cost a tick, so it is added only if something may wait for it. */
+  #giveSmall(bytes: Uint8Array): void {
+    const socket = this.#socket
+    if (this.#drained !== undefined || socket.constructor !== net.Socket) {
+      socket.write(bytes, this.#taken)
+      return
+    }
+    socket.write(bytes)
+    if (socket.writableLength > 0) socket.write(noBytes, this.#taken)
   }
 
   #give(pieces: readonly Uint8Array[]): void {

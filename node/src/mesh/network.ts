@@ -56,8 +56,11 @@ export interface NetworkLink {
   readonly peer: string
   /** Present if the link runs over a fabric, and therefore never stays on this machine. */
   overFabric?: FabricHooks
-  /** Queues bytes for sending. Everything written during one event-loop callback is sent together. */
-  write(bytes: Chunks | Uint8Array): void
+  /**
+   * Queues bytes for sending. Everything written during one event-loop callback is sent together. A caller that has
+   * already gathered its bytes passes `isBatched`, and the link may then send them at once.
+   */
+  write(bytes: Chunks | Uint8Array, isBatched?: boolean): void
   /** The number of written bytes that the operating system has not accepted yet. */
   readonly backlogBytes: number
   /** Stops reading from the other end until `resume` is called, to apply backpressure. */

@@ -123,7 +123,7 @@ export class Outbox {
     const message = natsWriter.pub(this.#options.subject, undefined, undefined, frame)
     if (this.#held === undefined) {
       this.#unsentRequests = []
-      this.#link.write(message)
+      this.#link.write(message, true)
       return
     }
     this.#held.frames.push(message)

@@ -139,6 +139,20 @@ describe('links', () => {
     expect(queuedBytes).toBeLessThan(512 * 1024)
   })
 
+  test('send batched bytes at once, and keep their order when the socket is full', async () => {
+    const { near, far } = await pair()
+    const sent: Uint8Array[] = []
+    const write = (): void => {
+      sent.push(new Uint8Array(4000).fill(sent.length))
+      far.link.write(sent.at(-1)!, true)
+    }
+    write()
+    expect(far.link.backlogBytes).toBe(0)
+    while (far.link.backlogBytes < 100_000) write()
+    await vi.waitUntil(() => byteCount(near.chunks) === byteCount(sent), 10_000)
+    expect(Buffer.concat(near.chunks).equals(Buffer.concat(sent))).toBe(true)
+  })
+
   test('notice that the other end closes while they are paused', async () => {
     const { near, far } = await pair()
     far.link.pause()
