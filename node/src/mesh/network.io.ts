@@ -124,7 +124,7 @@ const sharedReads: net.OnReadOpts = {
  * Creates a socket that uses `sharedReads`, with the flow control of an ordinary stream. With `onread`, a socket's own
  * `pause` would not notice that the other end closes, and its `read` and `resume` would read however much is queued.
  */
-function sharedReadSocket(options: { noDelay: true } | { handle: unknown }): net.Socket {
+function sharedReadSocket(options: net.SocketConstructorOpts): net.Socket {
   const { pause, read, resume } = Duplex.prototype
   return Object.assign(new net.Socket({ ...options, onread: sharedReads }), { pause, read, resume })
 }
@@ -135,7 +135,7 @@ function sharedReadSocket(options: { noDelay: true } | { handle: unknown }): net
  */
 function withSharedReads(accepted: net.Socket): net.Socket {
   if (!process.versions.node.startsWith('24.')) return accepted.resume()
-  const handle: unknown = Reflect.get(accepted, '_handle')
+  const handle: net.SocketConstructorOpts['handle'] = Reflect.get(accepted, '_handle')
   Reflect.set(accepted, '_handle', null)
   accepted.destroy()
   return sharedReadSocket({ handle })
@@ -301,7 +301,8 @@ export class TcpLink implements NetworkLink {
   /** Writes to an idle socket. A callback would cost a tick, so it is added only if something may wait for it. */
   #giveSmall(bytes: Uint8Array): void {
     const socket = this.#socket
-    if (this.#drained !== undefined || socket.constructor !== net.Socket) {
+    const isPlainTcp = Object.getPrototypeOf(socket) === net.Socket.prototype
+    if (this.#drained !== undefined || !isPlainTcp) {
       socket.write(bytes, this.#taken)
       return
     }

@@ -772,3 +772,11 @@ describe('a follower that receives one write at a time', () => {
     expect(rig.steps.filter((step) => step.startsWith('apply'))).toHaveLength(3)
   })
 })
+
+test('the log is told that it serves reads only while its replica leads', () => {
+  const rig = new Rig(three)
+  rig.leadThree()
+  expect(rig.host.log.servesReads).toBe(true)
+  rig.receive(2, { type: 'heartbeat', term: 2, commit: 0, read: 0 })
+  expect(rig.host.log.servesReads).toBe(false)
+})
