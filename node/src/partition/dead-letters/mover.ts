@@ -162,6 +162,8 @@ export class Mover {
     this.#turns.delete(group.id)
     this.#turns.set(group.id, { notBeforeMs, failures })
     this.#led.wakeAt(this, nowMs)
+    // A group at `limits.failingRecordsMax` can deliver again, now that its cursor has fewer failures.
+    if (error === undefined) this.#sources.get(group.id)?.wake()
     if (failures !== toldFailures) return
     this.#led.event('group.dead-letters-wait', { consumerGroup: group.name, error: error!.message })
   }
@@ -173,7 +175,7 @@ interface Copies {
   readonly batch: Chunks
 }
 
-type Source = Pick<GroupContext, 'group' | 'partition' | 'cursor'>
+type Source = Pick<GroupContext, 'group' | 'partition' | 'cursor' | 'wake'>
 
 interface Way extends Pick<LetterCopy, 'topic' | 'homeId'> {
   /** The maximum number of bytes that `$dlq.<group>` can hold for one transaction. */

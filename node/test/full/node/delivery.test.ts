@@ -375,14 +375,25 @@ describe('records', () => {
     expect(rig.member({ orderBy: 'key' }).drain()).toHaveLength(2000)
   })
 
-  test('that are in the window do not fail on top of the bound', () => {
-    rig = new GroupRig()
+  function failAll(): void {
     rig.send(upTo(20_000).map((at) => `k${at % 2000}`))
     const member = rig.member()
     member.credit = { ...wide, run: 1 }
     for (let taken = member.take(); taken.length > 0; taken = member.take())
       member.settle(taken, { kind: 'terminal' })
+  }
+
+  test('that are in the window do not fail on top of the bound', () => {
+    // At feature level 3, dead letters stay in the cursor.
+    rig = new GroupRig({}, { level: 3, levelMax: 3 })
+    failAll()
     expect(rig.state).toMatchObject({ deadLetters: 10_000, lag: 10_000 })
+  })
+
+  test('reach a waiting member as soon as dead letters have moved out of a full cursor', () => {
+    rig = new GroupRig()
+    failAll()
+    expect(rig.state).toMatchObject({ deadLetters: 20_000, lag: 0 })
   })
 
   test('stop coming while 10,000 have failed, visibly, and none is lost', () => {
