@@ -224,6 +224,9 @@ export class PartitionBatches {
     const forget = (): void => {
       this.#stretches.splice(this.#placeOf(from), 1)
       this.#last = undefined
+      // The discarded tables of the budget's Set keep the stretch alive until a full garbage collection.
+      entries.length = 0
+      stretch.batches.clear()
     }
     const stretch: Stretch = {
       from,
