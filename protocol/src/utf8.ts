@@ -1,11 +1,10 @@
 // Converts strings such as header names, node ids and subjects to and from UTF-8. Short ASCII
-// strings, which are the usual case, bypass TextEncoder and TextDecoder, whose call overhead
+// strings, which are the usual case, bypass native code, whose call overhead
 // exceeds the work. Lone surrogates become U+FFFD on every path, so computed lengths match the
 // written bytes.
 
 import { allocate } from './bytes.ts'
 
-const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 
@@ -13,9 +12,10 @@ const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 const loopMaxWrite = 24
 const loopMaxRead = 8
 
-/** Buffer's internal Latin-1 decoder, which works on any Uint8Array and not only on a Buffer. */
-const { latin1Slice } = Buffer.prototype as unknown as {
+/** Buffer's internal Latin-1 decoder and UTF-8 encoder, which work on any Uint8Array and not only on a Buffer. */
+const { latin1Slice, utf8Write } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string
+  utf8Write(this: Uint8Array, text: string, position: number, byteLength: number): number
 }
 
 export function utf8ByteLength(text: string): number {
@@ -37,10 +37,9 @@ export function writeUtf8(bytes: Uint8Array, position: number, text: string): nu
   return position + text.length
 }
 
+/** This avoids `TextEncoder.encodeInto`, which on Node.js 26 can stop early if the text fits exactly. */
 function writeEncoded(bytes: Uint8Array, position: number, text: string): number {
-  return (
-    position + encoder.encodeInto(text, position === 0 ? bytes : bytes.subarray(position)).written
-  )
+  return position + utf8Write.call(bytes, text, position, bytes.length - position)
 }
 
 /** Encodes a string into newly allocated bytes. */

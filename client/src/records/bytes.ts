@@ -35,7 +35,9 @@ function isDetached(buffer: ArrayBufferLike): boolean {
 export function takeBytes(what: string, value: unknown): Uint8Array {
   if (typeof value === 'string') {
     const encoded = room(utf8ByteLength(value))
-    writeUtf8(encoded, 0, value)
+    // The memory is reused, so a short write would send the bytes of an earlier value.
+    if (writeUtf8(encoded, 0, value) !== encoded.length)
+      throw new Error(`${what} was encoded incompletely`)
     return encoded
   }
   const given = viewOfBytes(value)
