@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import { limits } from '../../src/limits/limits.ts'
+import { OffsetSet } from '../../src/partition/cursors/offset-set.ts'
 import type { LeaderContext } from '../../src/partition/leader/leader-service.ts'
 import { BatchBudget, PartitionBatches } from '../../src/partition/leases/partition-batches.ts'
 import type { ReadDone } from '../../src/storage/log/log-view.ts'
@@ -34,3 +36,38 @@ test('the next read drops the batches that all groups have passed, and no others
 test('passed batches that a group reads again do not displace each other', () => {
   expect(cacheOver(() => 4)(0, 1, 2, 0, 1, 2)).toEqual([0, 1, 2])
 })
+
+test.each([
+  [0, [1024, 1024]],
+  [limits.deliveryBatchBytesMax / 4, [512]],
+])(
+  'a group reads more and ahead only while the cache is mostly empty: %d bytes',
+  (batchBytes, expected) => {
+    const start = { index: 0, term: 0, chain: { high: 0, low: 0 } }
+    const entries = makeRecords(start, 0, [10, 10], 1)
+    const readKibibytes: number[] = []
+    const read = (
+      { offset }: { offset: number },
+      limit: { bytes: number },
+      done: ReadDone,
+    ): void => {
+      readKibibytes.push(limit.bytes / 1024)
+      done(undefined, start, [entries[offset]!])
+    }
+    const leader = {
+      host: { log: { read } },
+      machine: { nextOffset: 2 },
+      decoder: { atOnce: () => undefined },
+    } as unknown as LeaderContext
+    const batches = new PartitionBatches(
+      leader,
+      new BatchBudget({ batchBytes }),
+      () => {},
+      () => 0,
+    )
+    const reader = { group: { id: 1 } }
+    batches.at(0, reader)
+    batches.readAhead(0, reader, new OffsetSet(0))
+    expect(readKibibytes).toEqual(expected)
+  },
+)

@@ -96,7 +96,7 @@ export class PartitionBatches {
    */
   readAhead(offset: number, reader: Reader, passed: OffsetSet): void {
     const stretch = this.#stretchAt(offset)
-    if (stretch === undefined || stretch.hasReadAhead) return
+    if (stretch === undefined || stretch.hasReadAhead || !this.#budget.isSpacious) return
     stretch.hasReadAhead = true
     const { to } = stretch
     if (to >= this.#leadership.machine.nextOffset || passed.has(to)) return
@@ -278,10 +278,15 @@ export class BatchBudget {
     this.#counts = counts
   }
 
+  /** True while the cache is mostly empty. Otherwise, larger or earlier reads would evict what other groups still need. */
+  get isSpacious(): boolean {
+    return this.#counts.batchBytes < limits.deliveryBatchBytesMax / 4
+  }
+
   /** How many bytes to read at once. Partitions are served in rotation, so the cache must hold two reads of each. */
   get readBytes(): number {
     return Math.min(
-      1024 * 1024,
+      (this.isSpacious ? 1024 : 512) * 1024,
       Math.floor(limits.deliveryBatchBytesMax / 4 / this.partitions.size),
     )
   }
