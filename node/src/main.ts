@@ -11,9 +11,9 @@ import type { ErrorCode, QuorateError } from '@quorate/protocol'
 import { passwordIterations } from './access/verifiers.ts'
 import { CertificateFiles } from './assembly/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './assembly/config.ts'
-import { tuneGarbageCollection } from './assembly/garbage-collection.io.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
+import { setV8Flags } from './assembly/v8-flags.io.ts'
 import { version } from './assembly/version.ts'
 import { type HttpDoor, openHttpDoor } from './doors/http/http.io.ts'
 import type { NatsPages } from './doors/http/routes.ts'
@@ -63,7 +63,7 @@ export async function runServer(
 ): Promise<number> {
   // Node.js would write its compile cache only on a clean exit, and V8 rejects code that was saved under other flags.
   flushCompileCache()
-  tuneGarbageCollection()
+  setV8Flags()
   const lock = await lockDataFolder(config.data)
   let connections: FabricConnections | undefined
   try {

@@ -1,4 +1,6 @@
-// Tunes V8's garbage collector for a node. Records are stored in array buffers outside V8's heap, and a busy node
+// Tunes V8's garbage collector and compilers for a node.
+//
+// Records are stored in array buffers outside V8's heap, and a busy node
 // receives about 100 MiB of them each second. A minor collection frees the buffers that have died young in a few
 // milliseconds, whereas a full one visits the whole heap. The caches therefore drop records early, and these flags make
 // a minor collection come before a full one.
@@ -12,6 +14,12 @@ const flags = [
   '--heap-growing-percent=100',
   // V8 starts a minor collection when young buffers take twice this size. Once the heap exists, the flag does nothing else.
   '--scavenger-max-new-space-capacity-mb=20',
+  // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
+  // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
+  '--no-maglev',
+  '--invocation-count-for-turbofan=400',
+  // Optimized code is discarded when the last object of a shape that it uses is gone, for example between two groups.
+  '--retain-maps-for-n-gc=100',
 ] as const
 
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */
@@ -20,7 +28,7 @@ const semiSpaceBytesMax = 8 * 1024 * 1024
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
 const measuredVersion = /^24\./
 
-export function tuneGarbageCollection(): void {
+export function setV8Flags(): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
