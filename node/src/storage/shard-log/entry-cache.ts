@@ -17,10 +17,10 @@ interface Share {
 const attemptsMax = 16
 /** The fraction of the cache limit that the entries of dropped replicas may occupy before they are purged. */
 const droppedShare = 1 / 8
-/** Entries are evicted early only while the cache holds more than this. */
-const earlyFromBytes = 8 * 1024 * 1024
-/** Early eviction leaves each log about this much, for followers and consumers that are slightly behind. */
-const recentBytes = 2 * 1024 * 1024
+/** Entries are evicted early only while the cache holds more than this fraction of its limit. */
+const earlyFromShare = 1 / 4
+/** Early eviction leaves each log about this fraction of the limit, for followers and consumers that are slightly behind. */
+const recentShare = 1 / 16
 
 export class EntryCache {
   readonly #bytesMax: number
@@ -77,8 +77,8 @@ export class EntryCache {
   /** Evicts the entries of a busy log that have moved to a segment, except for the most recent ones. */
   evictMoved(log: ShardLogState): void {
     while (
-      this.#bytes > earlyFromBytes &&
-      log.cachedBytes > recentBytes &&
+      this.#bytes > this.#bytesMax * earlyFromShare &&
+      log.cachedBytes > this.#bytesMax * recentShare &&
       log.cachedFrom <= log.settled.index
     ) {
       const freed = log.evictOldest()
