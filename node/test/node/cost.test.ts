@@ -13,8 +13,8 @@ import { TestCluster } from './cluster.ts'
 const workloads = ['an idle second', 'a lone write', '1,000 writes', '1,000 drained'] as const
 
 /**
- * The upper bounds, with one column for each workload. They are about 10% above the counts, because any change of
- * timing also changes the batches. Lower a bound when you lower its count.
+ * The upper bounds, with one column for each workload. They are up to about 10% above the highest counts of five seeds,
+ * because any change of timing also changes the batches. Lower a bound when you lower its count.
  */
 const bounds = {
   actorMessages: [180, 27, 170, 46],
