@@ -21,7 +21,10 @@ describe('tiny limits of a plan', { timeout: 60_000 }, () => {
   const cache = { cacheBytesMax: 1024 * 1024 }
   const usualWithCache = runPlan(plan(cache))
 
-  test.each(limitNames)('%s is met by something, and the cluster goes on', (name) => {
+  // Only requests can fill a link's mailbox, and this plan has few. node/test/mesh/mesh.test.ts covers that limit.
+  const names = limitNames.filter((name) => name !== 'linkMessagesMax')
+
+  test.each(names)('%s is met by something, and the cluster goes on', (name) => {
     const [settings, unlimited] = name.startsWith('link') ? [cache, usualWithCache] : [{}, usual]
     const result = runPlan(plan({ ...settings, [name]: tinyLimits[name] }))
     expect(result.violations).toEqual([])

@@ -25,7 +25,7 @@ export interface MeshLimits {
    * half full, and wait when it is 7/8 full. Above the limit, messages are dropped and counted.
    */
   readonly coreQueueBytesMax: number
-  /** Maximum number of messages in the mailbox of one link. A full mailbox has the same effect as a full queue. */
+  /** Maximum number of messages in the mailbox of one link. A full mailbox refuses requests. Raft messages bypass it. */
   readonly linkMailboxMessages: number
   /** Maximum number of unanswered requests to all peers together. Further requests fail with QUORATE_OVERLOADED. */
   readonly outstandingRequestsMax: number

@@ -341,17 +341,20 @@ describe('requests', () => {
     ])
   })
 
-  test('above the bound are refused as overloaded, the others are not touched', () => {
-    const { world, n1, n2 } = pair('bound', { outstandingRequestsMax: 3 })
-    n2.serve = () => {}
-    const answers = Array.from({ length: 5 }, () => new Answer())
-    for (const { done } of answers) n1.mesh.request('n2', 's', undefined, emptyChunks, 500, done)
-    world.run(50)
-    expect(answers.map(({ outcomes }) => outcomes.length)).toEqual([0, 0, 0, 1, 1])
-    expect(answers[4]!.outcomes).toMatchObject([
-      { code: 'QUORATE_OVERLOADED', outcome: 'not-applied' },
-    ])
-  })
+  test.each(['outstandingRequestsMax', 'linkMailboxMessages'])(
+    'above %s are refused as overloaded, the others are not touched',
+    (limit) => {
+      const { world, n1, n2 } = pair('bound', { [limit]: 3 })
+      n2.serve = () => {}
+      const answers = Array.from({ length: 5 }, () => new Answer())
+      for (const { done } of answers) n1.mesh.request('n2', 's', undefined, emptyChunks, 500, done)
+      world.run(50)
+      expect(answers.map(({ outcomes }) => outcomes.length)).toEqual([0, 0, 0, 1, 1])
+      expect(answers[4]!.outcomes).toMatchObject([
+        { code: 'QUORATE_OVERLOADED', outcome: 'not-applied' },
+      ])
+    },
+  )
 
   test('with a header that cannot travel fail at the asker; such a reply still answers', () => {
     const { world, n1, n2 } = pair('headers')

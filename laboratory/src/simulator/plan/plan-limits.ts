@@ -7,8 +7,8 @@ const gibibyte = 1024 * 1024 * 1024
 
 export const limitFields = {
   /**
-   * The maximum number of messages in the mailbox of one link to a peer. Its lowest value leaves room for one round
-   * of heartbeats of all shards.
+   * The maximum number of messages in the mailbox of one link to a peer. Raft messages bypass the mailbox, so
+   * only `linkBytesMax` limits them.
    */
   linkMessagesMax: s.optional(s.between(32, 1_000_000)),
   /** The maximum number of bytes queued for one link. An empty link accepts one item of any size. */
