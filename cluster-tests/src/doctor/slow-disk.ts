@@ -4,12 +4,15 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 
 const data = process.argv[process.argv.indexOf('--data') + 1]
-const { writev } = fs
 
-function slowWritev(...parts: Parameters<typeof writev>): void {
-  if (fs.existsSync(`${data}.slow`)) setTimeout(() => writev(...parts), 300)
-  else writev(...parts)
+/** Delays the calls that have `count` arguments. Storage always gives a position, whereas the log does not. */
+function slowed(write: (...parts: never[]) => void, count: number): (...parts: never[]) => void {
+  return (...parts) => {
+    const isSlow = parts.length === count && fs.existsSync(`${data}.slow`)
+    if (isSlow) setTimeout(() => write(...parts), 300)
+    else write(...parts)
+  }
 }
 
-Object.assign(fs, { writev: slowWritev })
+Object.assign(fs, { write: slowed(fs.write, 6), writev: slowed(fs.writev, 4) })
 syncBuiltinESMExports()
