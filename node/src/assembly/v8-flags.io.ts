@@ -5,15 +5,14 @@
 // milliseconds, whereas a full one visits the whole heap. The caches therefore drop records early, and these flags make
 // a minor collection come before a full one.
 import { PerformanceObserver } from 'node:perf_hooks'
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const flags = [
-  // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. These two flags
-  // count the buffers together with the heap, and let the total double before the next full collection.
+  // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
+  // the buffers together with the heap.
   '--external-memory-accounted-in-global-limit',
-  '--heap-growing-percent=100',
   // V8 starts a minor collection when young buffers take twice this size. Once the heap exists, the flag does nothing else.
-  '--scavenger-max-new-space-capacity-mb=20',
+  '--scavenger-max-new-space-capacity-mb=16',
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
   '--no-maglev',
@@ -25,30 +24,47 @@ const flags = [
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */
 const semiSpaceBytesMax = 8 * 1024 * 1024
 
+/** The heap of a node that has little state is smaller than this. */
+const smallHeapBytes = 64 * 1024 * 1024
+
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
 const measuredVersion = /^24\./
 
 export function setV8Flags(): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
+  updateAfterCollections('--heap-growing-percent', heapGrowingPercent)
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
-  if (!/semi[-_]space/.test(options)) limitYoungGeneration()
+  if (/semi[-_]space/.test(options)) return
+  updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
+}
+
+/** Sets a flag now, and again after each garbage collection that has changed its wanted value. */
+function updateAfterCollections(flag: string, wantedValue: () => number): void {
+  let value: number | undefined
+  const update = (): void => {
+    const wanted = wantedValue()
+    if (wanted !== value) setFlagsFromString(`${flag}=${wanted}`)
+    value = wanted
+  }
+  update()
+  new PerformanceObserver(update).observe({ type: 'gc' })
+}
+
+/**
+ * Returns by how much the heap and the buffers may grow between two full collections. If a small heap could only
+ * double, the young buffers would use up most of that room, and a busy node would run a full collection every second.
+ */
+function heapGrowingPercent(): number {
+  return getHeapStatistics().used_heap_size < smallHeapBytes ? 180 : 100
 }
 
 /**
  * Has the effect of `--max-semi-space-size`, which V8 reads only when the process starts. Growth cannot be turned off
  * permanently, because V8 shrinks the young generation of an idle node.
  */
-function limitYoungGeneration(): void {
-  let factor = 2
-  const review = (): void => {
-    const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')
-    if (young === undefined) return
-    const capacityBytes = young.space_used_size + young.space_available_size
-    const wanted = capacityBytes < 0.75 * semiSpaceBytesMax ? 2 : 1
-    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`)
-    factor = wanted
-  }
-  review()
-  new PerformanceObserver(review).observe({ type: 'gc' })
+function semiSpaceGrowthFactor(): number {
+  const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')
+  const capacityBytes = young === undefined ? 0 : young.space_used_size + young.space_available_size
+  return capacityBytes < 0.75 * semiSpaceBytesMax ? 2 : 1
 }
