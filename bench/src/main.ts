@@ -54,7 +54,7 @@ const usage = `npm run bench -- WHAT [options]
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
   --profile     throughput: print where the time of a leader goes
-  --out FILE    report, without ending (default bench/results/DATE-WHAT)
+  --out FILE    the report's path without an extension (default bench/results/DATE-WHAT, numbered if that exists)
 `
 
 const flags = {
@@ -83,13 +83,20 @@ type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({ allowPositionals: true, options: flags })
   const [what = 'all', ...more] = positionals
-  const numbers = numbersOf(what, values)
-  if (values.help || more.length > 0 || numbers.some((number) => !(number > 0))) {
-    const hint = values.help ? '' : 'Name one benchmark, and give only numbers above 0.\n'
-    process.stderr.write(hint + usage)
-    return values.help ? 0 : 2
+  if (values.help) {
+    process.stderr.write(usage)
+    return 0
   }
-  const [seconds = 5, rounds = 3, minutes = 10] = numbers
+  const problem =
+    more.length > 0 ? `Name one benchmark, not '${positionals.join(' ')}'.` : numberProblem(values)
+  if (problem !== undefined) {
+    process.stderr.write(`${problem}\n`)
+    return 2
+  }
+  if (values.checkout !== undefined && what !== 'peers' && what !== 'cost') {
+    process.stderr.write('--checkout is ignored, because only peers and cost use it.\n')
+  }
+  const [seconds = 5, rounds = 3, minutes = 10] = numbersOf(what, values)
   const startedAt = new Date()
   const file = values.out ?? defaultFile(what, startedAt)
   const dataFolder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
@@ -141,7 +148,15 @@ async function main(): Promise<number> {
   }
 }
 
-/** Returns the seconds, rounds and minutes, followed by the other numbers that must be positive. */
+/** Returns a message about the first numeric option whose value is not a positive number. */
+function numberProblem(values: Values): string | undefined {
+  const lengths = ['seconds', 'rounds', 'minutes', 'warm-up', 'kills'] as const
+  const sizes = ['records', 'partitions', 'groups', 'connections', 'nodes', 'gib'] as const
+  const name = [...lengths, ...sizes].find((each) => !(Number(values[each] ?? 1) > 0))
+  return name && `--${name} must be a number above 0, but got '${values[name]}'.`
+}
+
+/** Returns the seconds, rounds and minutes. */
 function numbersOf(what: string, values: Values): number[] {
   const givenRounds =
     values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', backup: '6' }[what] || '3')
@@ -152,17 +167,7 @@ function numbersOf(what: string, values: Values): number[] {
     ] ||
       '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
-  const sizes = [
-    values.records ?? 1,
-    values.partitions,
-    values.groups,
-    values.connections,
-    values.nodes,
-    values['warm-up'] ?? 1,
-    values.kills,
-    values.gib,
-  ]
-  return [givenSeconds, givenRounds, givenMinutes, ...sizes].map(Number)
+  return [givenSeconds, givenRounds, givenMinutes].map(Number)
 }
 
 function peersOptionsOf(

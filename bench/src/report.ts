@@ -1,6 +1,6 @@
 // What a run leaves behind: the figures of every single run as JSON, and tables for people as
 // Markdown, both with machine, versions, commit and command.
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type MachineDescription, machine } from './machine.ts'
 
@@ -43,9 +43,13 @@ export function writeReport(report: Report, file: string): { json: string; markd
   return paths
 }
 
+/** Returns a path without an extension. It gets a number if an earlier report of the same day has its name. */
 export function defaultFile(what: string, startedAt: Date): string {
   const day = startedAt.toISOString().slice(0, 10)
-  return join(import.meta.dirname, '..', 'results', `${day}-${what}`)
+  const first = join(import.meta.dirname, '..', 'results', `${day}-${what}`)
+  let stem = first
+  for (let run = 2; existsSync(`${stem}.json`); run += 1) stem = `${first}-${run}`
+  return stem
 }
 
 export function tableText({ title, columns, rows, note }: ReportTable): string {

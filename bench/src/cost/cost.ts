@@ -36,9 +36,15 @@ interface Version {
 
 export async function cost(options: Omit<PeersOptions, 'kills'>): Promise<BenchmarkResult> {
   const parts = chosen('part', allParts, options.parts)
+  const checkouts = (options.checkouts ?? []).map(parseCheckout)
+  const names = ['quorate', ...checkouts.map(({ name }) => name)]
+  const repeated = names.find((name, index) => names.indexOf(name) < index)
+  if (repeated !== undefined) {
+    throw new Error(`Two versions are named '${repeated}'. Give the checkout another name.`)
+  }
   const versions: Version[] = []
   try {
-    for (const checkout of [undefined, ...(options.checkouts ?? []).map(parseCheckout)]) {
+    for (const checkout of [undefined, ...checkouts]) {
       const folder = join(options.dataFolder, String(versions.length))
       mkdirSync(folder)
       const library = checkout === undefined ? ownLibrary : await libraryOf(checkout)
@@ -48,6 +54,7 @@ export async function cost(options: Omit<PeersOptions, 'kills'>): Promise<Benchm
       await warmUp(version, parts, options.warmUpSeconds)
     }
     for (let round = 0; round < options.rounds; round += 1) {
+      progress(`round ${round + 1} of ${options.rounds}`)
       for (const version of rotated(versions, round)) {
         const work = (topic: BenchmarkTopic) => measure(version, topic, parts, options.seconds)
         version.rounds.push(await turn(version, `round-${round}`, work))
@@ -57,10 +64,11 @@ export async function cost(options: Omit<PeersOptions, 'kills'>): Promise<Benchm
     await Promise.all(versions.map(({ cluster }) => killServers(cluster.nodes)))
   }
   const raw = { versions: versions.map(({ name, rounds }) => ({ name, rounds })) }
-  return { tables: versions.map((version) => tableOf(version, parts)), raw }
+  return { tables: [tableOf(versions, parts)], raw }
 }
 
 async function warmUp(version: Version, parts: Part[], seconds: number): Promise<void> {
+  progress(`${version.name} is warming up`)
   const pids = pidsOf(version.cluster.nodes)
   if (parts.includes('200') || parts.includes('1000')) {
     await turn(version, 'lone', (topic) => sendUntilWarm(topic, pids, seconds / 8))
@@ -104,7 +112,7 @@ async function measure(
       if (part === 'drain') return drain(topic, stored).then(() => stored)
       if (part === 'load') return sendUnderLoad(topic, seconds)
       const { p50Ms, p99Ms, count } = await sendAtRate(topic, Number(part), seconds)
-      Object.assign(latencies, { 'p50, in ms': p50Ms, 'p99, in ms': p99Ms })
+      Object.assign(latencies, { 'p50 of a send, in ms': p50Ms, 'p99 of a send, in ms': p99Ms })
       return count
     })
     round[part] = { ...costs, ...latencies }
@@ -113,17 +121,23 @@ async function measure(
   return round
 }
 
-function tableOf({ name, rounds }: Version, parts: readonly Part[]): ReportTable {
-  const titles = new Set(parts.flatMap((part) => Object.keys(rounds[0]?.[part] ?? {})))
-  const cell = (title: string, part: Part): string => {
+/** Each cell has the figures of all versions, separated by slashes. */
+function tableOf(versions: readonly Version[], parts: readonly Part[]): ReportTable {
+  const titles = new Set(parts.flatMap((part) => Object.keys(versions[0]?.rounds[0]?.[part] ?? {})))
+  const figure = ({ rounds }: Version, title: string, part: Part): string => {
     const value = median(rounds.flatMap((round) => round[part]?.[title] ?? []))
     if (Number.isNaN(value)) return '–'
     return value >= 100 ? thousands(value) : String(Number(value.toPrecision(3)))
   }
+  const cell = (title: string, part: Part): string =>
+    versions.map((version) => figure(version, title, part)).join(' / ')
   return {
-    title: `The cost of a record: ${name}`,
-    columns: ['Per record', ...parts.map((part) => partTitles[part])],
+    title: `The cost of a record of 1 KiB: ${versions.map(({ name }) => name).join(' / ')}`,
+    columns: ['Measurement', ...parts.map((part) => partTitles[part])],
     rows: [...titles].map((title) => [title, ...parts.map((part) => cell(title, part))]),
-    note: 'Each cost is the sum over the three nodes, and the median of all rounds.',
+    note: [
+      'Each figure is the median of all rounds. Counts and CPU times are per record, and cover all three nodes, unless',
+      'the row says otherwise. Linux can overstate the bytes of small writes. bench/README.md explains the rows.',
+    ].join('\n'),
   }
 }

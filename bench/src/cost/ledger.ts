@@ -49,6 +49,7 @@ export async function costPerRecord(
     ...Object.fromEntries(Object.entries(rows).map(([title, sum]) => [title, sum / records])),
     'CPU of the client, in µs': (own.user + own.system) / records,
     'Peak memory of one node, in MiB': peak() / 2 ** 20,
+    'Records in one round': records,
     'Records per second': (1000 * records) / (endMs - startMs),
   }
 }
@@ -70,9 +71,9 @@ async function v8Totals(cluster: PlannedCluster, node: LocalNode): Promise<Ledge
   const discarded = node.lastWords().match(/^\[(bailout \(kind: deopt-eager|marking dependent)/gm)
   return {
     'Bytes allocated on the heap': heap.allocatedBytes,
-    'Young collections per million': 1e6 * heap.youngCollections,
-    'Full collections per million': 1e6 * heap.fullCollections,
-    'Deoptimizations per million': 1e6 * (discarded?.length ?? 0),
+    'Minor garbage collections per million records': 1e6 * heap.youngCollections,
+    'Full garbage collections per million records': 1e6 * heap.fullCollections,
+    'Deoptimizations per million records': 1e6 * (discarded?.length ?? 0),
   }
 }
 
@@ -89,6 +90,6 @@ function kernelTotals(node: LocalNode): LedgerRows {
     "CPU of V8's threads, in µs": cpuOf(/V8Worker/),
     "CPU of libuv's threads, in µs": cpuOf(/libuv/),
     'CPU of all threads, in µs': cpuOf(/^/),
-    'The part of it in the kernel, in µs': 1e6 * kernelSeconds,
+    'CPU of all threads in the kernel, in µs': 1e6 * kernelSeconds,
   }
 }

@@ -1,6 +1,10 @@
+import { spawnSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { temporaryFolder } from '@quorate/cluster-tests'
 import { expect, test } from 'vitest'
 import { cost } from '../../../src/cost/cost.ts'
+import { defaultFile, newReport, writeReport } from '../../../src/report.ts'
 
 test('the cost benchmark counts at least what a replicated write must cost', async () => {
   const { tables } = await cost({
@@ -16,4 +20,20 @@ test('the cost benchmark counts at least what a replicated write must cost', asy
   for (const row of ['Actor messages', 'Thread wake-ups', 'CPU of the main threads, in µs']) {
     expect(costs.get(row), row).toBeGreaterThan(0)
   }
+})
+
+test('a wrong number is refused with its option and value', () => {
+  const main = fileURLToPath(new URL('../../../src/main.ts', import.meta.url))
+  const run = spawnSync(process.execPath, [main, 'cost', '--seconds', 'abc'], { encoding: 'utf8' })
+  expect(run.stderr).toContain("--seconds must be a number above 0, but got 'abc'.")
+  expect(run.status).toBe(2)
+})
+
+test('a second report of the same day does not replace the first', () => {
+  const [what, now] = [`test-${process.pid}`, new Date()]
+  const first = defaultFile(what, now)
+  const paths = writeReport(newReport(what, now, { tables: [], raw: {} }), first)
+  const second = defaultFile(what, now)
+  for (const path of Object.values(paths)) rmSync(path)
+  expect(second).toBe(`${first}-2`)
 })
