@@ -115,22 +115,29 @@ export class FinalChecks {
 
   /**
    * Waits until all membership changes are done, every node is up, and no replica is missing or lagging.
-   * Nodes that stay down or have been removed are ignored.
+   * Nodes that stay down or have been removed are ignored. If a replica is still moving at the time limit, it
+   * calls `unblock`, and waits once more if that returns true.
    */
-  becomeHealthy(membership: MembershipFaults): boolean {
+  becomeHealthy(membership: MembershipFaults, unblock?: () => boolean): boolean {
     const { reader } = this.#workload
     const nodes = this.#cluster.nodes.map(({ name }) => name)
     let problems: readonly string[] = ['no status']
+    let isMoving = false
     const ask = (): void => {
       reader.call<ClusterStatus>('status', undefined, undefined, askOptions, (status) => {
         // `away` may change meanwhile, because the operator replaces nodes.
         const health = { nodes, away: this.#cluster.away, membership }
-        if (status !== undefined) problems = healthProblems(status, health)
+        if (status !== undefined) {
+          problems = healthProblems(status, health)
+          isMoving = status.moves.length > 0
+        }
         if (problems.length > 0) reader.host.setTimer(ask, askAgainMs)
       })
     }
     ask()
-    if (!this.#cluster.waitUntil(() => problems.length === 0, healthyMs)) {
+    const wait = () => this.#cluster.waitUntil(() => problems.length === 0, healthyMs)
+    const isHealthy = wait() || (isMoving && unblock?.() === true && wait())
+    if (!isHealthy) {
       this.#violations.push(...problems)
       return false
     }

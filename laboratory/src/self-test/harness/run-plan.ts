@@ -163,7 +163,7 @@ class Run {
       ],
       [
         'the cluster does not become healthy after healing',
-        () => this.#checks.becomeHealthy(this.#membership),
+        () => this.#checks.becomeHealthy(this.#membership, () => this.#startMoveTargets()),
       ],
       ...(this.#zones ? [ofZones] : []),
       ...((this.#plan.groups ?? this.#combined) ? [ofGroups] : []),
@@ -186,6 +186,20 @@ class Run {
     this.#checks.checkHistory()
     this.#checks.checkDisks()
     this.#passQuietDay()
+  }
+
+  /** Starts the absent nodes for which a shard's leader says that a move waits. Returns false if there are none. */
+  #startMoveTargets(): boolean {
+    const { away, openWaits } = this.#cluster
+    const named = new Set([...openWaits.ofChanges.values()].flat())
+    const canReturn = (node: string) =>
+      !this.#damages.atlas.out.has(node) && !this.#membership.leaving.has(node)
+    const nodes = [...away].filter((node) => named.has(node) && canReturn(node))
+    if (nodes.length === 0) return false
+    this.#cluster.trace('called-back', { nodes, waiting: ['a move'] })
+    this.#cluster.away = new Set([...away].filter((node) => !nodes.includes(node)))
+    this.#faults.healAll(this.#cluster.away)
+    return true
   }
 
   /** Checks the spread over zones, unless a node stays down. Nothing can move to such a node. */

@@ -157,7 +157,8 @@ export class FaultAtlas {
         if (nodes.includes(node)) lost.set(`${key}.${replicaId}`, 'term')
       }
     }
-    const disks = { images: this.#images, lost, emptied: new Set(this.#emptied.keys()) }
+    const emptied = new Set(this.#emptied.keys())
+    const disks = { images: this.#images, lost, emptied, unseenAbstain: true }
     return [...this.#shards].every(
       ([key, shard]) => judgeShard(key, shard, disks).kind === 'within',
     )
@@ -265,9 +266,15 @@ interface Disks {
   readonly images: Images
   readonly lost: Losses
   readonly emptied: ReadonlySet<string>
+  /**
+   * Whether to count out every voter that was never seen on a disk. Such a replica may belong to an absent node, or may
+   * have deleted itself because retention left nothing to repair it from.
+   */
+  readonly unseenAbstain?: boolean
 }
 
-function judgeShard(key: string, shard: Shard, { images, lost, emptied }: Disks): DamagePrediction {
+function judgeShard(key: string, shard: Shard, disks: Disks): DamagePrediction {
+  const { images, lost, emptied, unseenAbstain = false } = disks
   let worst: DamagePrediction = { kind: 'within' }
   for (const voters of halves(shard.configuration)) {
     const taken = new Set(voters.map((voter) => shard.nodes.get(voter)))
@@ -277,7 +284,7 @@ function judgeShard(key: string, shard: Shard, { images, lost, emptied }: Disks)
     const places = voters.map((voter) => {
       if (shard.nodes.has(voter)) return placeOf(key, voter, shard, images, lost)
       neverBorn -= 1
-      return { ...unborn, abstains: neverBorn >= 0 }
+      return { ...unborn, abstains: unseenAbstain || neverBorn >= 0 }
     })
     const verdict = shortcomingOf(key, shard.committed, places)
     if (verdict.kind === 'unnoticeable') return verdict
