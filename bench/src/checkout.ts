@@ -21,3 +21,10 @@ export function parseCheckout(given: string): Checkout {
   }
   return { name, root, script }
 }
+
+/** Throws if two of the compared systems have the same name, because a report could not tell them apart. */
+export function checkDistinctNames(names: readonly string[]): void {
+  const repeated = names.find((name, index) => names.indexOf(name) < index)
+  if (repeated === undefined) return
+  throw new Error(`Two systems are named '${repeated}'. Give the checkout another name.`)
+}

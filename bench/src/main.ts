@@ -96,7 +96,7 @@ async function main(): Promise<number> {
   if (values.checkout !== undefined && what !== 'peers' && what !== 'cost') {
     process.stderr.write('--checkout is ignored, because only peers and cost use it.\n')
   }
-  const [seconds = 5, rounds = 3, minutes = 10] = numbersOf(what, values)
+  const { seconds, rounds, minutes } = runLengthOf(what, values)
   const startedAt = new Date()
   const file = values.out ?? defaultFile(what, startedAt)
   const dataFolder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
@@ -156,8 +156,11 @@ function numberProblem(values: Values): string | undefined {
   return name && `--${name} must be a number above 0, but got '${values[name]}'.`
 }
 
-/** Returns the seconds, rounds and minutes. */
-function numbersOf(what: string, values: Values): number[] {
+/** Returns the values of `--seconds`, `--rounds` and `--minutes`, or their defaults for the benchmark `what`. */
+function runLengthOf(
+  what: string,
+  values: Values,
+): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
     values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', backup: '6' }[what] || '3')
   const givenSeconds =
@@ -167,7 +170,11 @@ function numbersOf(what: string, values: Values): number[] {
     ] ||
       '5')
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
-  return [givenSeconds, givenRounds, givenMinutes].map(Number)
+  return {
+    seconds: Number(givenSeconds),
+    rounds: Number(givenRounds),
+    minutes: Number(givenMinutes),
+  }
 }
 
 function peersOptionsOf(

@@ -43,7 +43,7 @@ export function writeReport(report: Report, file: string): { json: string; markd
   return paths
 }
 
-/** Returns a path without an extension. It gets a number if an earlier report of the same day has its name. */
+/** Returns a report's default path, without an extension. If that report exists, `-2`, `-3` and so on is appended. */
 export function defaultFile(what: string, startedAt: Date): string {
   const day = startedAt.toISOString().slice(0, 10)
   const first = join(import.meta.dirname, '..', 'results', `${day}-${what}`)

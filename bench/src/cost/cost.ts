@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import * as ownLibrary from '@quorate/client'
 import type { PlannedCluster } from '@quorate/cluster-tests'
-import { parseCheckout } from '../checkout.ts'
+import { checkDistinctNames, parseCheckout } from '../checkout.ts'
 import { chosen } from '../chosen.ts'
 import { type PeersOptions, progress, rotated, untilQuiet } from '../peers/peers.ts'
 import { killServers } from '../peers/processes.ts'
@@ -37,11 +37,7 @@ interface Version {
 export async function cost(options: Omit<PeersOptions, 'kills'>): Promise<BenchmarkResult> {
   const parts = chosen('part', allParts, options.parts)
   const checkouts = (options.checkouts ?? []).map(parseCheckout)
-  const names = ['quorate', ...checkouts.map(({ name }) => name)]
-  const repeated = names.find((name, index) => names.indexOf(name) < index)
-  if (repeated !== undefined) {
-    throw new Error(`Two versions are named '${repeated}'. Give the checkout another name.`)
-  }
+  checkDistinctNames(['quorate', ...checkouts.map(({ name }) => name)])
   const versions: Version[] = []
   try {
     for (const checkout of [undefined, ...checkouts]) {
@@ -121,7 +117,7 @@ async function measure(
   return round
 }
 
-/** Each cell has the figures of all versions, separated by slashes. */
+/** Builds the report's table. Each cell has one figure for each compared checkout, as in `23.4 / 28.2`. */
 function tableOf(versions: readonly Version[], parts: readonly Part[]): ReportTable {
   const titles = new Set(parts.flatMap((part) => Object.keys(versions[0]?.rounds[0]?.[part] ?? {})))
   const figure = ({ rounds }: Version, title: string, part: Part): string => {

@@ -5,6 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { checkDistinctNames } from '../checkout.ts'
 import { chosen } from '../chosen.ts'
 import { cpuSeconds, signalAll } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
@@ -100,12 +101,8 @@ function chosenSystems({ systems, checkouts = [] }: PeersOptions): System[] {
     ...knownSystems.filter(({ name }) => names.includes(name)),
     ...checkouts.map(quorateCheckout),
   ]
-  for (const [index, { name, checkInstalled }] of all.entries()) {
-    if (all.findIndex((other) => other.name === name) < index) {
-      throw new Error(`Two systems are named '${name}'. Give the checkout another name.`)
-    }
-    checkInstalled?.()
-  }
+  checkDistinctNames(all.map(({ name }) => name))
+  for (const { checkInstalled } of all) checkInstalled?.()
   return all
 }
 

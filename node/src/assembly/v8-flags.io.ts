@@ -24,7 +24,7 @@ const flags = [
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */
 const semiSpaceBytesMax = 8 * 1024 * 1024
 
-/** The heap of a node that has little state is smaller than this. */
+/** Below this heap size, `heapGrowingPercent` allows more growth between full garbage collections. */
 const smallHeapBytes = 64 * 1024 * 1024
 
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
@@ -39,7 +39,7 @@ export function setV8Flags(): void {
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
 }
 
-/** Sets a flag now, and again after each garbage collection that has changed its wanted value. */
+/** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection. */
 function updateAfterCollections(flag: string, wantedValue: () => number): void {
   let value: number | undefined
   const update = (): void => {
@@ -60,7 +60,9 @@ function heapGrowingPercent(): number {
 }
 
 /**
- * Has the effect of `--max-semi-space-size`, which V8 reads only when the process starts. Growth cannot be turned off
+ * Returns 2 while the young generation may still double, and 1 once it has reached its limit.
+ *
+ * This has the effect of `--max-semi-space-size`, which V8 reads only when the process starts. Growth cannot be turned off
  * permanently, because V8 shrinks the young generation of an idle node.
  */
 function semiSpaceGrowthFactor(): number {

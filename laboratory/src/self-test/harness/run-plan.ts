@@ -188,7 +188,10 @@ class Run {
     this.#passQuietDay()
   }
 
-  /** Starts the absent nodes for which a shard's leader says that a move waits. Returns false if there are none. */
+  /**
+   * Restarts the stopped nodes that block a replica move, as reported by the event `membership.waiting`. Returns false
+   * if there are none.
+   */
   #startMoveTargets(): boolean {
     const { away, openWaits } = this.#cluster
     const named = new Set([...openWaits.ofChanges.values()].flat())
@@ -196,10 +199,17 @@ class Run {
       !this.#damages.atlas.out.has(node) && !this.#membership.leaving.has(node)
     const nodes = [...away].filter((node) => named.has(node) && canReturn(node))
     if (nodes.length === 0) return false
-    this.#cluster.trace('called-back', { nodes, waiting: ['a move'] })
-    this.#cluster.away = new Set([...away].filter((node) => !nodes.includes(node)))
-    this.#faults.healAll(this.#cluster.away)
+    this.#restart(nodes, ['a move'])
     return true
+  }
+
+  /** Restarts nodes that were kept down, except those too damaged to start. `waiting` tells the trace what needs them. */
+  #restart(nodes: readonly string[], waiting: readonly string[]): void {
+    const { out } = this.#damages.atlas
+    this.#cluster.trace('called-back', { nodes, waiting })
+    const staysDown = (node: string) => out.has(node) || !nodes.includes(node)
+    this.#cluster.away = new Set([...this.#cluster.away].filter(staysDown))
+    this.#faults.healAll(this.#cluster.away)
   }
 
   /** Checks the spread over zones, unless a node stays down. Nothing can move to such a node. */
@@ -225,12 +235,8 @@ class Run {
     if (groups.canMoveDeadLetters || groups.ledger.unsettled().length > 0) return false
     const absent = [...away].filter((node) => !this.#membership.leaving.has(node))
     if (absent.length === 0) return false
-    this.#cluster.trace('called-back', { nodes: absent, waiting: ['the feature level'] })
     const lost = absent.filter((node) => this.#damages.atlas.out.has(node))
-    this.#cluster.away = new Set(
-      [...away].filter((node) => lost.includes(node) || !absent.includes(node)),
-    )
-    this.#faults.healAll(this.#cluster.away)
+    this.#restart(absent, ['the feature level'])
     for (const node of lost) this.#membership.bringBack(this.#cluster.node(node))
     return this.#checks.becomeHealthy(this.#membership)
   }
@@ -386,11 +392,8 @@ class Run {
   /** Starts every absent node that can still run, and waits for `done`. */
   #callBack(done: () => boolean, withinMs: number): boolean {
     const { simulation, away } = this.#cluster
-    const { out } = this.#damages.atlas
     simulation.note('called back')
-    this.#cluster.trace('called-back', { nodes: [...away], waiting: [...this.#waiting()] })
-    this.#cluster.away = new Set([...away].filter((node) => out.has(node)))
-    this.#faults.healAll(this.#cluster.away)
+    this.#restart([...away], [...this.#waiting()])
     return this.#cluster.waitUntil(done, withinMs)
   }
 

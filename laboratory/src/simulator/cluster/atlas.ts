@@ -267,8 +267,8 @@ interface Disks {
   readonly lost: Losses
   readonly emptied: ReadonlySet<string>
   /**
-   * Whether to count out every voter that was never seen on a disk. Such a replica may belong to an absent node, or may
-   * have deleted itself because retention left nothing to repair it from.
+   * Whether a voter that was never seen on a disk counts as unavailable. Such a replica may belong to a stopped node, or
+   * may have deleted itself because retention left nothing to repair it from.
    */
   readonly unseenAbstain?: boolean
 }
