@@ -54,7 +54,8 @@ const usage = `npm run bench -- WHAT [options]
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
   --profile     throughput: print where the time of a leader goes
-  --out FILE    the report's path without an extension (default bench/results/DATE-WHAT, numbered if that exists)
+  --out FILE    the report's path without an extension (default bench/results/DATE-WHAT);
+                if the default report exists, steady resumes it, and other benchmarks add a number to the name
 `
 
 const flags = {

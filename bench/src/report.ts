@@ -47,6 +47,8 @@ export function writeReport(report: Report, file: string): { json: string; markd
 export function defaultFile(what: string, startedAt: Date): string {
   const day = startedAt.toISOString().slice(0, 10)
   const first = join(import.meta.dirname, '..', 'results', `${day}-${what}`)
+  // `steady` resumes an interrupted run from its report, so it must get the same path again.
+  if (what === 'steady') return first
   let stem = first
   for (let run = 2; existsSync(`${stem}.json`); run += 1) stem = `${first}-${run}`
   return stem

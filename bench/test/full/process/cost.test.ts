@@ -37,3 +37,12 @@ test('a second report of the same day does not replace the first', () => {
   for (const path of Object.values(paths)) rmSync(path)
   expect(second).toBe(`${first}-2`)
 })
+
+test('steady gets the path of its earlier report, so that it can resume', () => {
+  const day = new Date(0)
+  const first = defaultFile('steady', day)
+  const paths = writeReport(newReport('steady', day, { tables: [], raw: {} }), first)
+  const second = defaultFile('steady', day)
+  for (const path of Object.values(paths)) rmSync(path)
+  expect(second).toBe(first)
+})
