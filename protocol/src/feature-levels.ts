@@ -17,3 +17,4 @@ export const scheduleUsersLevel = 7
 export const errorLineLevel = 7
 export const backupTimeLevel = 7
 export const reducedTopicsLevel = 7
+export const kafkaLevel = 7

@@ -719,6 +719,8 @@ export const operations = {
 
 /** The name of an operation. */
 export type Verb = keyof typeof operations
+/** An operation that has a NATS subject. Only the Kafka door calls those whose names begin with `kafka-`. */
+export type SubjectVerb = Exclude<Verb, `kafka-${string}`>
 export type RequestOf<Each extends Verb> = ValueOf<(typeof operations)[Each]['request']>
 export type ReplyOf<Each extends Verb> = ValueOf<(typeof operations)[Each]['reply']>
 
@@ -745,7 +747,9 @@ export interface VerbRow {
   readonly meaning: string
 }
 
-export const verbTable: readonly VerbRow[] = (Object.keys(operations) as Verb[]).map((verb) => {
+const subjectVerbs = Object.keys(operations).filter((verb) => !verb.startsWith('kafka-'))
+
+export const verbTable: readonly VerbRow[] = (subjectVerbs as SubjectVerb[]).map((verb) => {
   const { names = [], request, reply, servedBy, meaning } = operationOf(verb)
   const nameOf = (body: JsonSchema & { readonly encoding?: string }): string =>
     body.encoding ?? `JSON ${body.title}`

@@ -82,6 +82,7 @@ export {
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
+  kafkaLevel,
   keptMarksLevel,
   reducedTopicsLevel,
   sendLevel,
@@ -109,6 +110,7 @@ export {
   operations,
   type ReplyOf,
   type RequestOf,
+  type SubjectVerb,
 } from './operations.ts'
 export {
   isCertificateBlock,
@@ -198,6 +200,7 @@ export {
 } from './topic-options.ts'
 export { failedAttempt } from './trace-bodies.ts'
 export { transactionSummary } from './transaction-bodies.ts'
+export { readUtf8, utf8Bytes } from './utf8.ts'
 export { VarintReader, writeVarlong } from './varint.ts'
 
 /** Whether a topic name or pattern contains `*` or `>`. It does not check that the pattern is valid. */

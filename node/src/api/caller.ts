@@ -2,10 +2,10 @@
 // that connection. Whatever a door learns about the other side, such as a user, belongs here.
 
 /**
- * How a request arrived: `nats` or `http` from a client, or `mesh` from another node, which may be forwarding it for a
- * client.
+ * How a request arrived: `nats`, `http` or `kafka` from a client, or `mesh` from another node, which may be forwarding
+ * it for a client.
  */
-export type DoorKind = 'nats' | 'http' | 'mesh'
+export type DoorKind = 'nats' | 'http' | 'kafka' | 'mesh'
 
 /** The result of a successful login. */
 export interface Login {

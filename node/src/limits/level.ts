@@ -46,6 +46,7 @@ export {
   groupSettingsLevel,
   groupsLevel,
   heldLevel,
+  kafkaLevel,
   reducedTopicsLevel,
   zonesLevel,
 } from '@quorate/protocol/private'

@@ -11,6 +11,7 @@ import {
   type TransactOperation,
   type Verb,
 } from '@quorate/protocol'
+import type { SubjectVerb } from '@quorate/protocol/private'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import { fetchReply } from '../node/client.ts'
@@ -170,7 +171,7 @@ const decides = (verb: Verb, body: object = {}): Cases => [
   },
 ]
 
-const table: Record<Verb, Cases> = {
+const table: Record<SubjectVerb, Cases> = {
   produce: [asks(['produce orders'], 'produce.orders')],
   send: [
     asks(['produce orders'], 'send.orders'),
@@ -491,12 +492,15 @@ function tryAt(node: string, isLeader: boolean, verb: Verb, each: Case): void {
   }
 }
 
-test.each(Object.keys(table) as Verb[])('%s needs exactly its rights at every node', (verb) => {
-  const leader = rig.leaderOf('orders')
-  const other = rig.cluster.names.find((name) => name !== leader)!
-  rig.join('audit', 'logs.*')
-  for (const each of table[verb]) {
-    tryAt(leader, true, verb, each)
-    tryAt(other, false, verb, each)
-  }
-})
+test.each(Object.keys(table) as SubjectVerb[])(
+  '%s needs exactly its rights at every node',
+  (verb) => {
+    const leader = rig.leaderOf('orders')
+    const other = rig.cluster.names.find((name) => name !== leader)!
+    rig.join('audit', 'logs.*')
+    for (const each of table[verb]) {
+      tryAt(leader, true, verb, each)
+      tryAt(other, false, verb, each)
+    }
+  },
+)

@@ -17,6 +17,7 @@ import { FakeNode, TestRequest } from './fake-node.ts'
 type WithoutBody = { [Each in Verb]: [RequestOf<Each>] extends [undefined] ? Each : never }[Verb]
 type Unchecked =
   | WithoutBody
+  | `kafka-${string}`
   | 'produce'
   | 'send'
   | 'write'

@@ -1,0 +1,12 @@
+// Lists the adapter of each Kafka API. The connection itself answers ApiVersions and the SASL requests.
+
+import type { ApiName } from '../wire/messages.ts'
+import type { KafkaAdapter } from './context.ts'
+
+export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
+
+export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
+  // Records
+  // Topics
+  // Groups
+}
