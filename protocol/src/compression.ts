@@ -5,35 +5,30 @@
 import zlib from 'node:zlib'
 import { QuorateError } from './error.ts'
 import { maxDecompressedBytes } from './limits.ts'
+import { decodeLz77, isLz77Format, type Lz77Format } from './lz77/decode.ts'
 
 /** How the records of a batch are compressed. `zstd` needs Node.js 22.15 or newer. */
 export type Compression = 'none' | 'gzip' | 'zstd'
 
-/** Kafka's codes for bits 0 to 2 of the attributes. 2 (snappy) and 3 (lz4) are not supported. */
-const numbers: Readonly<Record<Compression, number>> = { none: 0, gzip: 1, zstd: 4 }
-const compressions: ReadonlyMap<number, Compression> = new Map([
-  [0, 'none'],
-  [1, 'gzip'],
-  [4, 'zstd'],
-])
+/** How the records of a stored batch are compressed. Only Kafka producers write snappy and lz4. */
+export type StoredCompression = Compression | Lz77Format
+
+/** The formats in the order of Kafka's codes, which are bits 0 to 2 of the attributes. */
+const compressions: readonly StoredCompression[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 
 export function compressionNumber(compression: Compression): number {
-  return numbers[compression]
+  return compressions.indexOf(compression)
 }
 
-export function compressionOfNumber(number: number): Compression {
-  const compression = compressions.get(number)
+export function compressionOfNumber(number: number): StoredCompression {
+  const compression = compressions[number]
   if (compression !== undefined) return compression
-  if (number === 2 || number === 3) {
-    const name = number === 2 ? 'snappy' : 'lz4'
-    throw new QuorateError('QUORATE_UNSUPPORTED', `${name} compression; use gzip or zstd`)
-  }
   throw new QuorateError('QUORATE_CORRUPT_BATCH', `compression ${number}`)
 }
 
 const zstdNeeds = 'zstd needs Node.js 22.15 or newer'
 
-function isKnownHere(compression: Compression): boolean {
+function isKnownHere(compression: StoredCompression): boolean {
   return compression !== 'zstd' || typeof zlib.zstdCompressSync === 'function'
 }
 
@@ -49,13 +44,14 @@ export function compress(bytes: Uint8Array, compression: Compression): Uint8Arra
   return compression === 'zstd' ? zlib.zstdCompressSync(bytes) : bytes
 }
 
-export function decompress(bytes: Uint8Array, compression: Compression): Uint8Array {
+export function decompress(bytes: Uint8Array, compression: StoredCompression): Uint8Array {
   if (!isKnownHere(compression)) {
     const detail = `${zstdNeeds}, and these records are stored with it; let producers use gzip`
     throw new QuorateError('QUORATE_UNSUPPORTED', detail)
   }
   const options = { maxOutputLength: maxDecompressedBytes }
   try {
+    if (isLz77Format(compression)) return decodeLz77(bytes, compression, maxDecompressedBytes)
     if (compression === 'gzip') return plain(zlib.gunzipSync(bytes, options))
     return compression === 'zstd' ? plain(zlib.zstdDecompressSync(bytes, options)) : bytes
   } catch (cause) {

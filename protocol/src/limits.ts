@@ -14,12 +14,27 @@ export const maxPayloadBytes: number = 1024 * 1024
  */
 export const maxBatchBytes: number = 960 * 1024
 
-/** The maximum size of a batch in `$dlq.<group>`. It leaves room for the extra headers of a dead letter. */
-export const maxLetterBatchBytes: number = maxBatchBytes + 4 * 1024
+/** The room for the extra headers of a dead letter. */
+const letterHeadersBytes = 4 * 1024
+
+/** The maximum size of a batch in `$dlq.<group>` that every version of the client and the node can read. */
+export const maxLetterBatchBytes: number = maxBatchBytes + letterHeadersBytes
+
+/** The maximum size of a batch from a Kafka producer. It is the default of Kafka's `message.max.bytes`. */
+export const maxKafkaBatchBytes: number = 1_048_588
+
+/** The maximum size of any stored batch. Only the dead letter of a Kafka producer's record can be this large. */
+export const maxStoredBatchBytes: number = maxKafkaBatchBytes + letterHeadersBytes
 
 /**
- * The maximum number of records in one batch. It matters only for compressed batches, because `maxBatchBytes`
- * already keeps an uncompressed batch below this number. Exceeding the limit gives QUORATE_BATCH_TOO_LARGE.
+ * The maximum size of a message that carries stored batches: a frame between nodes, or a reply to a client that has
+ * announced feature level 7. No other client gets more than `maxPayloadBytes`.
+ */
+export const maxFrameBytes: number = 1152 * 1024
+
+/**
+ * The maximum number of records in one batch. It matters only for compressed batches, because the limits on
+ * size already keep an uncompressed batch below this number. Exceeding the limit gives QUORATE_BATCH_TOO_LARGE.
  */
 export const maxBatchRecords: number = 200_000
 

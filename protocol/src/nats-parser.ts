@@ -69,7 +69,7 @@ const carriageReturn = 0x0d
 export class NatsParser {
   readonly #server: NatsServerEvents | undefined
   readonly #client: NatsClientEvents | undefined
-  readonly #limits: NatsParserLimits
+  #limits: NatsParserLimits
   readonly #line: ControlLine = new ControlLine()
   #ended = false
   #paused = false
@@ -115,6 +115,11 @@ export class NatsParser {
     this.#line.forget()
     if (this.#paused && !this.#ended && position < chunk.length)
       this.#rest.push(chunk.subarray(position))
+  }
+
+  /** Changes the maximum payload size for the messages that follow. An event handler may call it. */
+  setPayloadLimit(maxPayloadBytes: number): void {
+    this.#limits = { maxPayloadBytes, maxControlLineBytes: this.#limits.maxControlLineBytes }
   }
 
   /** Stops events until `resume`, even for bytes already pushed. An event handler may call it. */

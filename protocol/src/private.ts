@@ -42,6 +42,7 @@ export {
   requesterOf,
 } from './call-operation.ts'
 export { nearExpiry } from './certificate-life.ts'
+export type { StoredCompression } from './compression.ts'
 export {
   type CredentialsFile,
   type LoginCredentials,
@@ -101,6 +102,8 @@ export {
   type PlaygroundAction,
   type PlaygroundState,
 } from './http-routes.ts'
+export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
+export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
 export { inFlightRecord, memberDescription } from './member-bodies.ts'
 export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './nkey.ts'
 export { gapText, type OffsetGap, OffsetGaps } from './offset-gaps.ts'
@@ -134,6 +137,7 @@ export {
 } from './plain-types.ts'
 export { refusalText } from './receipt-text.ts'
 export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
+export { nativeBatchBytesMax, validateKafkaBatch } from './record-batch.ts'
 export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
 export { recordContent } from './record-content.ts'
 export { identityOf, isOfPartition, tagBatch, tagOf, tickIdentity } from './record-identity.ts'

@@ -15,10 +15,17 @@
 import { allocate, readInt64, viewOf, writeInt64 } from './bytes.ts'
 import { ChunkCursor } from './chunk-cursor.ts'
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
-import { type Compression, compressionOfNumber } from './compression.ts'
+import { compressionOfNumber, type StoredCompression } from './compression.ts'
 import { crc32c } from './crc32c.ts'
 import { QuorateError } from './error.ts'
-import { maxBatchBytes, maxBatchRecords, maxLetterBatchBytes } from './limits.ts'
+import {
+  maxBatchBytes,
+  maxBatchRecords,
+  maxKafkaBatchBytes,
+  maxLetterBatchBytes,
+  maxStoredBatchBytes,
+} from './limits.ts'
+import { isLz77Format } from './lz77/decode.ts'
 
 export interface BatchHeader {
   readonly baseOffset: number
@@ -28,7 +35,7 @@ export interface BatchHeader {
   readonly leaderEpoch: number
   readonly crc: number
   readonly attributes: number
-  readonly compression: Compression
+  readonly compression: StoredCompression
   readonly lastOffsetDelta: number
   readonly baseTimestampMs: number
   readonly maxTimestampMs: number
@@ -46,6 +53,8 @@ export const batchCrcFrom: number = 21
 const minRecordBytes = 7
 const magic = 2
 const compressionMask = 0x07
+/** The names of the attributes from bit 3 on. No stored batch has any of them. */
+const attributeNames = ['log append time', 'transactional', 'control', 'delete horizon']
 
 /** Positions of the fields, in bytes from the start of the batch. */
 const at = {
@@ -66,7 +75,7 @@ const at = {
 
 /**
  * Reads the header at `position` without checking the CRC or the records. Throws
- * QUORATE_CORRUPT_BATCH for an invalid field, and QUORATE_UNSUPPORTED for snappy and lz4.
+ * QUORATE_CORRUPT_BATCH for an invalid field.
  */
 export function readBatchHeader(bytes: Chunks | Uint8Array, position = 0): BatchHeader {
   if (position + batchHeaderBytes > bytes.byteLength) throw corrupt('header is cut off')
@@ -125,22 +134,51 @@ function int64(view: DataView, position: number): number {
 /**
  * Checks that the bytes are exactly one batch that may be appended to a log. It verifies the CRC, the lengths, the
  * counts and the producer fields, and refuses attributes that only a broker may set. It does not decode the
- * records. A batch of dead letters is accepted only if `isOfNode` is set.
+ * records. With `isOfNode`, it accepts every batch that a log can hold, including dead letters and the batches of
+ * Kafka producers.
  */
 export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): BatchHeader {
+  if (isOfNode) return checkBatch(bytes, readBatchHeader(bytes), maxStoredBatchBytes)
+  const header = readProducedHeader(bytes)
+  if (isLz77Format(header.compression)) {
+    const detail = `${header.compression} compression; use gzip or zstd`
+    throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+  }
+  return checkBatch(bytes, header, maxBatchBytes)
+}
+
+/**
+ * Works like `validateBatch` for a Kafka producer, which may use every compression and `maxKafkaBatchBytes`. Throws
+ * QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely on `maxTimestampMs`, which some producers leave at -1.
+ */
+export function validateKafkaBatch(batch: Chunks): BatchHeader {
+  return checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes)
+}
+
+function readProducedHeader(bytes: Chunks | Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes)
+  if (holdsLetters(header)) throw corrupt('only nodes make batches of dead letters')
+  return header
+}
+
+function checkBatch(
+  bytes: Chunks | Uint8Array,
+  header: BatchHeader,
+  bytesMax: number,
+): BatchHeader {
   if (header.byteLength !== bytes.byteLength) {
     throw corrupt(`${bytes.byteLength} bytes instead of ${header.byteLength}`)
   }
-  if (holdsLetters(header) && !isOfNode) throw corrupt('only nodes make batches of dead letters')
-  if (header.byteLength > batchBytesMax(header)) {
+  if (header.byteLength > bytesMax) {
     throw new QuorateError(
       'QUORATE_BATCH_TOO_LARGE',
-      `it has ${header.byteLength} bytes, and the limit is ${batchBytesMax(header)}`,
+      `it has ${header.byteLength} bytes, and the limit is ${bytesMax}`,
     )
   }
   if ((header.attributes & ~compressionMask) !== 0) {
-    throw corrupt(`attributes 0x${(header.attributes & 0xffff).toString(16)}`)
+    const names = attributeNames.filter((_name, bit) => header.attributes & (8 << bit)).join(', ')
+    const bits = (header.attributes & 0xffff).toString(16)
+    throw corrupt(`attributes 0x${bits} (${names || 'unknown'}) are not supported`)
   }
   if (header.recordCount === 0) throw corrupt('no records')
   if (header.recordCount > maxBatchRecords) {
@@ -182,7 +220,8 @@ export function holdsLetters({ producerId, producerEpoch, baseSequence }: Produc
   )
 }
 
-export function batchBytesMax(fields: ProducerFields): number {
+/** Returns the size of the largest batch of this kind that every version of the client can read. */
+export function nativeBatchBytesMax(fields: ProducerFields): number {
   return holdsLetters(fields) ? maxLetterBatchBytes : maxBatchBytes
 }
 

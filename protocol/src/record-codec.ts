@@ -11,10 +11,15 @@ import { type Chunks, joinChunks } from './chunks.ts'
 import { type Compression, compress, compressionNumber, decompress } from './compression.ts'
 import { EncodedHeaders, headerCount } from './encoded-headers.ts'
 import { QuorateError } from './error.ts'
-import { maxBatchRecords, maxDecompressedBytes } from './limits.ts'
 import {
-  batchBytesMax,
+  maxBatchBytes,
+  maxBatchRecords,
+  maxDecompressedBytes,
+  maxStoredBatchBytes,
+} from './limits.ts'
+import {
   batchHeaderBytes,
+  holdsLetters,
   sealBatch,
   validateBatch,
   writeBatchHeader,
@@ -84,7 +89,8 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
     recordBytes += varintByteLength(length) + length
   }
   const compression = fields.compression ?? 'none'
-  const plainBytesMax = compression === 'none' ? batchBytesMax(fields) : maxDecompressedBytes
+  const bytesMax = holdsLetters(fields) ? maxStoredBatchBytes : maxBatchBytes
+  const plainBytesMax = compression === 'none' ? bytesMax : maxDecompressedBytes
   checkSize(records, batchHeaderBytes + recordBytes, plainBytesMax)
 
   const prefix = compression === 'none' ? batchHeaderBytes : 0
@@ -96,7 +102,7 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
     position = writeBody(plain, position, record, index, record.timestampMs - baseTimestampMs)
   }
   const batch = compression === 'none' ? plain : behindHeader(compress(plain, compression))
-  checkSize(records, batch.byteLength, batchBytesMax(fields))
+  checkSize(records, batch.byteLength, bytesMax)
   writeBatchHeader(batch, {
     baseOffset: 0,
     byteLength: batch.byteLength,
@@ -232,7 +238,7 @@ export function recordByteLength(record: RecordInput): number {
 /**
  * Validates and decompresses one batch, and returns its records. Values refer to the batch's buffer or to the
  * decompressed one, so copy any value that you keep for long. Keys and headers are already copies. Throws
- * QUORATE_CORRUPT_BATCH, or QUORATE_UNSUPPORTED for snappy and lz4.
+ * QUORATE_CORRUPT_BATCH, or QUORATE_UNSUPPORTED for zstd on a version of Node.js that lacks it.
  */
 export function decodeBatch(bytes: Chunks | Uint8Array): DecodedRecord[] {
   const header = validateBatch(bytes, true)

@@ -3,7 +3,12 @@
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
 import { decompress } from './compression.ts'
 import { neverMs } from './expiry.ts'
-import { batchBytesMax, batchHeaderBytes, holdsLetters, readBatchHeader } from './record-batch.ts'
+import {
+  batchHeaderBytes,
+  holdsLetters,
+  nativeBatchBytesMax,
+  readBatchHeader,
+} from './record-batch.ts'
 import { type DecodedRecord, readRecord } from './record-codec.ts'
 import { RecordIndex, skipToHeaders } from './record-index.ts'
 import { skipField, VarintReader } from './varint.ts'
@@ -36,7 +41,7 @@ export class WalkedBatch {
   constructor(batch: Chunks, begun?: RecordIndex) {
     const header = readBatchHeader(batch)
     const { baseOffset, baseTimestampMs, compression } = header
-    this.#recordBytesMax = batchBytesMax(header)
+    this.#recordBytesMax = nativeBatchBytesMax(header)
     this.baseOffset = baseOffset
     this.baseTimestampMs = baseTimestampMs
     const index =
@@ -61,7 +66,7 @@ export class WalkedBatch {
     return this.positionOf(offset + 1) - this.positionOf(offset)
   }
 
-  /** Returns true if the decompressed record is too large for any reply. */
+  /** Returns true if the decompressed record is too large to be delivered to a group. */
   isTooLarge(offset: number): boolean {
     return this.byteLengthOf(offset) > this.#recordBytesMax
   }

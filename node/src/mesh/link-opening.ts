@@ -203,8 +203,7 @@ export class LinkOpening {
       this.#fail(answer)
       return
     }
-    // Anybody on the way could have changed the first INFO. A tiny `max_payload` there would give a link that is up but
-    // carries nothing, so an encrypted link takes the peer's limits from this INFO.
+    // Anybody on the way could have changed the first INFO, so an encrypted link takes nothing from it.
     const isEncrypted = this.#exporter !== ''
     const door = isEncrypted ? doorOf(info) : this.#door
     const secret = secretOf(self, hello, ...session)
@@ -213,7 +212,9 @@ export class LinkOpening {
       return
     }
     this.#stage = 'proven'
-    this.#events.proven(answer, door, { secret, isEncrypted })
+    // Only this INFO has the peer's `max_payload` for nodes, which is higher than that for clients.
+    const { payloadBytesMax } = doorOf(info) ?? door
+    this.#events.proven(answer, { ...door, payloadBytesMax }, { secret, isEncrypted })
   }
 
   #fail(error: QuorateError): void {

@@ -226,7 +226,10 @@ function clientLimits(): Record<string, unknown> {
 }
 
 function clientValue(text: string): unknown {
-  const plain = text.replaceAll('_', '').replaceAll('maxPayloadBytes', String(1024 * 1024))
+  const plain = text
+    .replaceAll('_', '')
+    .replaceAll('maxPayloadBytes', String(1024 * 1024))
+    .replaceAll('maxFrameBytes', String(1152 * 1024))
   const list = /^\[(\d+), (\d+)\]$/.exec(plain)
   if (list !== null) return [Number(list[1]), Number(list[2])]
   return plain

@@ -4,6 +4,7 @@
 // libraries never reconnect after an unknown error. An exception while reading closes only that connection.
 
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
+import { maxFrameBytes } from '@quorate/protocol/private'
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
@@ -365,7 +366,8 @@ export class NatsConnection implements LinkHandlers {
     this.#context.peers += 1
     this.#entrance.release()
     this.#leave({ kind: 'peer', peer: outcome })
-    this.#sendInfo(outcome.info)
+    this.#parser.setPayloadLimit(maxFrameBytes)
+    this.#sendInfo({ ...outcome.info, max_payload: maxFrameBytes })
   }
 
   #publish(message: NatsMessage): void {

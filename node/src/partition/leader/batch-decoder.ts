@@ -1,11 +1,10 @@
 // Decodes stored batches for the leaders of one node. The client library never makes a batch that inflates to more than
 // 960 KiB, but the protocol allows 64 MiB, and decoding that much at once would delay heartbeats until an election
-// starts. Such batches are therefore inflated in the thread pool, one at a time, and indexed in steps.
+// starts. Such batches are therefore inflated in the background, one at a time, and indexed in steps.
 
 import {
   batchHeaderBytes,
   type Chunks,
-  type Compression,
   chunksOf,
   type DecodedRecord,
   joinChunks,
@@ -14,15 +13,15 @@ import {
   sliceChunks,
   WalkedBatch,
 } from '@quorate/protocol'
-import { compactRecord, RecordIndex } from '@quorate/protocol/private'
+import { compactRecord, RecordIndex, type StoredCompression } from '@quorate/protocol/private'
 import type { Payer, TimeShares } from '../../access/time-shares.ts'
 import type { Steps } from '../../text/steps.ts'
 
 /** Decompresses the records of batches. Both functions give undefined if the bytes are damaged. */
 export interface Inflater {
   /** Also gives undefined if the result is too large to be decoded in one turn of the event loop. */
-  small(bytes: Uint8Array, compression: Compression): Uint8Array | undefined
-  large(bytes: Uint8Array, compression: Compression, done: (plain?: Uint8Array) => void): void
+  small(bytes: Uint8Array, compression: StoredCompression): Uint8Array | undefined
+  large(bytes: Uint8Array, compression: StoredCompression, done: (plain?: Uint8Array) => void): void
 }
 
 /** The records of a batch, or undefined if it is malformed. */

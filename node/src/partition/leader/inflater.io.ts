@@ -1,7 +1,10 @@
-// The inflater of a real node, which batch-decoder.ts uses. It inflates large batches in the thread pool.
+// The inflater of a real node, which batch-decoder.ts uses. It inflates large batches in the thread pool. Snappy and
+// LZ4 are decoded in JavaScript, so their large batches take one step in each turn of the event loop instead.
 
 import zlib from 'node:zlib'
 import { type Compression, maxDecompressedBytes } from '@quorate/protocol'
+import { decodeLz77, decodeLz77InSteps, isLz77Format } from '@quorate/protocol/private'
+import type { Steps } from '../../text/steps.ts'
 import type { Inflater } from './batch-decoder.ts'
 
 const smallBytesMax = 2 * 1024 * 1024
@@ -10,19 +13,36 @@ const usualBytesMax = 8 * 1024 * 1024
 
 export const inflater: Inflater = {
   small(bytes, compression) {
-    const inflate = compression === 'gzip' ? zlib.gunzipSync : zlib.zstdDecompressSync
     try {
+      if (isLz77Format(compression)) return decodeLz77(bytes, compression, smallBytesMax)
+      const inflate = compression === 'gzip' ? zlib.gunzipSync : zlib.zstdDecompressSync
       return viewOf(inflate(bytes, { maxOutputLength: smallBytesMax }))
     } catch {
       return undefined
     }
   },
   large(bytes, compression, done) {
+    if (isLz77Format(compression)) {
+      setImmediate(takeStep, decodeLz77InSteps(bytes, compression, maxDecompressedBytes), done)
+      return
+    }
     inflateInPool(bytes, compression, usualBytesMax, (plain) => {
       if (plain === undefined) inflateInPool(bytes, compression, maxDecompressedBytes, done)
       else done(plain)
     })
   },
+}
+
+function takeStep(steps: Steps<Uint8Array>, done: (plain?: Uint8Array) => void): void {
+  let step: IteratorResult<void, Uint8Array>
+  try {
+    step = steps.next()
+  } catch {
+    done(undefined)
+    return
+  }
+  if (step.done) done(step.value)
+  else setImmediate(takeStep, steps, done)
 }
 
 /**

@@ -1,0 +1,69 @@
+// Parses LZ4 frames. It skips their checksums and content sizes, because the CRC of the batch covers the same bytes.
+//
+//   frame    = magic:uint32 flags:uint8 block-size:uint8 [content-size:uint64] checksum:uint8
+//              *block end:uint32(0) [checksum:uint32]                     ; little-endian, may be repeated
+//   block    = length:uint32 *sequence [checksum:uint32]                  ; bit 31 of length: not compressed
+//   sequence = token:uint8 *length literals [distance:uint16 *length]     ; the last one has no match
+
+import type { DecoderSteps, Lz77Cursor } from './cursor.ts'
+
+const frameMagic = 0x184d_2204
+const flag = {
+  dictionary: 0x01,
+  contentChecksum: 0x04,
+  contentSize: 0x08,
+  blockChecksums: 0x10,
+  independentBlocks: 0x20,
+} as const
+const matchBytesMin = 4
+
+export function* readLz4(cursor: Lz77Cursor): DecoderSteps {
+  do {
+    yield* readFrame(cursor)
+    if (cursor.endsStep()) yield
+  } while (cursor.remaining > 0)
+}
+
+function* readFrame(cursor: Lz77Cursor): DecoderSteps {
+  if (cursor.littleEndian(4) !== frameMagic) throw new RangeError('the data is not a frame')
+  const flags = cursor.byte()
+  if (flags >> 6 !== 1) throw new RangeError(`the frame has the unknown version ${flags >> 6}`)
+  if (flags & flag.dictionary) throw new RangeError('the frame needs a dictionary')
+  // This is at most 4 MiB, which also limits the time that one match can take.
+  const blockBytesMax = 256 << (2 * ((cursor.byte() >> 4) & 7))
+  cursor.skip(flags & flag.contentSize ? 9 : 1)
+  cursor.windowStart = cursor.written
+  for (let length = cursor.littleEndian(4); length !== 0; length = cursor.littleEndian(4)) {
+    if (flags & flag.independentBlocks) cursor.windowStart = cursor.written
+    cursor.enterBlock(length & 0x7fff_ffff)
+    cursor.allow(blockBytesMax)
+    if (length >>> 31 === 1) cursor.literal(cursor.remaining)
+    else while (!readSequences(cursor)) yield
+    cursor.leaveBlock()
+    if (flags & flag.blockChecksums) cursor.skip(4)
+    if (cursor.endsStep()) yield
+  }
+  if (flags & flag.contentChecksum) cursor.skip(4)
+}
+
+/** Reads sequences for one step. Returns true at the end of the block. */
+function readSequences(cursor: Lz77Cursor): boolean {
+  while (!cursor.endsStep()) {
+    const token = cursor.byte()
+    cursor.literal(readLength(cursor, token >> 4))
+    if (cursor.remaining === 0) return true
+    const distance = cursor.littleEndian(2)
+    cursor.match(distance, readLength(cursor, token & 15) + matchBytesMin)
+  }
+  return false
+}
+
+/** Completes a length from the token. If that is 15, the following bytes are added, up to the first one below 255. */
+function readLength(cursor: Lz77Cursor, inToken: number): number {
+  if (inToken < 15) return inToken
+  for (let length = inToken; ; ) {
+    const byte = cursor.byte()
+    length += byte
+    if (byte < 255) return length
+  }
+}
