@@ -54,6 +54,7 @@ jobs:
       - run: .ci/install generators
       - run: .ci/install helm
       - run: .ci/install site
+      - run: .ci/install kafka
       - run: npm ci
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root

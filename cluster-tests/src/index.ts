@@ -13,7 +13,15 @@ export {
   waitUntil,
 } from 'quorate/laboratory'
 export { chromiumPath, launchBrowser } from './console/browser.ts'
+export {
+  isKafkaInstalled,
+  javaCommand,
+  kafkaVersion,
+  runKafkaTool,
+  startKafka,
+} from './kafka/apache-kafka.ts'
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
+export { killServers, startServer } from './process/servers.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'
 export { isNatsServerInstalled, natsServerCommand, startNats } from './stock-clients/nats-server.ts'

@@ -8,8 +8,6 @@ const folder = resolve(import.meta.dirname, '../../../.cache/peers')
 const clients = join(folder, 'clients/node_modules')
 const require = createRequire(`${clients}/`)
 
-export const kafkaLibraries: string = join(folder, 'kafka/libs')
-
 export function checkInstalled(what: string, isThere: boolean, command: string): void {
   if (isThere) return
   throw new Error(

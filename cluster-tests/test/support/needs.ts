@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { TestOptions } from 'vitest'
 import { chromiumPath } from '../../src/console/browser.ts'
+import { isKafkaInstalled } from '../../src/kafka/apache-kafka.ts'
 import { powerCutProblem } from '../../src/power-cut/library.ts'
 import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
@@ -75,6 +76,11 @@ const prerequisites = {
   'nats-clients': {
     isMet: () => languages.every(isInstalled),
     advice: `The NATS clients for Go and Python are not installed. ${buildNats}`,
+  },
+  kafka: {
+    isMet: () => pathOf('java') !== undefined && isKafkaInstalled(),
+    advice:
+      'Apache Kafka is not installed. Install Java 17, Maven and Go, then run .ci/install kafka.',
   },
   prometheus: {
     isMet: () => existsSync(prometheusProgram('promtool')),

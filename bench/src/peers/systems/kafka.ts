@@ -1,21 +1,16 @@
 // Apache Kafka as a system of the `peers` benchmark: three KRaft nodes, each a broker and a controller. The client is
 // Confluent's, which is maintained and gathers single sends into batches, as Kafka's Java client does.
-import { execFile, spawnSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { type LocalNode, waitUntil } from '@quorate/cluster-tests'
-import { freePorts } from '@quorate/node/mesh/free-ports.io'
-import { pidsOf } from '../../process-usage.ts'
+import { spawnSync } from 'node:child_process'
 import {
-  checkInstalled,
-  checkLibrary,
-  kafkaLibraries,
-  library,
-  libraryVersion,
-} from '../installed.ts'
-import { killServers, newServer, startServer } from '../processes.ts'
+  isKafkaInstalled,
+  kafkaVersion,
+  type LocalNode,
+  startKafka,
+  waitUntil,
+} from '@quorate/cluster-tests'
+import { pidsOf } from '../../process-usage.ts'
+import { checkInstalled, checkLibrary, library, libraryVersion } from '../installed.ts'
+import { killServers, startServer } from '../processes.ts'
 import {
   type BenchmarkTopic,
   countdown,
@@ -57,7 +52,6 @@ interface Library {
 
 const libraryName = '@confluentinc/kafka-javascript'
 const patient = { timeoutMs: 60_000, everyMs: 100 }
-const classPath = ['-cp', join(kafkaLibraries, '*')]
 /**
  * The heap size is that of Kafka's own start script. With the script's other options, three JVMs on two cores compile for
  * minutes, and are many times slower meanwhile. These options compile sooner and inline less, and the parallel
@@ -76,7 +70,7 @@ const javaOptions = [
 const promptSettings = { 'linger.ms': 0, 'max.in.flight': 1, 'sticky.partitioning.linger.ms': 1000 }
 
 /** Flushing is an option of the topic, so both systems use the same brokers, which then warm up only once. */
-let sharedBrokers: LocalNode[] = []
+let sharedBrokers: readonly LocalNode[] = []
 
 export function kafka(flush: boolean): System {
   return {
@@ -94,15 +88,14 @@ export function kafka(flush: boolean): System {
         spawnSync('java', ['-version']).status === 0,
         'apt-get install default-jre-headless',
       )
-      checkInstalled('Kafka', existsSync(kafkaLibraries), '.ci/install peers')
+      checkInstalled('Kafka', isKafkaInstalled(), '.ci/install peers')
       checkLibrary(libraryName)
     },
     async start(folder) {
       if (!sharedBrokers.some(({ running }) => running)) sharedBrokers = await startBrokers(folder)
       const servers = sharedBrokers
-      const jar = readdirSync(kafkaLibraries).find((file) => file.startsWith('kafka_'))
       return {
-        versions: `Kafka ${/-(.+)\.jar$/.exec(jar ?? '')?.[1]}, ${libraryVersion(libraryName)}`,
+        versions: `Kafka ${kafkaVersion()}, ${libraryVersion(libraryName)}`,
         pids: () => pidsOf(servers),
         open: (name) => open(servers, name, flush),
         stop: () => killServers(servers),
@@ -111,44 +104,9 @@ export function kafka(flush: boolean): System {
   }
 }
 
-async function startBrokers(folder: string): Promise<LocalNode[]> {
-  const ports = await freePorts(6)
-  const voters = ports.slice(3).map((port, id) => `${id}@127.0.0.1:${port}`)
-  const clusterId = randomBytes(16).toString('base64url')
-  const format = async (port: number, id: number): Promise<LocalNode> => {
-    const data = join(folder, `kafka-${id}`)
-    const file = `${data}.properties`
-    const lines = [
-      'process.roles=broker,controller',
-      `node.id=${id}`,
-      `controller.quorum.voters=${voters.join(',')}`,
-      `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${ports[3 + id]}`,
-      'controller.listener.names=CONTROLLER',
-      `log.dirs=${data}`,
-      'min.insync.replicas=2',
-      'auto.create.topics.enable=false',
-      // The defaults of 3 and 8 are meant for a broker that has several cores to itself.
-      'num.network.threads=1',
-      'num.io.threads=4',
-      // The remaining settings save time and disk space between the measurements.
-      'group.initial.rebalance.delay.ms=0',
-      'offsets.topic.num.partitions=3',
-      'log.segment.delete.delay.ms=500',
-    ]
-    writeFileSync(file, `${lines.join('\n')}\n`)
-    const tool = ['kafka.tools.StorageTool', 'format', `--cluster-id=${clusterId}`, '-c', file]
-    await promisify(execFile)('java', ['-XX:TieredStopAtLevel=1', ...classPath, ...tool])
-    return newServer(`kafka-${id}`, port, data, [
-      'java',
-      ...javaOptions,
-      ...classPath,
-      'kafka.Kafka',
-      file,
-    ])
-  }
-  const servers = await Promise.all(ports.slice(0, 3).map(format))
-  await Promise.all(servers.map(startServer))
-  return servers
+async function startBrokers(folder: string): Promise<readonly LocalNode[]> {
+  const settings = { 'min.insync.replicas': 2, 'auto.create.topics.enable': false }
+  return (await startKafka(folder, { brokers: 3, javaOptions, settings })).brokers
 }
 
 async function open(
@@ -180,7 +138,7 @@ async function open(
   const total = (offsets: { high: string }[]) =>
     offsets.reduce((sum, { high }) => sum + Number(high), 0)
   const leader = async (): Promise<KillableLeader> => {
-    const server = servers[leaders[0]!]!
+    const server = servers[leaders[0]! - 1]!
     const send = () => prompt.send({ topic, messages: [{ value: recordValue, partition: 0 }] })
     return { send, kill: () => server.kill(), restart: () => startServer(server) }
   }
