@@ -2,11 +2,12 @@
 // headers. The verbs are defined in operations.ts.
 //
 //   api-subject = "$Q.1." verb [ "." group ] [ "." topic ]  /  "$Q.1.ack." lease
-//   group       = 1*64( ALPHA / DIGIT / "_" / "-" )
+//   group       = 1*64( ALPHA / DIGIT / "_" / "-" ), or the percent-encoded name of a Kafka group
 //   topic       = 1*200( ALPHA / DIGIT / "." / "_" / "-" ), no leading, trailing or double dot
 //   subject     = token *( "." token )          token: no white space, not empty
 //   pattern     = subject whose tokens may be "*" (one token) or, last, ">" (one or more)
 
+import { groupOfToken, groupToken } from './kafka-names.ts'
 import { maxTopicNameLength } from './limits.ts'
 import { type Verb, type VerbRow, verbTable } from './operations.ts'
 
@@ -62,7 +63,7 @@ const verbs: ReadonlyMap<string, VerbRow> = new Map(verbTable.map((row) => [row.
 
 export interface ApiSubject {
   readonly verb: Verb
-  /** The group name. The caller must check it with `validGroupName`. */
+  /** The decoded group name. It is not validated. */
   readonly group?: string
   /** The topic name, which is the rest of the subject. The caller must check it with `validTopicName`. */
   readonly topic?: string
@@ -83,9 +84,11 @@ export function parseApiSubject(subject: string): ApiSubject | undefined {
 }
 
 function parseGroup({ verb, topic }: VerbRow, rest: string): ApiSubject | undefined {
-  if (!topic) return { verb, group: rest }
+  if (!topic) return { verb, group: groupOfToken(rest) }
   const dot = rest.indexOf('.')
-  return dot === -1 ? undefined : { verb, group: rest.slice(0, dot), topic: rest.slice(dot + 1) }
+  return dot === -1
+    ? undefined
+    : { verb, group: groupOfToken(rest.slice(0, dot)), topic: rest.slice(dot + 1) }
 }
 
 export function apiSubject(verb: Verb, topic?: string, group?: string): string {
@@ -95,7 +98,7 @@ export function apiSubject(verb: Verb, topic?: string, group?: string): string {
   if (verbs.get(verb)!.topic !== (topic !== undefined)) {
     throw new Error(`subject of ${verb} ${topic === undefined ? 'needs a' : 'takes no'} topic`)
   }
-  const start = group === undefined ? apiPrefix + verb : `${apiPrefix}${verb}.${group}`
+  const start = group === undefined ? apiPrefix + verb : `${apiPrefix}${verb}.${groupToken(group)}`
   return topic === undefined ? start : `${start}.${topic}`
 }
 

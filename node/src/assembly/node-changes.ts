@@ -39,7 +39,7 @@ export class NodeChanges {
 
   topicsChanged(): void {
     const before = this.#topics
-    const listed = this.#sources.machine.topics().filter(({ name }) => !isLetterTopic(name))
+    const listed = this.#sources.machine.clientTopics().filter(({ name }) => !isLetterTopic(name))
     this.#topics = new Map(listed.map(({ id, name }) => [id, name]))
     for (const [id, topic] of before) {
       if (!this.#topics.has(id)) this.#addNews({ kind: 'topic-deleted', topic })

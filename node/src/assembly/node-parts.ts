@@ -18,6 +18,7 @@ import { defaultMeshLimits } from '../mesh/limits.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Network } from '../mesh/network.ts'
 import { initialMetadata } from '../metadata/initial.ts'
+import { kafkaTopicOf } from '../metadata/kafka-groups.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { BackgroundWork, type WorkName } from '../observe/background-work.ts'
@@ -144,7 +145,12 @@ export class NodeParts {
     this.level = this.#createLevel()
     this.age = new NodeAge(this)
     const origins = plan.restore?.origins
-    this.topicIds = new TopicIds(plan.clusterId, plan.formatVersion > firstLevel, origins)
+    this.topicIds = new TopicIds(
+      plan.clusterId,
+      plan.formatVersion > firstLevel,
+      origins,
+      () => kafkaTopicOf(this.machine.state)?.id,
+    )
     this.leadership = new NodeLeadership(this)
     this.health = new NodeHealth(this)
     this.changes = new NodeChanges(this)

@@ -16,7 +16,7 @@ export function registerTopicMetrics(metrics: Metrics, sources: TrafficSources):
   const byTopic =
     (read: (topic: TopicMetadata) => number | undefined): ReadSamples =>
     () =>
-      [...sources.machine.topics()].flatMap((topic) => {
+      [...sources.machine.clientTopics()].flatMap((topic) => {
         const value = read(topic)
         return value === undefined ? [] : [{ value, labels: { topic: topic.name } }]
       })

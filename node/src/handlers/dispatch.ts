@@ -4,15 +4,13 @@
 // each operation needs and changes.
 
 import {
-  groupNameRule,
   isLetterTopic,
   QuorateError,
   topicNameRule,
   type Verb,
-  validGroupName,
   validTopicName,
 } from '@quorate/protocol'
-import { type Need, operationOf, ownerName } from '@quorate/protocol/private'
+import { kafkaTopicName, type Need, operationOf, ownerName } from '@quorate/protocol/private'
 import type { Precheck } from '../api/precheck.ts'
 import type { AnyRequest, ApiCall, ApiRequest, Dispatch } from '../api/request.ts'
 import { runTask, type Task } from '../api/task.ts'
@@ -20,6 +18,7 @@ import { invariant } from '../observe/invariants.ts'
 import { readsDeadLetters, refusalOf } from './common/authorize.ts'
 import type { NodeContext } from './common/context.ts'
 import { earlyNeeds } from './common/early-needs.ts'
+import { checkGroupName } from './common/group-protocol.ts'
 import { reachLevel, synchronize } from './common/metadata.ts'
 import { checkDeadLetterVerb } from './common/topic-lookup.ts'
 import { handlers } from './modules.ts'
@@ -185,16 +184,12 @@ function audited<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>)
 
 function checkNames({ verb, topic, group }: Pick<AnyRequest, 'verb' | 'topic' | 'group'>): void {
   const { names } = operationOf(verb)
-  if (names?.includes('topic') && !validTopicName(topic) && !isLetterTopic(topic)) {
+  const isInternal = isLetterTopic(topic) || (verb === 'move' && topic === kafkaTopicName)
+  if (names?.includes('topic') && !validTopicName(topic) && !isInternal) {
     throw new QuorateError(
       'QUORATE_INVALID_TOPIC',
       `${JSON.stringify(topic)}; a topic name must have ${topicNameRule}`,
     )
   }
-  if (names?.includes('group') && !validGroupName(group)) {
-    throw new QuorateError(
-      'QUORATE_INVALID_ARGUMENT',
-      `${JSON.stringify(group)} is not a valid group name; a group name must have ${groupNameRule}`,
-    )
-  }
+  if (names?.includes('group')) checkGroupName(verb, group)
 }

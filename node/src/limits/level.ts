@@ -32,6 +32,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   resets that keep marks. The metadata has the time of the last backup, with the command `set-backup-time`, and
  *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
  *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
+ *   Kafka groups add the topic `$kafka`, the commands that register and unregister them, the field `protocol` of
+ *   groups, grants on their names, and the request between nodes that mirrors their offsets.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

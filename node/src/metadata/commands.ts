@@ -20,6 +20,7 @@ import {
   s,
   userNamePattern,
   type ValueOf,
+  validKafkaGroupName,
   verifier,
 } from '@quorate/protocol/private'
 import { incarnationFields } from '../text/node-id.ts'
@@ -260,6 +261,15 @@ export const groupSchemas = [
   withKind(['remove-group', 'remove-group-and-letters'], { name }),
 ] as const
 
+const kafkaName = s.satisfying(s.text, validKafkaGroupName, 'the name of a Kafka group')
+
+/** The commands that add a Kafka group to the name space of groups, and remove it. They need feature level 7. */
+export const kafkaGroupSchemas = [
+  withKind('register-kafka-group', { name: kafkaName, topicId }),
+  // Without `topicId`, the group is removed at all its topics.
+  withKind('unregister-kafka-group', { name: kafkaName, topicId: s.optional(topicId) }),
+] as const
+
 const groupKinds = new Set(groupSchemas.flatMap(({ properties }) => properties?.['kind']?.enum))
 
 export function isGroupCommand(command: { readonly kind: string }): command is GroupCommand {
@@ -324,6 +334,7 @@ const commandSchema = s.tagged('kind', [
   backupTimeSchema,
   setLevel,
   ...groupSchemas,
+  ...kafkaGroupSchemas,
   ...accessSchemas,
 ])
 

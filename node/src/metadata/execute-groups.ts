@@ -7,6 +7,7 @@ import { closeOrDelete } from './execute-topics.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
 import { revised } from './group-record.ts'
 import type { Group } from './group-table.ts'
+import { refusedForKafka } from './kafka-groups.ts'
 import { letterTopicOf } from './letter-topics.ts'
 import { withSettings } from './pattern-settings.ts'
 import { afterReview, historyOfPattern } from './settings-history.ts'
@@ -22,6 +23,7 @@ export function executeGroup(
   if ('pattern' in command) return executeJoin(state, command, entry)
   const group = state.groups.all.get(command.name)
   if (group === undefined) return refused('QUORATE_UNKNOWN_GROUP', command.name)
+  if (group.protocol === 'kafka') return refusedForKafka(group.name)
   switch (command.kind) {
     case 'order-group':
       return order(state, command, entry)

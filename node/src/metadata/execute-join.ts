@@ -10,6 +10,7 @@ import { type CommandPosition, type Execution, refused, unchanged } from './exec
 import { type GroupRecord, revised } from './group-record.ts'
 import { sameSettings, settingsOf } from './group-settings.ts'
 import { type Group, growthBytes, type PatternSettings } from './group-table.ts'
+import { refusedForKafka } from './kafka-groups.ts'
 import {
   inheritedSettings,
   recordsMatching,
@@ -48,6 +49,7 @@ export function joinWithoutChange(state: MetadataState, wish: JoinWish): Executi
   // override the settings of live members, so it is ignored, and the node proposes it again.
   if (state.level >= groupSettingsLevel && wish.context === undefined) return unchanged
   const group = state.groups.all.get(name)
+  if (group?.protocol === 'kafka') return refusedForKafka(name)
   if (group === undefined && state.groups.all.size >= limits.groupsMax) {
     return refused('QUORATE_GROUPS_FULL', `${limits.groupsMax}`)
   }

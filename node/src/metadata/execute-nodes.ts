@@ -1,5 +1,7 @@
 // Applies the commands that register, add, replace, remove and forget nodes. Replacing or forgetting a node
 // also removes its tombstones, because the data directory that they refer to is gone.
+
+import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import { changedAt, placesAfter, type ReplicaPlace } from '../replication/places.ts'
@@ -181,6 +183,8 @@ export function removeNode(state: MetadataState, { nodeId }: RemoveNode): Execut
   const left = stayingNodes(state).length - 1
   if (left === 0) return refused('QUORATE_NOT_ENOUGH_NODES', `${nodeId} is the last node`)
   for (const { name, partitions, altered } of state.topics.values()) {
+    // The planner gives `$kafka` fewer replicas when the cluster shrinks.
+    if (name === kafkaTopicName) continue
     const replicas = Math.max(
       altered?.replicas ?? 0,
       ...partitions.map((places) => places.replicas.length),

@@ -1,6 +1,7 @@
 // Applies the commands that create, alter and delete topics. The functions do no IO, and execute.ts calls them. The
 // leader also calls the validation functions here, to refuse an invalid request before it is proposed.
 import { isLetterTopic, validTopicName } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import type { AlterTopic, CreateTopic, DeleteTopic } from './commands.ts'
@@ -22,7 +23,8 @@ export function createTopic(
   entry: CommandPosition,
 ): Execution {
   const { name, replicas, config, placement } = command
-  if (!validTopicName(name) && !isLetterTopic(name)) return refused('QUORATE_INVALID_TOPIC', name)
+  if (!validTopicName(name) && !isLetterTopic(name) && name !== kafkaTopicName)
+    return refused('QUORATE_INVALID_TOPIC', name)
   if (state.closingTopics.has(state.topicIds.get(name) ?? 0)) {
     return refused('QUORATE_TOPIC_EXISTS', `${name} is closing; its name is free when it is gone`)
   }

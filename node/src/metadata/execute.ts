@@ -37,6 +37,7 @@ import {
   markDeciding,
 } from './execute-topics.ts'
 import { type CommandPosition, type Execution, inRange, refused, unchanged } from './execution.ts'
+import { executeRegistration, executeUnregistration } from './kafka-groups.ts'
 import type { MetadataState } from './state.ts'
 
 /** Applies one command to `state`. The state is unchanged if this throws or returns an error reply. */
@@ -53,6 +54,10 @@ export function execute(
       return alterTopic(state, command, entry)
     case 'delete-topic':
       return deleteTopic(state, command, entry)
+    case 'register-kafka-group':
+      return executeRegistration(state, command.name, command.topicId, entry)
+    case 'unregister-kafka-group':
+      return executeUnregistration(state, command.name, command.topicId, entry)
     case 'mark-deciding':
       return markDeciding(state, command.topicId)
     case 'close-topic':

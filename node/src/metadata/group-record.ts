@@ -44,6 +44,8 @@ export interface GroupRecord extends GroupSettings {
    * `protectedFilters` are derived from it. Absent until a join at feature level 6 writes it.
    */
   readonly history?: SettingsHistory
+  /** Present for a Kafka group, whose cursors only mirror its committed offsets. Such a record is never revised. */
+  readonly protocol?: 'kafka'
 }
 
 /**

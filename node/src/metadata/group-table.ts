@@ -26,6 +26,8 @@ export interface Group {
     /** The settings that new topics inherit. Only wildcard patterns have them, from feature level 6 on. */
     readonly settings?: PatternSettings
   }[]
+  /** Present for a Kafka group. Invariant: every `GroupRecord` of the group has the same value. */
+  readonly protocol?: 'kafka'
 }
 
 /** The table's stored form. Groups and records are in insertion order, which is the same on every replica. */
@@ -101,11 +103,13 @@ export class GroupTable {
     this.#revisions.set(record.topicId, record.revision)
   }
 
+  removeRecord(record: GroupRecord, index: number): void {
+    this.#remove(record)
+    this.#revisions.set(record.topicId, index)
+  }
+
   removeGroup(group: Group, index: number): void {
-    for (const record of this.ofName(group.name)) {
-      this.#remove(record)
-      this.#revisions.set(record.topicId, index)
-    }
+    for (const record of this.ofName(group.name)) this.removeRecord(record, index)
     this.#count(group, undefined)
     this.#groups.delete(group.name)
     this.#byName.delete(group.name)

@@ -86,6 +86,7 @@ const groups: Schema<GroupFields> = s.strict({
           settings: s.optional(s.strict({ orderBy: orderBySchema, history: historySchema })),
         }),
       ),
+      protocol: s.optional(s.oneOf('kafka')),
     }),
   ),
   records: s.list(
@@ -102,6 +103,7 @@ const groups: Schema<GroupFields> = s.strict({
       pattern: s.optional(s.text),
       protectedFilters: s.optional(s.list(filterSchema)),
       history: s.optional(historySchema),
+      protocol: s.optional(s.oneOf('kafka')),
     }),
   ),
   revisions: s.list(s.tuple(s.integer, s.integer)),

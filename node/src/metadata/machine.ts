@@ -3,6 +3,7 @@
 // are implemented in execute.ts, and queries in views.ts. The machine does not record who leads a partition,
 // because only the partition's own Raft replicas decide that.
 import { type ClusterMember, joinChunks } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
@@ -122,7 +123,13 @@ export class MetadataMachine {
   topics(): TopicMetadata[] {
     return sortedTopics(this.state)
   }
+  /** Returns the topics that clients can name, which are all but `$kafka`, sorted by name. */
+  clientTopics(): TopicMetadata[] {
+    return this.topics().filter(({ name }) => name !== kafkaTopicName)
+  }
+  /** Finds a topic by a name that a client has given, so it never returns `$kafka`. */
   topicByName(name: string): TopicMetadata | undefined {
+    if (name === kafkaTopicName) return undefined
     const topicId = this.state.topicIds.get(name)
     return topicId === undefined ? undefined : this.state.topics.get(topicId)
   }

@@ -3,7 +3,7 @@
 // replica goes on which node, and with which id.
 
 import { QuorateError, validTopicName } from '@quorate/protocol'
-import { levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
+import { kafkaLevel, levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
 import {
   accessLevel,
   backlogLevel,
@@ -25,6 +25,7 @@ import {
   degradeSchema,
   groupSchemas,
   isGroupCommand,
+  kafkaGroupSchemas,
   type MetadataCommand,
   markSchema,
   rebalancingSchema,
@@ -35,6 +36,7 @@ import {
 import { metadataPlaceOf, replicaCountOf, stayingNodes } from './execute-nodes.ts'
 import { changeProblem, placeOn } from './execute-places.ts'
 import { nodeShortage, topicShapeProblem, topicToDelete } from './execute-topics.ts'
+import { kafkaTopicShape } from './kafka-groups.ts'
 import { letterTopicOf, letterTopicShape } from './letter-topics.ts'
 import type { MetadataMachine } from './machine.ts'
 import { placeReplicas } from './placement.ts'
@@ -81,6 +83,7 @@ const replicasRequest = withKind(['change-replicas', 'resize-partition'], { ...s
 /** All metadata requests. commands.ts explains each kind. A request lacks the fields that the leader decides. */
 const requestSchema = s.tagged('kind', [
   ...groupSchemas,
+  ...kafkaGroupSchemas,
   ...accessSchemas,
   markSchema,
   degradeSchema,
@@ -93,6 +96,7 @@ const requestSchema = s.tagged('kind', [
   replicasRequest,
   // `groupId` identifies the group record whose topic produced the group's first dead letter.
   withKind('create-letter-topic', { groupId: s.count }),
+  withKind('create-kafka-topic', {}),
   withKind('register-node', { ...node, address: text, httpAddress: text }),
   withKind('set-address', { nodeId: text, address: text, httpAddress: text }),
   withKind('add-node', { ...node, address: text }),
@@ -136,6 +140,10 @@ export function levelOfRequest(request: MetadataRequest): number {
     case 'mark-deciding':
     case 'create-letter-topic':
       return heldLevel
+    case 'create-kafka-topic':
+    case 'register-kafka-group':
+    case 'unregister-kafka-group':
+      return kafkaLevel
     case 'degrade':
       return backlogLevel
     case 'set-user':
@@ -175,6 +183,8 @@ export function commandFor(
       return createTopic(request, state, isUp)
     case 'create-letter-topic':
       return createTopic({ ...request, ...letterTopicShape(state, request.groupId) }, state, isUp)
+    case 'create-kafka-topic':
+      return createTopic({ ...request, ...kafkaTopicShape(state) }, state, isUp)
     case 'alter-topic':
       return alterTopic(request, state)
     case 'delete-topic':

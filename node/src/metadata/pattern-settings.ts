@@ -1,6 +1,6 @@
 // Manages the settings that a group keeps for each wildcard pattern it consumes, from feature level 6 on. A
 // topic that is created later inherits them, no matter which member finds it first.
-import { type GroupSettings, isLetterTopic, subjectMatches } from '@quorate/protocol'
+import { type GroupSettings, subjectMatches } from '@quorate/protocol'
 import { hasWildcard } from '@quorate/protocol/private'
 import type { CommandPosition } from './execution.ts'
 import type { GroupRecord } from './group-record.ts'
@@ -98,7 +98,7 @@ function lastJoinOf({ history }: PatternSettings): number {
   return Math.max(...history.sets.map(({ joinedRevision }) => joinedRevision))
 }
 
-/** Returns true if a pattern matches a topic. Patterns never match dead-letter topics. */
+/** Returns true if a pattern matches a topic. Patterns never match internal topics, such as dead-letter queues. */
 export function covers(pattern: string, topicName: string): boolean {
-  return !isLetterTopic(topicName) && subjectMatches(pattern, topicName)
+  return !topicName.startsWith('$') && subjectMatches(pattern, topicName)
 }

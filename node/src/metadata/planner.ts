@@ -9,6 +9,7 @@ import { isInFlight, type ReplicaPlace } from '../replication/places.ts'
 import { votersAmong } from '../storage/folder/plan.ts'
 import type { ForgetNode, SetMetadataVoters, SetRebalancing } from './commands.ts'
 import { holdsPlaces, stayingNodes } from './execute-nodes.ts'
+import { kafkaReplicas, kafkaTopicOf } from './kafka-groups.ts'
 import type { AlterTopicRequest, ChangeReplicasRequest } from './metadata-request.ts'
 import type { NodeLoad } from './placement.ts'
 import { type ReplicaMove, rebalance } from './rebalance.ts'
@@ -42,7 +43,21 @@ export function nextSteps(state: MetadataState, isUp: Up): PlannedStep[] {
   const drains = leaving.length === 0 ? [] : drainSteps(state, isUp)
   const moves = drains.length > 0 ? drains : resizeSteps(state, isUp)
   const evens = state.rebalancing && moves.length === 0 ? rebalanceSteps(state, isUp) : []
-  return [...forgotten, ...(voters === undefined ? [] : [voters]), ...moves, ...evens]
+  return [
+    ...forgotten,
+    ...(voters === undefined ? [] : [voters]),
+    ...moves,
+    ...evens,
+    ...kafkaSteps(state),
+  ]
+}
+
+/** Adjusts the number of replicas of `$kafka` to the size of the cluster, because no operator can alter that topic. */
+function kafkaSteps(state: MetadataState): PlannedStep[] {
+  const topic = kafkaTopicOf(state)
+  const replicas = kafkaReplicas(state)
+  if (topic === undefined || wantedReplicas(topic) === replicas) return []
+  return [{ kind: 'alter-topic', name: topic.name, replicas, config: {} }]
 }
 
 /** Counts the partitions that are being moved, no matter who requested the move. */

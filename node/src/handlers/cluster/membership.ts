@@ -8,9 +8,11 @@ import {
   QuorateError,
   type GroupName as ShardName,
 } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/request.ts'
 import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { regrowthMoves } from '../../metadata/planner.ts'
 import { type ReplicaMove, rebalance } from '../../metadata/rebalance.ts'
@@ -96,7 +98,9 @@ function* handleNodeRemove(
 function* handleMove(context: Context, request: ApiRequest<'move'>): ReplyTask<'move'> {
   const { partition, replicas: nodes } = request.body
   const { topic } = request
-  const { id: topicId } = yield* resolveTopic(context, request, topic, { unknown: missingTopic })
+  const hidden = topic === kafkaTopicName ? kafkaTopicOf(context.metadata().state) : undefined
+  const { id: topicId } =
+    hidden ?? (yield* resolveTopic(context, request, topic, { unknown: missingTopic }))
   const before = context.metadata().membersOf({ topicId, partition }) ?? []
   const from = before.map(({ nodeId }) => nodeId)
   yield* applyChange(context, { kind: 'change-replicas', topicId, partition, nodes: [...nodes] })

@@ -83,7 +83,7 @@ function statusOf(
     metadataLeader: leader.node ?? null,
     metadataTerm: leader.term,
     metadataVoters: machine.state.metadataPlaces.voters.map(({ nodeId }) => nodeId),
-    topics: machine.topics().length,
+    topics: machine.clientTopics().length,
     nodes,
     leaving: machine
       .nodes()

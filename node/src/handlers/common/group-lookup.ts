@@ -9,6 +9,7 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { Needs } from './context.ts'
+import { checkProtocol } from './group-protocol.ts'
 import { synchronize } from './metadata.ts'
 import { some } from './page.ts'
 import { seesTopic } from './visibility.ts'
@@ -31,16 +32,19 @@ export function groupAtTopic(context: Needs<'metadata'>, record: GroupRecord): G
 
 /**
  * Returns the metadata records of the request's group, ordered by id. The list is empty if the group's
- * topics have been deleted or do not exist yet. Throws if the group is unknown.
+ * topics have been deleted or do not exist yet. Throws if the group is unknown, or if the operation does not serve its
+ * protocol.
  */
 export function* findGroup(
   context: Needs<'metadata' | 'metadataLog'>,
-  { group: name }: AnyRequest,
+  request: AnyRequest,
 ): Task<GroupAtTopic[]> {
   yield* synchronize(context)
   const { groups } = context.metadata().state
-  if (!groups.all.has(name)) throw new QuorateError('QUORATE_UNKNOWN_GROUP', name)
-  return groups.ofName(name).map((record) => groupAtTopic(context, record))
+  const group = groups.all.get(request.group)
+  if (group === undefined) throw new QuorateError('QUORATE_UNKNOWN_GROUP', request.group)
+  checkProtocol(request, group)
+  return groups.ofName(group.name).map((record) => groupAtTopic(context, record))
 }
 
 /** Works like `findGroup`, but leaves out the topics that the caller may not describe. */

@@ -24,12 +24,19 @@ interface IdRange {
 export class TopicIds {
   readonly #restored: readonly IdRange[]
   readonly #own: IdRange
+  readonly #hiddenId: () => number | undefined
 
   /**
    * `isTagged` is true if the cluster was formed at feature level 2 or above. `origins` are the clusters from which it
-   * was restored, oldest first.
+   * was restored, oldest first. `hiddenId` returns the id of the topic that no client may name, if it exists.
    */
-  constructor(clusterId: string, isTagged: boolean, origins: readonly IdOrigin[] = []) {
+  constructor(
+    clusterId: string,
+    isTagged: boolean,
+    origins: readonly IdOrigin[] = [],
+    hiddenId: () => number | undefined = () => undefined,
+  ) {
+    this.#hiddenId = hiddenId
     this.#restored = origins.map(rangeOf)
     this.#own = rangeOf({ clusterId, isTagged, lastIndex: topicIndexes - 1 })
   }
@@ -38,9 +45,10 @@ export class TopicIds {
     return this.#rangeAt(topicId).base + topicId
   }
 
-  /** Returns the internal id, or undefined if the id cannot belong to this cluster. */
+  /** Returns the internal id, or undefined if the id cannot belong to this cluster or names the hidden topic. */
   fromClient(topicId: number): number | undefined {
     const index = topicIndexOf(topicId)
+    if (index === this.#hiddenId()) return undefined
     return index >= 0 && this.toClient(index) === topicId ? index : undefined
   }
 

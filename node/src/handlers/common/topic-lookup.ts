@@ -53,7 +53,7 @@ export function checkExists(context: Needs<'metadata'>, topicId: number): TopicM
 /** Returns the topics that the caller may describe, after a linearizable read. */
 export function* visibleTopics(context: Context, request: AnyRequest): Task<TopicMetadata[]> {
   yield* synchronize(context)
-  const topics = context.metadata().topics()
+  const topics = context.metadata().clientTopics()
   return topics.filter(({ name }) => seesTopic(context, request, name))
 }
 

@@ -58,7 +58,7 @@ export function* plainGroup(
 ): Task<{ group: GroupRecord; isNew: boolean }> {
   const topic = context.metadata().topicByName(request.topic)
   const known = topic && context.metadata().groupOf(request.group, topic.id)
-  if (known !== undefined) return { group: known, isNew: false }
+  if (known !== undefined && known.protocol !== 'kafka') return { group: known, isNew: false }
   // Register the group with default settings. `keepSettings` leaves any existing settings unchanged. No client chose
   // the defaults, so `reversible` keeps plain consumers from counting as members that rely on them.
   const given = { topic: request.topic, keepSettings: true, reversible: true }

@@ -67,7 +67,8 @@ function obstacleOf(context: Context, member: SessionMember): QuorateError | und
     return new QuorateError('QUORATE_UNKNOWN_TOPIC', 'it was deleted')
   }
   const group = metadata.groupById(member.groupId)
-  if (group?.topicId !== topicId) return new QuorateError('QUORATE_UNKNOWN_GROUP', 'it was removed')
+  if (group?.topicId !== topicId || group.protocol === 'kafka')
+    return new QuorateError('QUORATE_UNKNOWN_GROUP', 'it was removed')
   if (group.orderBy === member.orderBy) return undefined
   const detail = `group ${group.name} was reset to orderBy '${group.orderBy}', but this consumer has '${member.orderBy}'`
   return new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH', detail)

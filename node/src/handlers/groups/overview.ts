@@ -49,7 +49,7 @@ function* handleGroupList(
       seesGroup(context, request, record.name) &&
       seesTopic(context, request, groupAtTopic(context, record).topic.name),
   )
-  const gathered = yield* gather(context, left, false)
+  const gathered = yield* gatherGroups(context, left, false)
   const groups = firstWithin(gathered.map(summaryOf))
   return { groups, ...next(left, groups.length) }
 }
@@ -61,7 +61,7 @@ function* handleGroupDescribe(
   const [afterId = 0] = pageStart(request.body, 1) ?? []
   const found = yield* findVisibleGroup(context, request)
   const left = found.map(({ record }) => record).filter(({ id }) => id > afterId)
-  const gathered = yield* gather(context, left, true)
+  const gathered = yield* gatherGroups(context, left, true)
   const topics = firstWithin(gathered.map(descriptionOf))
   return { topics, ...next(left, topics.length) }
 }
@@ -74,8 +74,8 @@ function next(left: readonly GroupRecord[], told: number): { readonly next?: str
  * Asks the nodes for the state of the groups in `records`. It covers only as many from the start of the list as fit
  * in one page, but at least one.
  */
-function* gather(
-  context: Context,
+export function* gatherGroups(
+  context: Needs<'cluster' | 'metadata' | 'peers'>,
   records: readonly GroupRecord[],
   inDetail: boolean,
 ): Task<Gathered[]> {
@@ -94,7 +94,11 @@ function* gather(
   return told.map((group, index) => merged(context, group, viewsOf(index)))
 }
 
-function merged(context: Context, group: GroupAtTopic, views: readonly GroupHere[]): Gathered {
+function merged(
+  context: Needs<'cluster'>,
+  group: GroupAtTopic,
+  views: readonly GroupHere[],
+): Gathered {
   const { topic } = group
   const byTerm = views.flatMap(ledIn).sort((one, other) => one.term - other.term)
   const latest = new Map(byTerm.map((led) => [led.state.partition, led]))

@@ -148,7 +148,7 @@ export function* askEverywhere<Body, Answer extends OfLeaders>(
   // Below `heldLevel` there are no transactions or half messages, and older peers may not know the method.
   if (!context.cluster.level.has(heldLevel)) return []
   const { answers } = yield* callAll(context, method, body)
-  checkAllLed(context, request, context.metadata().topics(), answers)
+  checkAllLed(context, request, context.metadata().clientTopics(), answers)
   return answers
 }
 

@@ -272,6 +272,11 @@ export class DeliveryService implements LeaderService, LedPartition {
     if (revision === this.#revision) return
     this.#revision = revision
     const stored = machine.part(cursors)
+    for (const [groupId, { group }] of this.#groups) {
+      // The loops below would miss a removed Kafka group that has no cursor.
+      if (group.protocol === 'kafka' && metadata.groupById(groupId) === undefined)
+        this.#drop(groupId)
+    }
     let registered = 0
     for (const record of metadata.groupsOfTopic(topic.id)) {
       this.#follow(record)
@@ -308,7 +313,11 @@ export class DeliveryService implements LeaderService, LedPartition {
     const group = this.#groups.get(id)
     if (group !== undefined) group.changed(record)
     else if (this.#changing.has(id)) return
-    else if (this.leadership.machine.part(cursors).get(id) === undefined) this.#start(record)
+    else if (
+      record.protocol !== 'kafka' &&
+      this.leadership.machine.part(cursors).get(id) === undefined
+    )
+      this.#start(record)
     else {
       const topic = this.#node.metadata().topicById(record.topicId)
       const { length } = required(topic, 'the topic of a group exists').partitions
@@ -347,9 +356,11 @@ export class DeliveryService implements LeaderService, LedPartition {
   #drop(groupId: number): void {
     if (this.#changing.has(groupId)) return
     this.#countChange(groupId, 1)
-    this.#groups.get(groupId)?.close()
+    const group = this.#groups.get(groupId)
+    group?.close()
     this.#groups.delete(groupId)
-    this.writer.add({ kind: 'drop', groupId })
+    if (group?.mirror === undefined) this.writer.add({ kind: 'drop', groupId })
+    else group.mirror.drop()
     this.#followAfterCommit(groupId)
   }
 

@@ -22,6 +22,7 @@ import type { NodeProbe } from '../../observe/probes.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import {
   type Cursor,
+  cursorAt,
   firstOpen,
   firstUnsettled,
   marksKnownFrom,
@@ -29,6 +30,7 @@ import {
   openBelow,
   passedEnd,
 } from '../cursors/cursor.ts'
+import { noEndings } from '../cursors/endings.ts'
 import type { Failure } from '../cursors/failures.ts'
 import { Inspection } from '../inspection/inspection.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
@@ -53,6 +55,7 @@ import type {
   ResetTarget,
   ResetWay,
 } from './local-groups.ts'
+import { MirroredCursor } from './mirrored-cursor.ts'
 import type { Roster } from './roster.ts'
 
 export class GroupDelivery implements SelectedGroup, LedGroup {
@@ -67,6 +70,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   readonly probe: NodeProbe
   readonly flow: Flow
   readonly abandoned: AbandonedRecords = new AbandonedRecords()
+  readonly mirror: MirroredCursor | undefined
   group: GroupRecord
   epoch = 0
   isCounting = false
@@ -102,7 +106,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     partitions: number,
     isNew: boolean,
   ) {
-    const { host, clock, probe, machine } = led.leadership
+    const { host, clock, probe } = led.leadership
     this.#led = led
     this.#roster = roster
     this.partition = group.topicId === host.shard.topicId ? host.shard.partition : replayPartition
@@ -115,10 +119,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#tickedMs = clock.monotonicMs()
     this.probe = probe
     this.group = group
-    this.#cursor = required(
-      machine.part(cursors).get(group.id),
-      'the start of the group is applied',
-    )
+    if (group.protocol === 'kafka')
+      this.mirror = new MirroredCursor(led.leadership, led.writer, group.id)
+    this.#cursor = required(this.#appliedCursor(), 'the start of the group is applied')
     this.flow = new Flow(this.#tickedMs, this.endOffset)
     this.#report = new GroupReport(led, this, () => this.#handOut)
     if (group.rate) this.#rate = led.rates.open(this, isNew ? 'nothing' : 'other-leader')
@@ -127,12 +130,20 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.wake()
   }
 
+  /** Looks the cursor up. A Kafka group without one is reported as if it were at the end of the log. */
+  #appliedCursor(): Cursor | undefined {
+    const { machine } = this.#led.leadership
+    const { id, registeredAtMs } = this.group
+    const stored = machine.part(cursors).get(id)
+    return stored ?? (this.mirror && cursorAt(id, machine.nextOffset, registeredAtMs, machine.gaps))
+  }
+
   /** The applied cursor. A removed group keeps its last one, because a `describe` may still be running. */
   get cursor(): Cursor {
     const { machine } = this.#led.leadership
     if (this.#cursorIndex !== machine.applied.index) {
       this.#cursorIndex = machine.applied.index
-      this.#cursor = machine.part(cursors).get(this.group.id) ?? this.#cursor
+      this.#cursor = this.#appliedCursor() ?? this.#cursor
     }
     return this.#cursor
   }
@@ -182,6 +193,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   beginCounting(): void {
     // Replayed dead letters need no such counts: they never expire or get filtered, and no reset clears their `lost`.
     if (this.isCounting || this.partition === replayPartition) return
+    if (this.mirror !== undefined) return
     const hasBegun = this.cursor.endings !== undefined
     // `protectedFilters` exists only from feature level 6 on, so its presence proves that the cluster has that
     // level, even if this node has not learned of it yet.
@@ -199,7 +211,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   wake(): void {
-    if (!this.#closed) this.#roster.offer(this)
+    if (!this.#closed && this.mirror === undefined) this.#roster.offer(this)
   }
 
   wakeAt(monotonicMs: number): void {
@@ -294,6 +306,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
 
   /** Hands records to these members. Returns true if more may be waiting, so that the caller must call again later. */
   fill(takers: Takers): boolean {
+    if (this.mirror !== undefined) return false
     if (this.#closed || this.#awaited > 0 || this.group.paused) return false
     if (takers.nowMs < this.#suspendedUntilMs) return true
     if (this.#isOutdated) {
@@ -396,7 +409,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   tick(nowMs: number, logTimeMs: number): boolean {
     const { members, leftMs } = this.#roster
     const isUsed = members.size > 0 || nowMs - leftMs < limits.absentMs
-    const wasUsed = isUsed || leftMs >= this.#tickedMs
+    const wasUsed = this.mirror === undefined && (isUsed || leftMs >= this.#tickedMs)
     this.#tickedMs = nowMs
     if (wasUsed && logTimeMs - this.seenMs >= limits.groupSeenMs) {
       this.writer.add({ kind: 'seen', groupId: this.group.id })
@@ -437,6 +450,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   #withOwner(state: GroupPartition): GroupPartition {
+    if (this.mirror?.exists === false) {
+      const { offset: _offset, ...others } = state
+      return { ...others, unhandled: noEndings.counts }
+    }
     if (this.group.orderBy !== 'partition') return state
     const owner = this.runs()[0]?.member ?? this.#roster.ownerOf(this, this.clock.monotonicMs())
     return owner === undefined ? state : { ...state, member: owner.told.name }

@@ -20,6 +20,7 @@ import type { NodeCounts } from '../leases/group-context.ts'
 import type { Attendee } from '../leases/member.ts'
 import type { NodeRates } from '../rate/node-rates.ts'
 import type { Order } from '../selections/order.ts'
+import type { MirroredCursor } from './mirrored-cursor.ts'
 import type { Sessions } from './sessions.ts'
 
 export interface LocalGroups {
@@ -56,6 +57,8 @@ export interface LocalGroups {
 export interface LedGroup {
   readonly group: GroupRecord
   readonly partition: number
+  /** Present for a Kafka group. */
+  readonly mirror?: MirroredCursor | undefined
   /** The leader's term. If two nodes answer for one partition, the one with the higher term is right. */
   readonly term: number
   /** The log time at which the group last had a member, accurate to about an hour. */

@@ -1,0 +1,79 @@
+// Keeps the cursor of a Kafka group in one partition equal to the offset that the group has committed. Nothing is
+// delivered from such a cursor. It exists so that lag, `doctor` and retention treat Kafka groups like native ones.
+
+import { limits } from '../../limits/limits.ts'
+import { firstOpen } from '../cursors/cursor.ts'
+import type { CursorWriter } from '../leader/cursor-writer.ts'
+import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
+import { cursors } from '../parts/cursors.ts'
+
+export interface MirroredOffset {
+  /** The committed offset, which may lie outside the log. It is negative if the group has committed none. */
+  readonly offset: number
+  readonly hasMembers: boolean
+  /** The index that `$kafka` had applied when the offset was read. */
+  readonly index: number
+}
+
+export class MirroredCursor {
+  readonly #leadership: LeaderContext
+  readonly #writer: CursorWriter
+  readonly #groupId: number
+  /** The highest `index` so far. A lower one comes from a delayed request or a deposed coordinator. */
+  #index = 0
+  /** Whether the cursor exists once all changes that were given to the writer are applied. */
+  #willExist: boolean
+  #isWriting = false
+
+  constructor(leadership: LeaderContext, writer: CursorWriter, groupId: number) {
+    this.#leadership = leadership
+    this.#writer = writer
+    this.#groupId = groupId
+    this.#willExist = this.exists
+  }
+
+  /** Whether the partition has a cursor, which it does only after the group's first commit for it. */
+  get exists(): boolean {
+    return this.#leadership.machine.part(cursors).get(this.#groupId) !== undefined
+  }
+
+  /**
+   * Moves the cursor. `done` gets false if the offset must be sent again. An unchanged offset writes no `start`, because
+   * that would count as activity, and an abandoned group would then block retention forever.
+   */
+  follow({ offset, hasMembers, index }: MirroredOffset, done: (isStored: boolean) => void): void {
+    if (index < this.#index || this.#isWriting) {
+      done(false)
+      return
+    }
+    this.#index = index
+    if (offset < 0) this.drop()
+    else this.#moveTo(offset, hasMembers)
+    this.#isWriting = true
+    this.#writer.afterCommit((isCommitted) => {
+      this.#isWriting = false
+      done(isCommitted)
+    })
+  }
+
+  drop(): void {
+    if (this.#willExist) this.#writer.add({ kind: 'drop', groupId: this.#groupId })
+    this.#willExist = false
+  }
+
+  #moveTo(committed: number, hasMembers: boolean): void {
+    const { machine, host } = this.#leadership
+    const groupId = this.#groupId
+    const { startOffset } = admissionOf(this.#leadership)
+    const offset = machine.gaps.after(
+      Math.max(startOffset, Math.min(committed, machine.nextOffset)),
+    )
+    const cursor = machine.part(cursors).get(groupId)
+    if (cursor === undefined || firstOpen(cursor) !== offset)
+      this.#writer.add({ kind: 'start', groupId, offset })
+    else if (hasMembers && host.logTimeMs() - cursor.seenMs >= limits.groupSeenMs)
+      this.#writer.add({ kind: 'seen', groupId })
+    if (cursor === undefined) this.#writer.add({ kind: 'count', groupId, offset: 0 })
+    this.#willExist = true
+  }
+}

@@ -1,0 +1,38 @@
+// The names of Kafka consumer groups, and of the internal topic that stores their state.
+import { utf8ByteLength } from './utf8.ts'
+
+/** The topic whose leader coordinates all Kafka groups. Clients cannot use it as a topic. */
+export const kafkaTopicName = '$kafka'
+
+const groupNameBytesMax = 255
+
+/** Describes a valid name of a Kafka group, for error messages. */
+export const kafkaGroupNameRule: string = `1 to ${groupNameBytesMax} bytes of UTF-8`
+
+/** Checks the name of a Kafka group. Every valid name of a native group passes too. */
+export function validKafkaGroupName(name: string): boolean {
+  // A lone surrogate has no encoding in UTF-8.
+  return name !== '' && utf8ByteLength(name) <= groupNameBytesMax && !/\p{Surrogate}/u.test(name)
+}
+
+/** Percent-encodes a group's name as one token of a subject. The name of a native group stays as it is. */
+export function groupToken(name: string): string {
+  return encodeURIComponent(name).replace(
+    /[!'()*.~]/g,
+    (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
+  )
+}
+
+/**
+ * Reverses `groupToken`. Any other token is taken literally, so that no second spelling of a native group can get past
+ * the subject permissions of a NATS server.
+ */
+export function groupOfToken(token: string): string {
+  if (!token.includes('%')) return token
+  try {
+    const name = decodeURIComponent(token)
+    return groupToken(name) === token ? name : token
+  } catch {
+    return token
+  }
+}
