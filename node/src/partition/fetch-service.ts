@@ -35,7 +35,7 @@ export class FetchService implements LeaderService {
     const gap = machine.gaps.around(offset)
     if (gap !== undefined) {
       // Clients report `logStartOffset` as the place where reading can continue, or skip to it.
-      const logStartOffset = Math.max(machine.gaps.after(offset), machine.logStart.offset)
+      const logStartOffset = Math.max(machine.gaps.after(offset), machine.readableFrom)
       const refusal = this.#emptyReply('QUORATE_OFFSET_OUT_OF_RANGE', gapText(gap))
       command.respond({ ...refusal, logStartOffset })
       return
@@ -47,7 +47,7 @@ export class FetchService implements LeaderService {
     }
     const decision = decideFetch({
       offset,
-      logStartOffset: machine.logStart.offset,
+      logStartOffset: machine.readableFrom,
       highWatermark: machine.nextOffset,
       logEndOffset: admission.nextOffset,
     })
@@ -113,7 +113,7 @@ export class FetchService implements LeaderService {
     const { machine, host, probe } = this.#leadership
     if (this.#closed) command.respond(refusedFetch(this.#next))
     else if (error === undefined) command.respond(this.#recordsReply(entries, command.request))
-    else if (command.request.offset < machine.logStart.offset) {
+    else if (command.request.offset < machine.readableFrom) {
       // Retention deleted the records while they were being read.
       probe.reached('partition.retired-while-read')
       command.respond(this.#emptyReply('QUORATE_OFFSET_OUT_OF_RANGE'))
@@ -134,12 +134,12 @@ export class FetchService implements LeaderService {
   }
 
   #emptyReply(error?: ErrorCode, detail?: string): FetchReply {
-    const { nextOffset, logStart } = this.#leadership.machine
+    const { nextOffset, readableFrom: logStartOffset } = this.#leadership.machine
     return {
       ...(error === undefined ? {} : { error }),
       ...(detail === undefined ? {} : { detail }),
       highWatermark: nextOffset,
-      logStartOffset: logStart.offset,
+      logStartOffset,
       batches: { pieces: [], byteLength: 0 },
     }
   }

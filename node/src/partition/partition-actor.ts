@@ -129,6 +129,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       case 'fetch':
       case 'offsets':
       case 'browse':
+      case 'delete-records':
         this.#serve(message)
         return
       case 'propose':
@@ -415,6 +416,5 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 }
 
 function isServed(message: Running): message is ServedCommand {
-  const { type } = message
-  return type === 'write' || type === 'fetch' || type === 'offsets' || type === 'browse'
+  return ['write', 'fetch', 'offsets', 'browse', 'delete-records'].includes(message.type)
 }

@@ -17,6 +17,7 @@ import { CheckService } from './checks/check-service.ts'
 import { CutService } from './cut/cut-service.ts'
 import { DeliveryService } from './delivery/delivery-service.ts'
 import { FetchService } from './fetch-service.ts'
+import { FloorService } from './floor-service.ts'
 import { HeldService } from './held/held-service.ts'
 import { intakeRefusal } from './intake/intake-refusal.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
@@ -71,6 +72,7 @@ export class PartitionLeader implements LeaderContext {
   readonly #writes: WriteService
   readonly #fetches: FetchService
   readonly #positions: PositionService
+  readonly #floor: FloorService
   /** The services receive each event in this order. */
   readonly #services: readonly LeaderService[]
   #admission: BatchAdmission | undefined
@@ -105,6 +107,7 @@ export class PartitionLeader implements LeaderContext {
     this.#writes = new WriteService(this, shared.pins, shared.senders, event)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
+    this.#floor = new FloorService(this, this.#positions)
     this.delivery = new DeliveryService(this, shared, event)
     this.held = new HeldService(this, shared.held, this.delivery.writer, event)
     const checks = new CheckService(this.held, shared.checks, event)
@@ -113,6 +116,7 @@ export class PartitionLeader implements LeaderContext {
       this.#writes,
       this.#fetches,
       this.#positions,
+      this.#floor,
       this.delivery,
       this.held,
       checks,
@@ -152,6 +156,7 @@ export class PartitionLeader implements LeaderContext {
     if (command.type === 'write') this.#writes.write(command, this.handingOver)
     else if (command.type === 'fetch') this.#fetches.fetch(command)
     else if (command.type === 'offsets') this.#positions.offsets(command)
+    else if (command.type === 'delete-records') this.#floor.raise(command)
     else command.respond(this.ready ? new LogBrowser(this) : undefined)
   }
 

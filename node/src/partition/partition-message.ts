@@ -52,8 +52,21 @@ export interface BrowseCommand {
   respond(log: LogBrowser | undefined): void
 }
 
+export interface DeleteRecordsCommand {
+  readonly type: 'delete-records'
+  /** The records below this offset are deleted. */
+  readonly below: number | 'latest'
+  /** Gets the earliest offset that remains. */
+  respond(answer: OffsetsAnswer): void
+}
+
 /** A request that only the leader can answer. */
-export type ServedCommand = WriteCommand | FetchCommand | OffsetsCommand | BrowseCommand
+export type ServedCommand =
+  | WriteCommand
+  | FetchCommand
+  | OffsetsCommand
+  | BrowseCommand
+  | DeleteRecordsCommand
 
 export type PartitionMessage =
   | ServedCommand

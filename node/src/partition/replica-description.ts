@@ -35,7 +35,7 @@ export function describeReplica(replica: DescribedReplica): ShardReplicaState {
     appliedIndex: machine?.applied.index ?? 0,
     chainAtCommit: point === undefined ? '' : chainText(point.chain),
     // A checkpoint may be older than what retention has removed since.
-    startOffset: Math.max(machine?.logStart.offset ?? 0, host?.log.start.endOffset ?? 0),
+    startOffset: Math.max(machine?.readableFrom ?? 0, host?.log.start.endOffset ?? 0),
     endOffset: machine?.nextOffset ?? 0,
     ...machine?.gaps.asField(),
     sizeBytes: host?.log.sizeBytes ?? 0,

@@ -23,6 +23,8 @@ export interface LogStart {
    * that nothing expires early. Needs feature level 2. The field's name is stored in the log and must not change.
    */
   readonly calendarJumpMs?: number
+  /** The offset below which a client has deleted the records (partition/parts/floor.ts). Needs feature level 7. */
+  readonly floor?: number
 }
 
 const payloadSchema = s.inline({
@@ -31,19 +33,21 @@ const payloadSchema = s.inline({
   chain: s.hex(16),
   roll: s.optional(s.oneOf(true)),
   calendarJumpMs: s.optional(s.count),
+  floor: s.optional(s.count),
 })
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 export function encodeLogStart(logStart: LogStart): Chunks {
-  const { index, offset, chain, roll, calendarJumpMs } = logStart
+  const { index, offset, chain, roll, calendarJumpMs, floor } = logStart
   const fields = {
     index,
     offset,
     chain: chainText(chain),
     ...(roll === true ? { roll } : {}),
     ...(calendarJumpMs === undefined ? {} : { calendarJumpMs }),
+    ...(floor === undefined ? {} : { floor }),
   }
   return chunksOf(encoder.encode(JSON.stringify(fields)))
 }

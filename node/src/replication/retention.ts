@@ -24,6 +24,8 @@ export interface RetentionInput {
     readonly nextOffset: number
     readonly logBytes: number
     readonly lastRecordsTimeMs: number
+    /** It is above the log start if a client has deleted records that the log still has. */
+    readonly readableFrom?: number
   }
   /** The indexes of the checkpoints on this replica's disk. */
   readonly checkpoints: readonly number[]
@@ -96,13 +98,24 @@ export function dueRolls(input: Limits): readonly RollPoint[] {
 }
 
 /**
- * Returns true if retention may delete the segment that ends at `roll`: either all its records are older than
- * `retentionMs`, or the log after it has at least `retentionBytes`.
+ * Returns true if retention may delete the segment that ends at `roll`: either all its records are deleted or
+ * older than `retentionMs`, or the log after it has at least `retentionBytes`.
  */
 function isDue(input: Limits, roll: RollPoint): boolean {
   const { machine, retentionBytes } = input
   if (retentionBytes >= 0 && machine.logBytes - roll.logBytes >= retentionBytes) return true
-  return isOld(input, roll.recordsTimeMs)
+  return isOld(input, roll.recordsTimeMs) || isDeletedUpTo(input, roll.offset)
+}
+
+/**
+ * Returns true if a client has deleted the records below `offset`, and the log still has some deleted ones. Without the
+ * second condition, segments that contain only held batches would be due, and those would be copied again and again.
+ */
+function isDeletedUpTo(
+  { machine: { logStart, readableFrom = 0 } }: Limits,
+  offset: number,
+): boolean {
+  return offset <= readableFrom && logStart.offset < readableFrom
 }
 
 /**
@@ -112,7 +125,9 @@ function isDue(input: Limits, roll: RollPoint): boolean {
 function rollIfOld(input: RetentionInput): RetentionDecision {
   const { machine } = input
   const holdsRecords = machine.nextOffset > machine.lastRoll.offset
-  if (!holdsRecords || !isOld(input, machine.lastRecordsTimeMs)) return { kind: 'none' }
+  const hasExpired =
+    isOld(input, machine.lastRecordsTimeMs) || isDeletedUpTo(input, machine.nextOffset)
+  if (!holdsRecords || !hasExpired) return { kind: 'none' }
   const { index, offset, chain } = machine.logStart
   return { kind: 'advance', logStart: { index, offset, chain, roll: true } }
 }

@@ -61,7 +61,7 @@ function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {
   // A replica that has restarted applies the end of its log only once it has a leader, and would report too little.
   if (host.leaderNode === undefined && host.applied < host.log.lastIndex) return []
   // A checkpoint may be older than what retention has removed since.
-  const startOffset = Math.max(machine.logStart.offset, host.log.start.endOffset)
+  const startOffset = Math.max(machine.readableFrom, host.log.start.endOffset)
   return {
     partition: shard.partition,
     applied: machine.applied.index,

@@ -137,13 +137,11 @@ function* storedHere(context: Context, place: RecordPlace): Task<StoredHere | nu
   const { partition, offset } = place
   const leadership = context.held.led.get(shardKey(place))?.leadership
   if (leadership === undefined) return null
-  const { logStart, nextOffset } = leadership.machine
-  if (offset < logStart.offset || offset >= nextOffset) {
+  const { readableFrom, nextOffset } = leadership.machine
+  if (offset < readableFrom || offset >= nextOffset) {
     const range =
-      nextOffset > logStart.offset
-        ? `offsets ${logStart.offset} to ${nextOffset - 1}`
-        : 'no records'
-    const detail = `${offset}; partition ${partition} holds ${range}${offset < logStart.offset ? endsText(context, place) : ''}`
+      nextOffset > readableFrom ? `offsets ${readableFrom} to ${nextOffset - 1}` : 'no records'
+    const detail = `${offset}; partition ${partition} holds ${range}${offset < readableFrom ? endsText(context, place) : ''}`
     throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
   }
   const entry = yield* resultOf<LogEntry>((resume) =>

@@ -524,8 +524,8 @@ function planReset(
     return
   }
   const { offset } = target
-  const { startOffset } = admissionOf(leadership)
-  const { gaps } = leadership.machine
+  const { gaps, readableFrom } = leadership.machine
+  const startOffset = Math.max(admissionOf(leadership).startOffset, readableFrom)
   const gap = gaps.around(offset)
   if (gap !== undefined) done({ error: inGap(group.partition, offset, gap) })
   else if (gaps.after(offset) >= startOffset && offset <= group.endOffset)

@@ -21,7 +21,7 @@ export class LogBrowser {
   }
 
   get startOffset(): number {
-    return this.#leadership.machine.logStart.offset
+    return this.#leadership.machine.readableFrom
   }
 
   /** The offset after the last committed record. */

@@ -120,16 +120,19 @@ export function readRecord(
  * Resolves `earliest`, `latest` or a time to an offset, according to the applied state. The result is the offset of a
  * record, or else the position directly after the last one. If a gap ends the log, that is the gap's start: a reader
  * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
+ *
+ * Records that a client has deleted are passed over, unless `includesDeleted` is set.
  */
 export function findPosition(
   { host, machine, runLater }: LeaderContext,
   at: OffsetPosition,
   done: (answer: OffsetsAnswer) => void,
+  { includesDeleted = false } = {},
 ): void {
   const answerFrom = (offset: number, timestampMs?: number): void => {
-    const { gaps, logStart, nextOffset } = machine
+    const { gaps, logStart, readableFrom, nextOffset } = machine
     // Storage may still have records that are below the log start.
-    const first = gaps.after(Math.max(offset, logStart.offset))
+    const first = gaps.after(Math.max(offset, includesDeleted ? logStart.offset : readableFrom))
     const position = first < nextOffset ? first : gaps.before(nextOffset)
     const time = timestampMs === undefined ? {} : { timestampMs }
     done({ offset: position, ...time, ...gaps.asField() })

@@ -17,6 +17,7 @@ import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { FrozenState } from '../../storage/storage.ts'
 import { type Alteration, alteration } from '../parts/alteration.ts'
 import { changesOf, isReadable } from '../parts/change-codec.ts'
+import { floor } from '../parts/floor.ts'
 import { type GapsPart, gaps } from '../parts/gaps.ts'
 import type { ChangeBatch, HeldChange } from '../parts/held-change.ts'
 import type { ChangeStep, Part, PartKind, PartStep } from '../parts/part.ts'
@@ -142,6 +143,11 @@ export class PartitionMachine {
   get logStart(): RollPoint {
     return this.#log.logStart
   }
+  /** The first offset that can be read by position. Groups may still get their unsettled records below it. */
+  get readableFrom(): number {
+    const deletedBelow = this.#placeOf(floor) === -1 ? 0 : this.part(floor).offset
+    return Math.max(this.#log.logStart.offset, deletedBelow)
+  }
   /** The segment boundaries after the log start, oldest first. */
   get rolls(): readonly RollPoint[] {
     return this.#log.rolls
@@ -188,6 +194,7 @@ export class PartitionMachine {
       clockJumpMs: (logStart ?? restore)?.calendarJumpMs ?? 0,
       startOffset: Math.max(log.logStart.offset, logStart?.offset ?? 0),
       endOffset: log.nextOffset,
+      floor: logStart?.floor,
       retiredIndex: logStart && logStart.index > log.logStart.index ? logStart.index : undefined,
     }
     const places = this.#placesFor(entry.type)

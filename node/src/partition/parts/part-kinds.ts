@@ -6,6 +6,7 @@ import { commits } from './commits.ts'
 import { cursors } from './cursors.ts'
 import { deadLetters } from './dead-letters.ts'
 import { delays } from './delays.ts'
+import { floor } from './floor.ts'
 import { gaps } from './gaps.ts'
 import { heldDelays } from './held-delays.ts'
 import { holds } from './holds.ts'
@@ -30,5 +31,6 @@ export const partKinds: readonly PartKind[] = [
   schedules,
   heldDelays,
   gaps,
+  floor,
   deadLetters,
 ]

@@ -26,6 +26,8 @@ export interface PartStep {
   readonly restore?: Restore | undefined
   /** If the entry moves the log start, this is the last index that it deletes. */
   readonly retiredIndex?: number | undefined
+  /** If the entry deletes records for a client, this is the first offset that stays readable. */
+  readonly floor?: number | undefined
 }
 
 /** The position of a change within its compound entry. It is valid only during the call. */

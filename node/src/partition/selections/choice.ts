@@ -7,7 +7,7 @@ import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
-import { findPosition } from '../leader/log-reads.ts'
+import { findPosition, type OffsetsAnswer } from '../leader/log-reads.ts'
 import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
 
 const encoder = new TextEncoder()
@@ -80,10 +80,12 @@ export function findChoice(
   const at = (timeMs: number | undefined, otherwise: number, then: (offset: number) => void) => {
     if (timeMs === undefined) then(otherwise)
     else {
-      findPosition(leadership, { timeMs }, (answer) => {
+      const found = (answer: OffsetsAnswer): void => {
         if ('error' in answer) done({ error: new QuorateError(answer.error) })
         else then(answer.offset)
-      })
+      }
+      // The group keeps its unsettled records when a client deletes them from the partition.
+      findPosition(leadership, { timeMs }, found, { includesDeleted: true })
     }
   }
   at(sinceMs, 0, (from) =>

@@ -1,0 +1,66 @@
+// Deletes the oldest records of a partition for a client, by logging a higher floor (parts/floor.ts). A request is
+// answered once the floor is applied. Repeating it does no harm, so a leader that steps down simply refuses it.
+import { limits } from '../limits/limits.ts'
+import type { EntryRun } from '../replication/entry-run.ts'
+import { encodeLogStart } from '../replication/log-start.ts'
+import { EntryType } from '../storage/log/log-entry.ts'
+import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
+import { findPosition } from './leader/log-reads.ts'
+import type { BatchAdmission } from './machine/admission.ts'
+import type { DeleteRecordsCommand } from './partition-message.ts'
+import { floor } from './parts/floor.ts'
+import type { PositionService } from './position-service.ts'
+
+export class FloorService implements LeaderService {
+  readonly #leadership: LeaderContext
+  readonly #positions: PositionService
+  /** The unanswered requests, each with the floor that it waits for. */
+  readonly #waiting = new Map<DeleteRecordsCommand, number>()
+
+  constructor(leadership: LeaderContext, positions: PositionService) {
+    this.#leadership = leadership
+    this.#positions = positions
+  }
+
+  raise(command: DeleteRecordsCommand): void {
+    // A deposed leader knows an old end, so it would refuse valid offsets or delete too little.
+    this.#positions.confirm((isConfirmed) => {
+      const { gaps, nextOffset } = this.#leadership.machine
+      const offset = command.below === 'latest' ? nextOffset : gaps.after(command.below)
+      if (!isConfirmed) command.respond({ error: 'QUORATE_NOT_LEADER' })
+      else if (offset < 0 || offset > nextOffset)
+        command.respond({ error: 'QUORATE_OFFSET_OUT_OF_RANGE' })
+      else if (this.#waiting.size >= limits.waitingReadsMax)
+        command.respond({ error: 'QUORATE_OVERLOADED' })
+      else {
+        this.#waiting.set(command, offset)
+        this.applied()
+        this.#leadership.proposeSoon()
+      }
+    })
+  }
+
+  propose(run: EntryRun, admission: BatchAdmission): void {
+    if (this.#waiting.size === 0) return
+    const wanted = Math.max(...this.#waiting.values())
+    if (this.#leadership.handingOver) this.close()
+    else if (wanted > admission.part(floor).offset) {
+      const logStart = { ...this.#leadership.machine.logStart, floor: wanted }
+      admission.appended(run.add(EntryType.logStart, encodeLogStart(logStart)))
+    }
+  }
+
+  applied(): void {
+    if (this.#waiting.size === 0) return
+    for (const [command, offset] of this.#waiting) {
+      if (offset > this.#leadership.machine.readableFrom) continue
+      this.#waiting.delete(command)
+      findPosition(this.#leadership, 'earliest', command.respond)
+    }
+  }
+
+  close(): void {
+    for (const command of this.#waiting.keys()) command.respond({ error: 'QUORATE_NOT_LEADER' })
+    this.#waiting.clear()
+  }
+}
