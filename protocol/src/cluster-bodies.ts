@@ -115,6 +115,8 @@ const nodeFields = {
   tls: optional(inline(tlsFields)),
   /** The zone with which the node was started. It is absent if the node has none. */
   zone: optional(text),
+  /** The `host:port` that the node advertises to Kafka clients. It is absent if the node does not serve them. */
+  kafka: optional(text),
   /** True if the node uses an external NATS system, and otherwise absent. */
   fabric: optional(flag),
   /** In a restored cluster, this lists the nodes of the old cluster that have tried to connect in the last 30 seconds. */

@@ -33,6 +33,7 @@ import {
   zonesLevel,
 } from './feature-levels.ts'
 import * as groups from './group-bodies.ts'
+import { kafkaTopicOperations } from './kafka-topic-operations.ts'
 import * as members from './member-bodies.ts'
 import { type BodySchema, empty, encoded, type Operation, operation } from './operation.ts'
 import type {
@@ -713,6 +714,7 @@ export const operations = {
     servedBy: 'all',
   }),
 
+  ...kafkaTopicOperations,
   ...backupOperations,
   ...accessOperations,
 }

@@ -103,6 +103,12 @@ export {
   type PlaygroundState,
 } from './http-routes.ts'
 export { kafkaGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka-names.ts'
+export type {
+  KafkaBroker,
+  KafkaPartitionRoute,
+  KafkaTopicReference,
+  KafkaTopicRoute,
+} from './kafka-topic-operations.ts'
 export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
 export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
 export { inFlightRecord, memberDescription } from './member-bodies.ts'

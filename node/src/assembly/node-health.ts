@@ -4,13 +4,13 @@
 import type { NodeDamage } from '@quorate/protocol'
 import type { HealthCheck } from '../doors/http/routes.ts'
 import type { ClusterView, OwnStatus } from '../handlers/common/context.ts'
-import { zonesLevel } from '../limits/level.ts'
+import { kafkaLevel, zonesLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
 import type { NodeParts } from './node-parts.ts'
+import { isKafkaAddressUnreported, isZoneUnreported, ownZone } from './node-record.ts'
 import { NodeStanding } from './node-standing.ts'
-import { isZoneUnreported, ownZone } from './node-zone.ts'
 import { OldNodes } from './old-nodes.ts'
 import { PeerRefusals } from './peer-refusals.ts'
 
@@ -102,6 +102,7 @@ export class NodeHealth {
       { name: 'access-table-known', ok: guard.current.table !== undefined },
       ...(fabric?.ready() ?? []),
       ...this.#zoneCheck(),
+      ...this.#kafkaCheck(),
       ...this.#folderCheck(),
       ...(standing.isFenced
         ? [{ name: 'up-to-date', ok: false, detail: standing.conflict ?? '' }]
@@ -120,6 +121,13 @@ export class NodeHealth {
     return applies ? [{ name: 'zone-recorded', ok: !isZoneUnreported(sources) }] : []
   }
 
+  /** Keeps a node unready until Kafka clients can learn its address. Like `#zoneCheck`, it is skipped in an upgrade. */
+  #kafkaCheck(): HealthCheck[] {
+    const { open, opened } = this.#sources
+    if (open.kafkaAddress() === undefined || opened.identity.formatVersion < kafkaLevel) return []
+    return [{ name: 'kafka-address-recorded', ok: !isKafkaAddressUnreported(this.#sources) }]
+  }
+
   #folderCheck(): HealthCheck[] {
     const { fault } = this.#sources.storage
     if (fault === undefined) return []
@@ -131,6 +139,7 @@ export class NodeHealth {
     const { diskFreeBytes } = storage.metrics()
     const clockSkew = leadership.clocks.skew()
     const zone = ownZone(this.#sources)
+    const kafka = open.kafkaAddress()
     const outOfDate = this.standing.conflict
     return {
       node: opened.identity.nodeId,
@@ -154,6 +163,7 @@ export class NodeHealth {
       ...(clockSkew !== undefined && { clockSkew }),
       ...this.#tls(),
       ...(zone !== undefined && { zone }),
+      ...(kafka !== undefined && { kafka }),
       ...(this.#sources.fabric !== undefined && { fabric: true }),
       ...this.oldNodes.status(),
       ...(outOfDate !== undefined && { outOfDate }),

@@ -57,6 +57,7 @@ export interface OpenNode {
   context(): NodeContext
   metadataActor(): ActorRef<MetadataMessage>
   address(): string
+  kafkaAddress(): string | undefined
   stopping(): boolean
 }
 

@@ -10,7 +10,7 @@ import type { ProposalResult } from '../metadata/metadata-message.ts'
 import type { ReplicasNow } from '../replication/places.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import type { NodeParts } from './node-parts.ts'
-import { isZoneUnreported, ownZone } from './node-zone.ts'
+import { isKafkaAddressUnreported, isZoneUnreported, ownZone } from './node-record.ts'
 
 type RegistrarParts = Pick<
   NodeParts,
@@ -20,10 +20,10 @@ type RegistrarParts = Pick<
 export class Registrar {
   readonly #parts: RegistrarParts
   /**
-   * The metadata index from which the stored zone can be compared with the node's own. It is infinite until the node
-   * is registered, and while a report of the zone is in flight.
+   * The metadata index from which the stored zone and Kafka address can be compared with the node's own. It is infinite
+   * until the node is registered, and while a report of either is in flight.
    */
-  #zoneIndex = Number.POSITIVE_INFINITY
+  #comparableIndex = Number.POSITIVE_INFINITY
 
   constructor(parts: RegistrarParts) {
     this.#parts = parts
@@ -36,27 +36,37 @@ export class Registrar {
     this.#tell({ kind: 'register-node', ...node, ...addresses }, (at) => {
       health.registered(at)
       access.followMetadata()
-      this.#compareZoneFrom(at)
+      this.#compareFrom(at)
     })
   }
 
   /**
-   * Reports this node's zone if the metadata has another one. Call it whenever metadata entries have been applied,
-   * because the cluster may reach the feature level of zones long after the node has started.
+   * Reports this node's zone and Kafka address if the metadata has others. Call it whenever metadata entries have been
+   * applied, because the cluster may reach their feature levels long after the node has started.
    */
-  followZone(): void {
-    const parts = this.#parts
-    if (parts.machine.applied.index < this.#zoneIndex || !isZoneUnreported(parts)) return
-    this.#zoneIndex = Number.POSITIVE_INFINITY
-    const { nodeId, incarnation } = parts.opened.identity
-    const zone = ownZone(parts)
-    const node = { nodeId, incarnation, ...(zone !== undefined && { zone }) }
-    this.#tell({ kind: 'set-zone', ...node }, (at) => this.#compareZoneFrom(at))
+  followRecord(): void {
+    if (this.#parts.machine.applied.index < this.#comparableIndex) return
+    const change = this.#unreported()
+    if (change === undefined) return
+    this.#comparableIndex = Number.POSITIVE_INFINITY
+    this.#tell(change, (at) => this.#compareFrom(at))
   }
 
-  #compareZoneFrom(index: number): void {
-    this.#zoneIndex = index
-    this.followZone()
+  #unreported(): MetadataProposal | undefined {
+    const parts = this.#parts
+    const { nodeId, incarnation } = parts.opened.identity
+    if (isZoneUnreported(parts)) {
+      const zone = ownZone(parts)
+      return { kind: 'set-zone', nodeId, incarnation, ...(zone !== undefined && { zone }) }
+    }
+    if (!isKafkaAddressUnreported(parts)) return undefined
+    const address = parts.open.kafkaAddress() ?? ''
+    return { kind: 'set-kafka-address', nodeId, incarnation, address }
+  }
+
+  #compareFrom(index: number): void {
+    this.#comparableIndex = index
+    this.followRecord()
   }
 
   /** Reports that the files of a replica, or of all replicas of a deleted topic, are gone. */

@@ -132,7 +132,7 @@ function metadataEvents(
       parts.access.followMetadata()
       parts.shared.groups.follow()
       if (isBehind) return
-      registrar.followZone()
+      registrar.followRecord()
       const nodes = machine.nodes()
       // A new address is saved too, because a command with `--data` finds the nodes in the saved list.
       const hasMoved = nodes.some(

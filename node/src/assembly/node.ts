@@ -74,6 +74,7 @@ export class BrokerNode {
       context: () => this.#context,
       metadataActor: () => this.#metadataActor,
       address: () => this.#address,
+      kafkaAddress: () => undefined,
       stopping: () => this.#stopping,
     })
     this.metrics = this.#parts.metrics

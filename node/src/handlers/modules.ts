@@ -28,6 +28,7 @@ import { membersModule } from './groups/members.ts'
 import { overviewModule } from './groups/overview.ts'
 import { resetModule } from './groups/reset.ts'
 import { selectionModule } from './groups/select.ts'
+import { kafkaMetadataModule } from './kafka/metadata.ts'
 import { browseModule } from './records/browse.ts'
 import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
@@ -68,6 +69,7 @@ const modules = [
   sessionModule,
   statusModule,
   topicOptionsModule,
+  kafkaMetadataModule,
   traceModule,
   transactModule,
   transactionListModule,

@@ -34,6 +34,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
  *   Kafka groups add the topic `$kafka`, the commands that register and unregister them, the field `protocol` of
  *   groups, grants on their names, and the request between nodes that mirrors their offsets.
+ *   The metadata has the broker ids and Kafka addresses of nodes, with the command `set-kafka-address`. Log-start
+ *   entries and a section of the partition state have the offset below which a client has deleted the records.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

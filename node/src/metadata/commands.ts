@@ -115,6 +115,12 @@ export const zoneSchema = withKind('set-zone', {
   zone: s.optional(s.matching(zonePattern, 'a zone name')),
 })
 
+/**
+ * Records the address that a node advertises to Kafka clients, which is empty if it no longer serves them. The first
+ * address gives the node its broker id. Like `register-node`, it checks `incarnation`. Needs feature level 7.
+ */
+export const kafkaAddressSchema = withKind('set-kafka-address', { nodeId, incarnation, address })
+
 /** Adds a node, which gets replicas from now on. Its replica of the metadata shard starts as a learner. */
 const addNode = withKind('add-node', { nodeId, incarnation, address, metadataReplicaId: count })
 
@@ -319,6 +325,7 @@ const commandSchema = s.tagged('kind', [
   registerNode,
   setAddress,
   zoneSchema,
+  kafkaAddressSchema,
   addNode,
   replaceNode,
   removeNode,
@@ -351,6 +358,7 @@ export type CloseTopic = ValueOf<typeof closeTopic>
 export type RegisterNode = ValueOf<typeof registerNode>
 export type SetAddress = ValueOf<typeof setAddress>
 export type SetZone = ValueOf<typeof zoneSchema>
+export type SetKafkaAddress = ValueOf<typeof kafkaAddressSchema>
 export type AddNode = ValueOf<typeof addNode>
 export type ReplaceNode = ValueOf<typeof replaceNode>
 export type RemoveNode = ValueOf<typeof removeNode>

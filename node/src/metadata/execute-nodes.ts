@@ -12,6 +12,7 @@ import type {
   RemoveNode,
   ReplaceNode,
   SetAddress,
+  SetKafkaAddress,
   SetZone,
 } from './commands.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
@@ -42,9 +43,24 @@ export function setZone(state: MetadataState, { nodeId, incarnation, zone }: Set
   if (known?.incarnation !== incarnation) {
     return refused('QUORATE_WRONG_NODE', `node ${nodeId} has no incarnation ${incarnation}`)
   }
-  const { zone: before, ...rest } = known
+  const { zone: before, kafka, ...rest } = known
   if (before === zone) return unchanged
-  const node = zone === undefined ? rest : { ...rest, zone }
+  // The fields keep the order of machine-codec.ts, so that equal states have equal bytes.
+  const node = { ...rest, ...(zone !== undefined && { zone }), ...(kafka && { kafka }) }
+  state.nodes.set(nodeId, node)
+  return { reply: {}, change: { kind: 'node-changed', node } }
+}
+
+export function setKafkaAddress(state: MetadataState, command: SetKafkaAddress): Execution {
+  const { nodeId, incarnation, address } = command
+  const known = state.nodes.get(nodeId)
+  if (known?.incarnation !== incarnation) {
+    return refused('QUORATE_WRONG_NODE', `node ${nodeId} has no incarnation ${incarnation}`)
+  }
+  if (address === (known.kafka?.address ?? '')) return unchanged
+  if (known.kafka === undefined) state.lastBrokerId += 1
+  const brokerId = known.kafka?.brokerId ?? state.lastBrokerId
+  const node = { ...known, kafka: { brokerId, address } }
   state.nodes.set(nodeId, node)
   return { reply: {}, change: { kind: 'node-changed', node } }
 }

@@ -21,6 +21,7 @@ import {
   removeNode,
   replaceNode,
   setAddress,
+  setKafkaAddress,
   setZone,
 } from './execute-nodes.ts'
 import {
@@ -68,6 +69,8 @@ export function execute(
       return setAddress(state, command)
     case 'set-zone':
       return setZone(state, command)
+    case 'set-kafka-address':
+      return setKafkaAddress(state, command)
     case 'allocate-producer-ids':
       return allocateProducerIds(state, command)
     case 'confirm-drop':

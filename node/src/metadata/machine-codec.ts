@@ -125,6 +125,7 @@ const fieldsSchema: Schema<MetadataFields> = s.strict({
       leaving: s.flag,
       sinceIndex: s.integer,
       zone: s.optional(s.text),
+      kafka: s.optional(s.strict({ brokerId: s.integer, address: s.text })),
     }),
   ),
   topics: s.list(
@@ -188,6 +189,7 @@ const fieldsSchema: Schema<MetadataFields> = s.strict({
   degradedBelow: s.optional(s.oneOf('normal', 'high')),
   access: s.optional(storedTableSchema),
   lastBackupMs: s.optional(s.integer),
+  lastBrokerId: s.optional(s.integer),
 })
 const snapshotSchema = s.strict({
   version: versionSchema,

@@ -11,6 +11,7 @@ import {
   firstLevel,
   groupsLevel,
   heldLevel,
+  kafkaLevel,
   zonesLevel,
 } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
@@ -25,6 +26,7 @@ import {
   degradeSchema,
   groupSchemas,
   isGroupCommand,
+  kafkaAddressSchema,
   kafkaGroupSchemas,
   type MetadataCommand,
   markSchema,
@@ -90,6 +92,7 @@ const requestSchema = s.tagged('kind', [
   backupTimeSchema,
   rebalancingSchema,
   zoneSchema,
+  kafkaAddressSchema,
   createRequest,
   alterRequest,
   deleteRequest,
@@ -152,6 +155,8 @@ export function levelOfRequest(request: MetadataRequest): number {
       return accessLevel
     case 'set-zone':
       return zonesLevel
+    case 'set-kafka-address':
+      return kafkaLevel
     case 'set-backup-time':
       return backupTimeLevel
     default:

@@ -26,6 +26,11 @@ export interface NodeRecord {
   readonly sinceIndex: number
   /** The zone that the node last reported (see topology.ts). Invariant: it is absent below `zonesLevel`. */
   readonly zone?: string
+  /**
+   * The node's identity for Kafka clients, if it has ever served them. `brokerId` never changes, and `address` is empty
+   * while the node runs without the Kafka door. Invariant: the field is absent below `kafkaLevel`.
+   */
+  readonly kafka?: { readonly brokerId: number; readonly address: string }
 }
 
 export interface TopicPartition extends PartitionPlaces {
@@ -168,6 +173,8 @@ export class MetadataState {
   readonly access: AccessState
   /** The time of the cut of the last complete backup. Invariant: it is undefined below `backupTimeLevel`. */
   lastBackupMs: number | undefined
+  /** The highest Kafka broker id that a node has ever had, or 0. It only increases. */
+  lastBrokerId: number
 
   constructor(fields: MetadataFields) {
     this.clusterId = fields.clusterId
@@ -188,6 +195,7 @@ export class MetadataState {
     this.degradedBelow = fields.degradedBelow
     this.access = new AccessState(fields.access)
     this.lastBackupMs = fields.lastBackupMs
+    this.lastBrokerId = fields.lastBrokerId ?? 0
     this.partitionCount = fields.topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
   }
 
@@ -218,6 +226,7 @@ export class MetadataState {
       ...(this.degradedBelow && { degradedBelow: this.degradedBelow }),
       ...(access && { access }),
       ...(this.lastBackupMs !== undefined && { lastBackupMs: this.lastBackupMs }),
+      ...(this.lastBrokerId > 0 && { lastBrokerId: this.lastBrokerId }),
     }
   }
 }
@@ -243,6 +252,7 @@ export interface MetadataFields {
   readonly degradedBelow?: Degradation['below']
   readonly access?: StoredTable
   readonly lastBackupMs?: number
+  readonly lastBrokerId?: number
 }
 
 /** Returns false if the replica was on an earlier incarnation of its node, or on a node that has left. */

@@ -57,7 +57,7 @@ export function* visibleTopics(context: Context, request: AnyRequest): Task<Topi
   return topics.filter(({ name }) => seesTopic(context, request, name))
 }
 
-function mayCreate({ cluster, guard }: Context, request: AnyRequest, name: string): boolean {
+export function mayCreate({ cluster, guard }: Context, request: AnyRequest, name: string): boolean {
   if (!cluster.autoCreateTopics || isLetterTopic(name)) return false
   // The forwarding node knew the topic, so it has been deleted since. This node cannot tell who the client is.
   if (request.isForwarded) return !guard.isLocked
@@ -93,7 +93,7 @@ export function defaultReplicas(context: Needs<'metadata'>): number {
   )
 }
 
-function* createOnProduce(
+export function* createOnProduce(
   context: Context,
   request: AnyRequest,
   name: string,

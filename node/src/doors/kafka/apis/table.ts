@@ -2,11 +2,13 @@
 
 import type { ApiName } from '../wire/messages.ts'
 import type { KafkaAdapter } from './context.ts'
+import { metadata } from './metadata.ts'
 
 export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
 
 export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
   // Records
   // Topics
+  Metadata: metadata,
   // Groups
 }

@@ -1,6 +1,6 @@
-// Compares the zone with which this node was started with the zone that the metadata has for it. node-registration.ts
-// reports a difference, and node-health.ts keeps the node unready until the metadata has the new zone.
-import { zonesLevel } from '../limits/level.ts'
+// Compares the zone and the Kafka address with which this node was started with its record in the metadata.
+// node-registration.ts reports a difference, and node-health.ts keeps the node unready until the metadata has it.
+import { kafkaLevel, zonesLevel } from '../limits/level.ts'
 import { planNode } from '../storage/folder/plan.ts'
 import type { NodeParts } from './node-parts.ts'
 
@@ -17,4 +17,15 @@ export function isZoneUnreported(parts: ZoneParts): boolean {
   const { nodes, level } = parts.machine.state
   const node = nodes.get(nodeId)
   return level >= zonesLevel && node?.incarnation === incarnation && node.zone !== ownZone(parts)
+}
+
+/** Returns true if the metadata can store this node's Kafka address, but has another one or none. */
+export function isKafkaAddressUnreported(
+  parts: Pick<NodeParts, 'open' | 'opened' | 'machine'>,
+): boolean {
+  const { nodeId, incarnation } = parts.opened.identity
+  const { nodes, level } = parts.machine.state
+  const node = nodes.get(nodeId)
+  if (level < kafkaLevel || node?.incarnation !== incarnation) return false
+  return (node.kafka?.address ?? '') !== (parts.open.kafkaAddress() ?? '')
 }

@@ -1,0 +1,60 @@
+// The adapter of Metadata, with which clients find the brokers and the leader of each partition.
+
+import type { KafkaTopicReference, KafkaTopicRoute } from '@quorate/protocol/private'
+import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
+import { unwrap } from '../../../api/task.ts'
+import { noUuid } from '../wire/fields.ts'
+import type { KafkaResponse } from '../wire/messages.ts'
+import { attempt, type KafkaAdapter } from './context.ts'
+
+export const metadata: KafkaAdapter<'Metadata'> = function* (exchange, request) {
+  const { topics: given, allowAutoTopicCreation: create } = request
+  const wantsAll = given === null || (given.length === 0 && exchange.version === 0)
+  const body = { topics: wantsAll ? ('all' as const) : referencesOf(given), create }
+  // The response has no error of its own. A failure closes the connection, so that the client asks another broker.
+  const { brokers, topics, ...cluster } = unwrap(
+    yield* attempt(exchange, 'kafka-metadata', { body }),
+  )
+  return {
+    ...cluster,
+    brokers: brokers.map(({ brokerId, ...broker }) => ({ nodeId: brokerId, ...broker })),
+    topics: topics.map((route) => topicOf(route, exchange.version)),
+  }
+}
+
+/** Returns each topic of a request once, so that repeating a large topic cannot multiply the size of the response. */
+export function referencesOf(
+  topics: readonly { readonly name: string | null; readonly topicId: string }[],
+): KafkaTopicReference[] {
+  const names = new Set<string>()
+  const uuids = new Set<string>()
+  for (const { name, topicId } of topics) {
+    if (topicId === noUuid) names.add(name ?? '')
+    else uuids.add(topicId)
+  }
+  return [...[...names].map((name) => ({ name })), ...[...uuids].map((uuid) => ({ uuid }))]
+}
+
+function topicOf(
+  route: KafkaTopicRoute,
+  version: number,
+): KafkaResponse<'Metadata'>['topics'][number] {
+  if (!('error' in route)) {
+    const { uuid: topicId, name, isInternal } = route
+    const partitions = route.partitions.map((partition) => ({
+      ...partition,
+      errorCode: partition.leaderId === -1 ? kafkaErrors.LEADER_NOT_AVAILABLE : kafkaErrors.NONE,
+    }))
+    return { errorCode: kafkaErrors.NONE, name, topicId, isInternal, partitions }
+  }
+  const { asked, error: code } = route
+  const errorCode = kafkaErrorOf(
+    { code },
+    {
+      QUORATE_NO_LEADER: 'LEADER_NOT_AVAILABLE',
+      ...('uuid' in asked && { QUORATE_UNKNOWN_TOPIC: 'UNKNOWN_TOPIC_ID' }),
+    },
+  )
+  const topic = 'name' in asked ? asked : { name: version >= 12 ? null : '', topicId: asked.uuid }
+  return { errorCode, ...topic, partitions: [] }
+}

@@ -1,0 +1,193 @@
+// `kafka-metadata` tells Kafka clients which brokers exist and which of them leads each partition. Clients find a new
+// leader only through this request, and the node that has failed may also have led the metadata log. So known topics
+// are answered from this node's own view, and only the claim that a topic does not exist needs a linearizable read.
+
+import { isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
+import {
+  type KafkaBroker,
+  type KafkaPartitionRoute,
+  type KafkaTopicReference,
+  type KafkaTopicRoute,
+  s,
+} from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { all, deadlineIn, type Task, within } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import type { TopicMetadata, TopicPartition } from '../../metadata/state.ts'
+import { parseAddress } from '../../text/address.ts'
+import type { Authorizing } from '../common/authorize.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { adminDeadline, isMajorityUp, trySynchronize } from '../common/metadata.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
+import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
+import { seesTopic } from '../common/visibility.ts'
+import { membersOf } from '../topics/describe.ts'
+import {
+  findKafkaTopic,
+  hasKafkaName,
+  isReservedName,
+  kafkaNameOf,
+  topicRefusal,
+  uuidOf,
+} from './topic-names.ts'
+
+type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers'>
+type Request = ApiRequest<'kafka-metadata'>
+
+/** How long a linearizable read may delay a reply that would be useful without it. */
+const briefReadMs = 250
+/** The number of topics that one request creates. The client asks again for the others. */
+const createdAtOnce = 16
+const leaderPollMs = 10
+
+function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-metadata'> {
+  const { cluster } = context
+  const { topics: asked } = request.body
+  const topics = yield* asked === 'all'
+    ? allRoutes(context, request)
+    : routesOf(context, request, asked)
+  const nodes = cluster.nodeIds()
+  const brokersOf = (ids: readonly string[]): KafkaBroker[] =>
+    ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.brokerId - b.brokerId)
+  const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
+  return {
+    clusterId: context.metadata().clusterId,
+    controllerId: up[0]?.brokerId ?? -1,
+    // Clients forget the brokers that are not listed. A node that may itself be cut off must not make them do that.
+    brokers: isMajorityUp(context, nodes) ? up : brokersOf(nodes),
+    topics,
+  }
+}
+
+/** Returns a node as Kafka clients know it, or undefined if it does not serve them. The node may be down. */
+export function brokerOf(context: Needs<'metadata'>, node: string): KafkaBroker | undefined {
+  const { kafka, zone = null } = context.metadata().nodeById(node) ?? {}
+  if (!kafka?.address) return undefined
+  return { brokerId: kafka.brokerId, ...parseAddress(kafka.address), rack: zone }
+}
+
+function* allRoutes(context: Context, request: Request): Task<KafkaTopicRoute[]> {
+  yield* readWithin(context, briefReadMs)
+  const topics = context.metadata().topics()
+  return topics
+    .filter((topic) => hasKafkaName(context, topic) && seesTopic(context, request, topic.name))
+    .map((topic) => routeOf(context, topic))
+}
+
+function* routesOf(
+  context: Context,
+  request: Request,
+  wanted: readonly KafkaTopicReference[],
+): Task<KafkaTopicRoute[]> {
+  const isMissing = (asked: KafkaTopicReference): boolean => !findKafkaTopic(context, asked)
+  const missing = wanted.filter(isMissing)
+  const readMs = missing.length < wanted.length ? briefReadMs : limits.peerQuestionTimeoutMs
+  const isCurrent = missing.length === 0 || (yield* readWithin(context, readMs))
+  const names = missing.filter(isMissing).flatMap((asked) => ('name' in asked ? asked.name : []))
+  const pending =
+    isCurrent && request.body.create ? yield* createMissing(context, request, names) : undefined
+  return wanted.map((asked) => {
+    const topic = findKafkaTopic(context, asked)
+    const name = 'name' in asked ? asked.name : topic && kafkaNameOf(topic)
+    const refusal =
+      name === undefined ? undefined : topicRefusal(context, request, 'describe', name)
+    if (refusal !== undefined) return { asked, error: refusal.code }
+    if (topic !== undefined) return routeOf(context, topic)
+    const isUnknown = isCurrent && !pending?.has(name ?? '')
+    return { asked, error: isUnknown ? 'QUORATE_UNKNOWN_TOPIC' : 'QUORATE_NO_LEADER' }
+  })
+}
+
+/** Tries a linearizable read of the metadata, and returns true if it has succeeded. */
+function* readWithin(context: Context, timeMs: number): Task<boolean> {
+  const voters = context.metadata().state.metadataPlaces.voters.map(({ nodeId }) => nodeId)
+  if (!isMajorityUp(context, voters)) return false
+  const outcome = yield* within(timeMs, trySynchronize(context, (yield* deadlineIn(timeMs)).atMs))
+  return outcome !== undefined && 'value' in outcome
+}
+
+/** Creates the topics that the node and the caller's rights allow. Returns the names of those that exist or may soon. */
+function* createMissing(
+  context: Context,
+  request: Request,
+  names: readonly string[],
+): Task<ReadonlySet<string>> {
+  const allowed = names.filter(
+    (name) => validTopicName(name) && !isReservedName(name) && mayCreate(context, request, name),
+  )
+  const pending = new Set(allowed)
+  function* create(name: string): Task {
+    try {
+      const topic = yield* createOnProduce(context, request, name, (yield* adminDeadline()).atMs)
+      yield* awaitUsable(context, topic.id)
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+      if (!error.retriable && error.outcome !== 'unknown') pending.delete(name)
+    }
+  }
+  yield* all(allowed.slice(0, createdAtOnce).map(create))
+  return pending
+}
+
+function routeOf(context: Context, topic: TopicMetadata): KafkaTopicRoute {
+  return {
+    name: kafkaNameOf(topic),
+    uuid: uuidOf(context, topic),
+    isInternal: isLetterTopic(topic.name),
+    partitions: topic.partitions.map((places) => partitionRoute(context, topic.id, places)),
+  }
+}
+
+function partitionRoute(
+  context: Context,
+  topicId: number,
+  places: TopicPartition,
+): KafkaPartitionRoute {
+  const { cluster } = context
+  const { nodes } = context.metadata().state
+  const isLive = (node: string): boolean => cluster.isUp(node) && !!nodes.get(node)?.kafka?.address
+  const idsOf = (ids: readonly string[]): number[] =>
+    ids.flatMap((node) => nodes.get(node)?.kafka?.brokerId ?? [])
+  const members = membersOf(places).map(({ nodeId }) => nodeId)
+  const { node: leader, term = -1 } =
+    cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
+  const [leaderId = -1] = leader !== undefined && isLive(leader) ? idsOf([leader]) : []
+  return {
+    partitionIndex: places.partition,
+    leaderId,
+    // Clients ignore a leader whose epoch is below one that they have seen. A term without a leader may be that of a
+    // candidate that nobody has heard, so it is not reported.
+    leaderEpoch: leader === undefined ? -1 : term,
+    replicaNodes: idsOf(members),
+    isrNodes: idsOf(members.filter(isLive)),
+    offlineReplicas: idsOf(members.filter((node) => !isLive(node))),
+  }
+}
+
+/**
+ * Waits briefly until every node that is up knows a new topic and its leaders. Many clients use a topic at once, at any
+ * broker, and either fail or back off for long if it has no leader.
+ */
+export function* awaitUsable(context: Needs<'peers'>, topicId: number): Task {
+  yield* callAll(context, awaitLeadersMethod, { topicId })
+}
+
+const awaitLeadersMethod: PeerMethod<{ readonly topicId: number }, boolean, Context> = {
+  name: 'await-leaders',
+  request: s.inline({ topicId: s.count }),
+  reply: s.flag,
+  serve: servedBy(function* (context, { topicId }) {
+    const deadline = yield* deadlineIn(limits.peerQuestionTimeoutMs)
+    yield* trySynchronize(context, deadline.atMs)
+    const lacksLeader = ({ partition }: TopicPartition): boolean =>
+      context.cluster.leaders.get({ topicId, partition })?.node === undefined
+    while (context.metadata().topicById(topicId)?.partitions.some(lacksLeader))
+      if (!(yield* deadline.backOff(leaderPollMs))) return false
+    return true
+  }),
+}
+
+export const kafkaMetadataModule = handlerModule({ 'kafka-metadata': handleMetadata }, [
+  awaitLeadersMethod,
+])

@@ -1,0 +1,71 @@
+// Translates between topics and the names and UUIDs by which Kafka clients know them. Kafka allows no `$` in a name, so
+// the dead-letter queue `$dlq.<group>` appears as `__dlq.<group>`, unless a real topic has that name. All lookups use
+// this node's copy of the metadata, which may lag.
+
+import { isLetterTopic, QuorateError, topicNameRule, validTopicName } from '@quorate/protocol'
+import type { KafkaTopicReference } from '@quorate/protocol/private'
+import type { AnyRequest } from '../../api/request.ts'
+import type { TopicMetadata } from '../../metadata/state.ts'
+import { type Authorizing, refusalOf } from '../common/authorize.ts'
+import type { Needs } from '../common/context.ts'
+
+/** Returns true if the name is kept for dead-letter queues, so that Kafka clients cannot create such a topic. */
+export function isReservedName(kafkaName: string): boolean {
+  return kafkaName.startsWith('__dlq.')
+}
+
+/** Returns the name by which rights and operations know a topic, whether or not the topic exists. */
+export function nativeNameOf(context: Needs<'metadata'>, kafkaName: string): string {
+  if (!isReservedName(kafkaName) || context.metadata().topicByName(kafkaName)) return kafkaName
+  const queue = `$${kafkaName.slice(2)}`
+  return isLetterTopic(queue) ? queue : kafkaName
+}
+
+export function kafkaNameOf({ name }: Pick<TopicMetadata, 'name'>): string {
+  return isLetterTopic(name) ? `__${name.slice(1)}` : name
+}
+
+/** Returns a topic's UUID. It begins with the id of the cluster that created the topic, so a restore keeps it. */
+export function uuidOf({ cluster }: Needs<'cluster'>, { id }: Pick<TopicMetadata, 'id'>): string {
+  return cluster.topicIds.issuerOf(id) + id.toString(16).padStart(16, '0')
+}
+
+/** Returns a topic, or undefined if it does not exist or Kafka clients cannot see it. */
+export function findKafkaTopic(
+  context: Needs<'cluster' | 'metadata'>,
+  asked: KafkaTopicReference,
+): TopicMetadata | undefined {
+  const machine = context.metadata()
+  if ('name' in asked) {
+    if (asked.name.startsWith('$')) return undefined
+    return machine.topicByName(nativeNameOf(context, asked.name))
+  }
+  const topic = machine.topicById(Number.parseInt(asked.uuid.slice(16), 16))
+  const isMeant = topic !== undefined && uuidOf(context, topic) === asked.uuid
+  return isMeant && hasKafkaName(context, topic) ? topic : undefined
+}
+
+/** Returns false for `$kafka`, and for a dead-letter queue whose Kafka name belongs to a real topic. */
+export function hasKafkaName(
+  context: Needs<'cluster' | 'metadata'>,
+  topic: TopicMetadata,
+): boolean {
+  return findKafkaTopic(context, { name: kafkaNameOf(topic) }) === topic
+}
+
+/**
+ * Returns the error for a name that is invalid or that the caller lacks a right for, and audits the latter. The result
+ * does not reveal whether the topic exists.
+ */
+export function topicRefusal(
+  context: Authorizing,
+  request: AnyRequest,
+  use: 'describe' | 'manage',
+  kafkaName: string,
+): QuorateError | undefined {
+  const topic = nativeNameOf(context, kafkaName)
+  if (topic !== kafkaName || validTopicName(topic))
+    return refusalOf(context, request, [{ on: 'topic', use, topic }])
+  const detail = `${JSON.stringify(kafkaName.slice(0, 300))}; a topic name must have ${topicNameRule}`
+  return new QuorateError('QUORATE_INVALID_TOPIC', detail)
+}
