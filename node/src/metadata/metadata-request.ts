@@ -3,7 +3,7 @@
 // replica goes on which node, and with which id.
 
 import { QuorateError, validTopicName } from '@quorate/protocol'
-import { kafkaLevel, levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
+import { levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
 import {
   accessLevel,
   backlogLevel,
