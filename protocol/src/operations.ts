@@ -33,6 +33,7 @@ import {
   zonesLevel,
 } from './feature-levels.ts'
 import * as groups from './group-bodies.ts'
+import { kafkaRecordOperations } from './kafka-record-operations.ts'
 import { kafkaTopicOperations } from './kafka-topic-operations.ts'
 import * as members from './member-bodies.ts'
 import { type BodySchema, empty, encoded, type Operation, operation } from './operation.ts'
@@ -715,6 +716,7 @@ export const operations = {
   }),
 
   ...kafkaTopicOperations,
+  ...kafkaRecordOperations,
   ...backupOperations,
   ...accessOperations,
 }

@@ -104,6 +104,15 @@ export {
 } from './http-routes.ts'
 export { kafkaGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka-names.ts'
 export type {
+  KafkaFetch,
+  KafkaFetched,
+  KafkaFoundOffset,
+  KafkaOffsetQuery,
+  KafkaPartition,
+  KafkaWrite,
+  KafkaWritten,
+} from './kafka-record-operations.ts'
+export type {
   KafkaBroker,
   KafkaPartitionRoute,
   KafkaTopicReference,

@@ -28,7 +28,10 @@ import { membersModule } from './groups/members.ts'
 import { overviewModule } from './groups/overview.ts'
 import { resetModule } from './groups/reset.ts'
 import { selectionModule } from './groups/select.ts'
+import { kafkaFetchModule } from './kafka/fetch.ts'
+import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
 import { kafkaMetadataModule } from './kafka/metadata.ts'
+import { kafkaProduceModule } from './kafka/produce.ts'
 import { browseModule } from './records/browse.ts'
 import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
@@ -58,6 +61,9 @@ const modules = [
   groupChangeModule,
   inFlightModule,
   joinModule,
+  kafkaFetchModule,
+  kafkaListOffsetsModule,
+  kafkaProduceModule,
   membersModule,
   membershipModule,
   overviewModule,

@@ -11,6 +11,7 @@ export const longPolls: ReadonlySet<Verb> = new Set<Verb>([
   'changes',
   'checks',
   'fetch',
+  'kafka-fetch',
   'next',
   'read',
   'receive',

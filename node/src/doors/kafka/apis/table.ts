@@ -3,11 +3,23 @@
 import type { ApiName } from '../wire/messages.ts'
 import type { KafkaAdapter } from './context.ts'
 import { metadata } from './metadata.ts'
+import {
+  fetchRecords,
+  initProducerId,
+  listOffsets,
+  offsetForLeaderEpoch,
+  produce,
+} from './records.ts'
 
 export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
 
 export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
   // Records
+  Produce: produce,
+  InitProducerId: initProducerId,
+  Fetch: fetchRecords,
+  ListOffsets: listOffsets,
+  OffsetForLeaderEpoch: offsetForLeaderEpoch,
   // Topics
   Metadata: metadata,
   // Groups

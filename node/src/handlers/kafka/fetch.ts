@@ -1,0 +1,150 @@
+// `kafka-fetch` returns stored record batches from several partitions that this node leads. If none of them has anything
+// to return, it waits until one has, or until this node stops leading one of them.
+
+import { emptyChunks } from '@quorate/protocol'
+import { type KafkaFetch, type KafkaFetched, onTopic } from '@quorate/protocol/private'
+import { type Caller, ConnectedCaller } from '../../api/caller.ts'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { all, type Task, waitFor } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import { isAllowed } from '../common/authorize.ts'
+import { handlerModule, type ReplyTask } from '../common/context.ts'
+import {
+  confirmedEnd,
+  type LocalPartition,
+  locate,
+  openLog,
+  type PartitionsContext,
+  readBatches,
+} from './partitions.ts'
+
+type Request = ApiRequest<'kafka-fetch'>
+
+/** A partition that can be read from `offset`, which lies in no gap. */
+interface Source extends LocalPartition {
+  readonly log: LogBrowser
+  readonly offset: number
+  readonly maxBytes: number
+}
+
+/** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
+const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
+
+function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'kafka-fetch'> {
+  const { maxBytes, waitMs } = request.body
+  let sources = yield* openAll(context, request)
+  if (waitMs > 0 && sources.length > 0 && !sources.some(hasAnswer)) {
+    yield* untilChange(request.caller, sources, Math.min(waitMs, limits.fetchWaitMsMax))
+    sources = yield* openAll(context, request)
+  }
+  const room = { bytes: Math.min(maxBytes, limits.kafkaFetchBytesMax), isEmpty: true }
+  const results: KafkaFetched[] = []
+  for (const source of sources) {
+    if (typeof source === 'number') results.push(failed(source))
+    else {
+      const fetched = yield* read(source, room)
+      // The rights that a dead-letter queue needs depend on its records, which may have arrived during this request.
+      const mayRead = isAllowed(context, request.caller, onTopic('consume', source.topic.name))
+      results.push(mayRead ? fetched : { ...fetched, records: emptyChunks })
+    }
+  }
+  return results
+}
+
+function openAll(context: PartitionsContext, request: Request): Task<(Source | number)[]> {
+  const { partitions } = request.body
+  return all(
+    locate(context, request, 'consume', partitions).map((local, index) =>
+      open(local, partitions[index]!),
+    ),
+  )
+}
+
+function* open(local: LocalPartition | number, asked: KafkaFetch): Task<Source | number> {
+  if (typeof local === 'number') return local
+  const log = yield* openLog(local)
+  if (typeof log === 'number') return log
+  // A consumer inside a restore's gap has read all records that survived. An error would make it reset its position,
+  // and so skip or repeat others.
+  const offset = log.gaps.after(asked.offset)
+  if (offset < log.startOffset) return kafkaErrors.OFFSET_OUT_OF_RANGE
+  if (offset > log.endOffset) {
+    // This node may have been deposed without knowing it, and the consumer may have read further at its successor.
+    const end = yield* confirmedEnd(local)
+    if (end === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER
+    if (offset > end) return kafkaErrors.OFFSET_OUT_OF_RANGE
+  }
+  return {
+    topic: local.topic,
+    partition: local.partition,
+    replica: local.replica,
+    log,
+    offset,
+    maxBytes: asked.maxBytes,
+  }
+}
+
+function hasAnswer(source: Source | number): boolean {
+  return typeof source === 'number' ? source !== overloaded : source.offset < source.log.endOffset
+}
+
+/** Starts a long poll at every partition, and returns when the first one ends. */
+function* untilChange(client: Caller, sources: readonly (Source | number)[], waitMs: number): Task {
+  // A partition cancels a long poll when its caller closes, so these polls have a caller of their own.
+  const caller = new ConnectedCaller(client.door, client.connection, client.peer)
+  const stopWatching = client.whenClosed(() => caller.close())
+  yield* waitFor<unknown>((respond, { host }) => {
+    let isWaiting = false
+    for (const source of sources) {
+      if (typeof source === 'number') continue
+      const { topic, partition, offset, replica } = source
+      const request = { topicId: topic.id, partition, offset, maxBytes: 1, waitMs }
+      if (replica.send({ type: 'fetch', request, caller, respond })) isWaiting = true
+    }
+    if (!isWaiting) host.after(waitMs, () => respond(undefined))
+  })
+  stopWatching()
+  caller.close()
+}
+
+/**
+ * Reads what fits into the response, and takes that from `room`. The first batch of a response is returned whatever its
+ * size, so that a consumer always makes progress.
+ */
+function* read(
+  { log, offset, maxBytes }: Source,
+  room: { bytes: number; isEmpty: boolean },
+): Task<KafkaFetched> {
+  const bytesMax = Math.min(maxBytes, room.bytes)
+  const isWanted = offset < log.endOffset && (bytesMax > 0 || room.isEmpty)
+  const batches = isWanted ? yield* readBatches(log, offset, bytesMax) : []
+  if (typeof batches === 'number') return failed(batches)
+  const pieces: Uint8Array[] = []
+  let byteLength = 0
+  for (const { payload } of batches) {
+    if (!room.isEmpty && byteLength + payload.byteLength > bytesMax) break
+    for (const piece of payload.pieces) pieces.push(piece)
+    byteLength += payload.byteLength
+    room.isEmpty = false
+  }
+  // A batch that did not fit counts too, which bounds what one request reads from the disk.
+  room.bytes -= byteLength || (batches[0]?.payload.byteLength ?? 0)
+  // If a gap ends the log, its start is reported. Consumers that read to the end could never reach the gap's end.
+  const highWatermark = log.gaps.before(log.endOffset)
+  const logStartOffset = Math.min(log.startOffset, highWatermark)
+  return {
+    errorCode: kafkaErrors.NONE,
+    highWatermark,
+    logStartOffset,
+    records: { pieces, byteLength },
+  }
+}
+
+function failed(code: number): KafkaFetched {
+  const errorCode = code === overloaded ? kafkaErrors.NONE : code
+  return { errorCode, highWatermark: -1, logStartOffset: -1, records: emptyChunks }
+}
+
+export const kafkaFetchModule = handlerModule({ 'kafka-fetch': handleFetch })

@@ -1,0 +1,103 @@
+// Finds and authorizes the partitions that a Kafka request names, and reaches their replicas on this node. Requests about
+// records are never forwarded, because Kafka clients connect to each leader themselves.
+
+import type { ActorRef } from '@quorate/actors'
+import { type KafkaPartition, onTopic, type TopicUse } from '@quorate/protocol/private'
+import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import type { AnyRequest } from '../../api/request.ts'
+import { type Task, waitFor } from '../../api/task.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
+import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
+import type { OffsetPosition, OffsetsAnswer } from '../../partition/leader/log-reads.ts'
+import type { PartitionMessage } from '../../partition/partition-message.ts'
+import { type Authorizing, refusalOf } from '../common/authorize.ts'
+import type { Needs } from '../common/context.ts'
+import { findKafkaTopic, nativeNameOf } from './topic-names.ts'
+
+export type PartitionsContext = Authorizing & Needs<'replicas'>
+
+export interface LocalPartition {
+  readonly topic: TopicMetadata
+  readonly partition: number
+  readonly replica: ActorRef<PartitionMessage>
+}
+
+/**
+ * Returns each partition's replica on this node, or a Kafka error code. A partition that the request has already named
+ * is refused, so that a small request cannot cause a lot of work.
+ */
+export function locate(
+  context: PartitionsContext,
+  request: AnyRequest,
+  use: TopicUse,
+  partitions: readonly KafkaPartition[],
+): (LocalPartition | number)[] {
+  const seen = new Set<ActorRef<PartitionMessage>>()
+  let topic: TopicMetadata | number = kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION
+  return partitions.map(({ topic: named, partition }, index) => {
+    if (named !== partitions[index - 1]?.topic) topic = allowedTopic(context, request, use, named)
+    if (typeof topic === 'number') return topic
+    if (topic.partitions[partition] === undefined) return kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION
+    const replica = context.replicas.get({ topicId: topic.id, partition })
+    if (replica === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER
+    if (seen.has(replica)) return kafkaErrors.INVALID_REQUEST
+    seen.add(replica)
+    return { topic, partition, replica }
+  })
+}
+
+/** The right is checked first, so that the error does not reveal whether a topic exists. */
+function allowedTopic(
+  context: PartitionsContext,
+  request: AnyRequest,
+  use: TopicUse,
+  named: KafkaPartition['topic'],
+): TopicMetadata | number {
+  const topic = findKafkaTopic(context, named)
+  const name = 'name' in named ? nativeNameOf(context, named.name) : topic?.name
+  if (name === undefined) return kafkaErrors.UNKNOWN_TOPIC_ID
+  const refusal = refusalOf(context, request, [onTopic(use, name)])
+  if (refusal !== undefined) return kafkaErrorOf(refusal)
+  return topic ?? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION
+}
+
+/** Returns the committed records of a partition that this node leads, or a Kafka error code. */
+export function openLog({ replica }: LocalPartition): Task<LogBrowser | number> {
+  return waitFor((resume) => {
+    const respond = (log?: LogBrowser): void => resume(log ?? kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+    if (!replica.send({ type: 'browse', respond })) resume(kafkaErrors.NOT_ENOUGH_REPLICAS)
+  })
+}
+
+/** Reads about `bytes` of batches and at least one, starting with the one that has the offset, or returns an error code. */
+export function readBatches(
+  log: LogBrowser,
+  offset: number,
+  bytes: number,
+): Task<StoredBatch[] | number> {
+  return waitFor((resume) =>
+    log.read(offset, Math.max(1, bytes), (error, batches) => {
+      if (error === undefined) resume(batches)
+      // Retention has deleted the records while they were being read.
+      else if (offset < log.startOffset) resume(kafkaErrors.OFFSET_OUT_OF_RANGE)
+      else if (error.code === 'QUORATE_NOT_LEADER') resume(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+      else resume(kafkaErrors.KAFKA_STORAGE_ERROR)
+    }),
+  )
+}
+
+/** Finds a position after a quorum has confirmed that this node still leads the partition. */
+export function confirmedPosition(
+  { replica }: LocalPartition,
+  at: OffsetPosition,
+): Task<OffsetsAnswer> {
+  return waitFor((respond) => {
+    if (!replica.send({ type: 'offsets', at, respond })) respond({ error: 'QUORATE_NOT_LEADER' })
+  })
+}
+
+/** Returns the offset that the next record will get, or undefined unless a quorum confirms that this node leads. */
+export function* confirmedEnd(local: LocalPartition): Task<number | undefined> {
+  const answer = yield* confirmedPosition(local, 'latest')
+  return 'error' in answer ? undefined : Math.max(answer.offset, answer.gaps?.at(-1)?.to ?? 0)
+}

@@ -1,0 +1,160 @@
+// `kafka-produce` appends the record batches of a Kafka producer. The partition treats them like those of quorate's own
+// client, and this file turns its answers into those that Kafka's clients can act on safely.
+
+import { type BatchHeader, type Chunks, QuorateError, type WriteResult } from '@quorate/protocol'
+import { type KafkaWrite, type KafkaWritten, validateKafkaBatch } from '@quorate/protocol/private'
+import type { Caller } from '../../api/caller.ts'
+import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { runTask, type Task, waitFor } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import type { Steps } from '../../text/steps.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
+import { writeRefusal } from '../common/topic-lookup.ts'
+import { shownError } from '../common/visibility.ts'
+import {
+  confirmedPosition,
+  type LocalPartition,
+  locate,
+  type PartitionsContext,
+} from './partitions.ts'
+
+type Context = PartitionsContext & Needs<'host' | 'shares'>
+type Request = ApiRequest<'kafka-produce'>
+
+function handleProduce(context: Context, request: Request): undefined {
+  context.shares.begin(request.caller, writeAll(context, request), request.abort)
+}
+
+/** Starts the writes in order. Checking the CRCs of a large request takes time, so it may pause between batches. */
+function* writeAll(context: Context, request: Request): Steps {
+  const partitions = locate(context, request, 'produce', request.body)
+  const scope = { host: context.host, failed: request.abort }
+  const results: KafkaWritten[] = new Array(partitions.length)
+  let open = partitions.length
+  if (open === 0) request.respond(results)
+  for (const [index, local] of partitions.entries()) {
+    if (index > 0) yield
+    runTask(scope, writeOne(context, request, local, request.body[index]!), (result) => {
+      results[index] = result
+      open -= 1
+      if (open === 0) request.respond(results)
+    })
+  }
+}
+
+function* writeOne(
+  context: Context,
+  request: Request,
+  local: LocalPartition | number,
+  write: KafkaWrite,
+): Task<KafkaWritten> {
+  const header = checked(write.batch)
+  if (header instanceof QuorateError)
+    return typeof local === 'number' ? failed(local) : refused(header)
+  const own =
+    typeof local === 'number'
+      ? failed(local)
+      : yield* append(context, request, local, header, write.batch)
+  const result = afterEarlierRefusal(request.caller, write, header, own)
+  if (typeof local === 'number' || !outOfSequence.has(result.errorCode)) return result
+  // A deposed leader lacks the producer's latest batches, so only a confirmed leader may report a sequence error. The
+  // Java client recovers from UNKNOWN_PRODUCER_ID only if it comes with the start of the log.
+  const start = yield* confirmedPosition(local, 'earliest')
+  return 'error' in start
+    ? failed(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+    : { ...result, logStartOffset: start.offset }
+}
+
+function checked(batch: Chunks): BatchHeader | QuorateError {
+  try {
+    return validateKafkaBatch(batch)
+  } catch (error) {
+    if (error instanceof QuorateError) return error
+    throw error
+  }
+}
+
+function* append(
+  context: Context,
+  request: Request,
+  local: LocalPartition,
+  header: BatchHeader,
+  batch: Chunks,
+): Task<KafkaWritten> {
+  const readOnly = writeRefusal(context, local.topic.id)
+  if (readOnly !== undefined) return refused(readOnly)
+  const { error, detail, offset } = yield* waitFor<
+    Pick<WriteResult, 'error' | 'detail' | 'offset'>
+  >((respond) => {
+    if (!local.replica.send({ type: 'write', header, batch, caller: request.caller, respond }))
+      respond({ error: 'QUORATE_OVERLOADED', offset: -1 })
+  })
+  // Some clients reuse the sequence numbers of an abandoned batch for other records. A duplicate is therefore a success
+  // only if it matches a remembered batch exactly, in which case the partition knows its offset.
+  if (error === undefined && offset >= 0) return { errorCode: kafkaErrors.NONE, baseOffset: offset }
+  const cause = new QuorateError(error ?? 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail)
+  return refused(shownError(context, request, cause))
+}
+
+function failed(errorCode: number): KafkaWritten {
+  return { errorCode, baseOffset: -1 }
+}
+
+function refused(error: QuorateError): KafkaWritten {
+  return { errorCode: kafkaErrorOf(error), errorMessage: error.message, baseOffset: -1 }
+}
+
+/** A batch that got a retriable error, and that its producer has not stored since. */
+interface RefusedBatch {
+  readonly baseSequence: number
+  readonly result: KafkaWritten
+  /** The number of later batches that may still get the same error. */
+  followersLeft: number
+}
+
+/** For each connection, the latest retriable refusal by partition, producer and epoch, oldest first. */
+const refusedBatches = new WeakMap<Caller, Map<string, RefusedBatch>>()
+const refusedBatchesMax = 4096
+
+const retriable: ReadonlySet<number> = new Set([
+  kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION,
+  kafkaErrors.NOT_LEADER_OR_FOLLOWER,
+  kafkaErrors.REQUEST_TIMED_OUT,
+  kafkaErrors.NOT_ENOUGH_REPLICAS,
+  kafkaErrors.KAFKA_STORAGE_ERROR,
+])
+const outOfSequence: ReadonlySet<number> = new Set([
+  kafkaErrors.OUT_OF_ORDER_SEQUENCE_NUMBER,
+  kafkaErrors.UNKNOWN_PRODUCER_ID,
+])
+
+/**
+ * Returns the result to report. When a batch is refused, those that are already in flight after it no longer fit the
+ * sequence. They get the first batch's error instead, because librdkafka can take a sequence error as fatal.
+ */
+function afterEarlierRefusal(
+  caller: Caller,
+  { topic, partition }: KafkaWrite,
+  { producerId, producerEpoch, baseSequence }: BatchHeader,
+  result: KafkaWritten,
+): KafkaWritten {
+  const isRetriable = retriable.has(result.errorCode)
+  if (producerId < 0 || (!isRetriable && !refusedBatches.get(caller)?.size)) return result
+  const batches = refusedBatches.get(caller) ?? new Map<string, RefusedBatch>()
+  refusedBatches.set(caller, batches)
+  const key = [producerId, producerEpoch, partition, topic.name.slice(0, 256)].join(' ')
+  const earlier = batches.get(key)
+  if (isRetriable) {
+    batches.delete(key)
+    if (batches.size >= refusedBatchesMax) batches.delete(batches.keys().next().value!)
+    batches.set(key, { baseSequence, result, followersLeft: limits.producerWindowBatches - 1 })
+  } else if (earlier !== undefined && outOfSequence.has(result.errorCode)) {
+    earlier.followersLeft -= 1
+    if (earlier.followersLeft === 0) batches.delete(key)
+    return earlier.result
+  } else if (earlier?.baseSequence === baseSequence) batches.delete(key)
+  return result
+}
+
+export const kafkaProduceModule = handlerModule({ 'kafka-produce': handleProduce })

@@ -1,0 +1,85 @@
+// The operations with which the Kafka door writes and reads records. They are part of the table in operations.ts. Each
+// takes a list of partitions and returns a result for each, in the same order. An `errorCode` is one of Kafka's.
+import { nothing } from './changes.ts'
+import type { Chunks } from './chunks.ts'
+import type { KafkaTopicReference } from './kafka-topic-operations.ts'
+import { encoded, type Operation } from './operation.ts'
+import { perItem } from './rights.ts'
+
+/** A partition as a Kafka client names it. */
+export interface KafkaPartition {
+  readonly topic: KafkaTopicReference
+  readonly partition: number
+}
+
+export interface KafkaWrite extends KafkaPartition {
+  readonly topic: { readonly name: string }
+  readonly batch: Chunks
+}
+
+export interface KafkaWritten {
+  readonly errorCode: number
+  readonly errorMessage?: string
+  readonly baseOffset: number
+  readonly logStartOffset?: number
+}
+
+export interface KafkaFetch extends KafkaPartition {
+  readonly offset: number
+  readonly maxBytes: number
+}
+
+export interface KafkaFetched {
+  readonly errorCode: number
+  readonly highWatermark: number
+  readonly logStartOffset: number
+  readonly records: Chunks
+}
+
+export interface KafkaOffsetQuery extends KafkaPartition {
+  /**
+   * A timestamp, -1 for the position after the last record, or -2 for the first record. `next` asks for the offset that
+   * the next record will get, which differs from -1 only directly after a restore.
+   */
+  readonly at: number | 'next'
+}
+
+export interface KafkaFoundOffset {
+  readonly errorCode: number
+  readonly offset: number
+  readonly timestamp?: number
+}
+
+function atLeaders<Request, Result>(
+  meaning: string,
+  retry: 'safe' | 'unsafe',
+): Operation<Request, readonly Result[]> {
+  return {
+    meaning,
+    request: encoded('internal'),
+    reply: encoded('internal'),
+    needs: perItem,
+    changes: nothing,
+    retry,
+    servedBy: 'leader',
+  }
+}
+
+export const kafkaRecordOperations = {
+  'kafka-produce': atLeaders<readonly KafkaWrite[], KafkaWritten>(
+    "Appends a Kafka producer's record batches.",
+    'unsafe',
+  ),
+  'kafka-fetch': atLeaders<
+    {
+      readonly partitions: readonly KafkaFetch[]
+      readonly maxBytes: number
+      readonly waitMs: number
+    },
+    KafkaFetched
+  >('Reads record batches from several partitions, with a long poll.', 'safe'),
+  'kafka-list-offsets': atLeaders<readonly KafkaOffsetQuery[], KafkaFoundOffset>(
+    'Finds offsets by position or by the timestamps of records.',
+    'safe',
+  ),
+}
