@@ -155,7 +155,7 @@ export { refusalText } from './receipt-text.ts'
 export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
 export { nativeBatchBytesMax, validateKafkaBatch } from './record-batch.ts'
 export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
-export { recordContent } from './record-content.ts'
+export { binaryHeaders, recordContent } from './record-content.ts'
 export { identityOf, isOfPartition, tagBatch, tagOf, tickIdentity } from './record-identity.ts'
 export {
   type GroupUse,

@@ -2,19 +2,29 @@
 // records, and the client for dead letters that are too large for such a reply.
 import { isUtf8 } from 'node:buffer'
 import type { RecordContent } from './record-bodies.ts'
-import type { DecodedRecord } from './record-codec.ts'
+import type { DecodedRecord, RecordHeader } from './record-codec.ts'
 
 /** Returns a record's key, headers and value as text, or as Base64 where they are not UTF-8. */
 export function recordContent(
   record: Pick<DecodedRecord, 'key' | 'headers' | 'value'>,
 ): RecordContent {
-  const binary = record.headers.filter(({ value }) => value !== null && !isUtf8(value))
+  const binary = binaryHeaders(record.headers)
   return {
     ...textOrBase64('key', record.key),
     headers: headersAs('utf8', record.headers),
     ...(binary.length === 0 ? {} : { headersBase64: headersAs('base64', binary) }),
     ...textOrBase64('value', record.value),
   }
+}
+
+/** Returns the headers whose values are not UTF-8. If a name is repeated, only its last value counts. */
+export function binaryHeaders(headers: readonly RecordHeader[]): RecordHeader[] {
+  const binary = new Map<string, RecordHeader>()
+  for (const header of headers) {
+    if (header.value === null || isUtf8(header.value)) binary.delete(header.key)
+    else binary.set(header.key, header)
+  }
+  return [...binary.values()]
 }
 
 /** Returns up to 256 bytes of a key for use in lists, without cutting a UTF-8 character in two. */

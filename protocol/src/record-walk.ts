@@ -3,6 +3,7 @@
 import { type Chunks, joinChunks, sliceChunks } from './chunks.ts'
 import { decompress } from './compression.ts'
 import { neverMs } from './expiry.ts'
+import { maxStoredBatchBytes } from './limits.ts'
 import {
   batchHeaderBytes,
   holdsLetters,
@@ -69,6 +70,11 @@ export class WalkedBatch {
   /** Returns true if the decompressed record is too large to be delivered to a group. */
   isTooLarge(offset: number): boolean {
     return this.byteLengthOf(offset) > this.#recordBytesMax
+  }
+
+  /** Returns false if the decompressed record is larger than any stored batch, so that no dead letter can hold it. */
+  isCopyable(offset: number): boolean {
+    return this.byteLengthOf(offset) <= maxStoredBatchBytes
   }
 
   /**

@@ -16,7 +16,7 @@ import { printableJson } from '@quorate/node/observe/printable'
 import { utf8Text } from '@quorate/node/text/encoding'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError, subjectMatches } from '@quorate/protocol'
-import { hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
+import { binaryHeaders, hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
 import {
   checkGroup,
   checkText,
@@ -145,7 +145,7 @@ export function jsonLine(
   record: Omit<BytesRecord, 'topic' | 'rawHeaders'> & Partial<Pick<BytesRecord, 'rawHeaders'>>,
 ): Uint8Array {
   const { partition, offset, timestamp, keyBytes, headers, rawHeaders = [], value } = record
-  const coded = rawHeaders.filter((header) => header.value !== null && !isText(header.value))
+  const coded = binaryHeaders(rawHeaders)
   const body = {
     topic: name,
     partition,
@@ -166,10 +166,6 @@ function codedHeaders(headers: readonly RecordHeader[]): Record<string, string> 
 
 function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('base64')
-}
-
-function isText(bytes: Uint8Array): boolean {
-  return utf8Text(bytes) !== undefined
 }
 
 function textOrBase64(name: string, bytes: Uint8Array | null): Record<string, string | null> {

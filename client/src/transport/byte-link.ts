@@ -8,13 +8,12 @@ import {
   decodeHeaders,
   encodeHeaders,
   maxControlLineBytes,
-  maxPayloadBytes,
   type NatsDelivery,
   NatsParser,
   natsWriter,
   QuorateError,
 } from '@quorate/protocol'
-import { FabricError } from '@quorate/protocol/private'
+import { FabricError, kafkaLevel, maxFrameBytes } from '@quorate/protocol/private'
 import {
   clusterIdIn,
   handshakeError,
@@ -71,6 +70,8 @@ const connectOptions = {
   no_responders: true,
   lang: 'quorate',
   name: 'quorate-client',
+  // This tells the node that the client reads snappy, lz4 and replies of up to `maxFrameBytes`.
+  quorate_level: kafkaLevel,
 }
 
 /**
@@ -301,7 +302,7 @@ class BytesLink implements ChunkLink {
           this.#fail(new Error(isPrivate ? 'unreadable bytes' : `unreadable bytes: ${text}`))
         },
       },
-      { maxPayloadBytes, maxControlLineBytes: maxControlLineBytes * 4 },
+      { maxPayloadBytes: maxFrameBytes, maxControlLineBytes: maxControlLineBytes * 4 },
     )
   }
 

@@ -32,6 +32,8 @@ export interface Caller {
   readonly connection: number
   /** The address of a client or the id of a node, for logs and reports. */
   readonly peer: string
+  /** The feature level that a NATS client has announced in CONNECT. It says which replies the client can read. */
+  readonly clientLevel?: number | undefined
   /** The size of the largest reply that can reach the caller, if something other than this node limits it. */
   readonly replyBytesMax?: number | undefined
   /**
@@ -53,6 +55,7 @@ export interface Caller {
  */
 export class ConnectedCaller implements Caller {
   login: Login | undefined
+  clientLevel: number | undefined
   replyBytesMax: number | undefined
   readonly door: DoorKind
   readonly connection: number

@@ -54,7 +54,7 @@ export const limitTable = {
     error: 'none',
     about:
       'Size of the record batches in one fetch reply. The rest of the payload is reserved for ' +
-      'headers.',
+      'headers. A larger batch from a Kafka producer is sent alone.',
   },
   fetchWaitMsMax: {
     value: 30_000,

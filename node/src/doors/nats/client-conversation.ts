@@ -4,6 +4,7 @@
 
 import {
   isReserved,
+  maxPayloadBytes,
   type NatsMessage,
   natsWriter,
   validPattern,
@@ -151,6 +152,7 @@ export class ClientConversation {
   configure(options: NatsConnectOptions): void {
     this.#removeAll()
     this.#options = options
+    this.#caller.clientLevel = options.quorate_level
     this.#publisher = this.#asPublisher()
     this.#ok()
   }
@@ -331,10 +333,12 @@ export class ClientConversation {
   /**
    * Publishes the node's reply to a request of this client. On an open node, any subscriber in the cluster may receive
    * it. On a locked node it goes only to this connection, because it may contain records that others must not read.
+   * So does a reply above `max_payload`, which would make other clients close their connections.
    */
   #reply(message: CoreMessage): void {
     const { router } = this.#context
-    if (this.#rights.areEnforced) router.publishTo(this.#clientId, message)
+    const isLarge = message.payload.byteLength > maxPayloadBytes
+    if (this.#rights.areEnforced || isLarge) router.publishTo(this.#clientId, message)
     else router.publish(message)
   }
 

@@ -25,6 +25,8 @@ const connectOptions = s.inline({
    */
   account: s.text,
   new_account: s.flag,
+  /** The highest feature level whose replies the client can read. Client libraries send it from level 7 on. */
+  quorate_level: s.optional(s.integer),
 })
 export type NatsConnectOptions = ValueOf<typeof connectOptions>
 

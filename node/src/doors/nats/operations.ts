@@ -31,6 +31,7 @@ import type { PeerInvocation } from '../../api/peers.ts'
 import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
 import { finished, type Steps } from '../../text/steps.ts'
+import { backupPieceReply, readableFetchReply } from './older-clients.ts'
 import { onBehalfHeader, onBehalfOf } from './on-behalf.ts'
 import {
   decodeAck,
@@ -80,7 +81,9 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
   },
   fetch: {
     decodeRequest: ({ payload }) => decodeFetchRequest(payload),
-    encodeReply: (reply) => ({ payload: encodeFetchReply(reply) }),
+    encodeReply: (reply, { caller }) => ({
+      payload: encodeFetchReply(readableFetchReply(reply, caller)),
+    }),
   },
   take: {
     decodeRequest: ({ payload }) => decodeTakeRequest(payload),
@@ -97,7 +100,7 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
     encodeRequest: (body) => ({ payload: encodeTransactRequest(body) }),
     decodeReply: ({ payload }) => decodeTransactReply(joinChunks(payload)),
   },
-  'backup-read': { encodeReply: (payload) => ({ payload }) },
+  'backup-read': { encodeReply: (piece, { caller }) => backupPieceReply(piece, caller) },
   checks: { encodeReply: (reply) => ({ payload: encodeChecksReply(reply) }) },
   produce: {
     decodeRequest: decodeRecord,

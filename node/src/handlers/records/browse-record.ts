@@ -1,13 +1,8 @@
 // Turns a record into the JSON form that `read` returns, and cuts it down to the size that the caller or the reply allows.
 
 import { isUtf8 } from 'node:buffer'
-import {
-  type Chunks,
-  type DecodedRecord,
-  maxLetterBatchBytes,
-  type WalkedBatch,
-} from '@quorate/protocol'
-import { type ReadRecord, recordContent } from '@quorate/protocol/private'
+import type { Chunks, DecodedRecord, WalkedBatch } from '@quorate/protocol'
+import { maxStoredBatchBytes, type ReadRecord, recordContent } from '@quorate/protocol/private'
 import { type Task, waitFor } from '../../api/task.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import { shownHeadersMax } from '../../partition/leader/batch-decoder.ts'
@@ -25,10 +20,10 @@ export function shownRecord(
   maxValueBytes = Number.POSITIVE_INFINITY,
 ): ReadRecord {
   const valueBytes = record.value?.byteLength ?? 0
-  const bytesMax = Math.min(maxValueBytes, maxLetterBatchBytes)
+  const bytesMax = Math.min(maxValueBytes, maxStoredBatchBytes)
   const value = record.value && beginningOf(record.value, bytesMax)
   const isLarge =
-    record.headers.length > shownHeadersMax || keyAndHeaderBytes(record) > maxLetterBatchBytes
+    record.headers.length > shownHeadersMax || keyAndHeaderBytes(record) > maxStoredBatchBytes
   return {
     ...positionOf(topic, partition, record),
     ...recordContent(isLarge ? { key: null, headers: [], value } : { ...record, value }),
@@ -58,7 +53,7 @@ export function fittedRecord(
   if (bytes <= recordsBytesMax) return { shown, bytes, isCut: false }
   const isLarge = jsonBytes(shownRecord(topic, partition, record, 0)) > recordsBytesMax / 2
   const kept = isLarge ? { ...record, key: null, headers: [] } : record
-  let valueBytes = Math.min(maxValueBytes, shown.valueBytes, maxLetterBatchBytes)
+  let valueBytes = Math.min(maxValueBytes, shown.valueBytes, maxStoredBatchBytes)
   for (;;) {
     shown = { ...shownRecord(topic, partition, kept, valueBytes), ...(isLarge && { large: true }) }
     bytes = jsonBytes(shown)

@@ -23,9 +23,9 @@ import {
   type TransactResult,
   transactionId,
 } from '@quorate/protocol'
-import { compactRecord } from '@quorate/protocol/private'
+import { compactRecord, maxStoredBatchBytes } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
-import { type ClusterLevel, heldLevel } from '../../limits/level.ts'
+import { type ClusterLevel, heldLevel, kafkaLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
@@ -144,6 +144,7 @@ export class Mover {
         topic: from.name,
         homeId: moves.clientIdOf(target.id),
         bytesMax: heldBytesMax(target.config),
+        copyBytesMax: this.#node.level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
       }
       readCopies(leadership, source, way, (copies) => {
         const { nowMs } = leadership.machine.part(commits).passed.at(leadership.clusterTimeMs())
@@ -180,6 +181,8 @@ type Source = Pick<GroupContext, 'group' | 'partition' | 'cursor' | 'wake'>
 interface Way extends Pick<LetterCopy, 'topic' | 'homeId'> {
   /** The maximum number of bytes that `$dlq.<group>` can hold for one transaction. */
   readonly bytesMax: number
+  /** The maximum size of a batch with one copy, at the cluster's feature level. */
+  readonly copyBytesMax: number
 }
 
 const deadLettersMax = 1000
@@ -193,8 +196,8 @@ const readBytesMax = 16 * 1024 * 1024
 
 /**
  * Reads the first dead letters of a cursor, and builds one batch of their copies. Every stored record gets a
- * copy. If a record cannot be decoded or is too large, the copy's value is the record's whole stored batch. If
- * that is too large as well, the copy has no value.
+ * copy. If a record cannot be decoded or its copy fits into no batch, the copy's value is the record's whole
+ * stored batch. If that is too large as well, the copy has no value.
  */
 function readCopies(
   leadership: LeaderContext,
@@ -233,22 +236,23 @@ function copyOf(source: Source, way: Way, failure: Failure, batch: ReadyBatch): 
   }
   const bare = { offset, timestampMs: timeMs, key: null, value: null, headers: [] }
   const { records } = batch
+  const isCopyable = records?.isCopyable(offset) === true
   const original = originalOf(
     way.topic,
     source.partition,
-    records && !records.isTooLarge(offset) ? compactRecord(records, offset) : bare,
+    isCopyable ? compactRecord(records, offset) : bare,
   )
   // A replayed record that becomes a dead letter again keeps its `resets` and `identity`, which `original` supplies.
   const ofMark = { resets: resetsAt(source.cursor, offset), identity: batch.identityAt?.(offset) }
   const kept = { ...ofMark, ...original, ...death }
   const whole = encodeLetterCopy({ ...kept, cause: causeOf(source, failure) })
-  if (attempts > 0 && !records?.isTooLarge(offset) && fits(whole)) return whole
+  if (isCopyable && fits(whole, way)) return whole
   const record = { ...bare, offset: original.record.offset }
   const empty = encodeLetterCopy({ ...kept, record, cause: 'undecodable' })
   const stored = { ...empty, value: joinChunks(batch.bytes) }
   // `stored` is too large only if the source batch itself holds dead-letter copies. In that case, use a copy
   // without a value, whose id identifies the earlier copy.
-  return fits(stored) ? stored : empty
+  return fits(stored, way) ? stored : empty
 }
 
 function causeOf({ group }: Source, { attempts, crashes, error }: Failure): DeathCause {
@@ -256,8 +260,8 @@ function causeOf({ group }: Source, { attempts, crashes, error }: Failure): Deat
   return isLastAttempt(group.retry, attempts) ? 'exhausted' : 'terminal'
 }
 
-function fits(copy: RecordInput): boolean {
-  return batchHeaderBytes + recordByteLength(copy) <= maxLetterBatchBytes
+function fits(copy: RecordInput, { copyBytesMax }: Way): boolean {
+  return batchHeaderBytes + recordByteLength(copy) <= copyBytesMax
 }
 
 interface Move extends Copies {

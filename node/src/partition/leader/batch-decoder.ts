@@ -116,9 +116,9 @@ export function recordToShow(records: WalkedBatch, offset: number): DecodedRecor
 
 /**
  * Returns a record that can be shown, copied or read as a dead letter. The headers after the first `shownHeadersMax`
- * may be `EncodedHeaders`. If the record is too large to be delivered or copied, those headers are left out.
+ * may be `EncodedHeaders`. If the record is too large to be copied, those headers are left out.
  */
 export function boundedRecord(records: WalkedBatch, offset: number): DecodedRecord {
-  if (records.isTooLarge(offset)) return recordToShow(records, offset)
+  if (!records.isCopyable(offset)) return recordToShow(records, offset)
   return compactRecord(records, offset, shownHeadersMax + 1)
 }

@@ -26,7 +26,7 @@ interface WantedHeader extends Pattern {
 const encoder = new TextEncoder()
 
 /**
- * Returns false if the record's headers alone are larger than a batch may be, which only compression allows. No member
+ * Returns false if the record's headers alone are larger than a batch of the client library may be. No member
  * can receive such a record, and reading its millions of headers would stall the node, so no filter is applied to it.
  */
 export function isFilterable(batch: WalkedBatch, offset: number): boolean {

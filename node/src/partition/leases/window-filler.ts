@@ -30,7 +30,10 @@ const stepBytes = 512 * 1024
 /** The key hash that all records share with `orderBy: 'partition'`. */
 const wholePartition = 1
 const undecodable = errorText('undecodable: no record of the batch that begins here can be read')
-const tooLarge = errorText(`undecodable: it inflates to more than ${maxBatchBytes} bytes`)
+const tooLarge = errorText(
+  `too large: a group cannot receive a record of more than ${maxBatchBytes} bytes`,
+)
+const inflatesTooFar = errorText(`undecodable: it inflates to more than ${maxBatchBytes} bytes`)
 
 /** Returns true if the cursor has reached a size limit, so that the group must not take on new records. */
 export function isCursorFull({ passed, failures }: Cursor): boolean {
@@ -187,7 +190,8 @@ export class WindowFiller {
     const joinsCut = cut !== undefined && offset >= cut.from
     const refusal = joinsCut ? undefined : this.#sieve.refusalOf(records, offset)
     if (refusal !== undefined) endUnwanted(context, refusal, offset)
-    else if (isTooLarge) this.#giveUp(offset, tooLarge)
+    else if (isTooLarge)
+      this.#giveUp(offset, records.isCopyable(offset) ? tooLarge : inflatesTooFar)
     else if (isByKey) {
       const hash = records.keyHashOf(offset)
       if (this.#isDeferred(cut, hash, offset)) this.#cuts.defer(hash, offset)

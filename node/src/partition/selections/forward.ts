@@ -5,6 +5,7 @@
 
 import {
   batchHeaderBytes,
+  type Chunks,
   chunksOf,
   type DecodedRecord,
   emptyChunks,
@@ -82,6 +83,10 @@ export function runForward(
   const { nowMs } = leadership.machine.part(commits).passed.at(leadership.clusterTimeMs())
   const id = transactionId(nowMs + timeoutMs, target.draw)
   const shares = sharesOf(forward, home.partition)
+  if (shares instanceof QuorateError) {
+    done(shares)
+    return
+  }
   const participants = shares.map(({ shard }) => shard)
   const giveUp = (result: TransactResult): void => {
     for (const shard of participants) others.transact(shard, [{ kind: 'drop', id }], () => {})
@@ -97,8 +102,7 @@ export function runForward(
       },
     )
   const results: TransactResult[] = []
-  for (const { shard, copies } of shares) {
-    const batch = chunksOf(encodeBatch(copies, withoutProducer))
+  for (const { shard, batch } of shares) {
     others.transact(shard, [{ kind: 'hold', id, home, part: 0, parts: 1, batch }], ([result]) => {
       if (results.push(result!) < shares.length) return
       const refusal = results.find((each) => each !== 'open')
@@ -108,19 +112,30 @@ export function runForward(
   }
 }
 
-/** Groups the copies by target partition. Records without a key stay together, which keeps their order. */
+/**
+ * Encodes one batch of copies for each target partition. Records without a key stay together, which keeps their order.
+ * Returns an error if a batch is too large, because a Kafka producer's record may leave no room for the batch header.
+ */
 function sharesOf(
   { target: { topic }, from, records }: Forward,
   partition: number,
-): { readonly shard: ShardId; readonly copies: readonly RecordInput[] }[] {
+): { readonly shard: ShardId; readonly batch: Chunks }[] | QuorateError {
   const { length } = topic.partitions
   const shares = groupBy(records, ({ key }) =>
     key === null ? partition % length : partitionForKey(key, length),
   )
-  return [...shares].map(([to, all]) => ({
-    shard: { topicId: topic.id, partition: to },
-    copies: all.map((record) => copyOf(record, messageIdOf({ topic: from, partition, record }))),
-  }))
+  const idOf = (record: DecodedRecord): string => messageIdOf({ topic: from, partition, record })
+  try {
+    return [...shares].map(([to, all]) => {
+      const copies = all.map((record) => copyOf(record, idOf(record)))
+      const batch = chunksOf(encodeBatch(copies, withoutProducer))
+      return { shard: { topicId: topic.id, partition: to }, batch }
+    })
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    const detail = `the batch that begins with ${idOf(records[0]!)} cannot be forwarded: ${error.detail}`
+    return new QuorateError(error.code, detail)
+  }
 }
 
 /** Copies a record and adds an origin header, unless it has one or would then no longer fit into a batch. */
