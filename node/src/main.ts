@@ -102,7 +102,7 @@ function fabricOptions(config: ServerConfig, { buses, linkOf }: FabricConnection
   return { buses, linkOf, name, user, isDirectToo: listen !== undefined }
 }
 
-/** What both doors need to know about TLS. It is settled before either of them opens. */
+/** What the doors need to know about TLS. It is settled before any of them opens. */
 interface NodeTls {
   readonly isStrict: boolean
   /** Returns the certificate for new connections. A strict node always has one. */
@@ -121,7 +121,8 @@ async function openTls(
     config.advertise === undefined && config.listen !== undefined
       ? config.listen.host
       : parseAddress(config.advertise ?? planned.address).host
-  const files = await CertificateFiles.open(config, host, log)
+  const kafka = config.kafkaAdvertise ? parseAddress(config.kafkaAdvertise) : config.kafkaListen
+  const files = await CertificateFiles.open(config, [host, kafka?.host ?? host], log)
   const isStrict = checkStrict(config, planned.address, files.current !== undefined)
   files.watch()
   return { isStrict, certificate: () => files.current }
@@ -258,7 +259,11 @@ class ServerProcess {
         this.#node = node
         registerProcessMetrics(node.metrics, watchEventLoop())
         writeFileSync(join(config.data, 'pid'), `${process.pid}\n`)
-        this.#log.info('node.started', { address: node.address, pid: process.pid })
+        this.#log.info('node.started', {
+          address: node.address,
+          kafka: node.kafkaAddress,
+          pid: process.pid,
+        })
       })
     } catch (error) {
       failed(error)
@@ -276,6 +281,10 @@ class ServerProcess {
       bind: (planAddress) => {
         const { listen, advertise } = addressesOf(config, planAddress)
         return { listen: formatAddress(listen.host, listen.port), advertise }
+      },
+      kafka: config.kafkaListen && {
+        listen: formatAddress(config.kafkaListen.host, config.kafkaListen.port),
+        advertise: config.kafkaAdvertise,
       },
       peers: config.peers,
       ...(config.zone !== undefined && { zone: config.zone }),

@@ -258,6 +258,8 @@ export interface DevFileNode {
   readonly pid: number
   readonly nats: string
   readonly http: string
+  /** The node's address for Kafka clients, as `host:port`. It is present only with `--kafka`. */
+  readonly kafka?: string | undefined
   readonly data: string
   /** The command that restarts this node by hand. It needs no environment or working directory. */
   readonly command: readonly string[]

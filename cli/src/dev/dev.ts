@@ -34,6 +34,8 @@ interface DevOptions extends Partial<FabricFlags> {
   readonly port: string
   readonly httpPort: string
   readonly consolePort?: string
+  /** The first Kafka port, or true for the usual one. */
+  readonly kafka?: string | true
   readonly ephemeral?: boolean
   readonly secure?: boolean
 }
@@ -42,6 +44,7 @@ interface DevOptions extends Partial<FabricFlags> {
 const sameSignalMs = 250
 const usualConsolePort = 8220
 const usualPort = 4222
+const usualKafkaPort = 9092
 
 export function define(dev: CliCommand): void {
   dev
@@ -64,6 +67,10 @@ export function define(dev: CliCommand): void {
     .option(
       '--console-port <port>',
       `port of the console; a free one is used if it is 0 or taken (default: ${usualConsolePort}, or 0 if --http-port is 0)`,
+    )
+    .option(
+      '--kafka [port]',
+      `also serve Kafka clients, from this port on; assigned like --port (default port: ${usualKafkaPort})`,
     )
     .option('--ephemeral', 'start without data, and remove the data on exit')
     .option(
@@ -307,10 +314,12 @@ function begin(
   }
 }
 
-function portOptions({ port, httpPort }: DevOptions): PortOption[] {
+function portOptions({ port, httpPort, kafka }: DevOptions): PortOption[] {
+  const kafkaPort = kafka === true ? String(usualKafkaPort) : kafka
   return [
     { flag: '--port', text: port },
     { flag: '--http-port', text: httpPort },
+    ...(kafkaPort === undefined ? [] : [{ flag: '--kafka', text: kafkaPort }]),
   ]
 }
 
@@ -320,7 +329,7 @@ async function withPorts({ nodes, isSecure }: DevData, options: DevOptions): Pro
   const wanted = portOptions(options).filter(({ flag }) => !fabric || flag !== '--port')
   const chosen = await choosePorts(wanted, nodes.length)
   const ports = fabric ? nodes.map((_node, index) => usualPort + index) : chosen[0]
-  const httpPorts = chosen.at(-1)
+  const [httpPorts, kafkaPorts] = chosen.slice(fabric ? 0 : 1)
   return nodes.map(({ id, folder, problem }, index) => ({
     ...(problem === undefined ? {} : { problem }),
     ...(fabric && { fabric, isInsecure: !isSecure }),
@@ -328,6 +337,7 @@ async function withPorts({ nodes, isSecure }: DevData, options: DevOptions): Pro
     data: folder,
     address: `127.0.0.1:${ports![index]}`,
     http: `127.0.0.1:${httpPorts![index]}`,
+    kafka: kafkaPorts && `127.0.0.1:${kafkaPorts[index]}`,
   }))
 }
 
@@ -341,6 +351,7 @@ function fileNodes(
     pid: pids.get(node.id)!,
     nats: natsUrlOf(node),
     http: `http://${node.http}`,
+    kafka: node.kafka,
     data: node.data,
     command: processes.commandOf(node),
   }))

@@ -26,6 +26,8 @@ export interface DevNode {
   readonly isInsecure?: boolean
   /** The address of the node's HTTP listener, as `host:port`. */
   readonly http: string
+  /** The node's address for Kafka clients, as `host:port`, if it serves them. */
+  readonly kafka?: string | undefined
   /** The problem with the node's data directory, if it has one. Such a node is not started. */
   readonly problem?: QuorateError
 }
@@ -97,7 +99,8 @@ export class DevProcesses {
     const way = fabric ? [...fabricWords(fabric), '--advertise', address] : ['--listen', address]
     const server = ['server', 'start', '--data', node.data, ...way]
     const insecure = node.isInsecure ? ['--insecure'] : []
-    const rest = ['--http', node.http, ...peers, '--auto-create-topics', ...insecure]
+    const kafka = node.kafka === undefined ? [] : ['--kafka-listen', node.kafka]
+    const rest = ['--http', node.http, ...kafka, ...peers, '--auto-create-topics', ...insecure]
     return [process.execPath, shim, ...server, ...rest]
   }
 

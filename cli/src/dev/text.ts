@@ -83,6 +83,7 @@ export function welcomeText(welcome: Welcome): string {
           `other NATS clients and HTTPS also need the authority's certificate: ${folder}/ca.pem`,
         ]
       : []),
+    ...kafkaLines(welcome),
     `data: ${data}   stop: Ctrl-C`,
     '',
   ].join('\n')
@@ -102,6 +103,19 @@ function fabricLines({ fabricName }: FabricFlags, credentials: string | undefine
   return [
     `in a program: await connect(natsConnection${rest})`,
     ...(credentials === undefined ? [open] : []),
+  ]
+}
+
+function kafkaLines({ nodes, folder, credentials }: Welcome): string[] {
+  const servers = nodes.flatMap(({ kafka }) => kafka ?? [])
+  if (servers.length === 0) return []
+  const login = [
+    '  security.protocol=SASL_SSL  sasl.mechanism=SCRAM-SHA-256',
+    `  log in as admin, with the password in ${credentials}, and trust ${folder}/ca.pem`,
+  ]
+  return [
+    `Kafka clients: bootstrap.servers=${servers.join(',')}`,
+    ...(credentials === undefined ? [] : login),
   ]
 }
 

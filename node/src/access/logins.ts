@@ -1,6 +1,6 @@
 // Authenticates the clients of all doors of a node, and audits the results. Tokens, NKeys and generated passwords cannot be
 // guessed, so they are checked at once, and no flood of wrong passwords delays them. All other passwords go to
-// passwords.ts.
+// passwords.ts. SCRAM proofs are checked at once too, but share the throttle of passwords.
 
 import type { Host } from '@quorate/actors'
 import { ownerName } from '@quorate/protocol/private'
@@ -11,9 +11,10 @@ import { Handshakes } from './handshakes.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
 import { type PasswordDependencies, type PasswordResult, Passwords } from './passwords.ts'
 import { hasRole } from './rights.ts'
+import { type ScramChallenge, type ScramHash, scramChallenge, verifyScramProof } from './scram.ts'
 import type { AccessTable, User } from './table.ts'
 import { TimeShares } from './time-shares.ts'
-import { equalSecrets, isNkeySignature, tokenVerifier } from './verifiers.ts'
+import { equalSecrets, isNkeySignature, signClaims, tokenVerifier } from './verifiers.ts'
 
 /** What a client presents in order to log in. The `password` of a user may also be that user's token. */
 export type Credentials =
@@ -54,12 +55,14 @@ export class Logins {
   readonly #guard: Guard
   readonly #secrets: ClusterSecrets | undefined
   readonly #passwords: Passwords
+  readonly #nonce: () => string
   /** For each table, the logins by the hash of their token or by their public NKey. */
   readonly #indexes = new WeakMap<AccessTable, Map<string, Login>>()
 
   constructor({ guard, host, secrets, nonce, hashPassword }: LoginsOptions) {
     this.#guard = guard
     this.#secrets = secrets
+    this.#nonce = nonce
     this.handshakes = new Handshakes(host)
     this.shares = new TimeShares(host)
     const monotonicMs = (): number => host.monotonicMs()
@@ -113,6 +116,49 @@ export class Logins {
     }
   }
 
+  /** Answers the first message of a SCRAM login. Returns undefined if it is not valid, which is a failed login. */
+  beginScram(hash: ScramHash, clientFirst: string, origin: Origin): ScramChallenge | undefined {
+    const challenge = scramChallenge(hash, clientFirst, this.#nonce(), (name) =>
+      this.#scramSalt(name),
+    )
+    if (challenge === undefined && this.#guard.current.mode !== 'open')
+      this.#conclude('wrong', origin, undefined, true)
+    return challenge
+  }
+
+  /**
+   * Checks the final message of a SCRAM login. The result is never `anonymous`, even on an open cluster, because the
+   * client expects the proof in `serverFinal`, which the node can give only for the right password.
+   */
+  finishScram(
+    challenge: ScramChallenge,
+    clientFinal: string,
+    origin: Origin,
+  ): { readonly result: LoginResult; readonly serverFinal: string } {
+    const { mode, table } = this.#guard.current
+    const { user: name, salt } = challenge
+    // The salt differs if the user has changed since the challenge, and even the right password would then fail.
+    if (table === undefined || salt !== this.#scramSalt(name))
+      return { result: 'unchecked', serverFinal: '' }
+    if (mode === 'open') return { result: 'refused', serverFinal: '' }
+    const proven = verifyScramProof(
+      challenge,
+      clientFinal,
+      table.users.get(name)?.credentials ?? [],
+    )
+    const login = proven && { user: name, credential: proven.id }
+    const isExempt = login !== undefined && proven?.generated === true
+    const checked = isExempt ? login : this.#passwords.throttle(sourceOf(origin.peer), name, login)
+    const result = this.#conclude(checked, origin, name, true)
+    return { result, serverFinal: proven && typeof result !== 'string' ? proven.serverFinal : '' }
+  }
+
+  /** A name without a password gets a salt of its own that is the same at all nodes, so it looks like a user. */
+  #scramSalt(name: string): string {
+    const invented = signClaims(this.#secrets?.proven() ?? '', ['scram-salt', name])
+    return this.#passwords.saltOf(name, invented.slice(0, 32))
+  }
+
   /** Verifies the owner's proof of the cluster secret. It needs no table, and a wrong one is refused in every mode. */
   authenticateOwner(sent: unknown, nonce: string, exporter: string, origin: Origin): LoginResult {
     const { audit, current } = this.#guard
@@ -147,8 +193,13 @@ export class Logins {
     return (isSigned ? index.get(credentials.nkey) : undefined) ?? 'wrong'
   }
 
-  /** Audits the result, and returns what it means in the node's current mode. */
-  #conclude(result: PasswordResult | 'abandoned', origin: Origin, name?: string): LoginResult {
+  /** Audits the result, and returns what it means. Unless `isEnforced` is true, a failed login is anonymous. */
+  #conclude(
+    result: PasswordResult | 'abandoned',
+    origin: Origin,
+    name?: string,
+    isEnforced = this.#guard.current.mode === 'locked',
+  ): LoginResult {
     const { audit, current } = this.#guard
     const login = typeof result === 'string' ? undefined : result
     const user = this.#guard.userOf({ login })
@@ -156,12 +207,11 @@ export class Logins {
       audit.login({ ...origin, login })
       return { login, user }
     }
-    const isLocked = current.mode === 'locked'
     const known = name !== undefined && current.table?.users.has(name) ? name : undefined
     const isUnchecked = result === 'throttled' || result === 'busy' || result === 'abandoned'
-    const refusal = isLocked ? 'refused' : 'would-be-refused'
+    const refusal = isEnforced ? 'refused' : 'would-be-refused'
     audit.loginFailed({ ...origin, login: undefined }, known, isUnchecked ? result : refusal)
-    if (!isLocked) return 'anonymous'
+    if (!isEnforced) return 'anonymous'
     return isUnchecked ? 'unchecked' : 'refused'
   }
 }

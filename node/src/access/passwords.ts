@@ -62,12 +62,10 @@ export class Passwords {
     password: string,
     done: (result: PasswordResult) => void,
   ): () => void {
-    this.#key ??= this.#dependencies.nonce()
-    const keyedHash = signClaims(this.#key, [name, password])
+    const keyedHash = this.#sign(name, password)
     const key = `${source} ${keyedHash}`
     const nowMs = this.#dependencies.monotonicMs()
-    // The name is hashed too, because it may be long, or be a password that was typed into the wrong field.
-    const guesser = signClaims(this.#key, ['throttle', source, name])
+    const guesser = this.#guesserOf(source, name)
     // The throttle comes first, because a remembered hash or a pending check would otherwise answer guesses at
     // full speed.
     const isAllowed = this.#throttle.allows(guesser, nowMs)
@@ -87,6 +85,25 @@ export class Passwords {
     } else if (check.waiters.size < waitersPerCheckMax) check.waiters.add(done)
     else done('busy')
     return () => this.#cancel(check, done)
+  }
+
+  /** Applies the same throttle to an attempt that the caller has checked. `login` is undefined if it was wrong. */
+  throttle(source: string, name: string, login: Login | undefined): PasswordResult {
+    const guesser = this.#guesserOf(source, name)
+    const nowMs = this.#dependencies.monotonicMs()
+    if (!this.#throttle.allows(guesser, nowMs)) return 'throttled'
+    if (login === undefined) this.#throttle.charge(guesser, nowMs)
+    return login ?? 'wrong'
+  }
+
+  /** The name is hashed, because it may be long, or be a password that was typed into the wrong field. */
+  #guesserOf(source: string, name: string): string {
+    return this.#sign('throttle', source, name)
+  }
+
+  #sign(...claims: string[]): string {
+    this.#key ??= this.#dependencies.nonce()
+    return signClaims(this.#key, claims)
   }
 
   #cancel(check: Check, waiter: (result: PasswordResult) => void): void {
@@ -110,7 +127,7 @@ export class Passwords {
     const check = this.#isHashing ? undefined : this.#queue.take()
     if (check === undefined) return
     this.#isHashing = true
-    const salt = this.#saltOf(check.name)
+    const salt = this.saltOf(check.name)
     const { hashPassword = hashSync } = this.#dependencies
     hashPassword(check.password, salt, (salted) => {
       invariant(this.#isHashing, 'only a running hash ends')
@@ -125,7 +142,7 @@ export class Passwords {
 
   /** Uses the current table, because the user may have changed while the hash was computed. */
   #resultOf({ name, keyedHash, refund }: Check, salt: string, salted: Uint8Array): PasswordResult {
-    if (salt !== this.#saltOf(name)) return 'busy'
+    if (salt !== this.saltOf(name)) return 'busy'
     const found = this.#credentialsOf(name).find(
       ({ verifier }) => verifier.kind === 'password' && isPassword(verifier, salted),
     )
@@ -144,11 +161,11 @@ export class Passwords {
   }
 
   /** Both passwords of a user share their salt, so one hash serves for both. */
-  #saltOf(name: string): string {
+  saltOf(name: string, withoutPassword: string = noSalt): string {
     for (const { verifier } of this.#credentialsOf(name)) {
       if (verifier.kind === 'password') return verifier.salt
     }
-    return noSalt
+    return withoutPassword
   }
 
   #credentialsOf(name: string): readonly Credential[] {

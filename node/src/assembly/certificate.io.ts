@@ -18,16 +18,16 @@ const fileBytesMax = 1024 * 1024
 export class CertificateFiles {
   readonly #paths: Paths
   readonly #log: EventLog
-  readonly #host: string
+  readonly #hosts: ReadonlySet<string>
   #pair: KeyPair | undefined
   /** The hash of the files from which the current pair was loaded. */
   #loadedHash = ''
   /** The last failure that was logged. It is not logged again until the files have been usable in between. */
   #failure: string | undefined
 
-  private constructor(paths: Paths, advertisedHost: string, log: EventLog) {
+  private constructor(paths: Paths, advertisedHosts: readonly string[], log: EventLog) {
     this.#paths = paths
-    this.#host = advertisedHost
+    this.#hosts = new Set(advertisedHosts)
     this.#log = log
   }
 
@@ -38,10 +38,10 @@ export class CertificateFiles {
    */
   static async open(
     paths: Paths,
-    advertisedHost: string,
+    advertisedHosts: readonly string[],
     log: EventLog,
   ): Promise<CertificateFiles> {
-    const files = new CertificateFiles(paths, advertisedHost, log)
+    const files = new CertificateFiles(paths, advertisedHosts, log)
     await files.#load()
     return files
   }
@@ -86,8 +86,8 @@ export class CertificateFiles {
     this.#log.info('tls.loaded', { file: path, expires: new Date(pair.expiresMs).toISOString() })
     if (reason !== undefined) this.#log.warn('tls.not-valid', { file: path, reason })
     for (const reason of pair.warnings) this.#log.warn('tls.certificate-skipped', { reason })
-    if (!pair.names(this.#host))
-      this.#log.warn('tls.host-not-named', { file: path, host: this.#host })
+    for (const host of this.#hosts)
+      if (!pair.names(host)) this.#log.warn('tls.host-not-named', { file: path, host })
   }
 }
 

@@ -62,6 +62,27 @@ export const optionTable: readonly OptionRow[] = [
     about: 'address that serves the console, the HTTP API, health checks and metrics',
   },
   {
+    name: 'kafkaListen',
+    flag: '--kafka-listen HOST:PORT',
+    variable: 'QUORATE_KAFKA_LISTEN',
+    unit: 'address',
+    default: 'none',
+    range: 'port 0 to 65535, 0 picks a free one',
+    relation:
+      'give it to every node or to none; any host other than loopback needs a certificate or --insecure',
+    about: 'address on which this node accepts Kafka clients',
+  },
+  {
+    name: 'kafkaAdvertise',
+    flag: '--kafka-advertise HOST:PORT',
+    variable: 'QUORATE_KAFKA_ADVERTISE',
+    unit: 'address',
+    default: 'the address of --kafka-listen',
+    range: 'port 1 to 65535',
+    relation: 'must be given when --kafka-listen names all interfaces (0.0.0.0 or [::])',
+    about: 'address that Kafka clients should use to reach this node',
+  },
+  {
     name: 'peer',
     flag: '--peer ID=HOST:PORT',
     variable: 'QUORATE_PEER',

@@ -96,6 +96,9 @@ const parsers = {
   advertise: optional(advertised),
   /** The address of the HTTP door, or undefined if the node serves no HTTP. */
   http: withDefault((given) => (given === 'off' ? undefined : address(given)), '127.0.0.1:8222'),
+  /** The address of the Kafka door, or undefined if the node serves no Kafka clients. */
+  kafkaListen: optional(address),
+  kafkaAdvertise: optional(advertised),
   peer: withDefault(peersOf, []),
   zone: optional(checked(s.matching(zonePattern, 'a valid name'))),
   autoCreateTopics: withDefault(toggle, false),
@@ -158,6 +161,7 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
     given['electionTimeoutMinMs'] !== undefined || given['electionTimeoutMaxMs'] !== undefined
   const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed }
   checkRelations(config)
+  checkKafkaAddresses(config)
   return config
 }
 
@@ -207,6 +211,7 @@ export function checkStrict(
   const ports = [
     ['--listen', config.listen ?? parseAddress(planAddress)],
     ['--http', config.http],
+    ['--kafka-listen', config.kafkaListen],
   ] as const
   for (const [flag, bind] of ports) {
     if (bind === undefined || isLoopback(bind.host)) continue
@@ -240,6 +245,19 @@ function checkRelations(config: ServerConfig): void {
     if (!flag.startsWith('--fabric-') || !Reflect.get(config, name)) continue
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} (${variable}) needs --fabric`)
   }
+}
+
+function checkKafkaAddresses({ kafkaListen: listen, kafkaAdvertise }: ServerConfig): void {
+  if (listen === undefined) {
+    if (kafkaAdvertise === undefined) return
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', '--kafka-advertise needs --kafka-listen')
+  }
+  const { host, port } = kafkaAdvertise === undefined ? listen : parseAddress(kafkaAdvertise)
+  if (!isWildcard(host)) return
+  throw new QuorateError(
+    'QUORATE_INVALID_ARGUMENT',
+    `Kafka clients cannot connect to the wildcard address ${formatAddress(host, port)}; give --kafka-advertise an address that they can reach`,
+  )
 }
 
 function fabricUrls(given: unknown): readonly string[] {

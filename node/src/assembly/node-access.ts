@@ -75,7 +75,7 @@ export class NodeAccess {
     const refusalMs = this.guard.audit.lastRefusalMs
     return {
       savedIndex: this.#savedIndex,
-      anonymousClients: open.door().anonymousClients,
+      anonymousClients: open.door().anonymousClients + (open.kafkaDoor()?.anonymousClients ?? 0),
       sinceRefusalMs: refusalMs === undefined ? null : environment.host.monotonicMs() - refusalMs,
     }
   }

@@ -3,6 +3,7 @@
 
 import type { Clock, Host, Probe, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
+import type { KafkaDoorOptions } from '../doors/kafka/listener.ts'
 import type { WireHandler } from '../doors/nats/wire.ts'
 import type { FabricOptions } from '../fabric/fabric-options.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
@@ -83,6 +84,8 @@ export interface NodeOptions {
   bind(planAddress: string): { readonly listen: string; readonly advertise: string | undefined }
   /** The address of the HTTP door, which `cluster status` shows. main.ts opens the door itself. */
   readonly httpAddress?: string
+  /** The addresses of the Kafka door. Without them, the node serves no Kafka clients. */
+  readonly kafka?: KafkaDoorOptions | undefined
   /** Peer addresses that override the known ones (`--peer ID=host:port`). */
   readonly peers: ReadonlyMap<string, string>
   /** The node's zone. The default is its zone in the cluster plan, if it has one. */

@@ -1,9 +1,9 @@
 // Puts a node on a fabric. It gives the door and the mesh their network, answers discovery, and logs what happens to
 // the three NATS connections. A node that has its own port too accepts connections both ways, and prefers direct links.
 import { FabricSubjects, fabricLimits } from '@quorate/protocol/private'
+import { rationedLog } from '../doors/common/rationed-log.ts'
 import type { HealthCheck } from '../doors/http/routes.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
-import { rationedLog } from '../doors/nats/rationed-log.ts'
 import { Discovery } from '../fabric/discovery.ts'
 import { FabricLinks } from '../fabric/fabric-links.ts'
 import type { FabricOptions } from '../fabric/fabric-options.ts'

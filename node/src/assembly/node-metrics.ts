@@ -2,6 +2,7 @@
 // keep them. Held batches and half messages are counted only for the partitions that this node leads, so a sum over the
 // nodes counts each once. docs/reference/observability.md lists the names.
 
+import { registerKafkaMetrics } from '../doors/kafka/door-metrics.ts'
 import {
   registerAccessMetrics,
   registerDoorMetrics,
@@ -50,6 +51,7 @@ type MetricSources = AvailabilitySources &
 export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): void {
   const { open, leadership, directory, shared } = sources
   registerDoorMetrics(metrics, open.door())
+  registerKafkaMetrics(metrics, open.kafkaDoor())
   registerAccessMetrics(metrics, sources.guard.audit)
   registerRouterMetrics(metrics, sources.router)
   metrics.gauge(

@@ -6,6 +6,7 @@ import { type ActorRef, ActorSystem, noProbe } from '@quorate/actors'
 import type { Guard } from '../access/guard.ts'
 import { Logins } from '../access/logins.ts'
 import { CoreRouter } from '../core-messaging/router.ts'
+import type { KafkaDoor } from '../doors/kafka/listener.ts'
 import type { NatsDoor } from '../doors/nats/listener.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
 import { TopicIds } from '../handlers/common/topic-ids.ts'
@@ -53,6 +54,7 @@ import { NodeSecrets } from './node-secrets.ts'
 /** Gives access to the parts of the node that exist only once it accepts connections. */
 export interface OpenNode {
   door(): NatsDoor
+  kafkaDoor(): KafkaDoor | undefined
   mesh(): Mesh
   context(): NodeContext
   metadataActor(): ActorRef<MetadataMessage>

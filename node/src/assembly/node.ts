@@ -8,6 +8,7 @@ import type { Dispatch } from '../api/request.ts'
 import type { ApiNode } from '../doors/http/identity.ts'
 import type { HttpAccess } from '../doors/http/login.ts'
 import type { HealthCheck, NatsPages } from '../doors/http/routes.ts'
+import type { KafkaDoor } from '../doors/kafka/listener.ts'
 import { type NatsDoor, openNatsDoor } from '../doors/nats/listener.ts'
 import { connectionsPage, generalPage } from '../doors/nats/monitoring.ts'
 import { natsAdapter } from '../doors/nats/operations.ts'
@@ -33,6 +34,7 @@ import { proposeMethod, readMethod } from './metadata-forwarder.ts'
 import { ageMethod } from './node-age.ts'
 import { createContext } from './node-context.ts'
 import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
+import { createKafkaDoor } from './node-kafka-door.ts'
 import { checkLevelMax, raiseMethod } from './node-level.ts'
 import { clusterMembersMethod } from './node-members.ts'
 import { createNodeMesh, encryptLinks, encryptMethod } from './node-mesh.ts'
@@ -56,6 +58,7 @@ interface PeerContext extends NodeContext {
 export class BrokerNode {
   readonly metrics: Metrics
   readonly #parts: NodeParts
+  readonly #kafkaDoor: KafkaDoor | undefined
   #door!: NatsDoor
   #mesh!: Mesh
   #context!: PeerContext
@@ -70,14 +73,20 @@ export class BrokerNode {
   private constructor(environment: NodeEnvironment, options: NodeOptions, opened: OpenedStorage) {
     this.#parts = new NodeParts(environment, options, opened, {
       door: () => this.#door,
+      kafkaDoor: () => this.#kafkaDoor,
+      kafkaAddress: () => this.kafkaAddress,
       mesh: () => this.#mesh,
       context: () => this.#context,
       metadataActor: () => this.#metadataActor,
       address: () => this.#address,
-      kafkaAddress: () => undefined,
       stopping: () => this.#stopping,
     })
     this.metrics = this.#parts.metrics
+    this.#kafkaDoor = createKafkaDoor(this.#parts, (call) => {
+      // Like standard NATS clients, Kafka clients are served until a stopping node disconnects them.
+      this.#admit({ verb: call.verb, hasShortTimeout: true })
+      this.#dispatch(call)
+    })
   }
 
   /** Opens the data directory and the door. On failure, it either throws a QuorateError or passes one to `done`. */
@@ -102,6 +111,11 @@ export class BrokerNode {
   /** The advertised `host:port`, which by default is the address that the door is bound to. */
   get address(): string {
     return this.#address
+  }
+
+  /** The `host:port` that is advertised to Kafka clients, or undefined if the node serves none. */
+  get kafkaAddress(): string | undefined {
+    return this.#kafkaDoor?.address
   }
 
   started(): readonly HealthCheck[] {
@@ -185,8 +199,9 @@ export class BrokerNode {
             this.#deserted = true
             dismissed()
           })
-        if (parts.fabric === undefined) dismiss()
-        else parts.fabric.drain(dismiss)
+        const drain = (): void => (parts.fabric ? parts.fabric.drain(dismiss) : dismiss())
+        if (this.#kafkaDoor === undefined) drain()
+        else this.#kafkaDoor.dismissClients(drain)
       },
       endReplicas: () => {
         parts.system.stop(this.#supervisor)
@@ -196,6 +211,7 @@ export class BrokerNode {
         if (error !== undefined) log.error('storage.close-failed', { error })
         parts.shared.groups.close()
         this.#door.close()
+        this.#kafkaDoor?.close()
         parts.fabric?.close()
         parts.guard.audit.flush()
         parts.system.stop()
@@ -238,15 +254,34 @@ export class BrokerNode {
 
   // ── start ──────────────────────────────────────────────────────────────────────────────────
 
+  /** Opens the Kafka door first, because the node registers its address as soon as the NATS door is open. */
   #open(done: (error: QuorateError | undefined, node: BrokerNode | undefined) => void): void {
+    const parts = this.#parts
+    const { nodeId, environment, options } = parts
+    const planned = planNode(parts.opened.identity.plan, nodeId)
+    if (planned === undefined)
+      throw new Error(`${nodeId} is not in the cluster plan of its data directory`)
+    const addresses = options.bind(planned.address)
+    const failed = (error: QuorateError): void => {
+      this.#kafkaDoor?.close()
+      parts.fabric?.close()
+      parts.storage.close(() => environment.host.nextTurn(() => parts.system.stop()))
+      done(error, undefined)
+    }
+    const openNats = (): void =>
+      this.#openNats(addresses, (error) => (error ? failed(error) : done(undefined, this)))
+    if (this.#kafkaDoor === undefined) openNats()
+    else this.#kafkaDoor.open(environment.network, (error) => (error ? failed(error) : openNats()))
+  }
+
+  #openNats(
+    { listen, advertise }: ReturnType<NodeOptions['bind']>,
+    done: (error: QuorateError | undefined) => void,
+  ): void {
     const parts = this.#parts
     const { nodeId, environment, options, network } = parts
     const { host, log, session: bootId } = environment
     const { plan } = parts.opened.identity
-    const planned = planNode(plan, nodeId)
-    if (planned === undefined)
-      throw new Error(`${nodeId} is not in the cluster plan of its data directory`)
-    const { listen, advertise } = options.bind(planned.address)
     let handler: WireHandler = () => {
       throw new QuorateError('QUORATE_SHUTTING_DOWN', 'the node is starting')
     }
@@ -271,9 +306,7 @@ export class BrokerNode {
       },
       (error, door) => {
         if (door === undefined) {
-          parts.fabric?.close()
-          parts.storage.close(() => host.nextTurn(() => parts.system.stop()))
-          done(error, undefined)
+          done(error)
           return
         }
         this.#door = door
@@ -281,7 +314,7 @@ export class BrokerNode {
         door.advertise(this.#address)
         handler = this.#join()
         parts.fabric?.serve(this.#address, door)
-        done(undefined, this)
+        done(undefined)
       },
     )
   }

@@ -55,6 +55,8 @@ const kib = 1024
 
 export interface TestClusterOptions {
   readonly autoCreateTopics?: boolean
+  /** Opens the Kafka door of each node at its `kafkaAddress`. */
+  readonly kafka?: boolean
   readonly cacheBytesMax?: number
   /** At which the cluster was formed. */
   readonly level?: number
@@ -193,6 +195,7 @@ export class TestCluster {
           // A full disk is one that has no byte left.
           diskReserveBytes: 0,
         },
+        ...(this.#options.kafka && { kafka: { listen: this.node(name).kafkaAddress } }),
         ...this.node(name).options,
       }),
       environment: (_name, environment) => {

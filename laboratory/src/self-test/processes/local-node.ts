@@ -11,6 +11,8 @@ export interface NodePlace {
   readonly address: string
   /** The `host:port` of the node's HTTP endpoint. */
   readonly http: string
+  /** The `host:port` at which Kafka clients reach the node, if it serves them. */
+  readonly kafka?: string | undefined
   readonly data: string
   /** The command that starts the node. It must not depend on `PATH` or the working directory. */
   readonly command: readonly string[]
@@ -26,6 +28,7 @@ export class LocalNode implements NodePlace {
   readonly id: string
   readonly address: string
   readonly http: string
+  readonly kafka: string | undefined
   readonly data: string
   readonly command: readonly string[]
   readonly environment: Readonly<Record<string, string>>
@@ -36,6 +39,7 @@ export class LocalNode implements NodePlace {
     this.id = place.id
     this.address = place.address
     this.http = place.http
+    this.kafka = place.kafka
     this.data = place.data
     this.command = place.command
     this.environment = place.environment ?? {}

@@ -21,6 +21,8 @@ export interface PlannedOptions {
   readonly nodes?: 1 | 3 | 5
   /** Whether to put proxies between the nodes, and between clients and nodes. Defaults to false. */
   readonly proxies?: boolean
+  /** Whether each node serves Kafka clients, on a free port that has no proxy. Defaults to false. */
+  readonly kafka?: boolean
   /** Node.js command-line options for the node processes, such as `--cpu-prof`. */
   readonly runtimeArguments?: readonly string[]
   /** Additional `server start` options for all nodes. */
@@ -92,11 +94,12 @@ export class PlannedCluster extends LocalCluster {
   /** Formats the data directories and starts the proxies, but does not start the nodes. */
   static async format(options: PlannedOptions = {}): Promise<PlannedCluster> {
     const { nodes: count = 3, folder = temporaryFolder('nodes') } = options
-    const ports = await freePorts(2 * count)
+    const ports = await freePorts((options.kafka ? 3 : 2) * count)
     const homes = Array.from({ length: count }, (_unused, index) => ({
       id: `n${index + 1}`,
       listen: `127.0.0.1:${ports[index]}`,
       http: `127.0.0.1:${ports[count + index]}`,
+      kafka: options.kafka ? `127.0.0.1:${ports[2 * count + index]}` : undefined,
       data: options.dataOf?.(`n${index + 1}`) ?? join(folder, `n${index + 1}`),
     }))
     mkdirSync(folder, { recursive: true })
@@ -117,12 +120,10 @@ export class PlannedCluster extends LocalCluster {
 
   /** Adds a node without proxies, and resolves when it is ready. It has no replicas yet. */
   async addNode(id: string): Promise<void> {
-    const [listen, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [
-      string,
-      string,
-    ]
+    const ports = await freePorts(this.#options.kafka ? 3 : 2)
+    const [listen = '', http = '', kafka] = ports.map((port) => `127.0.0.1:${port}`)
     await this.command('add-node', id, '--address', listen, '--plan', this.planFile)
-    await this.#join({ id, listen, http, data: this.#newFolder(id) })
+    await this.#join({ id, listen, http, kafka, data: this.#newFolder(id) })
   }
 
   /** Deletes the data directory of a stopped node, and lets the node rejoin with an empty one. */
@@ -131,8 +132,8 @@ export class PlannedCluster extends LocalCluster {
     rmSync(lost.data, { recursive: true })
     await this.command('replace-node', id, '--plan', this.planFile)
     this.exchange(lost, undefined)
-    const { address: listen, http } = lost
-    await this.#join({ id, listen, http, data: this.#newFolder(id) })
+    const { address: listen, http, kafka } = lost
+    await this.#join({ id, listen, http, kafka, data: this.#newFolder(id) })
   }
 
   /** Removes a node from the cluster, then stops its process and deletes its data directory. */
@@ -150,9 +151,12 @@ export class PlannedCluster extends LocalCluster {
     options: Pick<PlannedOptions, 'script' | 'arguments' | 'fabric'>,
   ): Promise<void> {
     const before = this.node(id)
-    const { address: listen, http, data, logFile } = before
+    const { address: listen, http, kafka, data, logFile } = before
     const none = { links: new Map(), doors: new Map() }
-    const place = placeOf({ id, listen, http, data }, [], none, { ...this.#options, ...options })
+    const place = placeOf({ id, listen, http, kafka, data }, [], none, {
+      ...this.#options,
+      ...options,
+    })
     this.exchange(before, new LocalNode({ ...place, logFile }))
     await this.restart(id)
   }
@@ -239,6 +243,7 @@ interface Home {
   readonly id: string
   readonly listen: string
   readonly http: string
+  readonly kafka: string | undefined
   readonly data: string
 }
 
@@ -292,7 +297,7 @@ async function startProxies(wanted: boolean, homes: readonly Home[]): Promise<Pr
 }
 
 function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: PlannedOptions) {
-  const { id, listen, data } = home
+  const { id, listen, kafka, data } = home
   const enter = options.fabric?.enter?.(id)
   const http = enter === undefined ? home.http : 'off'
   const address = proxies.doors.get(id)?.address ?? listen
@@ -311,10 +316,10 @@ function placeOf(home: Home, homes: readonly Home[], proxies: Proxies, options: 
     urls === undefined
       ? [...ports, ...advertise, ...peers]
       : ['--fabric', urls, '--insecure', '--http', http]
-  const server = [...start, ...way, ...own]
+  const server = [...start, ...way, ...(kafka ? ['--kafka-listen', kafka] : []), ...own]
   const command = [...(enter ?? []), process.execPath, ...runtimeArguments, script, ...server]
   const environment = options.environment?.(data) ?? {}
-  return { id, address, http, data, command, environment }
+  return { id, address, http, kafka, data, command, environment }
 }
 
 function fabricUrlsOf(id: string, { fabric }: PlannedOptions): readonly string[] | undefined {

@@ -124,6 +124,8 @@ export class SimulatedCluster implements Aim {
   readonly backups: BackupWitness = new BackupWitness(this)
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
+  /** Whether a node opens the Kafka door at its `kafkaAddress` when it starts. */
+  hasKafkaDoor = false
   /** How many node processes have exited on their own. */
   exits = 0
   /** How many times a replica was restored from its peers, by the name of the log event that reported it. */
@@ -359,6 +361,7 @@ export class SimulatedCluster implements Aim {
         ...nodeOptions(settings),
         ...this.combined.levelOptions,
         isStrict: this.isStrict,
+        ...(this.hasKafkaDoor && { kafka: { listen: this.nodes[number]!.kafkaAddress } }),
         ...(zones && { zone: `z${zoneOfNode(zones, number)}` }),
       }),
       opened: (disk) => {

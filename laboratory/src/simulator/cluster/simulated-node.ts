@@ -67,6 +67,11 @@ export class SimulatedNode {
     this.#random = { integer: (purpose, bound) => random.integer(`${name}/${purpose}`, bound) }
   }
 
+  /** The address of the node's Kafka door, if the cluster opens one. It is never on a fabric. */
+  get kafkaAddress(): string {
+    return this.address.replace(/\d+$/, '9092')
+  }
+
   /** Whether the node has a process, which may be paused. */
   get running(): boolean {
     return this.#host !== undefined

@@ -8,9 +8,9 @@ import type { Authentication, LoginResult } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import { type NetworkLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
+import { handshakeProblem, TlsUpgrade } from '../common/tls-upgrade.ts'
 import { authorizationViolation, credentialsOf } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
-import { handshakeProblem, TlsUpgrade } from './tls-upgrade.ts'
 
 /** The fields of a CONNECT, as they were sent. */
 export type ConnectFields = Readonly<Record<string, unknown>>

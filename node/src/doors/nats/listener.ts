@@ -24,11 +24,11 @@ import {
 import { required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { parseAddress } from '../../text/address.ts'
+import { rationedLog } from '../common/rationed-log.ts'
 import { NatsConnection } from './connection.ts'
 import { type DoorContext, type DoorCounts, zeroCounts } from './door-context.ts'
 import { defaultNatsDoorLimits, type NatsDoorLimits } from './limits.ts'
 import type { MonitoredDoor } from './monitoring.ts'
-import { rationedLog } from './rationed-log.ts'
 import type { WireHandler } from './wire.ts'
 
 export interface NatsDoorOptions {

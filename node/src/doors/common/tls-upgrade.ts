@@ -2,8 +2,8 @@
 // link's address, because the node limits the rate of handshakes.
 
 import { chunksOf, joinChunks } from '@quorate/protocol'
-import type { NetworkLink, TlsSession } from '../../mesh/network.ts'
-import type { DoorContext, EndReason } from './door-context.ts'
+import type { Logins } from '../../access/logins.ts'
+import type { Certificate, NetworkLink, TlsSession } from '../../mesh/network.ts'
 
 /** The size of the largest TLS record. A client sends only its hello before the node answers. */
 const helloBytesMax = 16_389
@@ -14,20 +14,25 @@ export function handshakeProblem(error: (Error & { readonly code?: string }) | u
   return 'the client closed the connection, and may not trust the certificate'
 }
 
+interface UpgradeContext {
+  readonly logins: Pick<Logins, 'handshakes'>
+  certificate(): Certificate | undefined
+}
+
 export interface UpgradeEvents {
   secured(session: TlsSession): void
-  failed(reason: EndReason): void
+  failed(reason: 'protocol-error' | 'login-crowded'): void
 }
 
 export class TlsUpgrade {
-  readonly #context: DoorContext
+  readonly #context: UpgradeContext
   readonly #link: NetworkLink
   readonly #events: UpgradeEvents
   #received: Uint8Array = new Uint8Array()
   #leaveWaiting: (() => void) | undefined
   #leaveUnfinished: (() => void) | undefined
 
-  constructor(context: DoorContext, link: NetworkLink, events: UpgradeEvents) {
+  constructor(context: UpgradeContext, link: NetworkLink, events: UpgradeEvents) {
     this.#context = context
     this.#link = link
     this.#events = events

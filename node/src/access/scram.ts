@@ -1,0 +1,71 @@
+// The server's side of SCRAM (RFC 5802), without channel binding. The client proves that it knows the password, and the
+// node proves that it knows the verifier. Neither step needs a slow hash on the node.
+
+import { createHash, createHmac } from 'node:crypto'
+import type { Credential } from './table.ts'
+import { equalSecrets, passwordIterations } from './verifiers.ts'
+
+export type ScramHash = 'sha256' | 'sha512'
+
+/** What the node remembers between the client's two messages. */
+export interface ScramChallenge {
+  readonly hash: ScramHash
+  /** The name that the client claims. It need not exist. */
+  readonly user: string
+  /** The salt in hexadecimal digits. */
+  readonly salt: string
+  /** The client's nonce, followed by that of the node. */
+  readonly nonce: string
+  /** The GS2 header of the client's first message, and the rest of that message. */
+  readonly header: string
+  readonly clientFirstBare: string
+  /** The message to send to the client. */
+  readonly serverFirst: string
+}
+
+/** Answers the client's first message. Returns undefined if it is malformed, or asks to act as another user. */
+export function scramChallenge(
+  hash: ScramHash,
+  clientFirst: string,
+  ownNonce: string,
+  saltOf: (user: string) => string,
+): ScramChallenge | undefined {
+  // No user name contains `,` or `=`, so names need no unescaping.
+  const match = /^([ny],(?:a=([^,]+))?,)n=([^,]+),r=([^,]+)/.exec(clientFirst)
+  const [, header = '', actingAs, user = '', clientNonce = ''] = match ?? []
+  if (match === null || (actingAs ?? user) !== user) return undefined
+  const salt = saltOf(user)
+  const nonce = clientNonce + ownNonce
+  const serverFirst = `r=${nonce},s=${Buffer.from(salt, 'hex').toString('base64')},i=${passwordIterations}`
+  const clientFirstBare = clientFirst.slice(header.length)
+  return { hash, user, salt, nonce, header, clientFirstBare, serverFirst }
+}
+
+/** Returns the credential that the client's final message proves, with the node's final message, if there is one. */
+export function verifyScramProof(
+  { hash, nonce, header, clientFirstBare, serverFirst }: ScramChallenge,
+  clientFinal: string,
+  credentials: readonly Credential[],
+): { readonly id: number; readonly generated: boolean; readonly serverFinal: string } | undefined {
+  const proofAt = clientFinal.lastIndexOf(',p=')
+  const [, binding, repeatedNonce = ''] = /^c=([^,]+),r=([^,]+),/.exec(clientFinal) ?? []
+  if (proofAt < 0 || binding !== Buffer.from(header).toString('base64')) return undefined
+  // librdkafka before 2.6.1 puts its own part of the nonce in front once more.
+  if (!repeatedNonce.endsWith(nonce)) return undefined
+  const proof = Buffer.from(clientFinal.slice(proofAt + ',p='.length), 'base64')
+  const signed = `${clientFirstBare},${serverFirst},${clientFinal.slice(0, proofAt)}`
+  const sign = (key: string) => createHmac(hash, Buffer.from(key, 'hex')).update(signed).digest()
+  const proves = (storedKey: string): boolean => {
+    const signature = sign(storedKey)
+    const clientKey = proof.map((byte, index) => byte ^ (signature[index] ?? 0))
+    return equalSecrets(createHash(hash).update(clientKey).digest('hex'), storedKey)
+  }
+  // A name without a password costs the time of a wrong password.
+  if (!credentials.some(({ verifier }) => verifier.kind === 'password')) proves('')
+  for (const { id, verifier } of credentials) {
+    if (verifier.kind !== 'password' || !proves(verifier[hash].storedKey)) continue
+    const serverFinal = `v=${sign(verifier[hash].serverKey).toString('base64')}`
+    return { id, generated: verifier.generated, serverFinal }
+  }
+  return undefined
+}

@@ -1,0 +1,43 @@
+// Connects the Kafka door to the parts of its node, and decides when the node can serve Kafka clients.
+
+import type { Dispatch } from '../api/request.ts'
+import { adapters } from '../doors/kafka/apis/table.ts'
+import { KafkaDoor } from '../doors/kafka/listener.ts'
+import { kafkaLevel } from '../limits/level.ts'
+import type { NodeParts } from './node-parts.ts'
+
+type DoorParts = Pick<
+  NodeParts,
+  'options' | 'environment' | 'open' | 'guard' | 'logins' | 'level' | 'health'
+>
+
+/** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
+export function createKafkaDoor(parts: DoorParts, dispatch: Dispatch): KafkaDoor | undefined {
+  const { options, environment, open, guard, logins } = parts
+  const { host, log } = environment
+  if (options.kafka === undefined) return undefined
+  return new KafkaDoor(
+    {
+      host,
+      taskHost: {
+        monotonicMs: () => host.monotonicMs(),
+        after: (delayMs, run) => open.context().host.after(delayMs, run),
+      },
+      adapters,
+      dispatch,
+      guard,
+      logins,
+      log,
+      certificate: () => environment.certificate?.(),
+      whyUnavailable: () => whyUnavailable(parts),
+    },
+    options.kafka,
+  )
+}
+
+function whyUnavailable({ open, level, health }: DoorParts): string | undefined {
+  if (open.address() === '') return 'the node is starting'
+  if (health.standing.isFenced) return 'the data directory of this node is out of date'
+  if (level.has(kafkaLevel)) return undefined
+  return `Kafka clients need feature level ${kafkaLevel}; quorate cluster status shows what holds it back`
+}

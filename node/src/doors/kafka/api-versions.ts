@@ -1,0 +1,65 @@
+// Says which APIs and versions the Kafka door serves, and names the APIs that it does not serve.
+
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { adapters } from './apis/table.ts'
+import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/messages.ts'
+
+/** The names of the other APIs that Kafka's clients and tools use, by their keys. */
+export const unservedApis: Readonly<Record<number, string>> = {
+  24: 'AddPartitionsToTxn',
+  25: 'AddOffsetsToTxn',
+  26: 'EndTxn',
+  27: 'WriteTxnMarkers',
+  28: 'TxnOffsetCommit',
+  29: 'DescribeAcls',
+  30: 'CreateAcls',
+  31: 'DeleteAcls',
+  34: 'AlterReplicaLogDirs',
+  35: 'DescribeLogDirs',
+  37: 'CreatePartitions',
+  43: 'ElectLeaders',
+  45: 'AlterPartitionReassignments',
+  46: 'ListPartitionReassignments',
+  48: 'DescribeClientQuotas',
+  49: 'AlterClientQuotas',
+  50: 'DescribeUserScramCredentials',
+  51: 'AlterUserScramCredentials',
+  55: 'DescribeQuorum',
+  60: 'DescribeCluster',
+  61: 'DescribeProducers',
+  65: 'DescribeTransactions',
+  66: 'ListTransactions',
+  68: 'ConsumerGroupHeartbeat',
+  69: 'ConsumerGroupDescribe',
+  71: 'GetTelemetrySubscriptions',
+  75: 'DescribeTopicPartitions',
+  76: 'ShareGroupHeartbeat',
+  78: 'ShareFetch',
+  88: 'StreamsGroupHeartbeat',
+}
+
+/** Returns true for the APIs that need no login, and that the door answers without an adapter. */
+export function precedesLogin(api: ApiName) {
+  return api === 'ApiVersions' || api === 'SaslHandshake' || api === 'SaslAuthenticate'
+}
+
+export function isServed(api: ApiName, table: typeof adapters): boolean {
+  return precedesLogin(api) || api in table
+}
+
+export function servedVersions(table: typeof adapters): KafkaResponse<'ApiVersions'> {
+  const apiKeys = apiNames.filter((api) => isServed(api, table)).map(rangeOf)
+  return { errorCode: kafkaErrors.NONE, apiKeys }
+}
+
+/** The response to an unknown version of ApiVersions. It tells the client with which version to ask again. */
+export const versionRefusal: KafkaResponse<'ApiVersions'> = {
+  errorCode: kafkaErrors.UNSUPPORTED_VERSION,
+  apiKeys: [rangeOf('ApiVersions')],
+}
+
+function rangeOf(api: ApiName): { apiKey: number; minVersion: number; maxVersion: number } {
+  const { key, versions } = messages[api]
+  // librdkafka before 2.12 compresses only if Produce is advertised from version 0, although it never uses that version.
+  return { apiKey: key, minVersion: api === 'Produce' ? 0 : versions.min, maxVersion: versions.max }
+}

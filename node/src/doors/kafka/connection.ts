@@ -1,0 +1,299 @@
+// Handles the link of one Kafka connection: TLS, backpressure, deadlines and closing. pipeline.ts orders its requests,
+// and requests.ts serves them. An exception closes only this connection.
+
+import type { Chunks } from '@quorate/protocol'
+import { sourceOf } from '../../access/fair-queue.ts'
+import { ConnectedCaller } from '../../api/caller.ts'
+import { runTask } from '../../api/task.ts'
+import { type LinkHandlers, type NetworkLink, tlsHandshakeByte } from '../../mesh/network.ts'
+import { handshakeProblem, TlsUpgrade } from '../common/tls-upgrade.ts'
+import type { CloseCause, KafkaDoorContext } from './door-context.ts'
+import { KafkaPipeline } from './pipeline.ts'
+import { type FrameReply, KafkaRequests } from './requests.ts'
+
+/**
+ * - `silent`: nothing has arrived yet.
+ * - `upgrading`: the TLS handshake is awaited or running.
+ * - `open`: requests are served.
+ * - `hung-up`: the link has closed. Produce requests that have arrived still run, because a producer with `acks=0`
+ *   closes without waiting for them.
+ * - `closing`: no request is started, and those in progress are answered.
+ * - `flushing`: the last bytes are being sent.
+ */
+type State = 'silent' | 'upgrading' | 'open' | 'hung-up' | 'closing' | 'flushing' | 'closed'
+
+/** A connection that closes this soon without sending anything is taken for a health check, and is not logged. */
+const healthCheckMs = 1000
+const silentText = 'the client sent nothing; a NATS client should connect to the port of --listen'
+
+export class KafkaConnection implements LinkHandlers {
+  readonly #context: KafkaDoorContext
+  readonly #link: NetworkLink
+  readonly #caller: ConnectedCaller
+  readonly #requests: KafkaRequests
+  readonly #pipeline: KafkaPipeline
+  readonly #gone: () => void
+  /** True if the node was locked when it accepted the connection. */
+  readonly #mustLogIn: boolean
+  readonly #acceptedMs: number
+  readonly #displace = (): void => this.drop({ reason: 'login-crowded' })
+  #state: State = 'silent'
+  #upgrade: TlsUpgrade | undefined
+  /** The time at which the latest request ended, or else the time of acceptance. */
+  #activeMs: number
+  #closeByMs = Infinity
+  /** This connection's part of the context's `unsentBytes`. */
+  #unsentBytes = 0
+  /** True while `#startRequests` runs or is scheduled. */
+  #isStarting = false
+  #isPaused = false
+
+  constructor(context: KafkaDoorContext, link: NetworkLink, id: number, gone: () => void) {
+    this.#context = context
+    this.#link = link
+    this.#gone = gone
+    this.#mustLogIn = context.guard.isLocked
+    this.#acceptedMs = context.host.monotonicMs()
+    this.#activeMs = this.#acceptedMs
+    this.#caller = new ConnectedCaller('kafka', id, link.peer)
+    this.#requests = new KafkaRequests(context, this.#caller)
+    this.#pipeline = new KafkaPipeline(context, {
+      isBacklogged: () => this.#unsentBytes > context.limits.backlogBytesMax,
+      isLoggingIn: () => this.#lacksLogin || this.#requests.login.isNegotiating,
+      isProduce: (frame) => this.#requests.isProduce(frame),
+      serve: (frame, done) => this.#serve(frame, done),
+      send: (frame) => this.#send(frame),
+      close: (cause) => this.close(cause),
+      changed: () => this.#proceed(),
+    })
+    if (this.#mustLogIn) context.strangers.add(sourceOf(link.peer), this.#displace)?.()
+  }
+
+  /** True if the client is served without a login. */
+  get isAnonymous(): boolean {
+    const { isAdmitted, authentication } = this.#requests.login
+    return this.#state === 'open' && isAdmitted && authentication === undefined
+  }
+
+  get isAnswering(): boolean {
+    return !this.#pipeline.isIdle || this.#unsentBytes > 0
+  }
+
+  get #lacksLogin(): boolean {
+    return this.#mustLogIn && !this.#requests.login.isAdmitted
+  }
+
+  data(chunk: Uint8Array): void {
+    this.#attempt(() => {
+      if (this.#state === 'silent' && chunk.byteLength > 0) this.#chooseTransport(chunk[0])
+      if (this.#state === 'upgrading') this.#upgrade?.push(chunk)
+      else if (this.#state === 'open') {
+        this.#pipeline.input.push(chunk)
+        if (!this.#isStarting) this.#takeTurn()
+        this.#adjustFlow()
+      }
+    })
+  }
+
+  drained(): void {
+    this.#countUnsent()
+    this.#proceed()
+  }
+
+  closed(error?: Error): void {
+    this.#attempt(() => {
+      const nowMs = this.#context.host.monotonicMs()
+      if (this.#state === 'upgrading')
+        this.drop({ reason: 'protocol-error', text: `TLS: ${handshakeProblem(error)}` })
+      else if (this.#state === 'silent' && nowMs - this.#acceptedMs >= healthCheckMs)
+        this.drop({ reason: 'idle', text: silentText })
+      else if (this.#state !== 'open' || this.#lacksLogin) this.#destroy()
+      else {
+        this.#state = 'hung-up'
+        this.#closeByMs = nowMs + this.#context.limits.frameDeadlineMs
+        this.#caller.close()
+        this.drained()
+      }
+    })
+  }
+
+  /** Closes the connection at once if the node no longer admits it. A waiting Fetch then delivers nothing more. */
+  review(): void {
+    const { guard, logins, whyUnavailable } = this.#context
+    const { authentication } = this.#requests.login
+    const isAllowed = authentication
+      ? logins.isStillValid(authentication)
+      : !guard.isLocked || this.#lacksLogin
+    const text = whyUnavailable()
+    if (text !== undefined) this.drop({ reason: 'unavailable', text })
+    else if (!isAllowed) this.drop({ reason: 'access-changed' })
+  }
+
+  /** Enforces the connection's deadlines. Called about once a second. */
+  sweep(nowMs: number): void {
+    this.#attempt(() => {
+      this.review()
+      this.drained()
+      const reason = this.#missedDeadline(nowMs)
+      if (nowMs >= this.#closeByMs) this.#destroy()
+      else if (reason)
+        this.drop({ reason, text: this.#state === 'silent' ? silentText : undefined })
+    })
+  }
+
+  /** Stops reading, answers the requests in progress, and then closes the link. */
+  close(cause: CloseCause): void {
+    if (this.#isEnding) return
+    if (this.#state !== 'open') {
+      this.drop(cause)
+      return
+    }
+    this.#log(cause)
+    this.#state = 'closing'
+    this.#closeByMs = this.#context.host.monotonicMs() + this.#context.limits.closeDeadlineMs
+    this.#pipeline.stopReading()
+    this.#adjustFlow()
+    this.#proceed()
+  }
+
+  /** Closes the link at once, and discards the unsent responses. */
+  drop(cause: CloseCause): void {
+    if (!this.#isEnding) this.#log(cause)
+    this.#destroy()
+  }
+
+  get #isEnding(): boolean {
+    return this.#state === 'closing' || this.#state === 'flushing' || this.#state === 'closed'
+  }
+
+  #missedDeadline(nowMs: number): CloseCause['reason'] | undefined {
+    const { limits, unsentBytes } = this.#context
+    const isEntering = this.#lacksLogin || this.#state === 'upgrading'
+    if (isEntering && nowMs - this.#acceptedMs >= limits.connectDeadlineMs) return 'connect-timeout'
+    if (this.#pipeline.isFrameLate(nowMs)) return 'frame-timeout'
+    const quietMs = nowMs - this.#activeMs
+    // Some consumers do not read while they process records, so that is tolerated until the memory is needed.
+    const isInTheWay = this.#unsentBytes > 0 && unsentBytes >= limits.responseBytesMax
+    if (isInTheWay && quietMs >= limits.writeDeadlineMs) return 'slow-consumer'
+    return this.#pipeline.isIdle && quietMs >= limits.idleMs ? 'idle' : undefined
+  }
+
+  /** Starts TLS if the first byte asks for it. No frame of an allowed length begins with that byte. */
+  #chooseTransport(firstByte: number | undefined): void {
+    const { certificate, guard } = this.#context
+    if (firstByte === tlsHandshakeByte && this.#link.startTls && certificate() !== undefined) {
+      this.#state = 'upgrading'
+      this.#upgrade = new TlsUpgrade(this.#context, this.#link, {
+        secured: () => {
+          this.#upgrade?.cancel()
+          if (this.#state === 'upgrading') this.#state = 'open'
+        },
+        failed: (reason) => this.drop({ reason, text: 'the TLS handshake was not served' }),
+      })
+    } else if (guard.current.isStrict)
+      this.drop({ reason: 'tls-required', text: "set the client's security.protocol to SASL_SSL" })
+    else this.#state = 'open'
+  }
+
+  /** Takes the next step after a change. A reply arrives inside other work, so requests start in a later turn. */
+  #proceed(): void {
+    if (this.#pipeline.hasInput) {
+      if (!this.#isStarting) this.#context.host.nextTurn(() => this.#takeTurn())
+      this.#isStarting = true
+    } else if (this.#state === 'hung-up') this.#destroy()
+    else if (this.#state === 'closing' && this.#pipeline.isIdle) {
+      this.#state = 'flushing'
+      this.#link.end()
+    }
+  }
+
+  #takeTurn(): void {
+    this.#isStarting = true
+    this.#context.logins.shares.run(this.#caller, () => this.#attempt(() => this.#startRequests()))
+  }
+
+  #startRequests(): void {
+    while (this.#pipeline.startNext()) {
+      if (!this.#context.logins.shares.isSpent) continue
+      this.#takeTurn()
+      return
+    }
+    this.#isStarting = false
+    this.#adjustFlow()
+    if (!this.#pipeline.hasInput) this.#proceed()
+  }
+
+  #adjustFlow(): void {
+    if (this.#isPaused === this.#pipeline.input.isFull) return
+    this.#isPaused = !this.#isPaused
+    if (this.#isPaused) this.#link.pause()
+    else this.#link.resume()
+  }
+
+  #serve(frame: Chunks, done: (reply: FrameReply) => void): void {
+    const { host, taskHost, strangers, isOverfull } = this.#context
+    if (this.#state === 'hung-up' && !this.#requests.isProduce(frame)) {
+      done({})
+      return
+    }
+    const failed = (error: unknown): void => {
+      this.#fail(error)
+      done({})
+    }
+    runTask({ host: taskHost, failed }, this.#requests.serve(frame), (reply) => {
+      this.#activeMs = host.monotonicMs()
+      if (!this.#lacksLogin && strangers.has(this.#displace)) {
+        strangers.delete(this.#displace)
+        if (isOverfull()) this.drop({ reason: 'connections-full' })
+      }
+      done(reply)
+    })
+  }
+
+  #send(frame: Chunks): void {
+    const { limits, unsentBytes } = this.#context
+    if (this.#caller.closed) return
+    if (unsentBytes >= limits.responseBytesMax && frame.byteLength > limits.backlogBytesMax)
+      this.drop({ reason: 'responses-full' })
+    else this.#link.write(frame)
+    this.#countUnsent()
+  }
+
+  #countUnsent(): void {
+    const isLinked = this.#state !== 'hung-up' && this.#state !== 'closed'
+    const bytes = isLinked ? this.#link.backlogBytes : 0
+    this.#context.unsentBytes += bytes - this.#unsentBytes
+    this.#unsentBytes = bytes
+  }
+
+  #destroy(): void {
+    if (this.#state === 'closed') return
+    this.#state = 'closed'
+    this.#link.destroy()
+    this.#upgrade?.cancel()
+    this.#context.strangers.delete(this.#displace)
+    this.#pipeline.abandon()
+    this.#countUnsent()
+    this.#gone()
+    // The listeners of a caller must run outside any actor, and this may be running inside one.
+    this.#context.host.nextTurn(() => this.#caller.close())
+  }
+
+  #log(cause: CloseCause): void {
+    this.#context.logClosed(cause, { from: this.#link.peer, clientId: this.#requests.clientId })
+  }
+
+  #attempt(run: () => void): void {
+    try {
+      run()
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  /** An exception is a bug, after which the connection's state is unreliable. */
+  #fail(error: unknown): void {
+    this.#destroy()
+    this.#context.log.error('door.connection-failed', { from: this.#link.peer, error })
+  }
+}

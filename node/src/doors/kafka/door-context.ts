@@ -1,0 +1,67 @@
+// Defines what all connections of the Kafka door share, and the reasons for which the door closes one.
+
+import type { Host } from '@quorate/actors'
+import type { FairQueue } from '../../access/fair-queue.ts'
+import type { Guard } from '../../access/guard.ts'
+import type { Logins } from '../../access/logins.ts'
+import type { Dispatch } from '../../api/request.ts'
+import type { TaskHost } from '../../api/task.ts'
+import type { Certificate } from '../../mesh/network.ts'
+import type { EventLog } from '../../observe/log.ts'
+import type { adapters } from './apis/table.ts'
+import type { FrameBudget } from './budget.ts'
+import type { KafkaRequestCounts } from './door-metrics.ts'
+import type { KafkaDoorLimits } from './limits.ts'
+
+/** What the Kafka door needs from its node. */
+export interface KafkaDoorServices {
+  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
+  /** The clock and timers of the adapters. */
+  readonly taskHost: TaskHost
+  readonly adapters: typeof adapters
+  readonly dispatch: Dispatch
+  readonly guard: Guard
+  readonly logins: Logins
+  readonly log: EventLog
+  /** Returns the certificate for new TLS connections, or undefined if the node has none. */
+  certificate(): Certificate | undefined
+  /** Returns why the node cannot serve Kafka clients now, or undefined if it can. */
+  whyUnavailable(): string | undefined
+}
+
+export interface KafkaDoorContext extends KafkaDoorServices {
+  readonly limits: KafkaDoorLimits
+  readonly budget: FrameBudget
+  readonly requestCounts: KafkaRequestCounts
+  /** The connections that are limited because they have not logged in. Each is represented by a way to close it. */
+  readonly strangers: FairQueue<() => void>
+  /** The size of all connections' responses that the operating system has not accepted yet. */
+  unsentBytes: number
+  /** Returns true if there are more connections than the limit allows, apart from the strangers. */
+  isOverfull(): boolean
+  logClosed(cause: CloseCause, client: { readonly from: string; readonly clientId: string }): void
+}
+
+/** Why a connection is closed. The Kafka protocol cannot tell that to the client, so the node logs it. */
+export interface CloseCause {
+  readonly reason:
+    | 'access-changed'
+    | 'connect-timeout'
+    | 'connections-full'
+    | 'frame-timeout'
+    | 'frame-too-large'
+    | 'idle'
+    | 'login-crowded'
+    | 'login-refused'
+    | 'login-unjudged'
+    | 'produce-failed'
+    | 'protocol-error'
+    | 'responses-full'
+    | 'shutdown'
+    | 'slow-consumer'
+    | 'tls-required'
+    | 'unavailable'
+    | 'unsupported'
+  /** The details, where the reason alone does not tell an operator what to do. */
+  readonly text?: string | undefined
+}

@@ -1,0 +1,152 @@
+// Decides when the frames of one Kafka connection are read and started, and sends their replies in the order of the
+// requests. Produce requests run together, so that they share fsyncs. Every other request runs alone, so it sees the
+// effects of all earlier ones.
+
+import type { Chunks } from '@quorate/protocol'
+import type { ByteReservation } from './budget.ts'
+import type { CloseCause, KafkaDoorContext } from './door-context.ts'
+import { KafkaInput, otherProtocol } from './framing.ts'
+import type { FrameReply } from './requests.ts'
+
+/** What a pipeline needs from its connection. */
+export interface PipelineOwner {
+  /** True while the client has too many responses to read. */
+  isBacklogged(): boolean
+  /** True while the client may send only small frames, because it is logging in. */
+  isLoggingIn(): boolean
+  isProduce(frame: Chunks): boolean
+  /** Calls `done` at most once, possibly before it returns. For a Produce request it always does. */
+  serve(frame: Chunks, done: (reply: FrameReply) => void): void
+  send(frame: Chunks): void
+  /** Closes the connection after the replies that are still due. It must call `stopReading`. */
+  close(cause: CloseCause): void
+  /** Reports that `startNext` may succeed now, or that the pipeline has become idle. */
+  changed(): void
+}
+
+/** A frame whose length is known, and which has not been started. */
+interface Incoming {
+  readonly length: number
+  /** A small frame has no reservation until it starts. */
+  readonly reservation: ByteReservation | undefined
+  /** The time at which the reading of a large frame began. */
+  sinceMs?: number
+  frame?: Chunks | undefined
+}
+
+interface Running {
+  readonly isProduce: boolean
+  readonly reservation: ByteReservation
+  reply?: FrameReply
+}
+
+export class KafkaPipeline {
+  readonly input = new KafkaInput()
+  readonly #context: KafkaDoorContext
+  readonly #owner: PipelineOwner
+  #incoming: Incoming | undefined
+  /** The unanswered requests, oldest first. Invariant: there is only one, or all are Produce requests. */
+  #running: Running[] = []
+
+  constructor(context: KafkaDoorContext, owner: PipelineOwner) {
+    this.#context = context
+    this.#owner = owner
+  }
+
+  get isIdle(): boolean {
+    return this.#running.length === 0
+  }
+
+  /** True if `startNext` has something to do once the limits allow it, even if no more bytes arrive. */
+  get hasInput(): boolean {
+    return !this.input.isEmpty || this.#incoming?.frame !== undefined
+  }
+
+  /** True if a large frame has held its reservation for too long without arriving. */
+  isFrameLate(nowMs: number): boolean {
+    const { sinceMs = nowMs, frame } = this.#incoming ?? {}
+    return frame === undefined && nowMs - sinceMs >= this.#context.limits.frameDeadlineMs
+  }
+
+  /** Starts the next request. Returns false if it has not arrived completely, or has to wait. */
+  startNext(): boolean {
+    this.#incoming ??= this.#mayRead() ? this.#readLength() : undefined
+    const incoming = this.#incoming
+    if (incoming === undefined || incoming.reservation?.state === 'waiting') return false
+    incoming.frame ??= this.input.take(incoming.length)
+    if (incoming.frame === undefined) return false
+    const isProduce = this.#owner.isProduce(incoming.frame)
+    if (!isProduce && !this.isIdle) return false
+    this.#incoming = undefined
+    const reservation = incoming.reservation ?? this.#context.budget.charge(incoming.length)
+    const request = { isProduce, reservation }
+    this.#running.push(request)
+    this.#owner.serve(incoming.frame, (reply) => this.#finish(request, reply))
+    return true
+  }
+
+  /** Discards the input that has not been started. */
+  stopReading(): void {
+    if (this.#incoming?.reservation) this.#context.budget.release(this.#incoming.reservation)
+    this.#incoming = undefined
+    this.input.clear()
+  }
+
+  /** Gives up the replies too. A Produce request keeps its reservation until it ends, because its batches live on. */
+  abandon(): void {
+    this.stopReading()
+    for (const { isProduce, reservation } of this.#running.splice(0))
+      if (!isProduce) this.#context.budget.release(reservation)
+  }
+
+  /** No frame is read behind a request such as JoinGroup, because it would hold its reservation for the whole wait. */
+  #mayRead(): boolean {
+    const { limits, budget } = this.#context
+    const [oldest] = this.#running
+    if (this.#owner.isBacklogged()) return false
+    if (oldest === undefined) return true
+    return oldest.isProduce && this.#running.length < limits.producesMax && !budget.isFull
+  }
+
+  #readLength(): Incoming | undefined {
+    const { limits, budget, host } = this.#context
+    const length = this.input.takeLength()
+    if (length === undefined) return undefined
+    if (length <= limits.smallFrameBytes) return { length, reservation: undefined }
+    if (this.#owner.isLoggingIn() || length > limits.frameBytesMax) {
+      this.#owner.close(this.#lengthRefusal(length))
+      return undefined
+    }
+    const reservation = budget.reserve(length, () => {
+      incoming.sinceMs = host.monotonicMs()
+      this.#owner.changed()
+    })
+    const incoming: Incoming = { length, reservation }
+    if (reservation.state === 'granted') incoming.sinceMs = host.monotonicMs()
+    return incoming
+  }
+
+  #lengthRefusal(length: number): CloseCause {
+    const { smallFrameBytes, frameBytesMax } = this.#context.limits
+    const text = otherProtocol(length)
+    if (text !== undefined) return { reason: 'protocol-error', text }
+    const limit = this.#owner.isLoggingIn() ? `${smallFrameBytes} before the login` : frameBytesMax
+    return {
+      reason: 'frame-too-large',
+      text: `the request has ${length} bytes, but the limit is ${limit}`,
+    }
+  }
+
+  #finish(request: Running, reply: FrameReply): void {
+    this.#context.budget.release(request.reservation)
+    if (reply.close !== undefined) this.#owner.close(reply.close)
+    request.reply = reply
+    for (let due = this.#running[0]?.reply; due !== undefined; due = this.#running[0]?.reply) {
+      this.#running.shift()
+      if (due.frame !== undefined) this.#owner.send(due.frame)
+      // The client would take a later response for that of the failed request.
+      if (due.close !== undefined) this.abandon()
+    }
+    this.#owner.changed()
+  }
+}

@@ -1,0 +1,193 @@
+// Turns each frame of one Kafka connection into its reply: it checks the API, the version and the login, decodes the
+// request, runs its adapter and encodes the response. connection.ts decides when a frame is served.
+
+import { type Chunks, chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
+import type { ConnectedCaller } from '../../api/caller.ts'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { Task } from '../../api/task.ts'
+import { required } from '../../observe/invariants.ts'
+import {
+  isServed,
+  precedesLogin,
+  servedVersions,
+  unservedApis,
+  versionRefusal,
+} from './api-versions.ts'
+import type { KafkaAdapter } from './apis/context.ts'
+import type { AdaptedApi } from './apis/table.ts'
+import type { CloseCause, KafkaDoorContext } from './door-context.ts'
+import { kafkaErrorName } from './door-metrics.ts'
+import { SaslLogin } from './sasl.ts'
+import {
+  type ApiName,
+  apiByKey,
+  type KafkaRequest,
+  type KafkaResponse,
+  messages,
+} from './wire/messages.ts'
+import { type RequestStart, readRequest, readRequestStart } from './wire/reader.ts'
+import { writeResponse } from './wire/writer.ts'
+
+/** What a connection does for a request: it sends `frame` if there is one, and then closes if there is a cause. */
+export interface FrameReply {
+  readonly frame?: Chunks
+  readonly close?: CloseCause
+}
+
+const requestStartBytes = 8
+
+export class KafkaRequests {
+  readonly login: SaslLogin
+  /** The client id of the latest request, for the log. */
+  clientId = ''
+  readonly #context: KafkaDoorContext
+  readonly #caller: ConnectedCaller
+
+  constructor(context: KafkaDoorContext, caller: ConnectedCaller) {
+    this.#context = context
+    this.#caller = caller
+    this.login = new SaslLogin(context.logins, caller)
+  }
+
+  isProduce(frame: Chunks): boolean {
+    if (this.login.expectsBareToken || frame.byteLength < requestStartBytes) return false
+    return readRequestStart(frame).apiKey === messages.Produce.key
+  }
+
+  /** The adapter starts before this task first waits, so pipelined Produce requests start in order. */
+  *serve(frame: Chunks): Task<FrameReply> {
+    if (this.login.expectsBareToken) return yield* this.#bareToken(frame)
+    if (frame.byteLength < requestStartBytes)
+      return { close: { reason: 'protocol-error', text: 'the frame ends inside its header' } }
+    const start = readRequestStart(frame)
+    const api = apiByKey.get(start.apiKey)
+    if (api === undefined || !isServed(api, this.#context.adapters)) {
+      const name = api ?? unservedApis[start.apiKey]
+      const text = `${name ?? `the API with the key ${start.apiKey}`} is not supported`
+      return this.#unsupported(name ?? 'unknown', text)
+    }
+    const { min, max } = messages[api].versions
+    if (start.version < min || start.version > max) {
+      if (api === 'ApiVersions') return this.#reply(api, { ...start, version: 0 }, versionRefusal)
+      const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
+      return this.#unsupported(api, text)
+    }
+    if (!this.login.isAdmitted && !precedesLogin(api)) {
+      const close = yield* this.login.skip(api)
+      if (close !== undefined) return { close }
+    }
+    try {
+      return yield* this.#answer(api, start, frame)
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+      const isInvalid = error.code === 'QUORATE_INVALID_REQUEST'
+      const counted = isInvalid ? kafkaErrors.INVALID_REQUEST : kafkaErrors.UNKNOWN_SERVER_ERROR
+      this.#context.requestCounts.add(api, counted)
+      const text = `${api} version ${start.version}: ${error.message}`
+      return { close: { reason: isInvalid ? 'protocol-error' : 'unavailable', text } }
+    }
+  }
+
+  *#answer(api: ApiName, start: RequestStart, frame: Chunks): Task<FrameReply> {
+    switch (api) {
+      case 'ApiVersions':
+        this.#read(api, start, frame)
+        return this.#reply(api, start, servedVersions(this.#context.adapters))
+      case 'SaslHandshake': {
+        const { mechanism } = this.#read(api, start, frame)
+        return this.#reply(api, start, this.login.handshake(mechanism, start.version))
+      }
+      case 'SaslAuthenticate':
+        return yield* this.#authenticate(start, this.#read(api, start, frame).authBytes)
+      case 'Produce':
+        return yield* this.#produce(start, this.#read(api, start, frame))
+      default:
+        return this.#reply(
+          api,
+          start,
+          yield* this.#adapt(api, start, this.#read(api, start, frame)),
+        )
+    }
+  }
+
+  *#produce(start: RequestStart, request: KafkaRequest<'Produce'>): Task<FrameReply> {
+    const response = yield* this.#adapt('Produce', start, request)
+    if (request.acks !== 0) return this.#reply('Produce', start, response)
+    const errorCode = firstError(response)
+    this.#context.requestCounts.add('Produce', errorCode)
+    if (errorCode === kafkaErrors.NONE) return {}
+    // The client reads no response, so only a closed connection makes it refresh its metadata.
+    const text = `a Produce request with acks=0 failed with ${kafkaErrorName(errorCode)}`
+    return { close: { reason: 'produce-failed', text } }
+  }
+
+  *#authenticate(start: RequestStart, token: Uint8Array): Task<FrameReply> {
+    const outcome = yield* this.login.receive(token)
+    if (!('reason' in outcome))
+      return this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
+    // Clients take an error as final, so a login that was not checked gets no response.
+    if (outcome.reason === 'login-unjudged') return { close: outcome }
+    const isWrong = outcome.reason === 'login-refused'
+    const refusal = {
+      errorCode: isWrong ? kafkaErrors.SASL_AUTHENTICATION_FAILED : kafkaErrors.ILLEGAL_SASL_STATE,
+      errorMessage: `Authentication failed: ${outcome.text}`,
+      authBytes: new Uint8Array(),
+    }
+    return { ...this.#reply('SaslAuthenticate', start, refusal), close: outcome }
+  }
+
+  *#bareToken(frame: Chunks): Task<FrameReply> {
+    const outcome = yield* this.login.receive(joinChunks(frame))
+    if ('reason' in outcome) return { close: outcome }
+    const length = Buffer.alloc(4)
+    length.writeUInt32BE(outcome.byteLength)
+    return { frame: chunksOf(length, outcome) }
+  }
+
+  #read<Api extends ApiName>(
+    api: Api,
+    { version }: RequestStart,
+    frame: Chunks,
+  ): KafkaRequest<Api> {
+    const { clientId, body } = readRequest({ api, version }, frame)
+    this.clientId = clientId
+    return body
+  }
+
+  #adapt<Api extends AdaptedApi>(
+    api: Api,
+    { version }: RequestStart,
+    request: KafkaRequest<Api>,
+  ): Task<KafkaResponse<Api>> {
+    const { adapters, dispatch } = this.#context
+    const adapter = required<KafkaAdapter<Api>>(adapters[api], 'a served API has an adapter')
+    return adapter({ caller: this.#caller, dispatch, version, clientId: this.clientId }, request)
+  }
+
+  #reply<Api extends ApiName>(
+    api: Api,
+    { version, correlationId }: RequestStart,
+    response: KafkaResponse<Api>,
+  ): FrameReply {
+    this.#context.requestCounts.add(api, firstError(response))
+    return { frame: writeResponse({ api, version }, correlationId, response) }
+  }
+
+  #unsupported(api: string, text: string): FrameReply {
+    this.#context.requestCounts.add(api, kafkaErrors.UNSUPPORTED_VERSION)
+    return { close: { reason: 'unsupported', text } }
+  }
+}
+
+/** Returns the first error code in a response or in its lists, or 0 if there is none. */
+function firstError(struct: object): number {
+  if ('errorCode' in struct && struct.errorCode) return Number(struct.errorCode)
+  for (const field of Object.values(struct)) {
+    if (!Array.isArray(field)) continue
+    for (const item of field) {
+      const errorCode = typeof item === 'object' ? firstError(item) : 0
+      if (errorCode !== 0) return errorCode
+    }
+  }
+  return 0
+}
