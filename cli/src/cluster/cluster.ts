@@ -11,6 +11,7 @@ import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, type ClientOptions, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
+import { kafkaWarnings } from '../common/kafka-warnings.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { type OutputRow, printResult, printRows } from '../common/output.ts'
 import { missingQuorum } from '../common/quorum.ts'
@@ -111,11 +112,12 @@ export function needsAttention(status: ClusterStatus): boolean {
 }
 
 /**
- * Returns the rows of the table. The columns about zones and TLS appear only if some node uses them. Without a metadata
- * leader, a node that has just started has not opened its replicas, and their number would make it look empty.
+ * Returns the rows of the table. The columns about zones, TLS and Kafka appear only if some node uses them. Without a
+ * metadata leader, a node that has just started has not opened its replicas, and their number would make it look empty.
  */
 export function nodeRows(nodes: readonly NodeStatus[], hasLeader = true): OutputRow[] {
   const hasTls = nodes.some((node) => node.up && node.tls !== undefined)
+  const hasKafka = nodes.some((node) => node.up && node.kafka !== undefined)
   const hasZones = nodes.some(({ zone }) => zone !== undefined)
   return nodes.map((node) => ({
     node: node.node,
@@ -123,6 +125,7 @@ export function nodeRows(nodes: readonly NodeStatus[], hasLeader = true): Output
     ...nodeRow(node),
     ...(node.up && !hasLeader && { replicas: 'unknown' }),
     ...(hasTls && tlsColumns(node)),
+    ...(hasKafka && { kafka: node.up ? (node.kafka ?? 'off') : undefined }),
   }))
 }
 
@@ -180,6 +183,7 @@ export function statusLines(status: ClusterStatus, addresses?: Addresses): strin
     ...tlsWarnings(status),
     ...mixedIssuers(nodes),
     ...oldNodeWarnings(status),
+    ...kafkaWarnings(status),
     ...movement(status),
     ...underReplicated(status),
     ...reducedLines(status),

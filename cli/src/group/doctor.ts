@@ -6,6 +6,7 @@ import { counted } from '@quorate/node/text/units'
 import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, searchSettings, targetFlags, withClient } from '../common/connection.ts'
+import { kafkaWarnings } from '../common/kafka-warnings.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { printRows, table } from '../common/output.ts'
 import { statusSource } from '../common/quorum.ts'
@@ -45,6 +46,7 @@ async function runDoctor(name: string | undefined, options: CheckOptions): Promi
                 ...reducedLines(status),
                 ...zoneLines(status),
                 ...oldNodeWarnings(status),
+                ...kafkaWarnings(status),
                 ...refusalWarnings(status.nodes),
               ]
             : [],
