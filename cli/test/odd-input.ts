@@ -217,6 +217,18 @@ const intake: Readonly<Record<string, readonly Row[]>> = {
   '--importance': [['HIGH', 'low, normal or high, not HIGH']],
   '--max-backlog': [...count, ['unlimited', accepted]],
   '--when-full': [['wait', 'refuse or slow, not wait']],
+  '--cleanup-policy': [
+    ['keep', 'not keep'],
+    ['compact,delete', accepted],
+  ],
+  '--delete-retention': [
+    ['soon', 'a duration'],
+    ['0ms', accepted],
+  ],
+  '--min-compaction-lag': [
+    ['soon', 'a duration'],
+    ['1h', accepted],
+  ],
 }
 
 const userName: readonly Row[] = [

@@ -53,6 +53,9 @@ const alterable = {
   importance: 'null',
   maxBacklog: `${wholes} negative`,
   whenFull: 'null',
+  cleanupPolicy: 'null',
+  deleteRetention: durations,
+  minCompactionLag: durations,
   replicas: wholes,
   // All numbers of the table are below the ranges of these options.
   retention: 'null',

@@ -1,7 +1,7 @@
 // The table of topic options. The client, the command line, the request handlers, the metadata and the
 // reference docs are all driven by it. `partitions` and `replicas` are not options in this sense: they
 // describe where a topic is placed, and each has rules of its own.
-import { backlogLevel, firstLevel, groupsLevel, heldLevel } from './feature-levels.ts'
+import { backlogLevel, firstLevel, groupsLevel, heldLevel, kafkaLevel } from './feature-levels.ts'
 import { type Intake, importances } from './intake.ts'
 import { anyOf, count, type Fields, integer, type JsonSchema, oneOf } from './schema.ts'
 import { durationText, sizeText } from './units.ts'
@@ -20,6 +20,15 @@ export interface TopicOptionValues extends Intake {
   readonly unsettled?: 'keep' | 'expire'
   /** How long a partition remembers an idempotency key, and so recognises a repeated send. */
   readonly idempotencyWindowMs?: number
+  /**
+   * Says how old records are removed. quorate does not compact yet, so `compact` keeps every record, and
+   * `compact,delete` works like `delete`.
+   */
+  readonly cleanupPolicy?: 'delete' | 'compact' | 'compact,delete'
+  /** How long compaction keeps a tombstone, which is a record without a value. It has no effect yet. */
+  readonly deleteRetentionMs?: number
+  /** How old a record must be before compaction may remove it. It has no effect yet. */
+  readonly minCompactionLagMs?: number
 }
 
 /** The options in a topic's summary. The options of feature level 1 are always present. */
@@ -60,8 +69,8 @@ interface NumberOption extends OptionRow {
 interface ChoiceOption extends OptionRow {
   readonly kind: 'choice'
   readonly choices: readonly string[]
-  /** The choice that deletes data, if any. `topic alter` asks for confirmation before it switches to that choice. */
-  readonly deletingChoice?: string
+  /** The choice that keeps data which the others delete. `topic alter` asks for confirmation before it leaves that choice. */
+  readonly keepingChoice?: string
   readonly default: string
 }
 
@@ -132,7 +141,7 @@ export const topicOptions = {
     flag: '--unsettled',
     kind: 'choice',
     choices: ['keep', 'expire'],
-    deletingChoice: 'expire',
+    keepingChoice: 'keep',
     default: 'keep',
     level: groupsLevel,
     description: 'whether retention keeps or deletes records that a group has not finished with',
@@ -177,6 +186,37 @@ export const topicOptions = {
     default: 'refuse',
     level: backlogLevel,
     description: 'whether sends fail (refuse) or wait (slow) when --max-backlog is reached',
+  },
+  cleanupPolicy: {
+    clientName: 'cleanupPolicy',
+    flag: '--cleanup-policy',
+    kind: 'choice',
+    choices: ['delete', 'compact', 'compact,delete'],
+    keepingChoice: 'compact',
+    default: 'delete',
+    level: kafkaLevel,
+    description:
+      'retention applies only with delete; quorate does not compact yet, so compact keeps every record',
+  },
+  deleteRetentionMs: {
+    clientName: 'deleteRetention',
+    flag: '--delete-retention',
+    kind: 'duration',
+    min: 0,
+    max: 3650 * dayMs,
+    default: dayMs,
+    level: kafkaLevel,
+    description: 'how long compaction keeps a record without a value; it has no effect yet',
+  },
+  minCompactionLagMs: {
+    clientName: 'minCompactionLag',
+    flag: '--min-compaction-lag',
+    kind: 'duration',
+    min: 0,
+    max: 3650 * dayMs,
+    default: 0,
+    level: kafkaLevel,
+    description: 'age below which compaction keeps every record; it has no effect yet',
   },
 } as const satisfies {
   readonly [Name in TopicOptionName]: (NumberOption | ChoiceOption) & {

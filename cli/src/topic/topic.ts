@@ -165,11 +165,15 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
  * select columns by position.
  */
 const optionsBeforeSize = 3
+/** The options that tune compaction appear only in JSON, because the table is wide and few topics use them. */
+const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs']
 
 function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
   if (format !== 'table') return {}
   const { unsettled = 'keep', maxBacklog = unlimited } = topic
-  const options = topicOptionList.slice(optionsBeforeSize)
+  const options = topicOptionList
+    .slice(optionsBeforeSize)
+    .filter(({ name }) => !optionsWithoutColumn.includes(name))
   const { whenFull, ...columns } = optionColumns({ ...topic, unsettled, maxBacklog }, options)
   // `whenFull` has no column of its own. It is appended to `maxBacklog`, the limit at which it applies.
   return maxBacklog === unlimited
@@ -190,8 +194,20 @@ function noteClosing({ topic: name, closing }: TopicSummary): void {
   process.stderr.write(`${name} is closing; see what it waits for: quorate topic rm '${name}'\n`)
 }
 
+function noteCompaction({ topic: name, cleanupPolicy = 'delete' }: TopicSummary): void {
+  if (cleanupPolicy === 'delete') return
+  const effect =
+    cleanupPolicy === 'compact'
+      ? 'it keeps every record, whatever its retention'
+      : 'only retention deletes its records'
+  process.stderr.write(
+    `${name} has the cleanup policy ${cleanupPolicy}, but quorate does not compact yet, so ${effect}\n`,
+  )
+}
+
 function printSummary(format: OutputFormat, topic: TopicSummary): void {
   printRows(format, [{ ...summaryRow(format, topic), ...lastColumns(format, topic) }], topic)
+  noteCompaction(topic)
 }
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
@@ -204,6 +220,7 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
   )
   printRows(options.output, rows, topic)
   noteClosing(topic)
+  noteCompaction(topic)
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
   )
@@ -314,7 +331,7 @@ function reduction(
   if (to === undefined || to === from) return undefined
   const deletes =
     option.kind === 'choice'
-      ? to === option.deletingChoice
+      ? from === option.keepingChoice
       : option.lowerDeletes &&
         typeof to === 'number' &&
         option.name in before &&

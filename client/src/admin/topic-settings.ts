@@ -68,6 +68,15 @@ export interface TopicSettings {
    * (backpressure).
    */
   readonly whenFull?: 'refuse' | 'slow'
+  /**
+   * How old records are removed, like Kafka's `cleanup.policy`. With `'delete'`, the default, retention deletes them.
+   * quorate does not compact yet, so `'compact'` keeps every record, and `'compact,delete'` works like `'delete'`.
+   */
+  readonly cleanupPolicy?: 'delete' | 'compact' | 'compact,delete'
+  /** How long compaction keeps a tombstone, which is a record without a value. It has no effect yet. Default: `'1d'`. */
+  readonly deleteRetention?: Duration
+  /** How old a record must be before compaction may remove it. It has no effect yet. Default: 0. */
+  readonly minCompactionLag?: Duration
 }
 
 export const alterable = {

@@ -23,7 +23,7 @@ export function deletesData(
   from: string | number,
   to: string | number,
 ): boolean {
-  if (option.kind === 'choice') return to === option.deletingChoice && from !== to
+  if (option.kind === 'choice') return from === option.keepingChoice && from !== to
   const limit = (value: string | number): number =>
     value === unlimited ? Number.POSITIVE_INFINITY : Number(value)
   return option.lowerDeletes === true && limit(to) < limit(from)

@@ -45,6 +45,14 @@ export function idempotencyWindowOf(config: TopicConfig): number {
   return config.idempotencyWindowMs ?? topicOptions.idempotencyWindowMs.default
 }
 
+/** Returns the retention limits that are in effect. A topic that is only compacted has none, and nor has an unknown one. */
+export function retentionOf(
+  config: TopicConfig | undefined,
+): Pick<TopicConfig, 'retentionMs' | 'retentionBytes'> {
+  const keepsAll = config === undefined || config.cleanupPolicy === 'compact'
+  return keepsAll ? { retentionMs: unlimited, retentionBytes: unlimited } : config
+}
+
 /**
  * Fills in the defaults for a new topic's options. Throws QUORATE_INVALID_ARGUMENT with the name of any invalid option.
  */
@@ -67,7 +75,7 @@ export function topicConfig(given: TopicOptionValues): TopicConfig {
  * Returns the default size or age limit of a segment. `kept` is the topic's corresponding retention limit. Retention
  * deletes whole segments, so the default is at most a quarter of `kept`, but never below the option's minimum.
  */
-function segmentDefault(name: 'segmentBytes' | 'segmentMs', kept: number): number {
+export function segmentDefault(name: 'segmentBytes' | 'segmentMs', kept: number): number {
   const { default: normal, min } = topicOptions[name]
   return kept === unlimited ? normal : Math.min(normal, Math.max(min, Math.floor(kept / 4)))
 }

@@ -6,6 +6,7 @@
 import type { Actor, ActorContext } from '@quorate/actors'
 import type { ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
+import { retentionOf } from '../metadata/topic-config.ts'
 import { type InvariantChecker, required } from '../observe/invariants.ts'
 import type { DesiredConfiguration, ReplicasNow } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
@@ -55,7 +56,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   get rule(): { readonly retentionMs: number; readonly retentionBytes: number } {
     const topic = unlessOutdated(this.#options.topic(), this.#shell.machine)
-    const rule = topic?.config ?? { retentionMs: -1, retentionBytes: -1 }
+    const rule = retentionOf(topic?.config)
     if (rule.retentionBytes < 0) return rule
     return { ...rule, retentionBytes: rule.retentionBytes + heldBytesOf(this.#shell.machine!) }
   }

@@ -93,6 +93,9 @@ const alter: Table['alter'] = {
     [-1, passed],
   ],
   whenFull: [['drop', 'whenFull must be "refuse" or "slow"']],
+  cleanupPolicy: [['keep', 'cleanupPolicy must be "delete", "compact" or "compact,delete"']],
+  deleteRetentionMs: number('deleteRetentionMs'),
+  minCompactionLagMs: number('minCompactionLagMs'),
 }
 
 const each = (words: string, ...values: unknown[]): Row[] => values.map((value) => [value, words])

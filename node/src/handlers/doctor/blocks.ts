@@ -7,6 +7,7 @@
 
 import type { Finding, MemberDescription } from '@quorate/protocol'
 import { unlimited } from '@quorate/protocol/private'
+import { retentionOf } from '../../metadata/topic-config.ts'
 import { ifDisksLost, noQuorum } from '../../text/no-quorum.ts'
 import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
@@ -113,7 +114,7 @@ function leaderlessWords(facts: Facts): Words {
 export function retentionHeld(facts: GroupFacts): Finding | undefined {
   const { group, topic, sums, ageMs = 0 } = facts
   if (sums.heldBytes === 0) return undefined
-  const { retentionMs } = topic.config
+  const { retentionMs } = retentionOf(topic.config)
   const isByAge = retentionMs >= 0 && ageMs > retentionMs
   const { parkedHolding, parkedHeldBytes } = facts.progress.counts
   // Blame parked records if they keep at least half of the log that is past its retention. Older nodes do not report

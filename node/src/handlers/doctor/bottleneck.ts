@@ -7,6 +7,7 @@
 
 import { type Finding, rateStepMs, type Scale } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { retentionOf } from '../../metadata/topic-config.ts'
 import {
   handlersFor,
   handlersToCatchUp,
@@ -484,7 +485,7 @@ function hotPartition(facts: GroupFacts): Finding | undefined {
 
 function morePartitions(facts: GroupFacts): { advice: string; run: Remedy[] } {
   const { topic, sums, handlerMs = 0 } = facts
-  const { retentionMs } = topic.config
+  const { retentionMs } = retentionOf(topic.config)
   const wanted = Math.max(
     4 * topic.partitions.length,
     2 * Math.ceil(handlersFor(sums.work, handlerMs)),
