@@ -114,6 +114,8 @@ export type {
 } from './kafka-record-operations.ts'
 export type {
   KafkaBroker,
+  KafkaConfigChange,
+  KafkaConfigEntry,
   KafkaPartitionRoute,
   KafkaTopicReference,
   KafkaTopicRoute,

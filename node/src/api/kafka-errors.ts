@@ -1,6 +1,6 @@
 // The error codes of the Kafka protocol that quorate uses, and the translation of quorate's own errors into them.
 
-import { type ErrorCode, errorByCode, type Outcome } from '@quorate/protocol'
+import { type ErrorCode, errorByCode, type Outcome, QuorateError } from '@quorate/protocol'
 
 export const kafkaErrors = {
   UNKNOWN_SERVER_ERROR: -1,
@@ -58,6 +58,16 @@ export const kafkaErrors = {
 
 export type KafkaErrorName = keyof typeof kafkaErrors
 export type KafkaTranslations = { readonly [Code in ErrorCode]?: KafkaErrorName }
+
+/** An invalid argument for which Kafka has a more specific error than quorate. */
+export class KafkaArgumentError extends QuorateError {
+  readonly kafkaCode: number
+
+  constructor(name: KafkaErrorName, detail: string) {
+    super('QUORATE_INVALID_ARGUMENT', detail)
+    this.kafkaCode = kafkaErrors[name]
+  }
+}
 
 const translations: KafkaTranslations = {
   QUORATE_NOT_LEADER: 'NOT_LEADER_OR_FOLLOWER',

@@ -32,6 +32,7 @@ import { kafkaFetchModule } from './kafka/fetch.ts'
 import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
 import { kafkaMetadataModule } from './kafka/metadata.ts'
 import { kafkaProduceModule } from './kafka/produce.ts'
+import { kafkaTopicsModule } from './kafka/topics.ts'
 import { browseModule } from './records/browse.ts'
 import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
@@ -76,6 +77,7 @@ const modules = [
   statusModule,
   topicOptionsModule,
   kafkaMetadataModule,
+  kafkaTopicsModule,
   traceModule,
   transactModule,
   transactionListModule,

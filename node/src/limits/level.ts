@@ -37,6 +37,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   The metadata has the broker ids and Kafka addresses of nodes, with the command `set-kafka-address`. Log-start
  *   entries and a section of the partition state have the offset below which a client has deleted the records.
  *   Record batches may be compressed with snappy or lz4, and be as large as `maxStoredBatchBytes`.
+ *   A request between nodes waits for the leaders of a new topic.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

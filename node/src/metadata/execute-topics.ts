@@ -206,7 +206,7 @@ export function topicShapeProblem(
   return undefined
 }
 
-function replicasProblem(replicas: number): string | undefined {
+export function replicasProblem(replicas: number): string | undefined {
   const { replicasMax } = limits
   if (inRange(replicas, replicasMax)) return undefined
   return `replicas is ${replicas}, allowed is 1 to ${replicasMax}`

@@ -1,5 +1,5 @@
 // Deletes the oldest records of a partition for a client, by logging a higher floor (parts/floor.ts). A request is
-// answered once the floor is applied. Repeating it does no harm, so a leader that steps down simply refuses it.
+// answered once the floor is applied. Repeating it does no harm, so a client repeats it if the leader steps down.
 import { limits } from '../limits/limits.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import { encodeLogStart } from '../replication/log-start.ts'
@@ -60,7 +60,8 @@ export class FloorService implements LeaderService {
   }
 
   close(): void {
-    for (const command of this.#waiting.keys()) command.respond({ error: 'QUORATE_NOT_LEADER' })
+    for (const command of this.#waiting.keys())
+      command.respond({ error: 'QUORATE_UNKNOWN_OUTCOME' })
     this.#waiting.clear()
   }
 }

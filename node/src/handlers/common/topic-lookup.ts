@@ -3,6 +3,7 @@
 // metadata, because the topic may have been deleted and created again.
 
 import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
+import type { TopicOptionValues } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
@@ -98,11 +99,12 @@ export function* createOnProduce(
   request: AnyRequest,
   name: string,
   deadlineMs: number,
+  config: TopicOptionValues = {},
 ): Task<TopicMetadata> {
   const size = { partitions: limits.autoCreatePartitions, replicas: defaultReplicas(context) }
   const outcome = yield* propose(
     context,
-    { kind: 'create-topic', name, ...size, config: {} },
+    { kind: 'create-topic', name, ...size, config },
     deadlineMs,
   )
   auditProposal(context, request, `topic ${name}, create`, outcome)

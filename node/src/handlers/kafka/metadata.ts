@@ -23,6 +23,7 @@ import { callAll, servedBy } from '../common/peer-calls.ts'
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
 import { seesTopic } from '../common/visibility.ts'
 import { membersOf } from '../topics/describe.ts'
+import { kafkaDefaults } from './topic-configs.ts'
 import {
   findKafkaTopic,
   hasKafkaName,
@@ -119,7 +120,8 @@ function* createMissing(
   const pending = new Set(allowed)
   function* create(name: string): Task {
     try {
-      const topic = yield* createOnProduce(context, request, name, (yield* adminDeadline()).atMs)
+      const { atMs } = yield* adminDeadline()
+      const topic = yield* createOnProduce(context, request, name, atMs, kafkaDefaults)
       yield* awaitUsable(context, topic.id)
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error

@@ -29,14 +29,27 @@ type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'held'>
 const pollMs = 100
 
 function* handleDelete(context: Context, request: ApiRequest<'delete'>): ReplyTask<'delete'> {
-  const name = request.topic
+  const topicId = yield* deleteAndWait(
+    context,
+    { name: request.topic },
+    request.body.force === true,
+  )
+  return { topic: request.topic, topicId: context.cluster.topicIds.toClient(topicId) }
+}
+
+/** Deletes a topic, waits until it is gone, and returns its id. */
+export function* deleteAndWait(
+  context: Context,
+  topic: Pick<DeleteTopicRequest, 'name' | 'topicId'>,
+  force = false,
+): Task<number> {
   const deadline = yield* adminDeadline()
-  const reply = yield* applyChange(context, { kind: 'delete-topic', name }, (error) =>
-    error.code === 'QUORATE_UNKNOWN_TOPIC' ? missingTopic(name) : error,
+  const reply = yield* applyChange(context, { kind: 'delete-topic', ...topic }, (error) =>
+    error.code === 'QUORATE_UNKNOWN_TOPIC' ? missingTopic(topic.name) : error,
   )
   const topicId = required(reply.topicId, 'a deletion reports the id of its topic')
-  if (reply.closing) yield* awaitDeletion(context, topicId, deadline, request.body.force === true)
-  return { topic: name, topicId: context.cluster.topicIds.toClient(topicId) }
+  if (reply.closing) yield* awaitDeletion(context, topicId, deadline, force)
+  return topicId
 }
 
 /** Waits until a closing topic is deleted. If that takes too long, it throws an error with the reason. */

@@ -10,6 +10,14 @@ import {
   offsetForLeaderEpoch,
   produce,
 } from './records.ts'
+import {
+  alterConfigs,
+  createTopics,
+  deleteRecords,
+  deleteTopics,
+  describeConfigs,
+  incrementalAlterConfigs,
+} from './topics.ts'
 
 export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
 
@@ -22,5 +30,11 @@ export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
   OffsetForLeaderEpoch: offsetForLeaderEpoch,
   // Topics
   Metadata: metadata,
+  CreateTopics: createTopics,
+  DeleteTopics: deleteTopics,
+  DeleteRecords: deleteRecords,
+  DescribeConfigs: describeConfigs,
+  AlterConfigs: alterConfigs,
+  IncrementalAlterConfigs: incrementalAlterConfigs,
   // Groups
 }

@@ -1,0 +1,201 @@
+// The table of Kafka's topic options, and their translation to and from quorate's. An option that only tunes Kafka is
+// accepted and ignored, because tools such as MirrorMaker and Kafka Streams set many of them. It is always described
+// with the value that holds here.
+
+import {
+  type KafkaConfigChange,
+  type KafkaConfigEntry,
+  maxKafkaBatchBytes,
+  type TopicOption,
+  type TopicOptionValues,
+  topicOption,
+  topicOptionList,
+  topicOptions,
+  unlimited,
+} from '@quorate/protocol/private'
+import { KafkaArgumentError } from '../../api/kafka-errors.ts'
+import { segmentDefault, type TopicConfig } from '../../metadata/topic-config.ts'
+
+type ConfigType = KafkaConfigEntry['type']
+type OptionName = TopicOption['name']
+type ConfigRow = { readonly type: ConfigType } & (
+  | { readonly option: TopicOption }
+  | { readonly valueFor: (replicas: number) => string }
+)
+
+function mapped(type: ConfigType, name: OptionName): ConfigRow {
+  return { type, option: { name, ...topicOptions[name] } }
+}
+
+function fixed(type: ConfigType, value: string | number | boolean): ConfigRow {
+  return { type, valueFor: () => String(value) }
+}
+
+const longMax = '9223372036854775807'
+
+const table: ReadonlyMap<string, ConfigRow> = new Map(
+  Object.entries<ConfigRow>({
+    'cleanup.policy': mapped('list', 'cleanupPolicy'),
+    'delete.retention.ms': mapped('long', 'deleteRetentionMs'),
+    'min.compaction.lag.ms': mapped('long', 'minCompactionLagMs'),
+    'retention.bytes': mapped('long', 'retentionBytes'),
+    'retention.ms': mapped('long', 'retentionMs'),
+    'segment.bytes': mapped('int', 'segmentBytes'),
+    'segment.ms': mapped('long', 'segmentMs'),
+    unsettled: mapped('string', 'unsettled'),
+
+    'compression.gzip.level': fixed('int', -1),
+    'compression.lz4.level': fixed('int', 9),
+    'compression.type': fixed('string', 'producer'),
+    'compression.zstd.level': fixed('int', 3),
+    'file.delete.delay.ms': fixed('long', 0),
+    'flush.messages': fixed('long', 1),
+    'flush.ms': fixed('long', 0),
+    'follower.replication.throttled.replicas': fixed('list', ''),
+    'index.interval.bytes': fixed('int', 4096),
+    'leader.replication.throttled.replicas': fixed('list', ''),
+    'local.retention.bytes': fixed('long', -2),
+    'local.retention.ms': fixed('long', -2),
+    'max.compaction.lag.ms': fixed('long', longMax),
+    'max.message.bytes': fixed('int', maxKafkaBatchBytes),
+    'message.downconversion.enable': fixed('boolean', false),
+    'message.format.version': fixed('string', '3.0-IV1'),
+    'message.timestamp.after.max.ms': fixed('long', longMax),
+    'message.timestamp.before.max.ms': fixed('long', longMax),
+    'message.timestamp.difference.max.ms': fixed('long', longMax),
+    'message.timestamp.type': fixed('string', 'CreateTime'),
+    'min.cleanable.dirty.ratio': fixed('double', 0.5),
+    'min.insync.replicas': {
+      type: 'int',
+      valueFor: (replicas) => String(Math.floor(replicas / 2) + 1),
+    },
+    preallocate: fixed('boolean', false),
+    'remote.log.copy.disable': fixed('boolean', false),
+    'remote.log.delete.on.disable': fixed('boolean', false),
+    'remote.storage.enable': fixed('boolean', false),
+    'segment.index.bytes': fixed('int', 10_485_760),
+    'segment.jitter.ms': fixed('long', 0),
+    'unclean.leader.election.enable': fixed('boolean', false),
+  }),
+)
+
+/** The options with which Kafka clients create topics. As in Kafka, a group that stalls does not stop retention. */
+export const kafkaDefaults: TopicOptionValues = { unsettled: 'expire' }
+
+/** The changes that give every Kafka option its default. */
+export const resetOfAll: readonly KafkaConfigChange[] = [...table.keys()].map((name) => ({
+  name,
+  operation: 'delete',
+  value: null,
+}))
+
+export function describedConfigs(config: TopicConfig, replicas: number): KafkaConfigEntry[] {
+  return [...table].map(([name, row]) => {
+    const value =
+      'option' in row ? String(topicOption(config, row.option.name)) : row.valueFor(replicas)
+    const defaultValue = 'option' in row ? String(defaultOf(config, row.option.name)) : value
+    return { name, type: row.type, value, defaultValue }
+  })
+}
+
+/**
+ * Returns the value that an option has unless it is set. For `unsettled` that is its current value, so that Kafka tools
+ * neither reset it nor copy it to a Kafka cluster, which would refuse it.
+ */
+function defaultOf(options: TopicOptionValues, name: OptionName): string | number {
+  if (name === 'segmentBytes') return segmentDefault(name, topicOption(options, 'retentionBytes'))
+  if (name === 'segmentMs') return segmentDefault(name, topicOption(options, 'retentionMs'))
+  return name === 'unsettled' ? topicOption(options, name) : topicOptions[name].default
+}
+
+/** Returns the options of quorate that the changes set. Throws a KafkaArgumentError if a change is refused. */
+export function changedOptions(
+  before: TopicOptionValues,
+  changes: readonly KafkaConfigChange[],
+): TopicOptionValues {
+  /** The new value of each option that is changed, or undefined for its default. */
+  const values = new Map<OptionName, string | number | undefined>()
+  for (const change of changes) {
+    const row = table.get(change.name)
+    if (change.operation !== 'delete') check(change, row)
+    if (row !== undefined && 'option' in row)
+      values.set(row.option.name, valueAfter(change, row.option, before))
+  }
+  let options: TopicOptionValues = {}
+  // In the order of this list, the retention limits come before the segment limits whose defaults follow from them.
+  for (const { name } of topicOptionList) {
+    if (values.has(name))
+      options = {
+        ...options,
+        [name]: values.get(name) ?? defaultOf({ ...before, ...options }, name),
+      }
+  }
+  // Unlike Kafka, quorate allows no segment above the partition's size limit. A derived size follows the limit by itself.
+  const isDerived = before.segmentBytes === defaultOf(before, 'segmentBytes')
+  const segmentBytes = options.segmentBytes ?? (isDerived ? 0 : (before.segmentBytes ?? 0))
+  const limitBytes = topicOption({ ...before, ...options }, 'retentionBytes')
+  return limitBytes !== unlimited && segmentBytes > limitBytes
+    ? { ...options, segmentBytes: limitBytes }
+    : options
+}
+
+const wholeNumber = { pattern: /^[+-]?\d{1,19}$/, text: 'a whole number' }
+const syntax: { readonly [Type in ConfigType]?: typeof wholeNumber } = {
+  boolean: { pattern: /^(true|false)$/i, text: 'true or false' },
+  int: wholeNumber,
+  long: wholeNumber,
+  double: { pattern: /^(\d+(\.\d*)?|\.\d+)(e-?\d+)?$/i, text: 'a number' },
+}
+
+function check(change: KafkaConfigChange, row: ConfigRow | undefined): void {
+  const { name, operation, value } = change
+  if (row === undefined) throw invalidConfig(`there is no topic option ${quoted(name)}`)
+  if (value === null) throw invalidConfig(`${name} needs a value`)
+  if (operation !== 'set' && row.type !== 'list')
+    throw invalidConfig(`${name} is not a list, so it can only be set or deleted`)
+  const expected = syntax[row.type]
+  if (expected?.pattern.test(value.trim()) === false) throw mustBe(change, expected.text)
+  if (name === 'message.timestamp.type' && value.trim() !== 'CreateTime')
+    throw mustBe(change, "CreateTime, because quorate keeps the producer's timestamps")
+}
+
+/** Returns the value that a change gives an option, brought into its range, or undefined for the default. */
+function valueAfter(
+  change: KafkaConfigChange,
+  option: TopicOption,
+  before: TopicOptionValues,
+): string | number | undefined {
+  if (change.operation === 'delete') return undefined
+  if (option.kind === 'choice') {
+    const value = listAfter(change, String(topicOption(before, option.name)))
+    if (option.choices.includes(value)) return value
+    throw mustBe({ ...change, value }, option.choices.map(quoted).join(' or '))
+  }
+  const value = Number(change.value)
+  if (option.allowsUnlimited && (value === unlimited || value > option.max)) return unlimited
+  if (value < 0)
+    throw mustBe(change, option.allowsUnlimited ? 'at least 0, or -1 for unlimited' : 'at least 0')
+  return Math.min(Math.max(value, option.min), option.max)
+}
+
+/** Applies a change to a list of comma-separated words, and sorts the result. */
+function listAfter({ operation, value }: KafkaConfigChange, before: string): string {
+  const words = new Set(operation === 'set' ? [] : before.split(','))
+  for (const word of value?.split(',') ?? []) {
+    if (operation === 'subtract') words.delete(word.trim())
+    else words.add(word.trim())
+  }
+  return [...words].sort().join(',')
+}
+
+function mustBe({ name, value }: KafkaConfigChange, expected: string): KafkaArgumentError {
+  return invalidConfig(`${name} cannot be ${quoted(value ?? '')}; it must be ${expected}`)
+}
+
+function invalidConfig(detail: string): KafkaArgumentError {
+  return new KafkaArgumentError('INVALID_CONFIG', detail)
+}
+
+function quoted(text: string): string {
+  return JSON.stringify(text.slice(0, 100))
+}
