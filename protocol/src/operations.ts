@@ -33,6 +33,7 @@ import {
   zonesLevel,
 } from './feature-levels.ts'
 import * as groups from './group-bodies.ts'
+import { kafkaGroupOperations } from './kafka-group-operations.ts'
 import { kafkaRecordOperations } from './kafka-record-operations.ts'
 import { kafkaTopicOperations } from './kafka-topic-operations.ts'
 import * as members from './member-bodies.ts'
@@ -719,6 +720,7 @@ export const operations = {
   ...kafkaRecordOperations,
   ...backupOperations,
   ...accessOperations,
+  ...kafkaGroupOperations,
 }
 
 /** The name of an operation. */

@@ -272,6 +272,21 @@ export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as c
 export { compactRecord } from './compact-record.ts'
 export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
 export { withExpiry } from './expiry.ts'
+export type {
+  KafkaGroupDescription,
+  KafkaGroupListing,
+  KafkaGroupState,
+  KafkaJoin,
+  KafkaJoinReply,
+  KafkaLeaveReply,
+  KafkaMember,
+  KafkaMemberName,
+  KafkaMembership,
+  KafkaOutcome,
+  KafkaPartitions,
+  KafkaSync,
+  KafkaSyncReply,
+} from './kafka-group-operations.ts'
 export { PieceGatherer } from './piece-gatherer.ts'
 export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'

@@ -100,6 +100,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     senders,
     history: parts.shared.history,
     pause: parts.shared.pause,
+    kafka: parts.shared.kafka,
     decoder: parts.shared.decoder,
     backupSource: new BackupSource(parts.storage, parts.pacer),
     changes: parts.changes.log,

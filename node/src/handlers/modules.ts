@@ -29,6 +29,8 @@ import { overviewModule } from './groups/overview.ts'
 import { resetModule } from './groups/reset.ts'
 import { selectionModule } from './groups/select.ts'
 import { kafkaFetchModule } from './kafka/fetch.ts'
+import { kafkaGroupOffsetsModule } from './kafka/group-offsets.ts'
+import { kafkaGroupsModule } from './kafka/groups.ts'
 import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
 import { kafkaMetadataModule } from './kafka/metadata.ts'
 import { kafkaProduceModule } from './kafka/produce.ts'
@@ -62,6 +64,8 @@ const modules = [
   groupChangeModule,
   inFlightModule,
   joinModule,
+  kafkaGroupOffsetsModule,
+  kafkaGroupsModule,
   kafkaFetchModule,
   kafkaListOffsetsModule,
   kafkaProduceModule,

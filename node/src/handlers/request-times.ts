@@ -12,6 +12,8 @@ export const longPolls: ReadonlySet<Verb> = new Set<Verb>([
   'checks',
   'fetch',
   'kafka-fetch',
+  'kafka-join-group',
+  'kafka-sync-group',
   'next',
   'read',
   'receive',

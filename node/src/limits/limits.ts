@@ -5,6 +5,7 @@
 import { type ErrorCode, maxPayloadBytes } from '@quorate/protocol'
 import { groupLimitTable } from './group-limits.ts'
 import { heldLimitTable } from './held-limits.ts'
+import { kafkaGroupLimitTable } from './kafka-group-limits.ts'
 
 export interface Limit {
   readonly value: number
@@ -104,6 +105,7 @@ export const limitTable = {
 
   // Consuming
   ...groupLimitTable,
+  ...kafkaGroupLimitTable,
 
   // Held records
   ...heldLimitTable,

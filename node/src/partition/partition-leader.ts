@@ -20,6 +20,7 @@ import { FetchService } from './fetch-service.ts'
 import { FloorService } from './floor-service.ts'
 import { HeldService } from './held/held-service.ts'
 import { intakeRefusal } from './intake/intake-refusal.ts'
+import { CoordinatorService } from './kafka/coordinator-service.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { LogBrowser } from './leader/log-browser.ts'
 import { BatchAdmission } from './machine/admission.ts'
@@ -72,6 +73,7 @@ export class PartitionLeader implements LeaderContext {
   readonly #writes: WriteService
   readonly #fetches: FetchService
   readonly #positions: PositionService
+  readonly #coordinator: CoordinatorService
   readonly #floor: FloorService
   /** The services receive each event in this order. */
   readonly #services: readonly LeaderService[]
@@ -112,6 +114,7 @@ export class PartitionLeader implements LeaderContext {
     this.held = new HeldService(this, shared.held, this.delivery.writer, event)
     const checks = new CheckService(this.held, shared.checks, event)
     const cut = new CutService(this, shared.pause.leaders, (done) => this.#positions.confirm(done))
+    this.#coordinator = new CoordinatorService(this, shared.kafka, shared.metadata)
     this.#services = [
       this.#writes,
       this.#fetches,
@@ -120,6 +123,7 @@ export class PartitionLeader implements LeaderContext {
       this.delivery,
       this.held,
       checks,
+      this.#coordinator,
       cut,
     ]
   }
@@ -295,12 +299,14 @@ export class PartitionLeader implements LeaderContext {
     this.handingOver = false
     this.delivery.goOn()
     this.held.woken()
+    this.#coordinator.woken()
   }
 
   /** Called periodically once the leader is ready. */
   tick(): void {
     this.delivery.tick()
     this.held.tick()
+    this.#coordinator.tick()
   }
 
   /** Called when leadership has ended. */

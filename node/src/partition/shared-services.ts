@@ -16,6 +16,7 @@ import { Senders } from './inspection/senders.ts'
 import { Traffic } from './inspection/traffic.ts'
 import { Degrading } from './intake/degrading.ts'
 import { FullDisks } from './intake/full-disks.ts'
+import type { LocalCoordinator } from './kafka/coordinator-service.ts'
 import type { BatchDecoder } from './leader/batch-decoder.ts'
 import { Pacer } from './leader/pacer.ts'
 
@@ -25,6 +26,7 @@ export interface SharedServices {
   readonly groups: NodeGroups
   readonly held: NodeHolds
   readonly checks: NodeChecks
+  readonly kafka: LocalCoordinator
   readonly pause: NodePause
   readonly pins: RetentionPins
   readonly degrading: Degrading
@@ -63,6 +65,7 @@ export function createSharedServices(
     groups,
     held,
     checks: new NodeChecks({ host, event, topicOf: (id) => metadata().topicById(id)?.name }),
+    kafka: { coordinator: undefined },
     pause: new NodePause(host),
     pins: new RetentionPins(metadata, mayHaveMembers),
     degrading: new Degrading(metadata),

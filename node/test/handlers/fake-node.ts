@@ -71,6 +71,7 @@ export class FakeNode implements NodeContext {
     { admitsBackup: () => true },
   )
   changes = new ChangeLog('n1-1')
+  kafka = { coordinator: undefined }
   longPolls = new LongPolls()
   shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   decoder = new BatchDecoder()

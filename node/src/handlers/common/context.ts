@@ -25,6 +25,7 @@ import type { NodeHolds } from '../../partition/held/node-holds.ts'
 import type { AttemptLog } from '../../partition/inspection/attempt-log.ts'
 import type { Senders } from '../../partition/inspection/senders.ts'
 import type { Degrading } from '../../partition/intake/degrading.ts'
+import type { LocalCoordinator } from '../../partition/kafka/coordinator-service.ts'
 import type { BatchDecoder } from '../../partition/leader/batch-decoder.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
 import type { BackupSource } from '../../replication/backup-source.ts'
@@ -57,6 +58,7 @@ export interface NodeContext {
   readonly longPolls: LongPolls
   readonly held: NodeHolds
   readonly checks: NodeChecks
+  readonly kafka: Readonly<LocalCoordinator>
   readonly deadLetterIndexes: DeadLetterIndexes
   readonly degrading: Pick<Degrading, 'now'>
   readonly attempts: Pick<AttemptLog, 'of'>

@@ -60,7 +60,7 @@ export function hasKafkaName(
 export function topicRefusal(
   context: Authorizing,
   request: AnyRequest,
-  use: 'describe' | 'manage',
+  use: 'describe' | 'consume' | 'manage',
   kafkaName: string,
 ): QuorateError | undefined {
   const topic = nativeNameOf(context, kafkaName)

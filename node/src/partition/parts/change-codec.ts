@@ -17,6 +17,7 @@
 //          | 25 id part:uint8 number:uint64 due:uint64 place                      ; activate
 //          | 26 id part:uint8 | 27 name-hash order:uint64                         ; discard, supersede
 //          | 28 setter                                                            ; set-by
+//          | 29 kafka-change                                                      ; kafka (kafka-change.ts)
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -53,6 +54,7 @@ import type {
   Schedule,
   ScheduleSetter,
 } from './held-change.ts'
+import { readKafkaChange, writeKafkaChange } from './kafka-change.ts'
 
 const kinds = [
   undefined,
@@ -84,6 +86,7 @@ const kinds = [
   'discard',
   'supersede',
   'set-by',
+  'kafka',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -109,6 +112,7 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
     fields.uint64(change.order)
   } else if (change.kind === 'schedule') writeSchedule(fields, change.schedule)
   else if (change.kind === 'set-by') writeSetter(fields, change)
+  else if (change.kind === 'kafka') writeKafkaChange(fields, change.change)
   else if (change.kind === 'tick' || change.kind === 'skip') {
     for (const value of [change.number, change.throughMs, change.nextMs]) fields.uint64(value)
   } else if (change.kind === 'key') {
@@ -259,6 +263,8 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, windowMs: fields.uint32() }
     case 'time':
       return { kind, nowMs: fields.uint64() }
+    case 'kafka':
+      return { kind, change: readKafkaChange(fields) }
     case 'close':
       return { kind }
     case 'schedule':

@@ -10,6 +10,7 @@ import type {
   Receipt,
 } from '@quorate/protocol'
 import type { Recurrence } from '@quorate/protocol/private'
+import type { KafkaChange } from './kafka-change.ts'
 import type { ChangeStep } from './part.ts'
 
 /** The batch of a change, with the checksum that identifies it while it is held. */
@@ -174,6 +175,8 @@ export type HeldChange =
   | { readonly kind: 'expire'; readonly id: string }
   /** The topic is being deleted, so no further hold or commit is accepted. */
   | { readonly kind: 'close' }
+  /** Changes a Kafka group in `$kafka`. It needs `kafkaLevel`. */
+  | { readonly kind: 'kafka'; readonly change: KafkaChange }
 
 /** A transaction or half message whose batches this partition holds. It is a row of holds.ts. */
 export interface Hold {

@@ -11,6 +11,7 @@ import { gaps } from './gaps.ts'
 import { heldDelays } from './held-delays.ts'
 import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
+import { kafkaGroups } from './kafka-groups.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
@@ -33,4 +34,5 @@ export const partKinds: readonly PartKind[] = [
   gaps,
   floor,
   deadLetters,
+  kafkaGroups,
 ]

@@ -2,6 +2,7 @@
 
 import type { ApiName } from '../wire/messages.ts'
 import type { KafkaAdapter } from './context.ts'
+import { groupAdapters } from './groups.ts'
 import { metadata } from './metadata.ts'
 import {
   fetchRecords,
@@ -37,4 +38,5 @@ export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
   AlterConfigs: alterConfigs,
   IncrementalAlterConfigs: incrementalAlterConfigs,
   // Groups
+  ...groupAdapters,
 }

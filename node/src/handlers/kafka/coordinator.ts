@@ -1,0 +1,43 @@
+// Lets handlers find the coordinator of Kafka groups, which is the leader of `$kafka`, and use it on its own node.
+
+import { QuorateError } from '@quorate/protocol'
+import { resultOf, type Task } from '../../api/task.ts'
+import type {
+  CoordinatorService,
+  CoordinatorWork,
+} from '../../partition/kafka/coordinator-service.ts'
+import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
+import type { Needs } from '../common/context.ts'
+import { kafkaShardOf } from './registry.ts'
+
+/** Returns the coordinator's node, or undefined if this node knows none that it can reach. */
+export function coordinatorNode(context: Needs<'cluster' | 'metadata'>): string | undefined {
+  const shard = kafkaShardOf(context)
+  const node = shard && context.cluster.leaders.get(shard)?.node
+  return node !== undefined && context.cluster.isUp(node) ? node : undefined
+}
+
+/** Returns the coordinator, and throws QUORATE_NOT_LEADER if it is not on this node. */
+export function localCoordinator({ kafka }: Needs<'kafka'>): CoordinatorService {
+  if (kafka.coordinator === undefined) throw new QuorateError('QUORATE_NOT_LEADER')
+  return kafka.coordinator
+}
+
+/**
+ * Reads or changes groups linearizably, and returns the result once it is durable. `judge` runs in the partition's
+ * actor and must not throw. The task throws QUORATE_NOT_LEADER or QUORATE_OVERLOADED.
+ */
+export function askCoordinator<Reply>(
+  context: Needs<'kafka'>,
+  judge: (groups: GroupDirectory) => Reply,
+): Task<Reply> {
+  return awaitCoordinator(context, (groups, answer) => answer(judge(groups)))
+}
+
+/** Works like `askCoordinator`, for a request whose answer may have to wait for other members. */
+export function awaitCoordinator<Reply>(
+  context: Needs<'kafka'>,
+  work: CoordinatorWork<Reply>,
+): Task<Reply> {
+  return resultOf((resume) => localCoordinator(context).ask(work, resume))
+}

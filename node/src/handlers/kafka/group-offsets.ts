@@ -1,0 +1,206 @@
+// Serves the requests of Kafka clients that commit, fetch and delete a group's offsets. Clients name topics, and the
+// coordinator stores offsets by topic id, so each topic is authorized and looked up here.
+
+import { FieldReader, type PartitionName, QuorateError } from '@quorate/protocol'
+import {
+  type KafkaMember,
+  type KafkaOutcome,
+  type KafkaPartitions,
+  utf8ByteLength,
+} from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import { sleep, type Task } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
+import type { Authorizing } from '../common/authorize.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { synchronize } from '../common/metadata.ts'
+import { seesTopic } from '../common/visibility.ts'
+import { askCoordinator, localCoordinator } from './coordinator.ts'
+import { nativeOffsets, protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registry.ts'
+import { findKafkaTopic, hasKafkaName, kafkaNameOf, topicRefusal } from './topic-names.ts'
+
+type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
+/** The outcome for one partition of a request so far. `topicId` is valid while there is no error. */
+type Resolved = PartitionName & { errorCode: number }
+/** An offset of a Kafka group, or of a native group, which has no leader epoch and no metadata. */
+type FoundOffset = PartitionName & Partial<CommittedOffset>
+
+const { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } = kafkaErrors
+const topicsPerTurn = 256
+
+/** Authorizes and looks up the partitions of a request, in this node's copy of the metadata. */
+function* resolve<Fields>(
+  context: Context,
+  request: AnyRequest,
+  use: 'describe' | 'consume',
+  topics: KafkaPartitions<Fields>,
+): Task<KafkaPartitions<Fields & Resolved>> {
+  const resolved: KafkaPartitions<Fields & Resolved>[number][] = []
+  for (const { name, partitions: asked } of topics) {
+    const refusal = topicRefusal(context, request, use, name)
+    if (refusal?.retriable) throw refusal
+    const topic = refusal === undefined ? findKafkaTopic(context, { name }) : undefined
+    const missing =
+      refusal?.code === 'QUORATE_PERMISSION'
+        ? TOPIC_AUTHORIZATION_FAILED
+        : UNKNOWN_TOPIC_OR_PARTITION
+    const partitions = asked.map((each) => ({
+      ...each,
+      topicId: topic?.id ?? 0,
+      partition: each.partitionIndex,
+      errorCode: topic?.partitions[each.partitionIndex] === undefined ? missing : NONE,
+    }))
+    if (resolved.push({ name, partitions }) % topicsPerTurn === 0) yield* sleep(0)
+  }
+  return resolved
+}
+
+function withoutError<Fields extends KafkaOutcome>(topics: KafkaPartitions<Fields>): Fields[] {
+  return topics.flatMap(({ partitions }) =>
+    partitions.filter(({ errorCode }) => errorCode === NONE),
+  )
+}
+
+function* handleCommit(
+  context: Context,
+  request: ApiRequest<'kafka-commit-offsets'>,
+): ReplyTask<'kafka-commit-offsets'> {
+  const { group, body } = request
+  localCoordinator(context)
+  const isRegistered = ({ name }: { readonly name: string }): boolean =>
+    context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
+    'kafka'
+  const isFirst = !body.topics.every(isRegistered)
+  if (isFirst) yield* synchronize(context)
+  if (protocolOf(context, group) === 'native')
+    throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
+  const topics = yield* resolve(context, request, 'consume', body.topics)
+  for (const each of withoutError(topics))
+    if (utf8ByteLength(each.committedMetadata ?? '') > limits.kafkaOffsetMetadataBytesMax)
+      each.errorCode = kafkaErrors.OFFSET_METADATA_TOO_LARGE
+  const offsets = withoutError(topics).map((each) => ({
+    topicId: each.topicId,
+    partition: each.partition,
+    offset: each.committedOffset,
+    leaderEpoch: each.committedLeaderEpoch,
+    metadata: each.committedMetadata ?? '',
+  }))
+  // A commit that the group would refuse must not register it.
+  let errorCode = isFirst
+    ? yield* askCoordinator(context, (groups) => groups.admitCommit(group, body))
+    : NONE
+  if (errorCode === NONE) {
+    for (const topicId of new Set(offsets.map((each) => each.topicId)))
+      yield* registerKafkaGroup(context, group, topicId)
+    errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))
+  }
+  for (const each of withoutError(topics)) each.errorCode = errorCode
+  return topics
+}
+
+function* handleFetch(
+  context: Context,
+  request: ApiRequest<'kafka-fetch-offsets'>,
+): ReplyTask<'kafka-fetch-offsets'> {
+  const { group, body } = request
+  localCoordinator(context)
+  // Old metadata could hide a new topic's offsets, or give a topic those of a deleted one with the same name.
+  yield* synchronize(context)
+  const asked = body && (yield* resolve(context, request, 'describe', body))
+  const found: readonly FoundOffset[] =
+    protocolOf(context, group) === 'native'
+      ? yield* nativeOffsets(context, group)
+      : yield* askCoordinator(context, (groups) =>
+          asked
+            ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
+            : groups.offsetsOf(group),
+        )
+  const keyOf = ({ topicId, partition }: PartitionName): string => `${topicId}/${partition}`
+  const byKey = new Map(found.map((each) => [keyOf(each), each]))
+  return (asked ?? visiblePartitions(context, request, found)).map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map((each) => {
+      const { offset = -1, leaderEpoch = -1, metadata = '' } = byKey.get(keyOf(each)) ?? {}
+      // As in Kafka, a partition that does not exist simply has no offset.
+      const errorCode = each.errorCode === UNKNOWN_TOPIC_OR_PARTITION ? NONE : each.errorCode
+      return {
+        partitionIndex: each.partition,
+        committedOffset: offset,
+        committedLeaderEpoch: leaderEpoch,
+        metadata,
+        errorCode,
+      }
+    }),
+  }))
+}
+
+/** Lists by topic those partitions whose topics still exist and may be described by the caller. */
+function visiblePartitions(
+  context: Context,
+  request: AnyRequest,
+  all: readonly PartitionName[],
+): KafkaPartitions<Resolved> {
+  const byTopic = new Map<number, (Resolved & { readonly partitionIndex: number })[]>()
+  for (const { topicId, partition } of all.toSorted(
+    (one, other) => one.partition - other.partition,
+  )) {
+    const partitions = byTopic.get(topicId) ?? []
+    partitions.push({ topicId, partition, partitionIndex: partition, errorCode: NONE })
+    byTopic.set(topicId, partitions)
+  }
+  return [...byTopic].flatMap(([topicId, partitions]) => {
+    const topic = context.metadata().topicById(topicId)
+    const isShown =
+      topic !== undefined && hasKafkaName(context, topic) && seesTopic(context, request, topic.name)
+    return isShown ? { name: kafkaNameOf(topic), partitions } : []
+  })
+}
+
+function* handleDelete(
+  context: Context,
+  request: ApiRequest<'kafka-delete-offsets'>,
+): ReplyTask<'kafka-delete-offsets'> {
+  const { group } = request
+  yield* synchronize(context)
+  if (protocolOf(context, group) === 'native')
+    throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
+  const topics = yield* resolve(context, request, 'describe', request.body)
+  const emptied = yield* askCoordinator(context, (groups) => {
+    const found = groups.describe(group)
+    if (found === undefined) return new QuorateError('QUORATE_UNKNOWN_GROUP')
+    if (found.members.length > 0 && found.protocolType !== 'consumer')
+      return new QuorateError('QUORATE_GROUP_IN_USE')
+    const subscribed = subscribedTopics(groups.membersOf(group))
+    for (const each of withoutError(topics.filter(({ name }) => subscribed?.has(name) ?? true)))
+      each.errorCode = kafkaErrors.GROUP_SUBSCRIBED_TO_TOPIC
+    return groups.deleteOffsets(group, withoutError(topics))
+  })
+  if (emptied instanceof QuorateError) throw emptied
+  for (const topicId of emptied) yield* unregisterKafkaGroup(context, group, topicId)
+  return topics
+}
+
+/** Returns the topics of consumers' subscriptions, or undefined if one of them cannot be read. */
+function subscribedTopics(members: readonly KafkaMember[]): Set<string> | undefined {
+  const topics = new Set<string>()
+  try {
+    for (const { metadata } of members.flatMap(({ protocols }) => protocols)) {
+      // Every version of a subscription begins with its version number and its topics.
+      const fields = new FieldReader(metadata)
+      fields.uint16()
+      for (let left = fields.uint32(); left > 0; left -= 1) topics.add(fields.string())
+    }
+  } catch (error) {
+    if (error instanceof QuorateError) return undefined
+    throw error
+  }
+  return topics
+}
+
+export const kafkaGroupOffsetsModule = handlerModule({
+  'kafka-commit-offsets': handleCommit,
+  'kafka-fetch-offsets': handleFetch,
+  'kafka-delete-offsets': handleDelete,
+})

@@ -1,0 +1,134 @@
+// Serves the requests of Kafka clients that find, join, leave, describe, list and delete groups. The rules of the group
+// protocol are in partition/kafka/. Kafka clients see a native group as an empty group that they cannot join or change.
+
+import { QuorateError } from '@quorate/protocol'
+import type { KafkaGroupDescription, KafkaJoin } from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { ApiRequest } from '../../api/request.ts'
+import { deadlineIn, type Task } from '../../api/task.ts'
+import { refusedJoin } from '../../partition/kafka/classic-group.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { catchUp } from '../common/metadata.ts'
+import { seesGroup } from '../common/visibility.ts'
+import {
+  askCoordinator,
+  awaitCoordinator,
+  coordinatorNode,
+  localCoordinator,
+} from './coordinator.ts'
+import { brokerOf } from './metadata.ts'
+import {
+  ensureKafkaShard,
+  kafkaShardOf,
+  nativeGroupNames,
+  protocolOf,
+  unregisterKafkaGroup,
+} from './registry.ts'
+
+type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
+
+/** A request waits for an election, because some clients pause for seconds before they ask again. */
+const electionWaitMs = 2000
+const electionPollMs = 20
+const idPrefixLengthMax = 255
+const nativeGroup: KafkaGroupDescription = {
+  groupState: 'Empty',
+  protocolType: '',
+  protocolData: '',
+  members: [],
+}
+
+function* electedCoordinator(context: Context): Task<string> {
+  yield* ensureKafkaShard(context)
+  const deadline = yield* deadlineIn(electionWaitMs)
+  do {
+    const node = coordinatorNode(context)
+    if (node !== undefined) return node
+  } while (yield* deadline.backOff(electionPollMs))
+  throw new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
+}
+
+/**
+ * Returns an id in Kafka's form, a name followed by a UUID. It is random, so that no member of another leadership, of a
+ * history that a restore has lost, or of an earlier cluster at the same address can have it.
+ */
+function newMemberId({ host }: Needs<'host'>, { groupInstanceId, clientId }: KafkaJoin): string {
+  const prefix = [...(groupInstanceId ?? clientId)].slice(0, idPrefixLengthMax).join('')
+  const random = (digits: number): string =>
+    host
+      .draw('kafka-member', 16 ** digits)
+      .toString(16)
+      .padStart(digits, '0')
+  return [prefix, ...[8, 4, 4, 4, 12].map(random)].join('-')
+}
+
+function* handleJoin(
+  context: Context,
+  { group, body }: ApiRequest<'kafka-join-group'>,
+): ReplyTask<'kafka-join-group'> {
+  // The refusal is final for a client, so it must not rest on a native group that has just been removed.
+  if (protocolOf(context, group) === 'native') yield* catchUp(context)
+  if (protocolOf(context, group) === 'native')
+    return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
+  const newId = newMemberId(context, body)
+  return yield* awaitCoordinator(context, (groups, answer) =>
+    groups.join(group, body, newId, answer),
+  )
+}
+
+function* handleList(
+  context: Context,
+  request: ApiRequest<'kafka-list-groups'>,
+): ReplyTask<'kafka-list-groups'> {
+  yield* catchUp(context)
+  const native = new Set(nativeGroupNames(context))
+  if (native.size === 0 && kafkaShardOf(context) === undefined) return []
+  if ((yield* electedCoordinator(context)) !== context.cluster.self) return []
+  const listed = yield* askCoordinator(context, (groups) => groups.list())
+  return [
+    ...listed.filter(({ groupId }) => !native.has(groupId)),
+    ...Array.from(native, (groupId) => ({ ...nativeGroup, groupId })),
+  ].filter(({ groupId }) => seesGroup(context, request, groupId))
+}
+
+function* handleDelete(
+  context: Context,
+  { group }: ApiRequest<'kafka-delete-group'>,
+): ReplyTask<'kafka-delete-group'> {
+  const protocol = protocolOf(context, group)
+  if (protocol === 'native') throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
+  const errorCode = yield* askCoordinator(context, (groups) => groups.delete(group))
+  if (errorCode === kafkaErrors.NON_EMPTY_GROUP) throw new QuorateError('QUORATE_GROUP_IN_USE')
+  // A registration without a group is what an interrupted deletion leaves, and repeating the request completes it.
+  if (errorCode !== kafkaErrors.NONE && protocol === undefined)
+    throw new QuorateError('QUORATE_UNKNOWN_GROUP')
+  yield* unregisterKafkaGroup(context, group)
+}
+
+export const kafkaGroupsModule = handlerModule({
+  *'kafka-find-coordinator'(context) {
+    const broker = brokerOf(context, yield* electedCoordinator(context))
+    if (broker !== undefined)
+      return { nodeId: broker.brokerId, host: broker.host, port: broker.port }
+    throw new QuorateError(
+      'QUORATE_NO_LEADER',
+      'the node that coordinates Kafka groups has no Kafka port; start every node with --kafka-listen',
+    )
+  },
+  'kafka-join-group': handleJoin,
+  'kafka-sync-group': (context, { group, body }) =>
+    awaitCoordinator(context, (groups, answer) => groups.sync(group, body, answer)),
+  *'kafka-heartbeat'(context, { group, body }) {
+    if (localCoordinator(context).acceptsHeartbeat(group, body))
+      return { errorCode: kafkaErrors.NONE }
+    return { errorCode: yield* askCoordinator(context, (groups) => groups.heartbeat(group, body)) }
+  },
+  'kafka-leave-group': (context, { group, body }) =>
+    askCoordinator(context, (groups) => groups.leave(group, body)),
+  *'kafka-describe-group'(context, { group }) {
+    if (protocolOf(context, group) === 'native') return nativeGroup
+    return yield* askCoordinator(context, (groups) => groups.describe(group))
+  },
+  'kafka-list-groups': handleList,
+  'kafka-delete-group': handleDelete,
+})

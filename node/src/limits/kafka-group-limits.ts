@@ -1,0 +1,68 @@
+// The limits of the coordinator of Kafka groups. They are part of the table in limits.ts.
+
+const kib = 1024
+const mib = 1024 * kib
+
+export const kafkaGroupLimitTable = {
+  kafkaMembersMax: {
+    value: 1000,
+    unit: 'count',
+    error: 'none',
+    about: 'Members of one Kafka group. Further ones get `GROUP_MAX_SIZE_REACHED`.',
+  },
+  kafkaChangeBytesMax: {
+    value: 960 * kib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Size of the members of one Kafka group with their subscriptions and assignments ' +
+      '(`POLICY_VIOLATION`), and of the offsets in one commit (`INVALID_COMMIT_OFFSET_SIZE`).',
+    replicated: true,
+  },
+  kafkaMemberBytesMax: {
+    value: 64 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about: 'Memory for the members of all Kafka groups. Further ones get `POLICY_VIOLATION`.',
+  },
+  kafkaGroupsMax: {
+    value: 20_000,
+    unit: 'count',
+    error: 'none',
+    about:
+      'Kafka groups, including those without offsets, which `groupsMax` does not count. ' +
+      'Further ones get `POLICY_VIOLATION`.',
+  },
+  kafkaOffsetBytesMax: {
+    value: 16 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Total size of the offsets of all Kafka groups. Each takes 29 bytes, the name of its group ' +
+      'and its metadata. A commit that needs more gets `POLICY_VIOLATION`.',
+  },
+  kafkaOffsetMetadataBytesMax: {
+    value: 4 * kib,
+    unit: 'bytes',
+    error: 'none',
+    about: 'Metadata of one committed offset. More gets `OFFSET_METADATA_TOO_LARGE`.',
+  },
+  kafkaGroupRequestsMax: {
+    value: 50_000,
+    unit: 'requests',
+    error: 'QUORATE_OVERLOADED',
+    about: 'Unanswered requests at the coordinator of Kafka groups.',
+  },
+  kafkaFirstJoinWaitMs: {
+    value: 500,
+    unit: 'ms',
+    error: 'none',
+    about: 'How long a Kafka group that was empty waits for a further member.',
+  },
+  kafkaEmptyGroupMs: {
+    value: 60_000,
+    unit: 'ms',
+    error: 'none',
+    about: 'How long a Kafka group without offsets is kept after its last member has left.',
+  },
+} as const

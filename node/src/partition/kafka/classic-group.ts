@@ -1,0 +1,515 @@
+// The state machine of one group under Kafka's classic group protocol. It does no IO, and treats subscriptions and
+// assignments as opaque bytes, so it serves eager and cooperative consumers, Streams and Connect alike.
+//
+//   Empty               → PreparingRebalance   A member joins.
+//   PreparingRebalance  → CompletingRebalance  All members have joined, or the rebalance timeout has passed.
+//   PreparingRebalance  → Empty                No member is left. This is logged.
+//   CompletingRebalance → Stable               The group leader sends the assignments. This is logged.
+//   CompletingRebalance, Stable → PreparingRebalance   A member joins, changes its protocols, leaves or expires.
+//
+// The machine answers as if logging were immediate. Its caller holds each answer back until the log has caught up.
+
+import { Buffer } from 'node:buffer'
+import type {
+  KafkaGroupDescription,
+  KafkaGroupState,
+  KafkaJoin,
+  KafkaJoinReply,
+  KafkaMember,
+  KafkaMemberName,
+  KafkaMembership,
+  KafkaSync,
+  KafkaSyncReply,
+} from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import { limits } from '../../limits/limits.ts'
+import { type AssignedMember, type Generation, memberBytes } from '../parts/kafka-change.ts'
+import { type LiveMember, MemberSet } from './member-set.ts'
+
+export interface ClassicGroupHost {
+  nowMs(): number
+  log(generation: Generation): void
+  /** Returns by how much the group's `weightBytes` may grow. */
+  roomBytes(): number
+}
+
+type AnswerJoin = (reply: KafkaJoinReply) => void
+
+const { NONE, POLICY_VIOLATION, REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID } = kafkaErrors
+const noBytes = new Uint8Array()
+const sessionTimeoutMs = { min: 1000, max: 30 * 60_000 }
+const protocolsMax = 16
+const nameLengthMax = 255
+/** The memory that is counted for each member or promised id, besides the member's logged size. */
+const memberOverheadBytes = 1024
+/** From this version of JoinGroup on, a client gets its id before it joins, so a retry adds no second member. */
+const asksForIdFirst = 4
+/** From this version of JoinGroup on, a group leader can be told not to compute assignments. */
+const canSkipAssignment = 9
+
+export function refusedJoin(errorCode: number, memberId: string): KafkaJoinReply {
+  return {
+    errorCode,
+    memberId,
+    generationId: -1,
+    protocolType: null,
+    protocolName: '',
+    leader: '',
+    skipAssignment: false,
+    members: [],
+  }
+}
+
+export function refusedSync(errorCode: number): KafkaSyncReply {
+  return { errorCode, assignment: noBytes }
+}
+
+export class ClassicGroup {
+  readonly #host: ClassicGroupHost
+  readonly #members = new MemberSet()
+  /** The ids that clients have received but not yet joined with, and when each expires. A rebalance waits for them. */
+  readonly #promisedIds = new Map<string, number>()
+  #state: KafkaGroupState
+  #current: Omit<Generation, 'members'>
+  /** The generation with which the next coordinator would continue, and the weight of its members. */
+  #logged: Generation
+  #loggedBytes: number
+  /** The time by which all members must have joined or, once they have, asked for their assignments. */
+  #phaseEndMs = Infinity
+  /** Set during the first rebalance of a group that was empty. It waits for further members until this time. */
+  #gatherUntilMs: number | undefined
+  #dueMs = Infinity
+
+  /** Continues with a logged generation, and starts the sessions of its members anew. */
+  constructor(host: ClassicGroupHost, logged: Generation) {
+    const { members, ...current } = logged
+    this.#host = host
+    this.#state = members.length === 0 ? 'Empty' : 'Stable'
+    this.#current = current
+    this.#logged = logged
+    for (const record of members) this.#heard(this.#add(record))
+    this.#loggedBytes = this.#liveBytes
+  }
+
+  get state(): KafkaGroupState {
+    return this.#state
+  }
+  get protocolType(): string {
+    return this.#current.protocolType
+  }
+  /** `tick` has nothing to do before this time. */
+  get dueMs(): number {
+    return this.#dueMs
+  }
+  /** Roughly the memory that the members take. It is 0 if nobody is in the group or about to join it. */
+  get weightBytes(): number {
+    return Math.max(this.#liveBytes, this.#loggedBytes)
+  }
+  get #liveBytes(): number {
+    return (
+      this.#members.byteLength + (this.#members.size + this.#promisedIds.size) * memberOverheadBytes
+    )
+  }
+
+  /** `newId` becomes the id of a member that has none yet. It must never have been used before. */
+  join(request: KafkaJoin, newId: string, answer: AnswerJoin): void {
+    const known = this.#joiner(request)
+    const record = recordOf(request, newId, typeof known === 'object' ? known.record : undefined)
+    const refusal = typeof known === 'number' ? known : this.#joinRefusal(request, record, known)
+    const hasId = request.memberId !== ''
+    if (typeof known === 'number' || refusal !== NONE)
+      answer(refusedJoin(refusal, request.memberId))
+    else if (known !== undefined && hasId) this.#rejoin(known, record, answer)
+    else if (known !== undefined) this.#replace(known, record, request.version, answer)
+    else if (hasId || record.groupInstanceId !== null || request.version < asksForIdFirst)
+      this.#admit(record, request.protocolType, answer)
+    else {
+      this.#promisedIds.set(newId, this.#dueIn(request.sessionTimeoutMs))
+      answer(refusedJoin(kafkaErrors.MEMBER_ID_REQUIRED, newId))
+    }
+  }
+
+  sync(request: KafkaSync, answer: (reply: KafkaSyncReply) => void): void {
+    const member = this.#inGeneration(request)
+    const { protocolType, protocolName, leader } = this.#current
+    const agrees =
+      (request.protocolType ?? protocolType) === protocolType &&
+      (request.protocolName ?? protocolName) === protocolName
+    if (typeof member === 'number') answer(refusedSync(member))
+    else if (!agrees) answer(refusedSync(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL))
+    else if (this.#state === 'PreparingRebalance') answer(refusedSync(REBALANCE_IN_PROGRESS))
+    else {
+      this.#refuseWaiting(member, REBALANCE_IN_PROGRESS)
+      member.answerSync = answer
+      member.owesSync = false
+      if (this.#state === 'Stable') this.#sendAssignment(member)
+      else if (request.memberId === leader) this.#assign(request.assignments)
+    }
+  }
+
+  /** Extends a session, and returns an error code. It logs nothing and answers no other request. */
+  heartbeat(request: KafkaMembership): number {
+    const member = this.#inGeneration(request)
+    if (typeof member === 'number') return member
+    this.#heard(member)
+    return this.#state === 'PreparingRebalance' ? REBALANCE_IN_PROGRESS : NONE
+  }
+
+  /** Returns the error code for a commit. Members commit before they rejoin, so a rebalance at first allows it. */
+  admitCommit(request: KafkaMembership): number {
+    if (request.generationId < 0 && this.#state === 'Empty') return NONE
+    const member = this.#inGeneration(request)
+    if (typeof member === 'number') return member
+    if (this.#state === 'CompletingRebalance') return REBALANCE_IN_PROGRESS
+    this.#heard(member)
+    return NONE
+  }
+
+  /** Removes members, and returns an error code for each. An operator may name a static member without its id. */
+  leave(names: readonly KafkaMemberName[]): number[] {
+    const codes = names.map((name) => {
+      if (this.#promisedIds.delete(name.memberId)) return NONE
+      const instance =
+        name.memberId === '' ? this.#members.ofInstance(name.groupInstanceId) : undefined
+      const member = instance ?? this.#members.identify(name)
+      if (typeof member === 'number') return member
+      this.#remove(member)
+      return NONE
+    })
+    this.#completeJoinIfReady()
+    return codes
+  }
+
+  /** Acts on the timeouts that have passed. */
+  tick(): void {
+    const nowMs = this.#host.nowMs()
+    for (const [id, untilMs] of this.#promisedIds)
+      if (untilMs <= nowMs) this.#promisedIds.delete(id)
+    const isSyncLate = this.#state !== 'PreparingRebalance' && this.#phaseEndMs <= nowMs
+    if (isSyncLate) this.#phaseEndMs = Infinity
+    for (const member of this.#members.all())
+      if (sessionEndOf(member) <= nowMs || (isSyncLate && member.owesSync)) this.#remove(member)
+    this.#completeJoinIfReady()
+    this.#dueMs = Math.min(
+      this.#phaseEndMs,
+      this.#gatherUntilMs ?? Infinity,
+      ...this.#promisedIds.values(),
+      ...this.#members.all().map(sessionEndOf),
+    )
+  }
+
+  describe(): KafkaGroupDescription {
+    const isStable = this.#state === 'Stable'
+    return {
+      groupState: this.#state,
+      protocolType: this.protocolType,
+      protocolData: isStable ? this.#current.protocolName : '',
+      members: this.records().map((record) => ({
+        memberId: record.memberId,
+        groupInstanceId: record.groupInstanceId,
+        clientId: record.clientId,
+        clientHost: record.clientHost,
+        memberMetadata: isStable ? this.#metadataOf(record) : noBytes,
+        memberAssignment: isStable ? record.assignment : noBytes,
+      })),
+    }
+  }
+
+  records(): AssignedMember[] {
+    return this.#members.all().map(({ record }) => record)
+  }
+
+  // ── joining ────────────────────────────────────────────────────────────────────────────────
+
+  /** Returns the member that a join continues or replaces, undefined for a new member, or an error code. */
+  #joiner(request: KafkaJoin): LiveMember | undefined | number {
+    const { memberId, groupInstanceId } = request
+    if (memberId === '') return this.#members.ofInstance(groupInstanceId)
+    if (groupInstanceId === null && this.#promisedIds.has(memberId)) return undefined
+    return this.#members.identify(request)
+  }
+
+  #joinRefusal(request: KafkaJoin, record: AssignedMember, known: LiveMember | undefined): number {
+    const { protocolType, protocols, sessionTimeoutMs: timeoutMs } = request
+    const members = this.#members
+    if (timeoutMs < sessionTimeoutMs.min || timeoutMs > sessionTimeoutMs.max)
+      return kafkaErrors.INVALID_SESSION_TIMEOUT
+    const hasType = members.size === 0 ? protocolType !== '' : protocolType === this.protocolType
+    if (!hasType || !protocols.some(({ name }) => members.allSupport(name)))
+      return kafkaErrors.INCONSISTENT_GROUP_PROTOCOL
+    if (protocols.length > protocolsMax) return POLICY_VIOLATION
+    const names = [protocolType, record.groupInstanceId ?? '', ...protocols.map(({ name }) => name)]
+    if (names.some(({ length }) => length > nameLengthMax)) return POLICY_VIOLATION
+    const isNew = known === undefined && request.memberId === ''
+    if (isNew && members.size + this.#promisedIds.size >= limits.kafkaMembersMax)
+      return kafkaErrors.GROUP_MAX_SIZE_REACHED
+    const growthBytes = memberBytes(record) - (known ? memberBytes(known.record) : 0)
+    return this.#hasRoom(growthBytes, isNew ? memberOverheadBytes : 0) ? NONE : POLICY_VIOLATION
+  }
+
+  #hasRoom(growthBytes: number, overheadBytes = 0): boolean {
+    if (this.#members.byteLength + growthBytes > limits.kafkaChangeBytesMax) return false
+    return (
+      this.#liveBytes + growthBytes + overheadBytes <= this.weightBytes + this.#host.roomBytes()
+    )
+  }
+
+  #add(record: AssignedMember): LiveMember {
+    const member = { record, heardMs: this.#host.nowMs(), owesSync: false }
+    this.#members.add(member)
+    return member
+  }
+
+  #admit(record: AssignedMember, protocolType: string, answer: AnswerJoin): void {
+    this.#promisedIds.delete(record.memberId)
+    this.#current = { ...this.#current, protocolType }
+    if (this.#state === 'Empty' || this.#gatherUntilMs !== undefined)
+      this.#gatherUntilMs = this.#dueIn(limits.kafkaFirstJoinWaitMs)
+    this.#logInstance(record)
+    this.#awaitRebalance(this.#add(record), answer)
+  }
+
+  /**
+   * A member whose protocols are unchanged has probably missed an answer, and gets it again. The leader of a stable
+   * group is the exception, because it joins again when it wants new assignments, for example for a new topic.
+   */
+  #rejoin(member: LiveMember, record: AssignedMember, answer: AnswerJoin): void {
+    const isLeader = record.memberId === this.#current.leader
+    const mayRepeat =
+      this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader)
+    if (mayRepeat && hasSameProtocols(member.record, record)) {
+      this.#heard(member)
+      answer(this.#joined(record))
+    } else {
+      this.#members.update(member, record)
+      this.#awaitRebalance(member, answer)
+    }
+  }
+
+  /**
+   * Gives a restarted static member its new id, which fences the old one. Its metadata is not compared, because that
+   * lists the partitions that a consumer owns, and so differs after a restart.
+   */
+  #replace(member: LiveMember, record: AssignedMember, version: number, answer: AnswerJoin): void {
+    const { leader, protocolName } = this.#current
+    const isLeader = member.record.memberId === leader
+    this.#refuseWaiting(member, kafkaErrors.FENCED_INSTANCE_ID)
+    this.#members.update(member, record)
+    if (isLeader) this.#current = { ...this.#current, leader: record.memberId }
+    if (this.#state !== 'Stable' || this.#members.chooseProtocol(protocolName) !== protocolName) {
+      this.#logInstance(record)
+      this.#awaitRebalance(member, answer)
+      return
+    }
+    this.#logCurrent()
+    this.#heard(member)
+    // A stable group ignores new assignments. An older client computes none if it does not see itself as the leader.
+    if (version < canSkipAssignment) answer({ ...this.#joined(record), leader, members: [] })
+    else answer({ ...this.#joined(record), skipAssignment: isLeader })
+  }
+
+  /** Writes a static member's new id into the logged generation, so that the next coordinator fences the right one. */
+  #logInstance({ memberId, groupInstanceId }: KafkaMemberName): void {
+    if (groupInstanceId === null) return
+    const { leader, members } = this.#logged
+    const old = members.find((member) => member.groupInstanceId === groupInstanceId)
+    if (old === undefined) return
+    this.#logged = {
+      ...this.#logged,
+      leader: leader === old.memberId ? memberId : leader,
+      members: members.map((member) => (member === old ? { ...old, memberId } : member)),
+    }
+    this.#host.log(this.#logged)
+  }
+
+  #joined({ memberId }: KafkaMemberName): KafkaJoinReply {
+    const members = (memberId === this.#current.leader ? this.records() : []).map((record) => ({
+      memberId: record.memberId,
+      groupInstanceId: record.groupInstanceId,
+      metadata: this.#metadataOf(record),
+    }))
+    return { ...this.#current, errorCode: NONE, skipAssignment: false, memberId, members }
+  }
+
+  #metadataOf({ protocols }: KafkaMember): Uint8Array {
+    return protocols.find(({ name }) => name === this.#current.protocolName)?.metadata ?? noBytes
+  }
+
+  // ── rebalancing ────────────────────────────────────────────────────────────────────────────
+
+  #awaitRebalance(member: LiveMember, answer: AnswerJoin): void {
+    this.#prepareRebalance()
+    this.#refuseWaiting(member, REBALANCE_IN_PROGRESS)
+    member.answerJoin = answer
+    this.#completeJoinIfReady()
+  }
+
+  #prepareRebalance(): void {
+    if (this.#state === 'PreparingRebalance') return
+    this.#beginPhase('PreparingRebalance')
+    for (const member of this.#members.all()) this.#refuseWaiting(member, REBALANCE_IN_PROGRESS)
+  }
+
+  #beginPhase(state: KafkaGroupState): void {
+    this.#state = state
+    this.#phaseEndMs = this.#dueIn(
+      Math.max(0, ...this.records().map((record) => record.rebalanceTimeoutMs)),
+    )
+  }
+
+  #completeJoinIfReady(): void {
+    if (this.#state !== 'PreparingRebalance') return
+    const members = this.#members.all()
+    const isOver = this.#host.nowMs() >= Math.min(this.#phaseEndMs, this.#gatherUntilMs ?? Infinity)
+    const expectsMore =
+      this.#gatherUntilMs !== undefined || this.#promisedIds.size > 0 || !members.every(hasJoined)
+    if (expectsMore && !isOver && members.length > 0) return
+    this.#gatherUntilMs = undefined
+    // A static member that is late keeps its place until its session ends.
+    for (const member of members)
+      if (!hasJoined(member) && member.record.groupInstanceId === null) this.#remove(member)
+    const joined = members.filter(hasJoined)
+    const leader =
+      joined.find(({ record }) => record.memberId === this.#current.leader) ?? joined[0]
+    if (leader !== undefined) this.#beginGeneration(leader.record.memberId)
+    else if (this.#members.size > 0) this.#beginPhase('PreparingRebalance')
+    else {
+      this.#state = 'Empty'
+      this.#phaseEndMs = Infinity
+      this.#nextGeneration('', '')
+      this.#logCurrent()
+    }
+  }
+
+  #nextGeneration(leader: string, protocolName: string): void {
+    // Kafka's generation id is a signed 32-bit number, and a negative one stands for no generation.
+    const generationId = (this.#current.generationId % 0x7fffffff) + 1
+    this.#current = { ...this.#current, generationId, leader, protocolName }
+  }
+
+  #beginGeneration(leader: string): void {
+    this.#nextGeneration(leader, this.#members.chooseProtocol(this.#current.protocolName))
+    this.#beginPhase('CompletingRebalance')
+    for (const member of this.#members.all()) {
+      member.owesSync = true
+      if (member.answerJoin === undefined) continue
+      member.answerJoin(this.#joined(member.record))
+      this.#answered(member)
+    }
+  }
+
+  #assign(assignments: KafkaSync['assignments']): void {
+    const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
+    const assigned = ({ memberId }: KafkaMemberName): Uint8Array => byId.get(memberId) ?? noBytes
+    const members = this.#members.all()
+    let growthBytes = 0
+    for (const { record } of members)
+      growthBytes += assigned(record).byteLength - record.assignment.byteLength
+    if (!this.#hasRoom(growthBytes)) {
+      for (const member of members) this.#refuseWaiting(member, POLICY_VIOLATION)
+      this.#prepareRebalance()
+      return
+    }
+    for (const member of members)
+      this.#members.update(member, { ...member.record, assignment: assigned(member.record) })
+    this.#state = 'Stable'
+    this.#logCurrent()
+    for (const member of members) this.#sendAssignment(member)
+  }
+
+  #sendAssignment(member: LiveMember): void {
+    if (member.answerSync === undefined) return
+    const { protocolType, protocolName } = this.#current
+    member.answerSync({
+      errorCode: NONE,
+      protocolType,
+      protocolName,
+      assignment: member.record.assignment,
+    })
+    this.#answered(member)
+  }
+
+  #logCurrent(): void {
+    this.#logged = { ...this.#current, members: this.records() }
+    this.#loggedBytes = this.#members.byteLength + this.#members.size * memberOverheadBytes
+    this.#host.log(this.#logged)
+  }
+
+  // ── sessions ───────────────────────────────────────────────────────────────────────────────
+
+  #inGeneration(request: KafkaMembership): LiveMember | number {
+    const member = this.#members.identify(request)
+    const isCurrent = request.generationId === this.#current.generationId
+    return typeof member === 'number' || isCurrent ? member : kafkaErrors.ILLEGAL_GENERATION
+  }
+
+  #remove(member: LiveMember): void {
+    this.#refuseWaiting(member, UNKNOWN_MEMBER_ID)
+    this.#members.remove(member)
+    this.#prepareRebalance()
+  }
+
+  #refuseWaiting(member: LiveMember, errorCode: number): void {
+    if (!isWaiting(member)) return
+    member.answerJoin?.(refusedJoin(errorCode, member.record.memberId))
+    member.answerSync?.(refusedSync(errorCode))
+    this.#answered(member)
+  }
+
+  #answered(member: LiveMember): void {
+    member.answerJoin = undefined
+    member.answerSync = undefined
+    this.#heard(member)
+  }
+
+  #heard(member: LiveMember): void {
+    member.heardMs = this.#host.nowMs()
+    this.#dueIn(member.record.sessionTimeoutMs)
+  }
+
+  /** Returns the time at which a delay ends, and makes `tick` due by then. */
+  #dueIn(delayMs: number): number {
+    const atMs = this.#host.nowMs() + delayMs
+    this.#dueMs = Math.min(this.#dueMs, atMs)
+    return atMs
+  }
+}
+
+function recordOf(
+  request: KafkaJoin,
+  newId: string,
+  before: AssignedMember | undefined,
+): AssignedMember {
+  return {
+    memberId: request.memberId || newId,
+    groupInstanceId: (before ?? request).groupInstanceId,
+    clientId: request.clientId,
+    clientHost: request.clientHost,
+    sessionTimeoutMs: request.sessionTimeoutMs,
+    // Version 0 of JoinGroup has no rebalance timeout.
+    rebalanceTimeoutMs:
+      request.rebalanceTimeoutMs > 0 ? request.rebalanceTimeoutMs : request.sessionTimeoutMs,
+    protocols: request.protocols,
+    assignment: before?.assignment ?? noBytes,
+  }
+}
+
+function hasSameProtocols(one: KafkaMember, other: KafkaMember): boolean {
+  if (one.protocols.length !== other.protocols.length) return false
+  return one.protocols.every(({ name, metadata }, at) => {
+    const protocol = other.protocols[at]
+    return protocol?.name === name && Buffer.compare(protocol.metadata, metadata) === 0
+  })
+}
+
+function hasJoined(member: LiveMember): boolean {
+  return member.answerJoin !== undefined
+}
+
+function isWaiting(member: LiveMember): boolean {
+  return hasJoined(member) || member.answerSync !== undefined
+}
+
+function sessionEndOf(member: LiveMember): number {
+  return isWaiting(member) ? Infinity : member.heardMs + member.record.sessionTimeoutMs
+}

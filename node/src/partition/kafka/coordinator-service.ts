@@ -1,0 +1,200 @@
+// The leader service that coordinates Kafka groups. It is idle in every partition but that of `$kafka`. The requests of
+// one turn are judged against the end of the log, and share a log entry. Their answers wait until that entry is applied,
+// even if it holds no change, because its commit proves that no other coordinator had taken over.
+
+import { QuorateError } from '@quorate/protocol'
+import { type KafkaMembership, kafkaTopicName } from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { Respond } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
+import type { EntryRun } from '../../replication/entry-run.ts'
+import { CompoundDraft } from '../held/compound-draft.ts'
+import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
+import { kafkaChangeBytes } from '../parts/kafka-change.ts'
+import { kafkaGroups } from '../parts/kafka-groups.ts'
+import { GroupDirectory } from './group-directory.ts'
+
+export interface LocalCoordinator {
+  /** The coordinator, while this node leads `$kafka`. Each leadership has its own object. */
+  coordinator: CoordinatorService | undefined
+}
+
+/** Judges a request. `answer` must be called once, either now or while the directory judges something else. */
+export type CoordinatorWork<Reply> = (
+  groups: GroupDirectory,
+  answer: (reply: Reply) => void,
+) => void
+
+/** What the service proposes together. */
+interface Turn {
+  readonly answers: (() => void)[]
+  /** The size of the changes. */
+  byteLength: number
+  /** The index of the last entry, which is known when the turn has ended. */
+  index: number
+}
+
+/** Timeouts are rounded up to this step, because acting on one visits all groups. */
+const timerStepMs = 20
+
+export class CoordinatorService implements LeaderService {
+  readonly #leadership: LeaderContext
+  readonly #local: LocalCoordinator
+  readonly #metadata: () => MetadataMachine
+  /** The directory is loaded in the first turn. */
+  #groups: GroupDirectory | undefined
+  #queued: ((groups: GroupDirectory) => void)[] = []
+  /** The callbacks of all unanswered requests, whether they wait for their turn, for other members or for an entry. */
+  readonly #unanswered = new Set<Respond<never>>()
+  /** Set while `propose` runs. */
+  #running: { readonly turn: Turn; readonly draft: CompoundDraft } | undefined
+  /** The turns whose entries are not applied yet, oldest first. */
+  readonly #proposed: Turn[] = []
+  #proposedBytes = 0
+  #isSweepDue = false
+
+  constructor(leadership: LeaderContext, local: LocalCoordinator, metadata: () => MetadataMachine) {
+    this.#leadership = leadership
+    this.#local = local
+    this.#metadata = metadata
+    this.#activate()
+  }
+
+  /** A view for reports, which costs no log entry. It may be out of date, or show changes that never commit. */
+  get groups():
+    | Pick<GroupDirectory, 'describe' | 'membersOf' | 'offsetsOf' | 'offsetAt'>
+    | undefined {
+    return this.#groups
+  }
+  /** True if `GroupDirectory.takeChanged` would return a group. */
+  get hasChanges(): boolean {
+    return this.#groups?.hasChanges === true
+  }
+  get #isActive(): boolean {
+    return this.#local.coordinator === this
+  }
+  get #current(): { readonly turn: Turn; readonly draft: CompoundDraft } {
+    return required(this.#running, 'groups change only during a turn')
+  }
+
+  /** Runs `work` in the next turn. It may be called outside the actor. `done` must be a new function for each request. */
+  ask<Reply>(work: CoordinatorWork<Reply>, done: Respond<Reply>): void {
+    if (!this.#isActive) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
+    else if (this.#unanswered.size >= limits.kafkaGroupRequestsMax) done({ error: overloaded() })
+    else {
+      const respond: Respond<Reply> = (outcome) => {
+        this.#current.turn.answers.push(() => this.#unanswered.delete(done) && done(outcome))
+      }
+      this.#unanswered.add(done)
+      this.#queued.push((groups) => {
+        if (this.#proposedBytes > limits.uncommittedBytesMax) respond({ error: overloaded() })
+        else work(groups, (value) => respond({ value }))
+      })
+      this.#leadership.proposeSoon()
+    }
+  }
+
+  /**
+   * Returns true if a heartbeat has succeeded, which needs no log entry. Any other outcome must be found with `ask`,
+   * so that a deposed coordinator cannot start a rebalance.
+   */
+  acceptsHeartbeat(group: string, request: KafkaMembership): boolean {
+    return this.#groups?.heartbeat(group, request) === kafkaErrors.NONE
+  }
+
+  begun(): void {
+    this.tick()
+  }
+
+  /** Called periodically. */
+  tick(): void {
+    this.#activate()
+    this.#isSweepDue = true
+    this.woken()
+  }
+
+  woken(): void {
+    if (this.#isActive) this.#leadership.proposeSoon()
+  }
+
+  propose(run: EntryRun, admission: BatchAdmission): void {
+    if (!this.#isActive || this.#leadership.handingOver) return
+    const turn: Turn = { answers: [], byteLength: 0, index: 0 }
+    const draft = new CompoundDraft(run, admission)
+    this.#running = { turn, draft }
+    this.#groups ??= this.#load(admission)
+    const groups = this.#groups
+    for (const judge of this.#queued.splice(0)) judge(groups)
+    groups.tick()
+    if (this.#isSweepDue) this.#sweep(groups)
+    this.#running = undefined
+    this.#leadership.wakeAt(Math.ceil(groups.dueMs / timerStepMs) * timerStepMs)
+    if (turn.byteLength === 0 && turn.answers.length === 0) return
+    if (turn.byteLength === 0) draft.reserve(0)
+    turn.index = draft.index
+    draft.seal()
+    this.#proposed.push(turn)
+  }
+
+  applied(): void {
+    const { index } = this.#leadership.machine.applied
+    for (
+      let turn = this.#proposed[0];
+      turn !== undefined && turn.index <= index;
+      turn = this.#proposed[0]
+    ) {
+      this.#proposed.shift()
+      this.#proposedBytes -= turn.byteLength
+      for (const answer of turn.answers) answer()
+    }
+  }
+
+  close(): void {
+    if (this.#isActive) this.#local.coordinator = undefined
+    for (const done of this.#unanswered) {
+      this.#unanswered.delete(done)
+      done({ error: new QuorateError('QUORATE_NOT_LEADER', undefined, { outcome: 'unknown' }) })
+    }
+  }
+
+  /** A replica can lead before its node's metadata has the topic, so the name is checked again at every tick. */
+  #activate(): void {
+    const topic = this.#metadata().topicById(this.#leadership.host.shard.topicId)
+    if (topic?.name === kafkaTopicName) this.#local.coordinator = this
+  }
+
+  #load(admission: BatchAdmission): GroupDirectory {
+    return new GroupDirectory({
+      stored: admission.part(kafkaGroups),
+      nowMs: () => this.#leadership.clock.monotonicMs(),
+      logTimeMs: () => this.#current.draft.logTimeMs,
+      log: (change) => {
+        const { turn, draft } = this.#current
+        const byteLength = kafkaChangeBytes(change)
+        draft.reserve(byteLength)
+        draft.add({ kind: 'kafka', change })
+        turn.byteLength += byteLength
+        this.#proposedBytes += byteLength
+      },
+    })
+  }
+
+  #sweep(groups: GroupDirectory): void {
+    this.#isSweepDue = false
+    const metadata = this.#metadata()
+    // A topic's id is the index of the entry that created it, so a higher id belongs to a topic that is not known yet.
+    groups.sweep(
+      (topicId) => topicId <= metadata.applied.index && metadata.topicById(topicId) === undefined,
+    )
+  }
+}
+
+function overloaded(): QuorateError {
+  return new QuorateError(
+    'QUORATE_OVERLOADED',
+    'too many requests wait at the coordinator of Kafka groups',
+  )
+}

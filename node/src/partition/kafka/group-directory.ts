@@ -1,0 +1,258 @@
+// All Kafka groups with their offsets, as the coordinator sees them at the end of its log. The directory creates and
+// forgets groups, enforces the limits that they share, and says what must be logged. Like classic-group.ts, it does no IO.
+// The numbers that its methods return are Kafka error codes.
+
+import type { PartitionName } from '@quorate/protocol'
+import type {
+  KafkaGroupDescription,
+  KafkaGroupListing,
+  KafkaJoin,
+  KafkaJoinReply,
+  KafkaLeaveReply,
+  KafkaMember,
+  KafkaMemberName,
+  KafkaMembership,
+  KafkaSync,
+  KafkaSyncReply,
+} from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
+import {
+  type CommittedOffset,
+  type Generation,
+  type KafkaChange,
+  kafkaChangeBytes,
+  noGeneration,
+} from '../parts/kafka-change.ts'
+import type { StoredKafkaGroups } from '../parts/kafka-groups.ts'
+import { ClassicGroup, refusedJoin, refusedSync } from './classic-group.ts'
+
+export interface GroupDirectoryHost {
+  /** The stored state, which includes every change that was passed to `log`. */
+  readonly stored: StoredKafkaGroups
+  log(change: KafkaChange): void
+  nowMs(): number
+  logTimeMs(): number
+}
+
+interface Group {
+  readonly name: string
+  readonly machine: ClassicGroup
+  /** An index of the stored offsets, by topic id and partition. Invariant: no inner map is empty. */
+  readonly offsets: Map<number, Map<number, CommittedOffset>>
+}
+
+/** The sender of a commit that comes from outside the group. Only an empty group accepts it. */
+export const noMember: KafkaMembership = { memberId: '', groupInstanceId: null, generationId: -1 }
+
+const { NONE, POLICY_VIOLATION, UNKNOWN_MEMBER_ID } = kafkaErrors
+const deletionsPerChange = 10_000
+
+export class GroupDirectory {
+  readonly #host: GroupDirectoryHost
+  readonly #groups = new Map<string, Group>()
+  /** The groups whose offsets have changed since the last call of `takeChanged`. */
+  readonly #changed = new Set<string>()
+  /** The sum of the weights of all groups. */
+  #weightBytes = 0
+  #dueMs = Infinity
+
+  constructor(host: GroupDirectoryHost) {
+    this.#host = host
+    for (const { group, generation } of host.stored.groups()) this.#create(group, generation)
+    for (const { group, committed } of host.stored.offsets())
+      this.#index(
+        required(this.#groups.get(group), 'an offset belongs to a stored group'),
+        committed,
+      )
+  }
+
+  /** `tick` has nothing to do before this time. */
+  get dueMs(): number {
+    return this.#dueMs
+  }
+  get hasChanges(): boolean {
+    return this.#changed.size > 0
+  }
+
+  /** Returns the groups whose offsets were committed or deleted since the last call, and at first all that have offsets. */
+  takeChanged(): string[] {
+    const names = [...this.#changed]
+    this.#changed.clear()
+    return names
+  }
+
+  /** `emptyForMs` is the time since an empty group last had a member or a commit. */
+  list(): (KafkaGroupListing & { readonly emptyForMs: number | undefined })[] {
+    return Array.from(this.#groups.values(), (group) => ({
+      groupId: group.name,
+      groupState: group.machine.state,
+      protocolType: group.machine.protocolType,
+      emptyForMs: this.#emptyForMs(group),
+    }))
+  }
+
+  describe(name: string): KafkaGroupDescription | undefined {
+    return this.#groups.get(name)?.machine.describe()
+  }
+
+  membersOf(name: string): readonly KafkaMember[] {
+    return this.#groups.get(name)?.machine.records() ?? []
+  }
+
+  offsetsOf(name: string): CommittedOffset[] {
+    return [...(this.#groups.get(name)?.offsets.values() ?? [])].flatMap((ofTopic) => [
+      ...ofTopic.values(),
+    ])
+  }
+
+  offsetAt(name: string, { topicId, partition }: PartitionName): CommittedOffset | undefined {
+    return this.#groups.get(name)?.offsets.get(topicId)?.get(partition)
+  }
+
+  join(
+    name: string,
+    request: KafkaJoin,
+    newId: string,
+    answer: (reply: KafkaJoinReply) => void,
+  ): void {
+    const group = this.#findOrCreate(name)
+    if (group === undefined) answer(refusedJoin(POLICY_VIOLATION, request.memberId))
+    else this.#step(group, (machine) => machine.join(request, newId, answer))
+  }
+
+  sync(name: string, request: KafkaSync, answer: (reply: KafkaSyncReply) => void): void {
+    const group = this.#groups.get(name)
+    if (group === undefined) answer(refusedSync(UNKNOWN_MEMBER_ID))
+    else this.#step(group, (machine) => machine.sync(request, answer))
+  }
+
+  heartbeat(name: string, request: KafkaMembership): number {
+    return this.#groups.get(name)?.machine.heartbeat(request) ?? UNKNOWN_MEMBER_ID
+  }
+
+  leave(name: string, names: readonly KafkaMemberName[]): KafkaLeaveReply {
+    const group = this.#groups.get(name)
+    if (group === undefined) return { errorCode: UNKNOWN_MEMBER_ID, members: [] }
+    const codes = this.#step(group, (machine) => machine.leave(names))
+    return {
+      errorCode: NONE,
+      members: names.map((member, at) => ({ ...member, errorCode: codes[at] ?? NONE })),
+    }
+  }
+
+  admitCommit(name: string, sender: KafkaMembership): number {
+    const withoutGroup = sender.generationId < 0 ? NONE : kafkaErrors.ILLEGAL_GENERATION
+    return this.#groups.get(name)?.machine.admitCommit(sender) ?? withoutGroup
+  }
+
+  /** Stores all of the offsets or none. The caller must have checked the size of their metadata. */
+  commit(name: string, sender: KafkaMembership, offsets: readonly CommittedOffset[]): number {
+    const refusal = this.admitCommit(name, sender)
+    if (refusal !== NONE || offsets.length === 0) return refusal
+    const change = { kind: 'offsets', group: name, offsets } as const
+    if (kafkaChangeBytes(change) > limits.kafkaChangeBytesMax)
+      return kafkaErrors.INVALID_COMMIT_OFFSET_SIZE
+    const group = this.#host.stored.hasRoomFor(name, offsets) ? this.#findOrCreate(name) : undefined
+    if (group === undefined) return POLICY_VIOLATION
+    this.#host.log(change)
+    for (const committed of offsets) this.#index(group, committed)
+    return NONE
+  }
+
+  /** Deletes offsets, and returns the ids of the topics in which the group has thereby lost its last one. */
+  deleteOffsets(name: string, partitions: readonly PartitionName[]): number[] {
+    const offsets = this.#groups.get(name)?.offsets
+    const deleted = partitions.filter(({ topicId, partition }) =>
+      offsets?.get(topicId)?.delete(partition),
+    )
+    for (let at = 0; at < deleted.length; at += deletionsPerChange) {
+      this.#host.log({
+        kind: 'delete-offsets',
+        group: name,
+        partitions: deleted.slice(at, at + deletionsPerChange),
+      })
+      this.#changed.add(name)
+    }
+    const topicIds = new Set(deleted.map(({ topicId }) => topicId))
+    const emptied = [...topicIds].filter((topicId) => offsets?.get(topicId)?.size === 0)
+    for (const topicId of emptied) offsets?.delete(topicId)
+    return emptied
+  }
+
+  delete(name: string): number {
+    const group = this.#groups.get(name)
+    if (group === undefined) return kafkaErrors.GROUP_ID_NOT_FOUND
+    if (group.machine.state !== 'Empty') return kafkaErrors.NON_EMPTY_GROUP
+    this.deleteOffsets(name, this.offsetsOf(name))
+    this.#host.log({ kind: 'forget', group: name })
+    this.#weightBytes -= group.machine.weightBytes
+    this.#groups.delete(name)
+    return NONE
+  }
+
+  /** Acts on the timeouts that have passed in any group. */
+  tick(): void {
+    const nowMs = this.#host.nowMs()
+    if (nowMs < this.#dueMs) return
+    this.#dueMs = Infinity
+    for (const group of this.#groups.values()) {
+      if (group.machine.dueMs <= nowMs) this.#step(group, (machine) => machine.tick())
+      else this.#dueMs = Math.min(this.#dueMs, group.machine.dueMs)
+    }
+  }
+
+  /** Deletes the offsets of deleted topics, and the groups that have no offsets and have been empty for a while. */
+  sweep(isDeleted: (topicId: number) => boolean): void {
+    for (const group of this.#groups.values()) {
+      for (const [topicId, ofTopic] of group.offsets)
+        if (isDeleted(topicId)) this.deleteOffsets(group.name, [...ofTopic.values()])
+      if (group.offsets.size === 0 && (this.#emptyForMs(group) ?? 0) >= limits.kafkaEmptyGroupMs)
+        this.delete(group.name)
+    }
+  }
+
+  #emptyForMs({ name, machine }: Group): number | undefined {
+    if (machine.weightBytes > 0) return undefined
+    return this.#host.stored.unchangedForMs(name, this.#host.logTimeMs())
+  }
+
+  /** Returns undefined if there is no room for another group. */
+  #findOrCreate(name: string): Group | undefined {
+    const hasRoom = this.#groups.size < limits.kafkaGroupsMax
+    return this.#groups.get(name) ?? (hasRoom ? this.#create(name, noGeneration) : undefined)
+  }
+
+  #create(name: string, logged: Generation): Group {
+    const machine = new ClassicGroup(
+      {
+        nowMs: () => this.#host.nowMs(),
+        log: (generation) => this.#host.log({ kind: 'generation', group: name, generation }),
+        roomBytes: () => limits.kafkaMemberBytesMax - this.#weightBytes,
+      },
+      logged,
+    )
+    const group = { name, machine, offsets: new Map() }
+    this.#groups.set(name, group)
+    this.#weightBytes += machine.weightBytes
+    this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
+    return group
+  }
+
+  /** Runs a step that can change a group's members, and updates the totals. A refused first join leaves no group. */
+  #step<Result>({ name, machine }: Group, step: (machine: ClassicGroup) => Result): Result {
+    const beforeBytes = machine.weightBytes
+    const result = step(machine)
+    this.#weightBytes += machine.weightBytes - beforeBytes
+    this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
+    if (machine.weightBytes === 0 && !this.#host.stored.has(name)) this.#groups.delete(name)
+    return result
+  }
+
+  #index({ name, offsets }: Group, committed: CommittedOffset): void {
+    const ofTopic = offsets.get(committed.topicId) ?? new Map<number, CommittedOffset>()
+    if (ofTopic.get(committed.partition)?.offset !== committed.offset) this.#changed.add(name)
+    offsets.set(committed.topicId, ofTopic.set(committed.partition, committed))
+  }
+}

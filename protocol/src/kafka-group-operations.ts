@@ -1,0 +1,173 @@
+// The operations behind the group APIs of the Kafka protocol. They are part of the table in operations.ts. Their bodies
+// have the field names of Kafka's messages, so the Kafka door passes most of them on unchanged. An `errorCode` in a reply
+// is a Kafka error code.
+import { nothing, theGroup } from './changes.ts'
+import { kafkaLevel } from './feature-levels.ts'
+import { encoded, type Operation } from './operation.ts'
+import { type GroupUse, login, onGroup } from './rights.ts'
+
+export interface KafkaOutcome {
+  readonly errorCode: number
+}
+
+export interface KafkaMemberName {
+  /** The id that the coordinator has given the member. It is empty in a member's first join. */
+  readonly memberId: string
+  /** The name that a static member keeps across its restarts. It is null for other members. */
+  readonly groupInstanceId: string | null
+}
+
+/** Names a member, and the generation to which it believes that it belongs. */
+export interface KafkaMembership extends KafkaMemberName {
+  readonly generationId: number
+}
+
+/** What a member states when it joins. */
+export interface KafkaMember extends KafkaMemberName {
+  readonly clientId: string
+  readonly clientHost: string
+  readonly sessionTimeoutMs: number
+  readonly rebalanceTimeoutMs: number
+  /** The protocols that the member supports, best first. For consumers, these are assignors with subscriptions. */
+  readonly protocols: readonly { readonly name: string; readonly metadata: Uint8Array }[]
+}
+
+export interface KafkaJoin extends KafkaMember {
+  readonly protocolType: string
+  /** The version of JoinGroup, which says what answers the client understands. */
+  readonly version: number
+}
+
+export interface KafkaJoinReply extends KafkaOutcome {
+  readonly generationId: number
+  readonly protocolType: string | null
+  readonly protocolName: string
+  readonly leader: string
+  readonly skipAssignment: boolean
+  readonly memberId: string
+  /** The list is empty except for the group leader, the member that computes the assignments. */
+  readonly members: readonly (KafkaMemberName & { readonly metadata: Uint8Array })[]
+}
+
+export interface KafkaSync extends KafkaMembership {
+  readonly protocolType: string | null
+  readonly protocolName: string | null
+  readonly assignments: readonly { readonly memberId: string; readonly assignment: Uint8Array }[]
+}
+
+export interface KafkaSyncReply extends KafkaOutcome {
+  readonly protocolType?: string
+  readonly protocolName?: string
+  readonly assignment: Uint8Array
+}
+
+export interface KafkaLeaveReply extends KafkaOutcome {
+  readonly members: readonly (KafkaMemberName & KafkaOutcome)[]
+}
+
+export type KafkaGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable'
+
+export interface KafkaGroupDescription {
+  readonly groupState: KafkaGroupState
+  readonly protocolType: string
+  /** The name of the chosen protocol. It is empty unless the group is stable, as are the bytes of the members. */
+  readonly protocolData: string
+  readonly members: readonly (Pick<
+    KafkaMember,
+    keyof KafkaMemberName | 'clientId' | 'clientHost'
+  > & {
+    readonly memberMetadata: Uint8Array
+    readonly memberAssignment: Uint8Array
+  })[]
+}
+
+export interface KafkaGroupListing
+  extends Pick<KafkaGroupDescription, 'groupState' | 'protocolType'> {
+  readonly groupId: string
+}
+
+/** Lists partitions by topic, with further fields for each partition. */
+export type KafkaPartitions<Fields = unknown> = readonly {
+  readonly name: string
+  readonly partitions: readonly (Fields & { readonly partitionIndex: number })[]
+}[]
+
+export interface KafkaPosition {
+  readonly committedOffset: number
+  readonly committedLeaderEpoch: number
+}
+
+/** Only the coordinator serves these operations. Other nodes fail them with QUORATE_NOT_LEADER. */
+function ofGroup<Request, Reply>(use: GroupUse, meaning: string): Operation<Request, Reply> {
+  return {
+    ...ofCluster(meaning),
+    names: ['group'],
+    needs: ({ group }) => [onGroup(use, group)],
+    changes: use === 'manage' ? theGroup : nothing,
+    retry: use === 'describe' ? 'safe' : 'unsafe',
+    servedBy: 'leader',
+  }
+}
+
+function ofCluster<Request, Reply>(meaning: string): Operation<Request, Reply> {
+  return {
+    meaning,
+    request: encoded('internal'),
+    reply: encoded('internal'),
+    needs: login,
+    changes: nothing,
+    level: kafkaLevel,
+    retry: 'safe',
+    servedBy: 'any',
+  }
+}
+
+export const kafkaGroupOperations = {
+  'kafka-find-coordinator': ofCluster<
+    undefined,
+    { readonly nodeId: number; readonly host: string; readonly port: number }
+  >('Names the broker that coordinates all Kafka groups.'),
+  'kafka-list-groups': ofCluster<undefined, readonly KafkaGroupListing[]>(
+    'Lists all groups at the coordinator, and none at other nodes, because clients ask every broker.',
+  ),
+  'kafka-join-group': ofGroup<KafkaJoin, KafkaJoinReply>(
+    'consume',
+    'Joins a group, and waits for its other members.',
+  ),
+  'kafka-sync-group': ofGroup<KafkaSync, KafkaSyncReply>(
+    'consume',
+    "Waits for a member's assignment, which the group leader sends with the same operation.",
+  ),
+  'kafka-heartbeat': ofGroup<KafkaMembership, KafkaOutcome>(
+    'consume',
+    "Extends a member's session.",
+  ),
+  'kafka-leave-group': ofGroup<readonly KafkaMemberName[], KafkaLeaveReply>(
+    'consume',
+    'Removes members from a group.',
+  ),
+  'kafka-commit-offsets': ofGroup<
+    KafkaMembership & {
+      readonly topics: KafkaPartitions<
+        KafkaPosition & { readonly committedMetadata: string | null }
+      >
+    },
+    KafkaPartitions<KafkaOutcome>
+  >('consume', 'Stores offsets. Each topic also needs the right to consume it.'),
+  'kafka-fetch-offsets': ofGroup<
+    KafkaPartitions | undefined,
+    KafkaPartitions<KafkaPosition & KafkaOutcome & { readonly metadata: string }>
+  >('describe', 'Returns the committed offsets of the given partitions, or all of them.'),
+  'kafka-describe-group': ofGroup<undefined, KafkaGroupDescription | undefined>(
+    'describe',
+    'Describes a group and its members, if it exists.',
+  ),
+  'kafka-delete-group': ofGroup<undefined, undefined>(
+    'manage',
+    'Deletes an empty group with its offsets.',
+  ),
+  'kafka-delete-offsets': ofGroup<KafkaPartitions, KafkaPartitions<KafkaOutcome>>(
+    'manage',
+    'Deletes offsets in topics to which no member subscribes.',
+  ),
+}
