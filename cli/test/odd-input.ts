@@ -147,6 +147,11 @@ const groupName: readonly Row[] = [
   ['', 'the argument <group> is empty'],
   ['a.b', '"a.b" is not a valid group name; use 1 to 64 characters from A-Z a-z 0-9 _ -'],
 ]
+const anyGroupName: readonly Row[] = [
+  ['', 'the argument <group> is empty'],
+  ['é'.repeat(128), 'or 1 to 255 bytes for a Kafka group'],
+  ['a.b c', accepted],
+]
 const missingFile: Row = ['no/such/file', 'no/such/file']
 const partition: readonly Row[] = [
   ['-1', 'a whole number from 0 to 1023, not -1'],
@@ -245,7 +250,8 @@ const topicGrant: readonly Row[] = [
   ['logs.>', accepted],
 ]
 const groupGrant: readonly Row[] = [
-  ['a.b', '"a.b" is not a group name, or a prefix that ends in *'],
+  ['a.b', accepted],
+  ['é'.repeat(128), 'is not a group name, or a prefix that ends in *'],
   ['*', accepted],
 ]
 const subjectGrant: readonly Row[] = [
@@ -336,7 +342,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate server start --degrade-disk-bytes': [['10GB', 'is not a whole number; allowed: 0 to']],
   'quorate server start --degrade-memory-bytes': [['80%', 'is not a whole number; allowed: 0 to']],
   'quorate server start --degrade-lag-ms': [['-1', 'is not a whole number; allowed: 0 to']],
-  'quorate group stacks group': groupName,
+  'quorate group stacks group': anyGroupName,
   'quorate group describe --sort': [['oldest', 'not oldest']],
   'quorate doctor name': [['', 'the argument <name> is empty']],
   'quorate trace --limit': [['5', '--limit needs --key']],
@@ -565,11 +571,11 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate consume --group': [['', '--group is empty'], ...groupName.slice(1)],
   'quorate consume --max': count,
   'quorate consume --key-separator': [['', '--key-separator is empty'], notUtf8('--key-separator')],
-  'quorate group describe group': groupName,
-  'quorate group reset group': groupName,
+  'quorate group describe group': anyGroupName,
+  'quorate group reset group': anyGroupName,
   'quorate group pause group': groupName,
   'quorate group resume group': groupName,
-  'quorate group rm group': groupName,
+  'quorate group rm group': anyGroupName,
   'quorate txn check id': [['orders/3/17', '4 to 32 hex digits']],
   'quorate txn commit id': [['7f', '4 to 32 hex digits']],
   'quorate txn rollback id': [['0x7f3a', '4 to 32 hex digits']],

@@ -3,6 +3,7 @@
 export { backupGrant, grantRights, roles } from './access-bodies.ts'
 export { nearExpiry } from './certificate-life.ts'
 export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
+export { kafkaTopicName } from './kafka-names.ts'
 export { type CommandFlags, commandWords, shellWord } from './shell.ts'
 export { type TopicOption, topicOptionList, topicOptionText, unlimited } from './topic-options.ts'
 export {

@@ -129,6 +129,11 @@ export const groupReply = object<GroupReply>(groupFields, 'GroupReply')
 const summaryFields = {
   group: text,
   topic: text,
+  /**
+   * It is `kafka` for a group of Kafka consumers, and absent for a native group. A record of a Kafka group counts as
+   * settled once it is below the committed offset. The group's `orderBy` and `retry` have no effect.
+   */
+  protocol: optional(oneOf('kafka')),
   orderBy,
   paused: flag,
   /** The number of members connected to the nodes that answered. If `lag` is absent, there may be more members. */
@@ -177,7 +182,7 @@ export const unhandledCounts = object<UnhandledCounts>(unhandledFields, 'Unhandl
 
 const positionFields = {
   partition: count,
-  /** Every record below this offset is settled. */
+  /** Every record below this offset is settled. It is absent, and `lag` is 0, where a Kafka group has not committed. */
   offset: optional(integer),
   deadLetters: optional(integer),
   parked: optional(integer),

@@ -1,18 +1,21 @@
 // The names of Kafka consumer groups, and of the internal topic that stores their state.
-import { utf8ByteLength } from './utf8.ts'
+import { groupNameRule } from './group-settings.ts'
 
 /** The topic whose leader coordinates all Kafka groups. Clients cannot use it as a topic. */
 export const kafkaTopicName = '$kafka'
 
 const groupNameBytesMax = 255
+const encoder = new TextEncoder()
 
-/** Describes a valid name of a Kafka group, for error messages. */
-export const kafkaGroupNameRule: string = `1 to ${groupNameBytesMax} bytes of UTF-8`
+/** Describes a valid name of a native or Kafka group, for error messages. */
+export const anyGroupNameRule: string = `${groupNameRule}, or 1 to ${groupNameBytesMax} bytes for a Kafka group`
 
 /** Checks the name of a Kafka group. Every valid name of a native group passes too. */
 export function validKafkaGroupName(name: string): boolean {
   // A lone surrogate has no encoding in UTF-8.
-  return name !== '' && utf8ByteLength(name) <= groupNameBytesMax && !/\p{Surrogate}/u.test(name)
+  return (
+    name !== '' && encoder.encode(name).length <= groupNameBytesMax && !/\p{Surrogate}/u.test(name)
+  )
 }
 
 /** Percent-encodes a group's name as one token of a subject. The name of a native group stays as it is. */

@@ -102,7 +102,7 @@ export {
   type PlaygroundAction,
   type PlaygroundState,
 } from './http-routes.ts'
-export { kafkaGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka-names.ts'
+export { anyGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka-names.ts'
 export type {
   KafkaFetch,
   KafkaFetched,

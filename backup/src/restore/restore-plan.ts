@@ -134,7 +134,7 @@ function sha256Of(metadata: MetadataMachine): string {
 }
 
 function summaryOf({ backup, old, restored, cutTimeMs }: Restoration): RestoreSummary {
-  const topics = old.topics()
+  const topics = old.clientTopics()
   return {
     backupId: backup.manifest.id,
     oldClusterId: old.clusterId,

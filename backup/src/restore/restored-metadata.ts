@@ -21,6 +21,7 @@ import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import { nextChain } from '@quorate/node/storage/log/chain'
 import { EntryType } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 
 /** The metadata index and term skip this far ahead, past any value that the lost history is assumed to have reached. */
 const indexAdvance = 1_000_000
@@ -94,7 +95,8 @@ function placeAfresh(state: MetadataState, old: TopicMetadata): void {
   state.topics.set(topic.id, {
     ...topic,
     partitions,
-    ...(isReduced && { replicasBeforeRestore }),
+    // `$kafka` gets its replicas back as soon as nodes are added, so no operator needs to be reminded.
+    ...(isReduced && topic.name !== kafkaTopicName && { replicasBeforeRestore }),
     ...altered,
   })
 }

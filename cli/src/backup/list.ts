@@ -10,6 +10,7 @@ import {
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
 import { type OutputFormat, printList } from '../common/output.ts'
 import { printable } from '../common/text.ts'
@@ -62,6 +63,7 @@ export function defineList(backup: CliCommand): void {
 
 export function summaryOf(manifest: BackupManifest): BackupSummary {
   const { id, kind, timeMs, clusterId, level, shards } = manifest
+  const listed = shards.filter(({ topic }) => topic !== kafkaTopicName)
   return {
     id,
     kind,
@@ -69,8 +71,8 @@ export function summaryOf(manifest: BackupManifest): BackupSummary {
     clusterId,
     level,
     // One of the shards is the metadata.
-    topics: new Set(shards.map(({ shard }) => shard.topicId)).size - 1,
-    partitions: shards.length - 1,
+    topics: new Set(listed.map(({ shard }) => shard.topicId)).size - 1,
+    partitions: listed.length - 1,
     sizeBytes: sizeOf(shards),
   }
 }

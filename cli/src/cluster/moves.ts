@@ -9,6 +9,7 @@ import type {
 } from '@quorate/client'
 import { isNodeId } from '@quorate/node/storage/folder/plan'
 import { counted } from '@quorate/node/text/units'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import { checkTopic, checkZone, wholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
@@ -50,12 +51,18 @@ export function addMoves(cluster: CliCommand): void {
 
 async function runMove(topic: string, text: string, options: MoveOptions): Promise<void> {
   checkWait(options)
-  await checkTopic(topic)
+  if (topic !== kafkaTopicName) await checkTopic(topic)
   const partition = wholeNumber('the partition', text, 0, 1023)
   const replicas = nodeList(options.replicas)
   const move = await withClient(options, async (client) => {
     const begun = await client.admin.movePartition(topic, partition, replicas)
-    if (options.wait) {
+    if (options.wait && topic === kafkaTopicName) {
+      // This topic cannot be described, so only the status shows its move.
+      await waitUntilDone(options, async () => {
+        const { moves } = await client.admin.clusterStatus()
+        return moves.some((each) => each.topic === topic) ? `${topic} is moving` : undefined
+      })
+    } else if (options.wait) {
       const turned = turnedMove(partition, replicas)
       await waitUntilDone(options, async () => {
         const description = await client.admin.describeTopic(topic)

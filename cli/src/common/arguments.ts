@@ -4,7 +4,14 @@
 
 import { zonePattern, zoneRule } from '@quorate/node/text/zone-name'
 import { groupNameRule, validGroupName } from '@quorate/protocol'
-import { durationUnits, parseAmount, sizeUnits, type Units } from '@quorate/protocol/private'
+import {
+  anyGroupNameRule,
+  durationUnits,
+  parseAmount,
+  sizeUnits,
+  type Units,
+  validKafkaGroupName,
+} from '@quorate/protocol/private'
 import { UsageError } from './errors.ts'
 
 export function wholeNumber(
@@ -119,9 +126,18 @@ export function headerOf(text: string): [name: string, value: string] {
   throw new UsageError(`--header must be NAME=VALUE, not ${text}`)
 }
 
+/** Checks the name of a group that may be a Kafka group. */
+export function checkAnyGroup(name: string): void {
+  if (validKafkaGroupName(name)) return
+  throw new UsageError(`${JSON.stringify(name)} is not a valid group name; use ${anyGroupNameRule}`)
+}
+
 export function checkGroup(name: string): void {
   if (validGroupName(name)) return
-  throw new UsageError(`${JSON.stringify(name)} is not a valid group name; use ${groupNameRule}`)
+  const ofKafka = validKafkaGroupName(name) ? '; this command is not for Kafka groups' : ''
+  throw new UsageError(
+    `${JSON.stringify(name)} is not a valid group name; use ${groupNameRule}${ofKafka}`,
+  )
 }
 
 /** Applies the client library's rule for topic names, and throws the library's error. */

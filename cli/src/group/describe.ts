@@ -14,7 +14,7 @@ import type {
 import { sumOfCounts } from '@quorate/node/partition/cursors/endings'
 import { counted, durationText, roughDurationText, roughSizeText } from '@quorate/node/text/units'
 import { type MemberSettings, QuorateError } from '@quorate/protocol'
-import { checkGroup, oneOf, optionalWholeNumber } from '../common/arguments.ts'
+import { checkAnyGroup, oneOf, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
@@ -70,7 +70,11 @@ export function addViews(group: CliCommand): void {
 async function runList(options: ClientOptions): Promise<void> {
   const groups = await withClient(options, (client) => client.admin.listGroups())
   const nowMs = Date.now()
-  printList(options.output, groups, (group) => summaryRow(group, nowMs))
+  const hasKafka = groups.some(({ protocol }) => protocol === 'kafka')
+  printList(options.output, groups, (group) => ({
+    ...summaryRow(group, nowMs),
+    ...(hasKafka && { protocol: group.protocol ?? 'native' }),
+  }))
   if (groups.length === 0) {
     process.stderr.write(
       'there are no groups; consuming creates one: quorate consume orders --group audit\n',
@@ -90,7 +94,7 @@ interface DescribeOptions extends ClientOptions {
 type View = (client: Client, settings: CallSettings) => Promise<string>
 
 async function runDescribe(name: string, options: DescribeOptions): Promise<void> {
-  checkGroup(name)
+  checkAnyGroup(name)
   const view = viewOf(name, options, options.output)
   if (options.watch !== true) {
     process.stdout.write(await withClient(options, (client) => view(client, {})))
@@ -132,7 +136,7 @@ function membersView(name: string, format: OutputFormat, textOf: typeof membersT
 
 async function runStacks(name: string, options: ClientOptions): Promise<void> {
   const view = membersView(name, options.output, stacksText)
-  checkGroup(name)
+  checkAnyGroup(name)
   process.stdout.write(await withClient(options, (client) => view(client, {})))
 }
 
@@ -189,16 +193,16 @@ export function summaryRow(summary: GroupSummary, nowMs: number): OutputRow {
 
 export function descriptionText(description: GroupDescription, nowMs: number): string {
   const { partitions, connected, members, orderBy } = description
+  const isKafka = description.protocol === 'kafka'
   const partitionRows = partitions.map((state) => ({
-    ...partitionRow(state, nowMs),
+    ...(isKafka ? kafkaPartitionRow : partitionRow)(state, nowMs),
     ...(orderBy === 'partition' ? { member: printable(state.member ?? '') } : {}),
   }))
   const disagree = connected.some(({ settings }) => settings !== undefined)
   const memberRows = connected.map(({ member, process, working, concurrency, settings }) => ({
     member,
     process,
-    working,
-    concurrency,
+    ...(!isKafka && { working, concurrency }),
     ...(disagree && { settings: settings ? settingsText(settings) : 'those of the group' }),
   }))
   const more = members > connected.length ? `\nand ${members - connected.length} more` : ''
@@ -217,7 +221,11 @@ function heading(description: GroupDescription, nowMs: number): string {
   const oldest = lag ? `, oldest ${age(description, nowMs)}` : ''
   const who = knowsMembers(description) ? counted(members, 'member') : 'members unknown'
   const state = `${who}, lag ${lag ?? 'unknown'}${oldest}`
-  return `${group} at ${topic}: ${state}\norder by ${orderBy}, ${settingsText(description)}`
+  const settings =
+    description.protocol === 'kafka'
+      ? 'Kafka group; its lag counts from the committed offsets'
+      : `order by ${orderBy}, ${settingsText(description)}`
+  return `${printable(group)} at ${topic}: ${state}\n${settings}`
 }
 
 function settingsText({ retry, rate, filter }: MemberSettings): string {
@@ -252,13 +260,24 @@ function knowsMembers({ members, lag }: GroupSummary): boolean {
   return members > 0 || lag !== undefined
 }
 
-function partitionRow(state: GroupPartition, nowMs: number): OutputRow {
+function kafkaPartitionRow(state: GroupPartition, nowMs: number): OutputRow {
+  const hasNoCommit = state.offset === undefined && state.lag !== undefined
+  return { ...lagRow(state, nowMs), ...(hasNoCommit && { offset: '-', lag: '-', lagBytes: '-' }) }
+}
+
+function lagRow(state: GroupPartition, nowMs: number): OutputRow {
   return {
     partition: state.partition,
     offset: state.offset ?? unknown,
     lag: state.lag ?? unknown,
     lagBytes: state.lagBytes === undefined ? unknown : roughSizeText(state.lagBytes),
     age: age(state, nowMs),
+  }
+}
+
+function partitionRow(state: GroupPartition, nowMs: number): OutputRow {
+  return {
+    ...lagRow(state, nowMs),
     leased: state.leased ?? unknown,
     waiting: state.waiting ?? unknown,
     blocked: state.blocked ?? unknown,
@@ -299,7 +318,9 @@ function notes({ group, paused, partitions, replayed }: GroupDescription): strin
   if (sum('lost') > 0) lines.push(`retention deleted ${counted(sum('lost'), 'unsettled record')}`)
   if (sum('heldBytes') > 0) {
     const size = roughSizeText(sum('heldBytes'))
-    lines.push(`${group} holds ${size} of log past its retention, ${mostHeld(partitions)}`)
+    lines.push(
+      `${printable(group)} holds ${size} of log past its retention, ${mostHeld(partitions)}`,
+    )
   }
   return lines.map((line) => `! ${line}`)
 }
@@ -379,7 +400,7 @@ function stackLines(description: MemberDescription, nowMs: number): string[] {
   ]
   if (loop === undefined)
     lines.push(
-      '  it sends no reports, because it is a plain NATS client or an older quorate client',
+      '  it sends no reports, because it is a Kafka client, a plain NATS client or an older quorate client',
     )
   if (silentMs > silentMsMax) {
     lines.push(

@@ -81,9 +81,9 @@ function needsAttention({ verdict, evidence }: Diagnosis): boolean {
   return verdict === 'scheduled-only' ? (evidence.waiting ?? 0) > 0 : verdict !== 'healthy'
 }
 
-/** Adds flags to a command line. They are inserted before any `--`, where they are still parsed as options. */
+/** Adds flags to a command line. They are inserted before an unquoted `--`, where they are still parsed as options. */
 function withFlags(line: string, flags: string): string {
-  return line.replace(/(?= -- (-\S*|\S+ \S+)$)|$/, () => flags)
+  return line.replace(/^(?:'[^']*'|\\.|[^'\\])*?(?= -- |$)/, (words) => words + flags)
 }
 
 /** Formats all diagnoses. Healthy topics and groups get only one line each, unless `inDetail` is set. */
@@ -117,7 +117,7 @@ function errorLines({ error, errorAgeMs }: Evidence): string[] {
 }
 
 function nameOf({ group, topic }: Diagnosis): string {
-  return group === undefined ? topic : `${group} at ${topic}`
+  return group === undefined ? topic : `${printable(group)} at ${topic}`
 }
 
 function diagnosisText(diagnosis: Diagnosis): string {

@@ -1,6 +1,6 @@
 // `quorate group`, with its subcommands `pause`, `resume` and `rm`.
 
-import { checkGroup } from '../common/arguments.ts'
+import { checkAnyGroup, checkGroup } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
@@ -47,7 +47,7 @@ async function runRemove(
   name: string,
   options: ClientOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  checkGroup(name)
+  checkAnyGroup(name)
   const ofStore = 'if the group is created again, a consumer with a store repeats its database work'
   const question = `${ofStore}\nremove group ${name} with its positions and dead letters?`
   if (options.yes !== true) await confirmByName(question, name, `group ${name} was not removed`)

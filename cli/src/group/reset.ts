@@ -3,7 +3,7 @@
 import type { Admin, GroupReset, ResetGroupOptions } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
 import {
-  checkGroup,
+  checkAnyGroup,
   checkTopic,
   optionalOneOf,
   optionalWholeNumber,
@@ -61,7 +61,7 @@ export function addReset(group: CliCommand): void {
 }
 
 async function runReset(group: string, name: string, options: ResetOptions): Promise<void> {
-  checkGroup(group)
+  checkAnyGroup(group)
   await checkTopic(name)
   let wish = resetWish(options)
   const reset = (dryRun: boolean): Promise<GroupReset> =>

@@ -373,7 +373,9 @@ async function registered(
 ): Promise<GroupDescription[]> {
   try {
     const all = await admin.describeGroup(group, signal === undefined ? {} : { signal })
-    return all.filter(({ topic }) => subjectMatches(pattern, topic))
+    return all.filter(
+      ({ topic, protocol }) => protocol !== 'kafka' && subjectMatches(pattern, topic),
+    )
   } catch (error) {
     if (error instanceof QuorateError && error.code === 'QUORATE_UNKNOWN_GROUP') return []
     // A user who may not describe the group may not join it either, and that refusal names the exact grant.

@@ -157,7 +157,7 @@ export function groupLines(trace: GroupTrace): string[] {
       : [`${state === 'dead-letter' ? 'at' : 'replayed from'} ${deadLetter}`]),
   ]
   return [
-    `  ${group}: ${facts.join(', ')}`,
+    `  ${printable(group)}: ${facts.join(', ')}`,
     ...(blockedBy === undefined ? [] : [`    ${blockerText(blockedBy)}`]),
     ...failures.map(({ attempt, timestampMs, member, process, error }) => {
       const who = printable(process === undefined ? member : `${member} in ${process}`)

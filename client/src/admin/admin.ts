@@ -30,8 +30,14 @@ import type {
   TransactionSummary,
   Verb,
 } from '@quorate/protocol'
-import { type DelayedRecord, nodeRequester, operationSender } from '@quorate/protocol/private'
 import {
+  type DelayedRecord,
+  kafkaTopicName,
+  nodeRequester,
+  operationSender,
+} from '@quorate/protocol/private'
+import {
+  anyGroupName,
   checkOneOf,
   flag,
   groupName,
@@ -377,7 +383,8 @@ export class Admin {
       partition: wholeNumber('partition', partition),
       replicas: replicas.map((node) => text('replicas', node)),
     }
-    return adminCall(this.#core, { verb: 'move', topic: topicName(topic), body }, options)
+    const name = topic === kafkaTopicName ? topic : topicName(topic)
+    return adminCall(this.#core, { verb: 'move', topic: name, body }, options)
   }
 
   /**
@@ -442,7 +449,7 @@ export class Admin {
     topic: TopicName,
     options: ResetGroupOptions,
   ): Promise<GroupReset> {
-    const names = { group: groupName(group), topic: topicName(topic) }
+    const names = { group: anyGroupName(group), topic: topicName(topic) }
     const body = resetRequest(options)
     const leftMs = timeLeft(this.#core, options)
     const reset = (dryRun: boolean, settings: CallSettings): Promise<GroupReset> => {
@@ -476,7 +483,7 @@ export class Admin {
    */
   async deleteGroup(group: string, options: CallSettings = {}): Promise<void> {
     checkOptions('deleteGroup', options, callSettings)
-    await adminCall(this.#core, { verb: 'group-delete', group: groupName(group) }, options)
+    await adminCall(this.#core, { verb: 'group-delete', group: anyGroupName(group) }, options)
   }
 
   /**
@@ -625,7 +632,7 @@ export class Admin {
     const sort = options.sort ?? 'attempts'
     checkOneOf('sort', sort, ['attempts', 'age'])
     const body = { sort, limit: wholeNumber('limit', options.limit ?? 100, 1, 500) }
-    const request = { verb: 'group-inflight', group: groupName(group), body } as const
+    const request = { verb: 'group-inflight', group: anyGroupName(group), body } as const
     return (await adminCall(this.#core, request, options)).records
   }
 

@@ -12,6 +12,7 @@ import {
 } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
 import {
+  anyGroupName,
   checkOneOf,
   flag,
   groupName,
@@ -110,7 +111,7 @@ export async function describeGroup(
   group: string,
   options: CallSettings,
 ): Promise<readonly GroupDescription[]> {
-  const request = { verb: 'group-describe', group: groupName(group) } as const
+  const request = { verb: 'group-describe', group: anyGroupName(group) } as const
   const pages = await allPages(core, request, options)
   return pages.flatMap(({ topics }) => topics).sort(byName)
 }
@@ -125,7 +126,7 @@ export async function describeMembers(
   options: CallSettings,
 ): Promise<readonly MemberDescription[]> {
   const { host } = core.environment
-  const request = { verb: 'group-members', group: groupName(group) } as const
+  const request = { verb: 'group-members', group: anyGroupName(group) } as const
   const leftMs = timeLeft(core, options)
   const sinceMs = host.monotonicMs()
   for (;;) {

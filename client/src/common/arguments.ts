@@ -9,7 +9,13 @@ import {
   rateStepMs,
   validGroupName,
 } from '@quorate/protocol'
-import { invalid, lastTimeMs, shown } from '@quorate/protocol/private'
+import {
+  anyGroupNameRule,
+  invalid,
+  lastTimeMs,
+  shown,
+  validKafkaGroupName,
+} from '@quorate/protocol/private'
 
 export { invalid, lastTimeMs, shown }
 
@@ -127,6 +133,12 @@ export function checkOneOf(name: string, value: unknown, choices: readonly strin
 export function checkFunction(name: string, value: unknown, hint = ''): void {
   if (typeof value !== 'function')
     throw invalid(`${name} is ${shown(value)}, not a function${hint}`)
+}
+
+/** Checks the name of a group that may be a Kafka group. */
+export function anyGroupName(group: unknown): string {
+  if (typeof group === 'string' && validKafkaGroupName(group)) return group
+  throw invalid(`group is ${shown(group)}; a group name must have ${anyGroupNameRule}`)
 }
 
 export function groupName(group: unknown): string {

@@ -6,6 +6,7 @@ import { ApiError } from '../api/client.ts'
 import { refreshAll, useLoad } from '../api/load.ts'
 import { session } from '../api/session.ts'
 import { StateStore, useStore } from '../store.ts'
+import { visible } from '../text/user-text.ts'
 import { CommandLine } from './code.tsx'
 import { Icon, type IconName } from './icon.tsx'
 import { address } from './location.ts'
@@ -100,7 +101,7 @@ export function Dialog({ title, command, submit, onSubmit, children }: DialogPro
           onSubmit?.()
         }}
       >
-        <h2 id={titleId}>{title}</h2>
+        <h2 id={titleId}>{visible(title)}</h2>
         <div class="dialog-body">
           {children}
           <div class="field">

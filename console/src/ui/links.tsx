@@ -1,15 +1,22 @@
 // Links to the pages of topics, groups and records.
+
+import { kafkaTopicName } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { placeOf } from '../api/selection.ts'
 import { UserText } from './figures.tsx'
 import { href } from './location.ts'
 
 export function TopicLink({ topic }: { topic: string }): VNode {
+  if (topic === kafkaTopicName) return <span title="The state of all Kafka groups">{topic}</span>
   return <a href={href(['topics', topic])}>{topic}</a>
 }
 
 export function GroupLink({ group }: { group: string }): VNode {
-  return <a href={href(['groups', group])}>{group}</a>
+  return (
+    <a href={href(['groups', group])}>
+      <UserText text={group} />
+    </a>
+  )
 }
 
 /** Links to the record with a message id. The id may come from a client's report, so it may be any text. */

@@ -10,6 +10,7 @@ import {
   type RoleName,
   roles,
   shellWord,
+  validKafkaGroupName,
 } from '@quorate/protocol/private'
 import type { User } from './table.ts'
 
@@ -70,10 +71,11 @@ export function hasRole({ role }: Pick<User, 'role'>, needed: RoleName): boolean
 /** Returns true if everything that `wanted` names or matches lies inside the grant. */
 export function covers({ right, on }: Grant, wanted: string): boolean {
   if (right === 'publish' || right === 'subscribe') return patternCovers(on, wanted)
+  if (isGroupRight(right))
+    return on.endsWith('*') ? wanted.startsWith(on.slice(0, -1)) : on === wanted
   // Internal topics, such as dead-letter queues, follow the rights on their group.
   if (wanted.startsWith('$')) return false
   if (on === wanted) return true
-  if (isGroupRight(right)) return on.endsWith('*') && wanted.startsWith(on.slice(0, -1))
   return isTopicPrefix(on) ? wanted.startsWith(on.slice(0, -1)) : patternCovers(on, wanted)
 }
 
@@ -98,7 +100,7 @@ export function grantProblem({ right, on }: Grant): string | undefined {
     return validPattern(on) ? undefined : refusal('a subject or a pattern of subjects')
   }
   if (isGroupRight(right)) {
-    const isValid = on === '*' || validGroupName(on.replace(/\*$/, ''))
+    const isValid = on === '*' || validKafkaGroupName(on.replace(/\*$/, ''))
     return isValid ? undefined : refusal('a group name, or a prefix that ends in *')
   }
   const isValid = isTopicPrefix(on) ? validTopicName(on.slice(0, -1)) : validTopicPattern(on)

@@ -99,7 +99,9 @@ export class NodePressure {
       .topics()
       .filter(({ config }) => config.importance === 'high')
     for (const topic of important) {
-      for (const { id, name, paused } of metadata().groupsOfTopic(topic.id)) {
+      for (const { id, name, paused, protocol } of metadata().groupsOfTopic(topic.id)) {
+        // A Kafka group seems to be behind between two commits, even if it keeps up.
+        if (protocol === 'kafka') continue
         const behindMs = Math.max(0, ...groups.ledOf(id).map((led) => slowMsOf(led, limits.lagMs)))
         if (paused || behindMs === 0) continue
         return {

@@ -45,6 +45,7 @@ import { spawnMetadata, spawnSupervisor } from './node-replicas.ts'
 import { type ShardTerm, stopNode } from './node-stop.ts'
 import { NodeWatch, type Watched } from './node-watch.ts'
 import type { SupervisorMessage } from './partition-supervisor.ts'
+import { OffsetMirror } from '../handlers/kafka/mirror.ts'
 
 /** The handlers' services, plus what the peer methods in assembly/ and replication/ need. */
 interface PeerContext extends NodeContext {
@@ -396,6 +397,7 @@ export class BrokerNode {
     const parts = this.#parts
     const closingTopics = new ClosingTopics(this.#context)
     const settingsReview = new SettingsReview(this.#context)
+    const offsetMirror = new OffsetMirror(this.#context)
     const watched: Watched = {
       walOutstandingSinceMs: () => parts.storage.metrics().walOutstandingSinceMs,
       handOver: () => this.handOver(),
@@ -409,6 +411,7 @@ export class BrokerNode {
         encryptLinks(parts)
         closingTopics.tick()
         settingsReview.tick()
+        offsetMirror.tick()
         parts.pressure.tick()
         this.#sampleHistory()
         parts.background.attempt('clock', () => parts.leadership.clocks.tick())

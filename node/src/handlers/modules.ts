@@ -50,6 +50,7 @@ import { traceModule } from './trace/trace.ts'
 import { decideModule } from './transactions/decide.ts'
 import { transactionListModule } from './transactions/list.ts'
 import { transactModule } from './transactions/transact.ts'
+import { kafkaGroupAdminModule } from './kafka/group-admin.ts'
 
 const modules = [
   backupCutModule,
@@ -62,6 +63,7 @@ const modules = [
   diagnoseModule,
   giveUpModule,
   groupChangeModule,
+  kafkaGroupAdminModule,
   inFlightModule,
   joinModule,
   kafkaGroupOffsetsModule,

@@ -33,7 +33,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
  *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
  *   Kafka groups add the topic `$kafka`, the commands that register and unregister them, the field `protocol` of
- *   groups, grants on their names, and the request between nodes that mirrors their offsets.
+ *   groups, and the requests between nodes that mirror and administer their offsets.
  *   Compound entries and a section of `$kafka` have their generations and committed offsets.
  *   The metadata has the broker ids and Kafka addresses of nodes, with the command `set-kafka-address`. Log-start
  *   entries and a section of the partition state have the offset below which a client has deleted the records.

@@ -7,9 +7,11 @@ import { type Arguments, call } from '../../api/client.ts'
 import { sumOf } from '../../api/listings.ts'
 import { counted } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
+import { visible } from '../../text/user-text.ts'
 import { ActionDialog } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { go, href } from '../../ui/location.ts'
+import { isKafkaGroup } from './list.tsx'
 import { SelectionAction } from './set-aside.tsx'
 
 interface GroupProps {
@@ -46,7 +48,7 @@ export function DeleteGroup({ group, topics }: GroupProps): VNode {
   const run = async (): Promise<string> => {
     await call('deleteGroup', { group })
     go(href(['groups']))
-    return `Deleted ${group}.`
+    return `Deleted ${visible(group)}.`
   }
   return (
     <ActionDialog
@@ -57,12 +59,20 @@ export function DeleteGroup({ group, topics }: GroupProps): VNode {
       isReady={typed === group}
       run={run}
     >
-      <p>
-        This deletes the group’s positions in {counted(topics.length, 'topic')}, its parked records,
-        and {deadLetters === undefined ? 'its dead letters' : counted(deadLetters, 'dead letter')}.
-        The topics keep their records. If the group is created again, a consumer with a store
-        repeats its database work.
-      </p>
+      {isKafkaGroup(topics) ? (
+        <p>
+          This deletes the group’s committed offsets in {counted(topics.length, 'topic')}. The
+          topics keep their records.
+        </p>
+      ) : (
+        <p>
+          This deletes the group’s positions in {counted(topics.length, 'topic')}, its parked
+          records, and{' '}
+          {deadLetters === undefined ? 'its dead letters' : counted(deadLetters, 'dead letter')}.
+          The topics keep their records. If the group is created again, a consumer with a store
+          repeats its database work.
+        </p>
+      )}
       <TextField label="Type the name of the group to confirm" value={typed} onInput={setTyped} />
     </ActionDialog>
   )
@@ -95,6 +105,12 @@ const storeChoices = [
   ['repeat', 'Handle them again'],
   ['skip', 'Skip them'],
 ] as const
+
+const resetNotes = {
+  native:
+    'A reset also discards the group’s dead letters and parked records in the partitions that it moves.',
+  kafka: 'A reset replaces the group’s committed offsets. Stop its consumers first.',
+}
 
 interface Target {
   readonly to: Arguments<'resetGroup'>['to']
@@ -158,12 +174,9 @@ export function ResetGroup({ group, topics }: GroupProps): VNode {
       })}
       isReady={target !== undefined}
       preview={async (signal) => <ResetPreview reset={await reset(true, signal)} />}
-      run={async () => `Reset ${group}. ${effectOf(await reset(false))}`}
+      run={async () => `Reset ${visible(group)}. ${effectOf(await reset(false))}`}
     >
-      <p>
-        A reset also discards the group’s dead letters and parked records in the partitions that it
-        moves.
-      </p>
+      <p>{resetNotes[isKafkaGroup(topics) ? 'kafka' : 'native']}</p>
       <div class="fields">
         <TopicField topics={topics} value={topic} onInput={setTopic} />
         <SelectField label="Move to" value={kind} choices={targets} onInput={setKind} />
@@ -184,12 +197,14 @@ export function ResetGroup({ group, topics }: GroupProps): VNode {
         )}
         {kind === 'offset' && <TextField label="Partition" {...field('partition')} />}
         {kind === 'offset' && <TextField label="Offset" {...field('offset')} />}
-        <SelectField
-          label="Records that a store has marked as handled"
-          value={work}
-          choices={storeChoices}
-          onInput={setWork}
-        />
+        {!isKafkaGroup(topics) && (
+          <SelectField
+            label="Records that a store has marked as handled"
+            value={work}
+            choices={storeChoices}
+            onInput={setWork}
+          />
+        )}
       </div>
     </ActionDialog>
   )

@@ -15,7 +15,7 @@ import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 import { DeadLetters, ParkedRecords } from './dead-letters.tsx'
 import { DeleteGroup, PauseGroup, ResetGroup, SelectRecords } from './dialogs.tsx'
 import { Findings } from './findings.tsx'
-import { Age, GroupState, knownMembers } from './list.tsx'
+import { Age, GroupState, isKafkaGroup, knownMembers } from './list.tsx'
 import { InFlight, Members } from './members.tsx'
 
 export function GroupPage({ group, tab }: { group: string; tab: string }): VNode {
@@ -25,13 +25,13 @@ export function GroupPage({ group, tab }: { group: string; tab: string }): VNode
     const sum = topics && sumOf(topics, (topic) => topic[name])
     return sum ? formatCount(sum) : undefined
   }
-  const tabs = [
-    ['', 'Overview'],
-    ['members', 'Members'],
+  const isKafka = isKafkaGroup(topics)
+  const nativeTabs = [
     ['in-flight', 'In flight'],
     ['dead-letters', 'Dead letters', count('deadLetters')],
     ['parked', 'Parked', count('parked')],
   ] as const
+  const tabs = [['', 'Overview'], ['members', 'Members'], ...(isKafka ? [] : nativeTabs)] as const
   const paused = topics?.some((topic) => topic.paused) === true
   return (
     <Page
@@ -46,6 +46,9 @@ export function GroupPage({ group, tab }: { group: string; tab: string }): VNode
           />
         )
       }
+      description={
+        isKafka && 'This is a Kafka group. Its lag counts from the offsets that it has committed.'
+      }
       actions={topics && <Actions group={group} topics={topics} />}
     >
       <Tabs
@@ -58,7 +61,8 @@ export function GroupPage({ group, tab }: { group: string; tab: string }): VNode
       />
       <Await loaded={loaded}>
         {(data) => {
-          if (tab === 'members') return <Members group={group} />
+          if (tab === 'members') return <Members group={group} isKafka={isKafka} />
+          if (isKafka) return <Backlog group={group} topics={data} />
           if (tab === 'in-flight') return <InFlight group={group} />
           if (tab === 'dead-letters') return <DeadLetters group={group} />
           return tab === 'parked' ? (
@@ -78,6 +82,16 @@ function Actions({ group, topics }: { group: string; topics: readonly GroupDescr
     <ActionButton opens={<DeleteGroup group={group} topics={topics} />}>Delete</ActionButton>
   )
   if (topics.length === 0) return remove
+  const reset = (
+    <ActionButton opens={<ResetGroup group={group} topics={topics} />}>Reset</ActionButton>
+  )
+  if (isKafkaGroup(topics))
+    return (
+      <>
+        {reset}
+        {remove}
+      </>
+    )
   return (
     <>
       <ActionButton
@@ -86,7 +100,7 @@ function Actions({ group, topics }: { group: string; topics: readonly GroupDescr
       >
         {paused ? 'Resume' : 'Pause'}
       </ActionButton>
-      <ActionButton opens={<ResetGroup group={group} topics={topics} />}>Reset</ActionButton>
+      {reset}
       <ActionButton opens={<SelectRecords route="parkRecords" group={group} topics={topics} />}>
         Park
       </ActionButton>
@@ -143,7 +157,9 @@ function Backlog({ group, topics }: { group: string; topics: readonly GroupDescr
           {
             title: 'Throughput',
             unit: 'rate',
-            series: { acknowledged: 'Handled', failed: 'Failed' },
+            series: isKafkaGroup(topics)
+              ? { acknowledged: 'Committed' }
+              : { acknowledged: 'Handled', failed: 'Failed' },
           },
         ]}
       />
@@ -178,8 +194,26 @@ const figureColumns: Column<GroupPartition>[] = [
   figureColumn('Dead letters', (row) => row.deadLetters),
 ]
 
+const kafkaColumns: Column<GroupPartition>[] = [
+  figureColumn('Lag', (row) => row.lag),
+  {
+    title: 'Member',
+    cell: ({ member }) => (member ? <UserText text={member} length={64} /> : <None />),
+  },
+]
+
+function settingsRows({
+  protocol,
+  orderBy,
+  retry,
+  rate,
+}: GroupDescription): Record<string, string | number> {
+  if (protocol === 'kafka') return { Protocol: 'Kafka' }
+  return { 'Ordered by': orderBy, Attempts: retry.attempts, 'Rate limit': rate ?? 'none' }
+}
+
 function TopicProgress({ description }: { description: GroupDescription }): VNode {
-  const { topic, orderBy, retry, rate, filter, partitions, unhandled } = description
+  const { topic, protocol, filter, partitions, unhandled } = description
   const left = Object.entries(unhandled ?? {}).filter(([, count]) => count > 0)
   return (
     <Card
@@ -192,9 +226,7 @@ function TopicProgress({ description }: { description: GroupDescription }): VNod
       <div class="spread">
         <Properties
           rows={{
-            'Ordered by': orderBy,
-            Attempts: retry.attempts,
-            'Rate limit': rate ?? 'none',
+            ...settingsRows(description),
             Filter: filter && (
               <span class="mono">
                 <UserText text={JSON.stringify(filter)} />
@@ -228,16 +260,16 @@ function TopicProgress({ description }: { description: GroupDescription }): VNod
           {
             title: 'Offset',
             kind: 'number',
-            cell: ({ partition, offset }) =>
-              offset === undefined ? (
-                <Unknown />
-              ) : (
+            cell: ({ partition, offset, lag }) => {
+              if (offset === undefined) return lag === undefined ? <Unknown /> : <None />
+              return (
                 <a href={href(['topics', topic, 'records'], { partition, offset })}>
                   {formatCount(offset)}
                 </a>
-              ),
+              )
+            },
           },
-          ...figureColumns,
+          ...(protocol === 'kafka' ? kafkaColumns : figureColumns),
           { title: 'Oldest', kind: 'number', cell: (row) => <Age {...row} /> },
         ]}
       />

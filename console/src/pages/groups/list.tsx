@@ -45,7 +45,10 @@ export function DeadLettersPage(): VNode {
       <Card>
         <Await loaded={useGroups()}>
           {(all) => {
-            const groups = all.filter(({ deadLetters, parked }) => deadLetters !== 0 || parked)
+            const groups = all.filter(
+              ({ protocol, deadLetters, parked }) =>
+                protocol !== 'kafka' && (deadLetters !== 0 || parked),
+            )
             if (groups.length === 0)
               return <Empty icon="good" title="No group has dead letters or parked records" />
             const group: Column<GroupSummary> = {
@@ -76,6 +79,10 @@ export function DeadLettersPage(): VNode {
       </Card>
     </Page>
   )
+}
+
+export function isKafkaGroup(topics: readonly GroupSummary[] | undefined): boolean {
+  return topics?.[0]?.protocol === 'kafka'
 }
 
 export function GroupState({
@@ -126,9 +133,9 @@ const keyOf = ({ group, topic }: GroupSummary): string => `${group} ${topic}`
 const groupColumn: Column<GroupSummary> = {
   title: 'Group',
   sortBy: ({ group }) => group,
-  cell: ({ group }) => (
+  cell: ({ group, protocol }) => (
     <span class="name">
-      <GroupLink group={group} />
+      <GroupLink group={group} /> {protocol === 'kafka' && <span class="tag">Kafka</span>}
     </span>
   ),
 }

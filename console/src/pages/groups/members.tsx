@@ -17,7 +17,19 @@ import { Await, Empty } from '../../ui/states.tsx'
 import { type Column, figureColumn, Table } from '../../ui/table.tsx'
 import { SelectionAction } from './set-aside.tsx'
 
-export function Members({ group }: { group: string }): VNode {
+const handlerColumns: Column<MemberDescription>[] = [
+  {
+    title: 'Busy handlers',
+    kind: 'number',
+    sortBy: ({ working }) => working,
+    cell: ({ working, concurrency }) => `${working} of ${concurrency}`,
+  },
+  figureColumn('Handler median', ({ handler }) => handler?.p50Ms, formatDuration),
+  figureColumn('Handler p99', ({ handler }) => handler?.p99Ms, formatDuration),
+  figureColumn('Event-loop delay', ({ loop }) => loop?.delayMs, formatDuration),
+]
+
+export function Members({ group, isKafka }: { group: string; isKafka: boolean }): VNode {
   const loaded = useLoad(group, (signal) => allPages('listMembers', 'members', { group }, signal))
   return (
     <>
@@ -51,23 +63,15 @@ export function Members({ group }: { group: string }): VNode {
                     title: 'Process',
                     cell: ({ process }) => <UserText text={process} length={48} />,
                   },
-                  {
-                    title: 'Busy handlers',
-                    kind: 'number',
-                    sortBy: ({ working }) => working,
-                    cell: ({ working, concurrency }) => `${working} of ${concurrency}`,
-                  },
-                  figureColumn('Handler median', ({ handler }) => handler?.p50Ms, formatDuration),
-                  figureColumn('Handler p99', ({ handler }) => handler?.p99Ms, formatDuration),
-                  figureColumn('Event-loop delay', ({ loop }) => loop?.delayMs, formatDuration),
+                  ...(isKafka ? [] : handlerColumns),
                 ]}
               />
             )
           }
         </Await>
       </Card>
-      {!!loaded.data?.length && <Handlers members={loaded.data} />}
-      <CommandLine text={command('group stacks', [group])} />
+      {!isKafka && !!loaded.data?.length && <Handlers members={loaded.data} />}
+      <CommandLine text={command(isKafka ? 'group describe' : 'group stacks', [group])} />
     </>
   )
 }

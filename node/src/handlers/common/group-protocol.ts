@@ -2,7 +2,7 @@
 // pause, park or retry anything for a Kafka group.
 
 import { groupNameRule, QuorateError, type Verb, validGroupName } from '@quorate/protocol'
-import { kafkaGroupNameRule, validKafkaGroupName } from '@quorate/protocol/private'
+import { anyGroupNameRule, validKafkaGroupName } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import type { Group } from '../../metadata/group-table.ts'
 
@@ -31,13 +31,11 @@ const nativeOnly: Readonly<Partial<Record<Verb, string>>> = {
 export function checkGroupName(verb: Verb, name: string): void {
   const reason = nativeOnly[verb]
   if (reason === undefined ? validKafkaGroupName(name) : validGroupName(name)) return
-  const ofKafka =
-    reason === undefined
-      ? `, or ${kafkaGroupNameRule} for a Kafka group`
-      : `, and a Kafka group ${reason}`
+  const rule =
+    reason === undefined ? anyGroupNameRule : `${groupNameRule}, and a Kafka group ${reason}`
   throw new QuorateError(
     'QUORATE_INVALID_ARGUMENT',
-    `${JSON.stringify(name)} is not a valid group name; a group name must have ${groupNameRule}${ofKafka}`,
+    `${JSON.stringify(name)} is not a valid group name; a group name must have ${rule}`,
   )
 }
 

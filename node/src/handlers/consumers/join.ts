@@ -12,7 +12,7 @@ import {
   validTopicName,
   validTopicPattern,
 } from '@quorate/protocol'
-import { hasWildcard, type JoinBody, s } from '@quorate/protocol/private'
+import { commandWords, hasWildcard, type JoinBody, s, shellLine } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import {
@@ -51,6 +51,7 @@ import { some } from '../common/page.ts'
 import { callAll, callPeer } from '../common/peer-calls.ts'
 import { resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
 import { seesGroup } from '../common/visibility.ts'
+import { makeRoomForGroup } from '../kafka/group-admin.ts'
 import { askAttendance, attendanceHere, attendanceMethod, RollCall } from './attendance.ts'
 import { loanMethod } from './rate-loans.ts'
 
@@ -177,6 +178,7 @@ class Joining {
     const { pattern } = this.#wish
     if (validTopicName(pattern) || isLetterTopic(pattern))
       yield* resolveTopic(context, this.#request, pattern, { forProduce: true })
+    yield* makeRoomForGroup(context, this.#wish.name)
     let wish = yield* this.#applySettings()
     for (;;) {
       // The cluster has reached feature level 6 since this join began, and now ignores commands without a
@@ -380,11 +382,12 @@ function* groupsFull(context: Context, request: AnyRequest, bound: string): Task
   const withoutTopic = [...groups.all.keys()].filter(
     (name) => groups.ofName(name).length === 0 && seesGroup(context, request, name),
   )
+  const example = withoutTopic[0] ?? idle[0]?.[0] ?? 'GROUP'
   const parts = [
     bound,
     ...(idle.length === 0 ? [] : [`longest idle groups: ${some(idle.map(([name]) => name))}`]),
     ...(withoutTopic.length === 0 ? [] : [`groups without a topic: ${some(withoutTopic)}`]),
-    `remove one with: quorate group rm ${withoutTopic[0] ?? idle[0]?.[0] ?? 'GROUP'}`,
+    `remove one with: ${shellLine(commandWords('group rm', [example]))}`,
   ]
   return new QuorateError('QUORATE_GROUPS_FULL', parts.join('; '))
 }

@@ -11,7 +11,15 @@ import { retentionOf } from '../../metadata/topic-config.ts'
 import { ifDisksLost, noQuorum } from '../../text/no-quorum.ts'
 import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
-import { command, forwardTo, inline, park, replayParked, resume } from './commands.ts'
+import {
+  command,
+  describeReplicas,
+  forwardTo,
+  inline,
+  park,
+  replayParked,
+  resume,
+} from './commands.ts'
 import { type Facts, type GroupFacts, rounded } from './facts.ts'
 import { afterParking, failuresHaveStopped, noneSucceeds } from './failures.ts'
 import { most } from './summary.ts'
@@ -86,7 +94,7 @@ export function replicationSlow(facts: Facts): Finding | undefined {
     cause: `a commit in partition ${slowest.partition} takes ${roughDurationText(slowest.commitMs)}`,
     advice:
       'check the network between the nodes and the load on them, because every send and acknowledgement waits for a commit',
-    look: command('topic describe', topic.name),
+    look: describeReplicas(topic.name),
   })
 }
 
@@ -108,7 +116,7 @@ function leaderlessWords(facts: Facts): Words {
     needed.length > 0
       ? `a partition needs more than half of its replicas, and ${askedNode} cannot reach ${some(needed)}: start the nodes that are down, or repair the network; ${ifDisksLost}`
       : 'the replicas are reachable, so an election may be in progress; if this persists, check the state of each replica'
-  return { cause, advice, look: needed.length > 0 ? look : command('topic describe', topic.name) }
+  return { cause, advice, look: needed.length > 0 ? look : describeReplicas(topic.name) }
 }
 
 export function retentionHeld(facts: GroupFacts): Finding | undefined {

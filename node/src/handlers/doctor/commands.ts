@@ -4,6 +4,7 @@ import { maxTopicNameLength, type RemedyStep } from '@quorate/protocol'
 import {
   type CommandFlags,
   commandWords,
+  kafkaTopicName,
   shellLine,
   topicOptions,
   topicOptionText,
@@ -32,6 +33,11 @@ export function command(verbs: string, name?: string, flags?: CommandFlags): Com
  */
 export function inline({ line }: Command): string {
   return `\`${line}\``
+}
+
+/** Returns the command that shows the replicas of a topic. `$kafka` cannot be described. */
+export function describeReplicas(topic: string): Command {
+  return topic === kafkaTopicName ? command('cluster status') : command('topic describe', topic)
 }
 
 export function resume(group: string): Remedy {

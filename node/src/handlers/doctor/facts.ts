@@ -104,6 +104,10 @@ export function factsOf(
     memberCount: Math.max(members.length, ...all.map(({ memberCount }) => memberCount)),
     handlers: Math.max(...all.map(({ handlers }) => handlers)),
     silent: all.find(({ silent }) => silent !== undefined)?.silent,
+    kafkaState: all.find(({ kafkaState }) => kafkaState !== undefined)?.kafkaState,
+    uncommitted: all
+      .flatMap(({ uncommitted = [] }) => uncommitted)
+      .sort((one, other) => one - other),
     ageMs: oldestMs === null || oldestMs === noOldestMs ? undefined : Math.max(0, nowMs - oldestMs),
     handlerMs: handlerMsOf(members.map(({ handler }) => handler)),
   }

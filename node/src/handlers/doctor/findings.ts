@@ -8,6 +8,7 @@
 // handled. All functions here are pure.
 
 import type { Diagnosis, Finding, Scale } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import { counted, roughDurationText } from '../../text/units.ts'
 import { disagreementOf } from '../consumers/disagreement.ts'
 import {
@@ -46,6 +47,7 @@ import {
   retryClause,
   timeoutAdvice,
 } from './failures.ts'
+import { kafkaFindings } from './kafka-groups.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
 import { errorClause, finding } from './verdicts.ts'
@@ -83,7 +85,14 @@ export function diagnosisOf(facts: Facts): Diagnosis {
   }
 }
 
+function judgeKafka(facts: GroupFacts): Judgement {
+  const broker = given(replicationSlow(facts), diskSlow(facts))
+  if (facts.leaderless.length > 0) return { findings: broker }
+  return { findings: kafkaFindings(facts), remarks: broker }
+}
+
 function judge(facts: GroupFacts): Judgement {
+  if (facts.group.protocol === 'kafka') return judgeKafka(facts)
   const { sums, handlers, leaderless } = facts
   const [blocked, crash] = [loopBlocked(facts), crashLoop(facts)]
   const halts = given(paused(facts), blocked, crash, blocked ? undefined : noMember(facts))
@@ -257,6 +266,8 @@ function delayedOnly({ delayed }: Facts): Finding | undefined {
 
 function healthy(facts: Facts): Finding {
   const { group, sums, deadLetters = 0, progress, memberCount } = facts
+  if (facts.topic.name === kafkaTopicName)
+    return finding('healthy', { cause: 'Kafka groups have a coordinator', advice: 'nothing to do' })
   if (group === undefined)
     return finding('healthy', { cause: 'no group consumes this topic', advice: 'nothing to do' })
   const { filtered, acknowledged, everExpired, everLost } = progress.counts

@@ -23,11 +23,12 @@ import { lanesOf, readRecord } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
+import { kafkaMembersHere } from '../kafka/members.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
 import { stuckAfterMs, thresholds } from './thresholds.ts'
 
 type Context = Needs<
-  'host' | 'cluster' | 'metadata' | 'health' | 'groups' | 'held' | 'deadLetterIndexes'
+  'host' | 'cluster' | 'metadata' | 'health' | 'groups' | 'held' | 'deadLetterIndexes' | 'kafka'
 >
 
 const subjectSchema = s.inline({ topicId: s.integer, groupId: s.optionalOrUndefined(s.integer) })
@@ -51,6 +52,10 @@ const factsSchema = s.inline({
    */
   members: s.list(s.verbatim(memberDescription)),
   silent: s.optionalOrUndefined(s.inline({ process: s.text, silentMs: s.number })),
+  /** The state of a Kafka group, such as `Stable`. Only its coordinator reports it. */
+  kafkaState: s.optionalOrUndefined(s.text),
+  /** The partitions in which a Kafka group has old records, and has not committed any progress for a long time. */
+  uncommitted: s.optionalOrUndefined(s.list(s.integer)),
   /** Attempts per second across all topics that share the group's rate limit. Older nodes omit this field. */
   pooledRate: s.optionalOrUndefined(s.number),
   /**
@@ -153,7 +158,9 @@ function ofGroup(
 ): Omit<FactsHere, 'led' | 'delayed' | 'refusal' | 'slowest'> {
   const { groups } = context
   const idPrefix = `${context.metadata().topicById(topicId)?.name}/`
-  const all = groups.describeMembers(groupId)
+  const kafka = kafkaMembersHere(context, groupId)
+  const all: readonly MemberDescription[] = kafka?.members ?? groups.describeMembers(groupId)
+  const uncommitted = lanes.filter((led) => lacksCommit(context, led, states.get(led)!))
   const stuckMs = stuckAfterMs(all)
   const summary = sumOf(lanes.map((led) => summaryHere(led, states.get(led)!, stuckMs)))
   const named = new Set(summary.stuck.map(({ member }) => member))
@@ -172,7 +179,19 @@ function ofGroup(
     handlers: sum(all.map(({ concurrency, paused }) => (paused ? 0 : concurrency))),
     members: firstWithin(members, listBytesMax),
     silent: groups.silentOf(groupId),
+    kafkaState: kafka?.state,
+    ...(uncommitted.length > 0 && { uncommitted: uncommitted.map(({ partition }) => partition) }),
   }
+}
+
+function lacksCommit(
+  context: Context,
+  led: LedGroup,
+  { oldestTimestampMs }: GroupPartition,
+): boolean {
+  if (led.group.protocol !== 'kafka' || oldestTimestampMs === undefined) return false
+  const ageMs = context.held.clusterTimeMs() - oldestTimestampMs
+  return Math.min(ageMs, led.inspect().flow().sinceAckMs) >= thresholds.kafkaCommitMs
 }
 
 /**

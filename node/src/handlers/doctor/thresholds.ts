@@ -42,6 +42,8 @@ export const thresholds = {
   catchUpMs: 300_000,
   /** With this many failing records or more, the failures may be a general outage rather than a few bad records. */
   outageRecords: 20,
+  /** The lag of a Kafka group is normal up to this age, because some consumers commit only once a minute. */
+  kafkaCommitMs: 90_000,
   loopDelayMs: 1000,
   /**
    * A connected member that has sent nothing for this long has missed two reports, and is presumed to have a

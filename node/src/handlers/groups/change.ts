@@ -12,6 +12,8 @@ import { findGroup, type GroupAtTopic } from '../common/group-lookup.ts'
 import { catchUpMethod, commitChange, type MetadataProposal } from '../common/metadata.ts'
 import { firstWithin, some } from '../common/page.ts'
 import { callAll } from '../common/peer-calls.ts'
+import { deleteKafkaGroup } from '../kafka/group-admin.ts'
+import { protocolOf } from '../kafka/registration.ts'
 import { boundedMember } from './states.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
@@ -48,8 +50,13 @@ function* handleGroupDelete(
   context: Context,
   request: ApiRequest<'group-delete'>,
 ): ReplyTask<'group-delete'> {
-  yield* checkNoMembers(context, request, yield* findGroup(context, request))
-  yield* changeGroup(context, { kind: 'remove-group', name: request.group })
+  const found = yield* findGroup(context, request)
+  if (protocolOf(context, request.group) === 'kafka')
+    yield* deleteKafkaGroup(context, request.group)
+  else {
+    yield* checkNoMembers(context, request, found)
+    yield* changeGroup(context, { kind: 'remove-group', name: request.group })
+  }
   return { group: request.group }
 }
 

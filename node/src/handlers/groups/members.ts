@@ -10,13 +10,15 @@ import { findVisibleGroup, ledCount } from '../common/group-lookup.ts'
 import { firstWithin } from '../common/page.ts'
 import { callAll } from '../common/peer-calls.ts'
 import { seesAll, seesMessage } from '../common/visibility.ts'
+import { kafkaMembersHere } from '../kafka/members.ts'
 
-type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
+type Context = Needs<'guard' | 'host' | 'metadata' | 'metadataLog' | 'peers' | 'groups' | 'kafka'>
 
 const wantedSchema = s.inline({ groupIds: s.list(s.integer), after: s.text })
 const answerSchema = s.inline({
   members: s.list(s.verbatim(memberDescription)),
   hasMore: s.flag,
+  /** The number of partitions whose leader knows the members and is on this node. For a Kafka group, that is `$kafka`. */
   led: s.integer,
 })
 type MembersHere = ValueOf<typeof answerSchema>
@@ -26,11 +28,17 @@ const membersMethod: PeerMethod<ValueOf<typeof wantedSchema>, MembersHere, Conte
   request: wantedSchema,
   reply: answerSchema,
   serve: (context, { groupIds, after }, done) => {
-    const all = latestOf(groupIds.flatMap((groupId) => context.groups.describeMembers(groupId)))
+    const [firstId = 0] = groupIds
+    const kafka = kafkaMembersHere(context, firstId)
+    const isKafka = context.metadata().groupById(firstId)?.protocol === 'kafka'
+    const led = isKafka ? Number(kafka !== undefined) : ledCount(context, groupIds)
+    const all = latestOf(
+      kafka?.members ?? groupIds.flatMap((groupId) => context.groups.describeMembers(groupId)),
+    )
     const left = all.filter(({ member }) => member > after)
     const members = firstWithin(left)
     done({
-      value: { members, hasMore: members.length < left.length, led: ledCount(context, groupIds) },
+      value: { members, hasMore: members.length < left.length, led },
     })
   },
 }

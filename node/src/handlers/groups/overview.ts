@@ -49,7 +49,7 @@ function* handleGroupList(
       seesGroup(context, request, record.name) &&
       seesTopic(context, request, groupAtTopic(context, record).topic.name),
   )
-  const gathered = yield* gatherGroups(context, left, false)
+  const gathered = yield* gather(context, left, false)
   const groups = firstWithin(gathered.map(summaryOf))
   return { groups, ...next(left, groups.length) }
 }
@@ -61,7 +61,7 @@ function* handleGroupDescribe(
   const [afterId = 0] = pageStart(request.body, 1) ?? []
   const found = yield* findVisibleGroup(context, request)
   const left = found.map(({ record }) => record).filter(({ id }) => id > afterId)
-  const gathered = yield* gatherGroups(context, left, true)
+  const gathered = yield* gather(context, left, true)
   const topics = firstWithin(gathered.map(descriptionOf))
   return { topics, ...next(left, topics.length) }
 }
@@ -74,8 +74,8 @@ function next(left: readonly GroupRecord[], told: number): { readonly next?: str
  * Asks the nodes for the state of the groups in `records`. It covers only as many from the start of the list as fit
  * in one page, but at least one.
  */
-export function* gatherGroups(
-  context: Needs<'cluster' | 'metadata' | 'peers'>,
+function* gather(
+  context: Context,
   records: readonly GroupRecord[],
   inDetail: boolean,
 ): Task<Gathered[]> {
@@ -94,11 +94,7 @@ export function* gatherGroups(
   return told.map((group, index) => merged(context, group, viewsOf(index)))
 }
 
-function merged(
-  context: Needs<'cluster'>,
-  group: GroupAtTopic,
-  views: readonly GroupHere[],
-): Gathered {
+function merged(context: Context, group: GroupAtTopic, views: readonly GroupHere[]): Gathered {
   const { topic } = group
   const byTerm = views.flatMap(ledIn).sort((one, other) => one.term - other.term)
   const latest = new Map(byTerm.map((led) => [led.state.partition, led]))
@@ -107,10 +103,13 @@ function merged(
     .sort((one, other) => other.term - one.term)
   const isSilent = index === undefined && byTerm.some(({ moved = 0 }) => moved > 0)
   const replayed = isSilent ? {} : replayedOf(index?.replayed)
+  const coordinator = views.find(({ owners }) => owners !== undefined)
   const partitions = topic.partitions.map(({ partition }): GroupPartition => {
     const led = latest.get(partition)
     const knownTerm = context.cluster.leaders.get({ topicId: topic.id, partition })?.term ?? 0
-    return led === undefined || led.term < knownTerm ? { partition } : withMoved(led, index)
+    if (led === undefined || led.term < knownTerm) return { partition }
+    const owner = coordinator?.connected[coordinator.owners?.[partition] ?? -1]
+    return owner ? { ...led.state, member: owner.member } : withMoved(led, index)
   })
   // A member reports to several nodes at different times, so their figures may differ. Keep the report with the
   // most working handlers.
@@ -163,6 +162,7 @@ function summaryOf({ record, topic, partitions, replayed, members }: Gathered): 
   return {
     group: record.name,
     topic: topic.name,
+    ...(record.protocol && { protocol: record.protocol }),
     orderBy: record.orderBy,
     paused: record.paused,
     members,

@@ -22,6 +22,7 @@ import { cutText, some } from '../common/page.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 import { forgetDeadLetters, forgetMethod } from '../dead-letters/forget.ts'
+import { resetKafkaGroup } from '../kafka/group-admin.ts'
 import { changeGroup, checkNoMembers } from './change.ts'
 
 type Context = Needs<
@@ -159,6 +160,8 @@ function* handleGroupReset(
   const group = atTopic(context, request, yield* findGroup(context, request), request.topic)
   const { name, topicId } = group.record
   const targets = to === undefined ? [] : targetsOf(group.topic, to)
+  if (group.record.protocol === 'kafka')
+    return yield* resetOffsets(context, request, group, targets)
   const reorders = orderBy !== undefined && orderBy !== group.record.orderBy
   if (reorders) yield* checkNoMembers(context, request, [group])
   const preview = yield* resetPartitions(context, request, group, targets, true)
@@ -167,6 +170,27 @@ function* handleGroupReset(
   if (reorders)
     yield* changeGroup(context, { kind: 'order-group', name, topicId, orderBy }, to && halfDone)
   return reply
+}
+
+/** Resets a Kafka group. The partitions only resolve the targets to offsets, and the coordinator commits them. */
+function* resetOffsets(
+  context: Context,
+  request: ApiRequest<'group-reset'>,
+  group: GroupAtTopic,
+  targets: readonly PartitionTarget[],
+): ReplyTask<'group-reset'> {
+  const { orderBy, keepMarks, dryRun } = request.body
+  const { name, topicId } = group.record
+  if (orderBy !== undefined || keepMarks)
+    throw invalid(
+      `${name} is a Kafka group, which has no ${keepMarks ? 'marks to keep' : 'orderBy'}`,
+    )
+  // This refuses a group with members, and brings the cursors up to date for the preview.
+  yield* resetKafkaGroup(context, { name, topicId, offsets: [] })
+  const { partitions } = yield* resetPartitions(context, request, group, targets, true)
+  const offsets = partitions.map(({ partition, to }) => ({ partition, offset: to }))
+  if (!dryRun) yield* resetKafkaGroup(context, { name, topicId, offsets })
+  return { partitions, usesStore: false }
 }
 
 function targetsOf(

@@ -18,8 +18,9 @@ import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { cutText, firstWithin } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
+import { kafkaMembersHere } from '../kafka/members.ts'
 
-type Context = Needs<'host' | 'metadata' | 'groups' | 'deadLetterIndexes'>
+type Context = Needs<'host' | 'metadata' | 'groups' | 'deadLetterIndexes' | 'kafka'>
 
 const wantedSchema = s.inline({
   groupIds: s.list(s.integer),
@@ -65,6 +66,8 @@ const groupSchema = s.inline({
   shelf: s.optionalOrUndefined(indexSchema),
   members: s.integer,
   connected: s.list(s.verbatim(groupMember)),
+  /** For each partition, the index in `connected` of the Kafka consumer that it is assigned to. */
+  owners: s.optionalOrUndefined(s.list(s.integer)),
 })
 export type LedHere = ValueOf<typeof ledSchema>
 export type IndexHere = ValueOf<typeof indexSchema>
@@ -93,7 +96,8 @@ export const statesMethod: PeerMethod<
     const replays = groupIds.flatMap((groupId) => context.groups.replaysOf(groupId) ?? [])
     const states = yield* readStates([...ledByGroup.flat(), ...replays], inDetail)
     const groups = groupIds.map((groupId, index): GroupHere => {
-      const members = context.groups.membersOf(groupId)
+      const kafka = kafkaMembersHere(context, groupId)
+      const members = kafka?.members ?? context.groups.membersOf(groupId)
       const own = ledByGroup[index]!
       return {
         totals: onlyTotals ? own.map((led) => totalsOf(led, states.get(led)!)) : undefined,
@@ -105,6 +109,7 @@ export const statesMethod: PeerMethod<
         shelf: indexHere(context, groupId),
         members: members.length,
         connected: inDetail ? firstWithin(members.map(boundedMember), listBytesMax) : [],
+        owners: inDetail ? kafka?.owners() : undefined,
       }
     })
     return firstWithin(groups)

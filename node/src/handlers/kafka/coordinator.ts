@@ -8,7 +8,7 @@ import type {
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { Needs } from '../common/context.ts'
-import { kafkaShardOf } from './registry.ts'
+import { kafkaShardOf } from './registration.ts'
 
 /** Returns the coordinator's node, or undefined if this node knows none that it can reach. */
 export function coordinatorNode(context: Needs<'cluster' | 'metadata'>): string | undefined {

@@ -18,8 +18,9 @@ import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
 import { seesTopic } from '../common/visibility.ts'
 import { askCoordinator, localCoordinator } from './coordinator.ts'
-import { nativeOffsets, protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registry.ts'
+import { nativeOffsets, protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
 import { findKafkaTopic, hasKafkaName, kafkaNameOf, topicRefusal } from './topic-names.ts'
+import { makeRoomForGroup } from './group-admin.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
 /** The outcome for one partition of a request so far. `topicId` is valid while there is no error. */
@@ -92,6 +93,7 @@ function* handleCommit(
     ? yield* askCoordinator(context, (groups) => groups.admitCommit(group, body))
     : NONE
   if (errorCode === NONE) {
+    if (isFirst && offsets.length > 0) yield* makeRoomForGroup(context, group)
     for (const topicId of new Set(offsets.map((each) => each.topicId)))
       yield* registerKafkaGroup(context, group, topicId)
     errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))

@@ -23,7 +23,7 @@ import {
   nativeGroupNames,
   protocolOf,
   unregisterKafkaGroup,
-} from './registry.ts'
+} from './registration.ts'
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 

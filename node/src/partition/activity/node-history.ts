@@ -8,7 +8,7 @@ import type { Histogram } from '../../observe/histogram.ts'
 import { coarseSteps, type SampleInterval, stepAt, TimeSeries } from '../../observe/time-series.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
-import { type Lag, type MeteredReplica, ReplicaMeter } from './replica-meter.ts'
+import { type Lag, type MeteredReplica, noLag, ReplicaMeter } from './replica-meter.ts'
 import { ActivitySection, nodesKey } from './section.ts'
 import { type SeriesBudget, type SeriesName, SeriesSet, type SeriesValues } from './series-set.ts'
 
@@ -33,7 +33,7 @@ const settledMs = 14_000
 
 /** A section's lag, as it was last read from the cursors. */
 interface SampledLags {
-  /** The number of replicas that were measured, and the sum of their applied indexes. */
+  /** The number of replicas that were measured, the sum of their applied indexes, and the revision of their groups. */
   readonly version: string
   readonly lags: ReadonlyMap<number, Lag>
   /** When `version` was first seen, and when `lags` were read. */
@@ -187,7 +187,10 @@ export class NodeHistory {
     nowMs: number,
   ): ReadonlyMap<number, Lag> {
     const current = machines.filter((machine) => machine !== undefined)
-    const version = `${current.length} ${current.reduce((sum, { applied }) => sum + applied.index, 0)}`
+    const metadata = this.#dependencies.metadata()
+    const { topicId } = meters[0]!.shard
+    const indexes = current.reduce((sum, { applied }) => sum + applied.index, 0)
+    const version = `${current.length} ${indexes} ${metadata.groupsRevisionOf(topicId)}`
     const last = this.#sampled.get(section)
     const isIdle = last?.version === version
     if (isIdle && [...last.lags.values()].every(({ lag }) => lag === 0)) return last.lags
@@ -201,6 +204,11 @@ export class NodeHistory {
       const machine = machines[at]
       if (machine === undefined) continue
       meter.addLags(machine, lags, nowMs, (id) => this.#dependencies.oldestMs(id, meter.shard))
+    }
+    for (const { id, protocol } of metadata.groupsOfTopic(topicId)) {
+      // A Kafka group has no cursor where it has not committed. Its lag there is known to be 0.
+      if (protocol === 'kafka')
+        lags.set(id, { ...(lags.get(id) ?? noLag), partitions: current.length })
     }
     this.#sampled.set(section, {
       version,

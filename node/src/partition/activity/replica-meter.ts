@@ -38,6 +38,8 @@ export interface Lag {
   oldKnown: number
 }
 
+export const noLag: Readonly<Lag> = { lag: 0, partitions: 0, ageMs: 0, old: 0, oldKnown: 0 }
+
 /**
  * The number of samples whose end offsets are kept, to tell the age of recent records. They cover more time than a
  * leader needs to read the age of an older record from its log.
@@ -73,7 +75,7 @@ export class ReplicaMeter {
   applying(machine: PartitionMachine, entry: LogEntry): void {
     if (machine !== this.#machine) {
       this.#machine = machine
-      machine.part(cursors).onProgress = (groupId, progress) => this.#progressed(groupId, progress)
+      machine.part(cursors).onProgress = this.#progressed.bind(this)
     }
     const nowMs = this.#dependencies.clusterTimeMs()
     const { appendTimeMs, baseOffset, nextOffset } = entry
@@ -92,11 +94,11 @@ export class ReplicaMeter {
     }
   }
 
-  #progressed(groupId: number, { settled, failures }: CursorProgress): void {
+  #progressed(groupId: number, acknowledged: number, failed: number): void {
     if (this.#section === undefined) return
     for (const set of [this.#section.ofGroup(groupId), this.#section.total]) {
-      set.add('acknowledged', this.#step, countIn(settled))
-      set.add('failed', this.#step, failures.length)
+      set.add('acknowledged', this.#step, acknowledged)
+      set.add('failed', this.#step, failed)
     }
   }
 
@@ -135,7 +137,7 @@ export class ReplicaMeter {
     for (const cursor of machine.part(cursors).unsorted()) {
       let sum = lags.get(cursor.groupId)
       if (sum === undefined) {
-        sum = { lag: 0, partitions: 0, ageMs: 0, old: 0, oldKnown: 0 }
+        sum = { ...noLag }
         lags.set(cursor.groupId, sum)
       }
       if (!isOfReplays(cursor)) sum.partitions += 1

@@ -119,10 +119,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#tickedMs = clock.monotonicMs()
     this.probe = probe
     this.group = group
-    if (group.protocol === 'kafka')
-      this.mirror = new MirroredCursor(led.leadership, led.writer, group.id)
-    this.#cursor = required(this.#appliedCursor(), 'the start of the group is applied')
     this.flow = new Flow(this.#tickedMs, this.endOffset)
+    if (group.protocol === 'kafka') this.mirror = new MirroredCursor(led.leadership, this)
+    this.#cursor = required(this.#appliedCursor(), 'the start of the group is applied')
     this.#report = new GroupReport(led, this, () => this.#handOut)
     if (group.rate) this.#rate = led.rates.open(this, isNew ? 'nothing' : 'other-leader')
     this.beginCounting()

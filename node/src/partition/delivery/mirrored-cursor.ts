@@ -2,9 +2,11 @@
 // delivered from such a cursor. It exists so that lag, `doctor` and retention treat Kafka groups like native ones.
 
 import { limits } from '../../limits/limits.ts'
-import { firstOpen } from '../cursors/cursor.ts'
+import { firstOpen, openBelow } from '../cursors/cursor.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
+import { type Flow } from '../leases/flow.ts'
+import { type GroupContext } from '../leases/group-context.ts'
 import { cursors } from '../parts/cursors.ts'
 
 export interface MirroredOffset {
@@ -15,9 +17,12 @@ export interface MirroredOffset {
   readonly index: number
 }
 
+type MirroredGroup = Pick<GroupContext, 'writer' | 'flow' | 'group'>
+
 export class MirroredCursor {
   readonly #leadership: LeaderContext
   readonly #writer: CursorWriter
+  readonly #flow: Flow
   readonly #groupId: number
   /** The highest `index` so far. A lower one comes from a delayed request or a deposed coordinator. */
   #index = 0
@@ -25,10 +30,11 @@ export class MirroredCursor {
   #willExist: boolean
   #isWriting = false
 
-  constructor(leadership: LeaderContext, writer: CursorWriter, groupId: number) {
+  constructor(leadership: LeaderContext, { writer, flow, group }: MirroredGroup) {
     this.#leadership = leadership
     this.#writer = writer
-    this.#groupId = groupId
+    this.#flow = flow
+    this.#groupId = group.id
     this.#willExist = this.exists
   }
 
@@ -62,7 +68,7 @@ export class MirroredCursor {
   }
 
   #moveTo(committed: number, hasMembers: boolean): void {
-    const { machine, host } = this.#leadership
+    const { machine, host, clock } = this.#leadership
     const groupId = this.#groupId
     const { startOffset } = admissionOf(this.#leadership)
     const offset = machine.gaps.after(
@@ -75,5 +81,8 @@ export class MirroredCursor {
       this.#writer.add({ kind: 'seen', groupId })
     if (cursor === undefined) this.#writer.add({ kind: 'count', groupId, offset: 0 })
     this.#willExist = true
+    const consumed = cursor === undefined ? 0 : openBelow(cursor, offset)
+    this.#flow.handled += consumed
+    if (consumed > 0 || cursor === undefined) this.#flow.acknowledgedMs = clock.monotonicMs()
   }
 }

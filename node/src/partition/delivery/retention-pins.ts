@@ -1,6 +1,8 @@
 // Tracks which groups keep records beyond their retention, and how many bytes that takes on this node. Every
 // replica computes this from its cursors, so that a node with a full disk can name the group even if it is
 // not the leader. Only the leader acts on it (replication/retention.ts).
+
+import { commandWords, shellLine } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { RollPoint } from '../../replication/log-progress.ts'
@@ -72,7 +74,8 @@ export class RetentionPins {
     const [most] = [...sums].sort((one, other) => other[1] - one[1])
     if (most === undefined) return undefined
     const name = this.#nameOf(most[0])
-    return `group ${name} holds ${most[1]} bytes that are past their retention; see: quorate group describe ${name}`
+    const describe = shellLine(commandWords('group describe', [name]))
+    return `group ${name} holds ${most[1]} bytes that are past their retention; see: ${describe}`
   }
 
   #nameOf(groupId: number): string {

@@ -59,6 +59,8 @@ export function memberShareOf(
   team: Team,
   partitions: number,
 ): number | undefined {
+  // Kafka consumers report no handler times.
+  if (led.group.protocol === 'kafka') return undefined
   if (team.handlerMs === undefined && team.concurrency > 0) return undefined
   const { paused, orderBy } = led.group
   const rate = led.partition === replayPartition ? 0 : (led.inspect().flow().work ?? 0)

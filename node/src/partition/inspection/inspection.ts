@@ -110,6 +110,8 @@ export class Inspection {
    */
   endOf(offset: number): StateHere & { readonly state: RecordState } {
     const { endings, moved } = this.cursor
+    // A Kafka group has a cursor with `endings` only where it has committed, and a commit covers all records below it.
+    if (this.#group.group.protocol === 'kafka') return { state: endings ? 'settled' : 'ready' }
     if (endings === undefined) return { state: this.#group.isCounting ? 'unknown' : 'settled' }
     const ending = endingAt(endings, offset)
     return ending === 'moved' ? { state: 'dead-letter', moved } : { state: ending }

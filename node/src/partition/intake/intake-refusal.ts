@@ -43,7 +43,7 @@ export function intakeRefusal(
 export function redactedRefusal(detail: string, isShown: (group: string) => boolean): string {
   return detail
     .replace(/(?<=the cluster is degraded) \(.*\)/s, '')
-    .replace(/\bgroup (\S+)(?= has \d+ unsettled)/, (all, group: string) =>
+    .replace(/\bgroup (.+)(?= has \d+ unsettled)/s, (all, group: string) =>
       isShown(group) ? all : 'a group',
     )
 }

@@ -73,6 +73,9 @@ export class CoordinatorService implements LeaderService {
   get hasChanges(): boolean {
     return this.#groups?.hasChanges === true
   }
+  get appliedIndex(): number {
+    return this.#leadership.machine.applied.index
+  }
   get #isActive(): boolean {
     return this.#local.coordinator === this
   }

@@ -18,6 +18,7 @@ import {
   cursorAt,
   endingsOf,
   firstAtRisk,
+  openBelow,
   overtaken,
   progressed,
   replaysStart,
@@ -29,6 +30,7 @@ import {
   rowCountOf,
   rowsOf,
 } from '../cursors/cursor-rows.ts'
+import { countIn } from '../cursors/offset-set.ts'
 import type { CursorRow } from '../cursors/set-rows.ts'
 import { type Rows, Table } from '../tables/table.ts'
 import { TableLayer } from '../tables/table-layer.ts'
@@ -55,7 +57,7 @@ export class Cursors implements Part<void> {
   /** Caches the changes between `objection` and `apply`, so that an entry is decoded only once. */
   #read: { readonly entry: LogEntry; readonly changes: readonly CursorChange[] } | undefined
   /** Is told of each progress that this part applies. Layers do not inherit it, because they apply uncommitted entries. */
-  onProgress: ((groupId: number, progress: CursorProgress) => void) | undefined
+  onProgress: ((groupId: number, acknowledged: number, failed: number) => void) | undefined
 
   constructor(table: Table<number, Cursor>, rows: Rows<number, Cursor> = table) {
     this.#table = table
@@ -154,9 +156,20 @@ export class Cursors implements Part<void> {
   #obey(changes: readonly CursorChange[], nowMs: number, step: PartStep | ChangeStep): void {
     for (const change of changes) {
       if (ofDeadLettersOnly.includes(change.kind)) continue
-      if (change.kind === 'progress') this.onProgress?.(change.groupId, change)
+      this.#report(change)
       if (change.kind === 'drop') this.#rows.delete(change.groupId)
       else this.#rows.set(change.groupId, this.#after(change, nowMs, step))
+    }
+  }
+
+  #report(change: CursorChange): void {
+    const { groupId } = change
+    if (change.kind === 'progress')
+      this.onProgress?.(groupId, countIn(change.settled), change.failures.length)
+    else if (change.kind === 'start') {
+      // A `start` that moves a cursor forward mirrors the commit of a Kafka group.
+      const cursor = this.get(groupId)
+      if (cursor !== undefined) this.onProgress?.(groupId, openBelow(cursor, change.offset), 0)
     }
   }
 

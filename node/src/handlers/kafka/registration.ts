@@ -2,12 +2,17 @@
 // native and Kafka groups. Topic ids here are the internal ones.
 
 import { QuorateError } from '@quorate/protocol'
+import { s } from '@quorate/protocol/private'
+import { type PeerMethod } from '../../api/peers.ts'
 import { type Task, unwrap } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
 import { kafkaTopicOf, registrationWithoutChange } from '../../metadata/kafka-groups.ts'
-import type { ShardId } from '../../storage/log/log-entry.ts'
+import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
+import { groupAtTopic } from '../common/group-lookup.ts'
 import { adminDeadline, applyChange, propose, synchronize } from '../common/metadata.ts'
-import { gatherGroups } from '../groups/overview.ts'
+import { firstWithin } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 
 type Context = Needs<'metadata' | 'metadataLog'>
 
@@ -67,25 +72,54 @@ export function nativeGroupNames(context: Needs<'metadata'>): string[] {
   return all.filter(({ protocol }) => protocol !== 'kafka').map(({ name }) => name)
 }
 
+/** The maximum total number of partitions in one request between nodes about the offsets of groups. */
+export const pagePartitionsMax: number = 4 * limits.partitionsPerTopicMax
+
+type CursorRow = readonly [topicId: number, partition: number, term: number, offset: number]
+
+/** Returns the first unsettled offsets of these groups in the partitions that a node leads. */
+export const nativeOffsetsMethod: PeerMethod<
+  { readonly groupIds: readonly number[] },
+  readonly CursorRow[],
+  Needs<'groups'>
+> = {
+  name: 'group-offsets',
+  request: s.inline({ groupIds: s.list(s.integer) }),
+  reply: s.list(s.tuple(s.integer, s.integer, s.integer, s.integer)),
+  serve: ({ groups }, { groupIds }, done) => {
+    const led = groupIds.flatMap((groupId) => groups.ledOf(groupId))
+    done({
+      value: led.map((each) => [
+        each.group.topicId,
+        each.partition,
+        each.term,
+        each.state().offset ?? -1,
+      ]),
+    })
+  },
+}
+
+type NativeOffset = ShardId & { readonly offset: number }
+
 /** Returns a native group's first unsettled offset in each partition. Throws QUORATE_NO_LEADER if one is unknown. */
 export function* nativeOffsets(
-  context: Needs<'cluster' | 'metadata' | 'peers'>,
+  context: Needs<'metadata' | 'peers'>,
   name: string,
-): Task<(ShardId & { readonly offset: number })[]> {
-  const offsets: (ShardId & { readonly offset: number })[] = []
-  let afterId = 0
-  for (;;) {
-    const left = context
-      .metadata()
-      .state.groups.ofName(name)
-      .filter(({ id }) => id > afterId)
-    if (left.length === 0) return offsets
-    for (const { record, partitions } of yield* gatherGroups(context, left, true)) {
-      afterId = record.id
-      for (const { partition, offset } of partitions) {
-        if (offset === undefined) throw new QuorateError('QUORATE_NO_LEADER')
-        offsets.push({ topicId: record.topicId, partition, offset })
-      }
-    }
+): Task<NativeOffset[]> {
+  const left = context
+    .metadata()
+    .state.groups.ofName(name)
+    .map((record) => groupAtTopic(context, record))
+  const partitions = left.reduce((sum, { topic }) => sum + topic.partitions.length, 0)
+  const offsets = new Map<string, NativeOffset>()
+  while (left.length > 0) {
+    const { length } = firstWithin(left, pagePartitionsMax, ({ topic }) => topic.partitions.length)
+    const groupIds = left.splice(0, length).map(({ record }) => record.id)
+    const { answers } = yield* callAll(context, nativeOffsetsMethod, { groupIds })
+    const byTerm = answers.flat().sort((one, other) => one[2] - other[2])
+    for (const [topicId, partition, , offset] of byTerm)
+      offsets.set(shardKey({ topicId, partition }), { topicId, partition, offset })
   }
+  if (offsets.size < partitions) throw new QuorateError('QUORATE_NO_LEADER')
+  return [...offsets.values()]
 }

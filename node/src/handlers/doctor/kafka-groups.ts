@@ -1,0 +1,91 @@
+// The rules of `quorate doctor` for Kafka groups. A node sees only their members and their commits, and cannot change
+// what they receive, so the advice is about the consumers. All functions here are pure.
+
+import type { Finding } from '@quorate/protocol'
+import { printable } from '../../observe/printable.ts'
+import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
+import { some } from '../common/page.ts'
+import { type Command, command } from './commands.ts'
+import { type GroupFacts, isCatchingUp } from './facts.ts'
+import { most } from './summary.ts'
+import { thresholds } from './thresholds.ts'
+import { finding } from './verdicts.ts'
+
+/** Returns the findings about a Kafka group whose partitions all have leaders, most important first. */
+export function kafkaFindings(facts: GroupFacts): Finding[] {
+  const cause = noCoordinator(facts) ?? noConsumer(facts) ?? notCommitting(facts) ?? behind(facts)
+  return [cause, holdsRetention(facts)].filter((each) => each !== undefined)
+}
+
+/** Returns the command that shows the group. A name with control characters is not safe to print or to paste. */
+function describe({ group: { name } }: GroupFacts): Command {
+  return printable(name) === name ? command('group describe', name) : command('group ls')
+}
+
+function noCoordinator({ kafkaState }: GroupFacts): Finding | undefined {
+  if (kafkaState !== undefined) return undefined
+  return finding('replication-slow', {
+    cause: 'no leader answers for $kafka, so Kafka consumers can neither join nor commit',
+    advice: 'if this outlasts an election, start the nodes that are down, or repair the network',
+    look: command('cluster status'),
+  })
+}
+
+/** A consumer that assigns partitions to itself commits without being a member. */
+function noConsumer(facts: GroupFacts): Finding | undefined {
+  const { memberCount, sums, progress } = facts
+  const commits =
+    progress.counts.everAcknowledged > 0 && progress.sinceAckMs < thresholds.kafkaCommitMs
+  if (memberCount > 0 || sums.lag === 0 || commits) return undefined
+  return finding('no-member', {
+    cause: `the Kafka group has ${counted(sums.lag, 'record')} to consume, but no member is connected`,
+    advice:
+      'start a consumer with this group.id; if the group is no longer needed, remove it with group rm',
+    look: describe(facts),
+  })
+}
+
+function notCommitting(facts: GroupFacts): Finding | undefined {
+  const { uncommitted = [], kafkaState } = facts
+  if (uncommitted.length === 0) return undefined
+  const where = `${uncommitted.length === 1 ? 'partition' : 'partitions'} ${some(uncommitted)}`
+  const advice = kafkaState?.endsWith('Rebalance')
+    ? 'the group is rebalancing; look for consumers that keep restarting, or that exceed max.poll.interval.ms'
+    : 'check that a consumer is assigned there, that it commits its offsets, and that it does not hang or fail at one record'
+  return finding('stuck-handler', {
+    cause: `records are waiting in ${where}, but the committed offset has not advanced for over ${thresholds.kafkaCommitMs / 1000} s`,
+    advice,
+    look: describe(facts),
+  })
+}
+
+function behind(facts: GroupFacts): Finding | undefined {
+  const { ageMs = 0, lags, sums, memberCount } = facts
+  if (ageMs < thresholds.kafkaCommitMs || isCatchingUp(facts)) return undefined
+  const cause = `the Kafka group is ${counted(sums.lag, 'record')} and ${roughDurationText(ageMs)} behind`
+  const look = describe(facts)
+  const [[partition, lag] = [0, 0]] = most(lags, ([, records]) => records)
+  if (lags.length > 1 && lag >= thresholds.hotPartitionShare * sums.lag) {
+    return finding('hot-partition', {
+      cause: `${cause}, mostly in partition ${partition}`,
+      advice:
+        'only one consumer reads a partition, so make that one faster, or spread the keys more evenly',
+      look,
+    })
+  }
+  const advice =
+    memberCount < lags.length
+      ? `add consumers, up to one for each of the topic's ${counted(lags.length, 'partition')}, or make them faster`
+      : 'further consumers would get no partition, so make the consumers faster, or use a topic with more partitions'
+  return finding('too-few-members', { cause, advice, look })
+}
+
+function holdsRetention(facts: GroupFacts): Finding | undefined {
+  if (facts.sums.heldBytes === 0) return undefined
+  return finding('retention-held', {
+    cause: `records after the committed offsets keep ${roughSizeText(facts.sums.heldBytes)} of log past its retention`,
+    advice:
+      'let the consumers catch up; to give these records up as Kafka would, set --unsettled expire with topic alter, which affects all groups of the topic',
+    look: describe(facts),
+  })
+}

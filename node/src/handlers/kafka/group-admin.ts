@@ -1,0 +1,137 @@
+// Lets any node reset, delete and evict Kafka groups, for the operations that also serve native groups. The coordinator
+// makes each change, because only it can tell that the group has no members.
+
+import { QuorateError } from '@quorate/protocol'
+import { s, type ValueOf } from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { deadlineIn, type Task, within } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import { type GroupDirectory, noMember } from '../../partition/kafka/group-directory.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
+import { callPeer, servedBy } from '../common/peer-calls.ts'
+import { askCoordinator, coordinatorNode } from './coordinator.ts'
+import { mirrorGroups, mirrorMethod } from './mirror.ts'
+import { kafkaShardOf, nativeOffsetsMethod, protocolOf, unregisterKafkaGroup } from './registration.ts'
+
+type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
+type AtCoordinator = Context & Needs<'kafka'>
+
+const retryMs = 50
+/** A reset waits this long for the cursors to follow, so that the next report shows it. */
+const mirrorWaitMs = 300
+
+const resetSchema = s.inline({
+  name: s.text,
+  topicId: s.integer,
+  offsets: s.list(s.inline({ partition: s.integer, offset: s.integer })),
+})
+
+const resetMethod: PeerMethod<ValueOf<typeof resetSchema>, object, AtCoordinator> = {
+  name: 'kafka-group-reset',
+  request: resetSchema,
+  reply: s.inline({}),
+  serve: servedBy(function* (context, { name, topicId, offsets }) {
+    const committed = offsets.map((each) => ({ ...each, topicId, leaderEpoch: -1, metadata: '' }))
+    const code = yield* askCoordinator(context, (groups) =>
+      groups.commit(name, noMember, committed),
+    )
+    if (code === kafkaErrors.POLICY_VIOLATION)
+      throw new QuorateError(
+        'QUORATE_GROUPS_FULL',
+        'there is no room for further offsets of Kafka groups',
+      )
+    if (code !== kafkaErrors.NONE) throw inUse(name)
+    try {
+      yield* within(mirrorWaitMs, mirrorGroups(context, [name]))
+    } catch (error) {
+      // The reset is committed, and a later round mirrors it.
+      if (!(error instanceof QuorateError)) throw error
+    }
+    return {}
+  }),
+}
+
+const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator> = {
+  name: 'kafka-group-delete',
+  request: s.inline({ name: s.text }),
+  reply: s.inline({}),
+  serve: servedBy(function* (context, { name }) {
+    const code = yield* askCoordinator(context, (groups) => groups.delete(name))
+    if (code === kafkaErrors.NON_EMPTY_GROUP) throw inUse(name)
+    return {}
+  }),
+}
+
+/** Deletes the registered group that has been empty longest, if it counts as idle. The reply names it. */
+const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
+  name: 'kafka-group-evict',
+  request: s.inline({}),
+  reply: s.list(s.text),
+  serve: servedBy((context) => askCoordinator(context, (groups) => evictOne(context, groups))),
+}
+
+function evictOne(context: Context, groups: GroupDirectory): string[] {
+  let longest = { names: [] as string[], emptyForMs: limits.groupIdleMs }
+  for (const { groupId, emptyForMs = 0 } of groups.list()) {
+    if (emptyForMs > longest.emptyForMs && protocolOf(context, groupId) === 'kafka')
+      longest = { names: [groupId], emptyForMs }
+  }
+  return longest.names.filter((name) => groups.delete(name) === kafkaErrors.NONE)
+}
+
+function inUse(name: string): QuorateError {
+  return new QuorateError('QUORATE_GROUP_IN_USE', `stop the Kafka consumers of ${name} first`)
+}
+
+/** Calls the coordinator, and waits for its election. A call that may have had an effect is not repeated. */
+function* callCoordinator<Body, Reply>(
+  context: Context,
+  method: PeerMethod<Body, Reply, never>,
+  body: Body,
+): Task<Reply> {
+  const deadline = yield* deadlineIn(limits.groupStartWaitMs)
+  do {
+    const node = coordinatorNode(context)
+    if (node === undefined) continue
+    const outcome = yield* callPeer(context, node, method, body)
+    if ('value' in outcome) return outcome.value
+    if (!outcome.error.retriable) throw outcome.error
+    if (outcome.error.outcome === 'unknown')
+      throw new QuorateError(
+        'QUORATE_UNKNOWN_OUTCOME',
+        'the coordinator of Kafka groups did not answer',
+      )
+  } while (yield* deadline.backOff(retryMs))
+  throw new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
+}
+
+/** Commits offsets for a group, all or none. Throws QUORATE_GROUP_IN_USE if it has members, even without offsets. */
+export function* resetKafkaGroup(context: Context, reset: ValueOf<typeof resetSchema>): Task {
+  yield* callCoordinator(context, resetMethod, reset)
+}
+
+/** Deletes a group's offsets and then its registration. Throws QUORATE_GROUP_IN_USE if it has members. */
+export function* deleteKafkaGroup(context: Context, name: string): Task {
+  yield* callCoordinator(context, deleteMethod, { name })
+  yield* unregisterKafkaGroup(context, name)
+}
+
+/**
+ * Evicts an idle Kafka group if the new group `name` would exceed `groupsMax`. Kafka's tools create groups with random
+ * names, and rely on the broker to forget them.
+ */
+export function* makeRoomForGroup(context: Context, name: string): Task {
+  const { all } = context.metadata().state.groups
+  if (all.size < limits.groupsMax || all.has(name) || kafkaShardOf(context) === undefined) return
+  for (const evicted of yield* callCoordinator(context, evictMethod, {}))
+    yield* unregisterKafkaGroup(context, evicted)
+}
+
+export const kafkaGroupAdminModule = handlerModule<never>({}, [
+  resetMethod,
+  deleteMethod,
+  evictMethod,
+  mirrorMethod,
+  nativeOffsetsMethod,
+])

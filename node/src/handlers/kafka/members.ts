@@ -1,0 +1,71 @@
+// Describes the members of a Kafka group in the terms of native groups, for `group describe` and `doctor`. Only the
+// node of the coordinator knows them. It answers from memory, so a report writes nothing to `$kafka`.
+
+import { FieldReader, type GroupMember, QuorateError } from '@quorate/protocol'
+import type { Needs } from '../common/context.ts'
+import { groupAtTopic } from '../common/group-lookup.ts'
+import { cutText } from '../common/page.ts'
+import { kafkaNameOf } from './topic-names.ts'
+
+interface KafkaMembers {
+  /** The state of the group as Kafka names it, such as `Stable`. */
+  readonly state: string
+  /** All members of the group, whichever topics they consume. */
+  readonly members: readonly GroupMember[]
+  /** Returns for each partition of the topic the index of the member that it is assigned to, or -1. */
+  owners(): number[]
+}
+
+/** Longer names are cut. A member id keeps its end, which is the part that makes it unique. */
+const nameLengthMax = 100
+
+/** Returns undefined unless the group is a Kafka group and this node is its coordinator. */
+export function kafkaMembersHere(
+  context: Needs<'metadata' | 'kafka'>,
+  groupId: number,
+): KafkaMembers | undefined {
+  const record = context.metadata().groupById(groupId)
+  const groups = record?.protocol === 'kafka' ? context.kafka.coordinator?.groups : undefined
+  if (record === undefined || groups === undefined) return undefined
+  const group = groups.describe(record.name)
+  const members = group?.members ?? []
+  return {
+    state: group?.groupState ?? 'Empty',
+    members: members.map(({ memberId, groupInstanceId, clientId, clientHost }) => ({
+      member: memberId.slice(-nameLengthMax),
+      process: `${cutText(groupInstanceId ?? clientId, nameLengthMax)} at ${clientHost.replace(/^\//, '')}`,
+      working: 0,
+      concurrency: 1,
+    })),
+    owners: () => {
+      const { topic } = groupAtTopic(context, record)
+      const owners = topic.partitions.map(() => -1)
+      if (group?.protocolType !== 'consumer') return owners
+      for (const [index, { memberAssignment }] of members.entries()) {
+        for (const partition of assignedPartitions(memberAssignment, kafkaNameOf(topic)))
+          if (partition < owners.length) owners[partition] = index
+      }
+      return owners
+    },
+  }
+}
+
+/**
+ * Reads the partitions of one topic from an assignment of the consumer protocol: a version, and then a list of topics,
+ * each with its name and its partitions. A client has written these bytes, so they may be anything.
+ */
+function assignedPartitions(bytes: Uint8Array, topic: string): number[] {
+  try {
+    const fields = new FieldReader(bytes)
+    fields.uint16()
+    for (let topics = fields.uint32(); topics > 0; topics -= 1) {
+      const name = fields.string()
+      const partitions: number[] = []
+      for (let left = fields.uint32(); left > 0; left -= 1) partitions.push(fields.uint32())
+      if (name === topic) return partitions
+    }
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+  }
+  return []
+}

@@ -1,0 +1,190 @@
+// Sends the committed offsets of Kafka groups to the leaders of their partitions, which keep them as cursors
+// (partition/delivery/mirrored-cursor.ts). It runs on the coordinator's node. Kafka clients never read these copies.
+//
+// The offsets and the registration of a group are in different logs, so a crash or a race can leave one without the
+// other. The offsets are the truth, and the mirror makes the registration follow them.
+
+import { QuorateError } from '@quorate/protocol'
+import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
+import { all, runTask, type Task, waitFor } from '../../api/task.ts'
+import type { LedGroup } from '../../partition/delivery/local-groups.ts'
+import type { MirroredOffset } from '../../partition/delivery/mirrored-cursor.ts'
+import type { CoordinatorService } from '../../partition/kafka/coordinator-service.ts'
+import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
+import type { Needs } from '../common/context.ts'
+import { groupAtTopic } from '../common/group-lookup.ts'
+import { isDeleted } from '../common/metadata.ts'
+import { firstWithin } from '../common/page.ts'
+import { callAll, inBackground, servedBy } from '../common/peer-calls.ts'
+import { askCoordinator, localCoordinator } from './coordinator.ts'
+import {
+  pagePartitionsMax,
+  protocolOf,
+  registerKafkaGroup,
+  unregisterKafkaGroup,
+} from './registration.ts'
+
+type Context = Needs<'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
+
+const roundMs = 1000
+/** All groups are sent this often, which shows that an idle group still has members, and corrects any stale cursor. */
+const refreshMs = 600_000
+/** A new registration may lack offsets for this long, because it precedes the first commit. */
+const firstCommitMs = 60_000
+const groupsPerRead = 256
+
+/** One group at one topic. `offsets` has an item for each partition, which is negative if nothing is committed there. */
+const rowSchema = s.inline({ groupId: s.integer, hasMembers: s.flag, offsets: s.list(s.number) })
+const requestSchema = s.inline({ index: s.integer, rows: s.list(rowSchema) })
+type Row = ValueOf<typeof rowSchema>
+
+/** Moves the cursors in the partitions that a node leads, and returns for each row the partitions that are up to date. */
+export const mirrorMethod: PeerMethod<
+  ValueOf<typeof requestSchema>,
+  readonly (readonly number[])[],
+  Needs<'host' | 'groups'>
+> = {
+  name: 'kafka-mirror',
+  request: requestSchema,
+  reply: s.list(s.list(s.integer)),
+  serve: servedBy(function* ({ groups }, { index, rows }) {
+    const ofRow = ({ groupId, hasMembers, offsets }: Row): Task<number[][]> =>
+      all(
+        groups
+          .ledOf(groupId)
+          .map((led) => follow(led, { index, hasMembers, offset: offsets[led.partition] ?? -1 })),
+      )
+    return (yield* all(rows.map(ofRow))).map((partitions) => partitions.flat())
+  }),
+}
+
+function* follow({ mirror, partition }: LedGroup, to: MirroredOffset): Task<number[]> {
+  const isStored = mirror && (yield* waitFor<boolean>((resume) => mirror.follow(to, resume)))
+  return isStored ? [partition] : []
+}
+
+export class OffsetMirror {
+  readonly #context: Context
+  /** The groups that must be sent. */
+  readonly #pending = new Set<string>()
+  /** The leadership of the last refresh. */
+  #refreshed: { readonly coordinator: CoordinatorService; readonly atMs: number } | undefined
+  /** The time of the next round. It is infinite while one is running. */
+  #dueMs = 0
+
+  constructor(context: Context) {
+    this.#context = context
+  }
+
+  /** Starts a round if one is due. Call it periodically. */
+  tick(): void {
+    const {
+      host,
+      kafka: { coordinator },
+      metadata,
+    } = this.#context
+    const nowMs = host.monotonicMs()
+    if (coordinator === undefined) this.#refreshed = undefined
+    if (coordinator === undefined || nowMs < this.#dueMs) return
+    if (this.#refreshed?.coordinator !== coordinator || nowMs - this.#refreshed.atMs >= refreshMs) {
+      this.#refreshed = { coordinator, atMs: nowMs }
+      for (const { name, protocol } of metadata().state.groups.all.values())
+        if (protocol === 'kafka') this.#pending.add(name)
+    }
+    if (this.#pending.size > 0 || coordinator.hasChanges)
+      runTask(inBackground(this.#context), this.#round(nowMs))
+  }
+
+  *#round(nowMs: number): Task {
+    this.#dueMs = Infinity
+    try {
+      yield* askCoordinator(this.#context, (groups) => {
+        for (const name of groups.takeChanged()) this.#pending.add(name)
+      })
+      for (const left = [...this.#pending]; left.length > 0; ) {
+        const mirrored = yield* mirrorGroups(this.#context, left.splice(0, groupsPerRead))
+        for (const name of mirrored) this.#pending.delete(name)
+      }
+    } catch (error) {
+      // The leadership has ended, or the coordinator is overloaded. The groups stay pending.
+      if (!(error instanceof QuorateError)) throw error
+    } finally {
+      this.#dueMs = nowMs + roundMs
+    }
+  }
+}
+
+interface GroupOffsets {
+  readonly name: string
+  readonly hasMembers: boolean
+  readonly byTopic: ReadonlyMap<number, readonly CommittedOffset[]>
+}
+
+/** Sends the offsets of these groups, and returns the groups for which nothing is left to do. */
+export function* mirrorGroups(context: Context, names: readonly string[]): Task<Set<string>> {
+  const coordinator = localCoordinator(context)
+  const found = yield* askCoordinator(context, (groups) =>
+    names.map(
+      (name): GroupOffsets => ({
+        name,
+        hasMembers: groups.membersOf(name).length > 0,
+        byTopic: groupBy(groups.offsetsOf(name), ({ topicId }) => topicId),
+      }),
+    ),
+  )
+  const index = coordinator.appliedIndex
+  const mirrored = new Set(names)
+  const registered = yield* all(found.map((group) => correctRegistration(context, group)))
+  for (const [at, name] of names.entries()) if (!registered[at]) mirrored.delete(name)
+  const left = found.flatMap((group) =>
+    rowsOf(context, group).map((row) => ({ name: group.name, row })),
+  )
+  while (left.length > 0) {
+    const page = left.splice(
+      0,
+      firstWithin(left, pagePartitionsMax, ({ row }) => row.offsets.length).length,
+    )
+    const { answers } = yield* callAll(context, mirrorMethod, {
+      index,
+      rows: page.map(({ row }) => row),
+    })
+    for (const [at, { name, row }] of page.entries()) {
+      const stored = new Set(answers.flatMap((answer) => answer[at] ?? []))
+      if (stored.size < row.offsets.length) mirrored.delete(name)
+    }
+  }
+  return mirrored
+}
+
+function rowsOf(context: Context, { name, hasMembers, byTopic }: GroupOffsets): Row[] {
+  if (protocolOf(context, name) !== 'kafka') return []
+  return context
+    .metadata()
+    .state.groups.ofName(name)
+    .map((record) => {
+      const offsets = groupAtTopic(context, record).topic.partitions.map(() => -1)
+      for (const { partition, offset } of byTopic.get(record.topicId) ?? [])
+        offsets[partition] = offset
+      return { groupId: record.id, hasMembers, offsets }
+    })
+}
+
+/** Registers a group at exactly the topics for which it has offsets. Returns false if that must be tried again. */
+function* correctRegistration(context: Context, { name, byTopic }: GroupOffsets): Task<boolean> {
+  try {
+    for (const topicId of byTopic.keys())
+      if (!isDeleted(context, topicId)) yield* registerKafkaGroup(context, name, topicId)
+    if (protocolOf(context, name) !== 'kafka') return true
+    const records = context.metadata().state.groups.ofName(name)
+    if (records.length === 0) yield* unregisterKafkaGroup(context, name)
+    for (const { topicId, registeredAtMs } of records) {
+      if (!byTopic.has(topicId) && context.host.wallMs() - registeredAtMs > firstCommitMs)
+        yield* unregisterKafkaGroup(context, name, topicId)
+    }
+    return true
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    return !error.retriable && error.outcome !== 'unknown'
+  }
+}
