@@ -62,6 +62,8 @@ export const kafkaTopicOperations = {
     reply: encoded<{
       readonly clusterId: string
       readonly controllerId: number
+      /** True if the node reaches no majority of the nodes, so that another broker may know more. */
+      readonly isInMinority: boolean
       readonly brokers: readonly KafkaBroker[]
       readonly topics: readonly KafkaTopicRoute[]
     }>('internal'),

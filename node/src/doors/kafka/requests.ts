@@ -42,6 +42,11 @@ export class KafkaRequests {
   clientId = ''
   readonly #context: KafkaDoorContext
   readonly #caller: ConnectedCaller
+  /** Set once an adapter has asked to close the connection after its response. */
+  #dismissal: CloseCause | undefined
+  readonly #dismiss = (text: string): void => {
+    this.#dismissal = { reason: 'unavailable', text }
+  }
 
   constructor(context: KafkaDoorContext, caller: ConnectedCaller) {
     this.#context = context
@@ -161,7 +166,7 @@ export class KafkaRequests {
   ): Task<KafkaResponse<Api>> {
     const { adapters, dispatch } = this.#context
     const adapter = required<KafkaAdapter<Api>>(adapters[api], 'a served API has an adapter')
-    return adapter({ caller: this.#caller, dispatch, version, clientId: this.clientId }, request)
+    return adapter({ caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss }, request)
   }
 
   #reply<Api extends ApiName>(
@@ -170,7 +175,8 @@ export class KafkaRequests {
     response: KafkaResponse<Api>,
   ): FrameReply {
     this.#context.requestCounts.add(api, firstError(response))
-    return { frame: writeResponse({ api, version }, correlationId, response) }
+    const frame = writeResponse({ api, version }, correlationId, response)
+    return this.#dismissal ? { frame, close: this.#dismissal } : { frame }
   }
 
   #unsupported(api: string, text: string): FrameReply {

@@ -52,11 +52,13 @@ function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-m
   const brokersOf = (ids: readonly string[]): KafkaBroker[] =>
     ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.brokerId - b.brokerId)
   const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
+  const isInMinority = !isMajorityUp(context, nodes)
   return {
     clusterId: context.metadata().clusterId,
     controllerId: up[0]?.brokerId ?? -1,
     // Clients forget the brokers that are not listed. A node that may itself be cut off must not make them do that.
-    brokers: isMajorityUp(context, nodes) ? up : brokersOf(nodes),
+    brokers: isInMinority ? brokersOf(nodes) : up,
+    isInMinority,
     topics,
   }
 }
@@ -154,7 +156,9 @@ function partitionRoute(
   const members = membersOf(places).map(({ nodeId }) => nodeId)
   const { node: leader, term = -1 } =
     cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
-  const [leaderId = -1] = leader !== undefined && isLive(leader) ? idsOf([leader]) : []
+  // A leader that was cut off has stepped down, but the table keeps it until this node hears of a later term.
+  const isCutOff = !isMajorityUp(context, members) && !isMajorityUp(context, cluster.nodeIds())
+  const [leaderId = -1] = leader !== undefined && isLive(leader) && !isCutOff ? idsOf([leader]) : []
   return {
     partitionIndex: places.partition,
     leaderId,

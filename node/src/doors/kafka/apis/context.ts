@@ -15,6 +15,8 @@ export interface KafkaExchange {
   readonly dispatch: Dispatch
   readonly version: number
   readonly clientId: string
+  /** Closes the connection after the response, which makes the client turn to another broker. */
+  dismiss(reason: string): void
 }
 
 /** Serves one API. An adapter reports failures in its response. If it throws, the connection is closed. */

@@ -12,9 +12,12 @@ export const metadata: KafkaAdapter<'Metadata'> = function* (exchange, request) 
   const wantsAll = given === null || (given.length === 0 && exchange.version === 0)
   const body = { topics: wantsAll ? ('all' as const) : referencesOf(given), create }
   // The response has no error of its own. A failure closes the connection, so that the client asks another broker.
-  const { brokers, topics, ...cluster } = unwrap(
+  const { brokers, topics, isInMinority, ...cluster } = unwrap(
     yield* attempt(exchange, 'kafka-metadata', { body }),
   )
+  // Clients prefer a broker to which they are connected, so they would keep asking a node that is cut off.
+  if (isInMinority && topics.length > 0 && !topics.some(hasLeader))
+    exchange.dismiss('this node reaches no majority of the nodes, and knows no leader for the client')
   return {
     ...cluster,
     brokers: brokers.map(({ brokerId, ...broker }) => ({ nodeId: brokerId, ...broker })),
@@ -33,6 +36,10 @@ export function referencesOf(
     else uuids.add(topicId)
   }
   return [...[...names].map((name) => ({ name })), ...[...uuids].map((uuid) => ({ uuid }))]
+}
+
+function hasLeader(route: KafkaTopicRoute): boolean {
+  return 'partitions' in route && route.partitions.some(({ leaderId }) => leaderId !== -1)
 }
 
 function topicOf(
