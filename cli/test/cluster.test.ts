@@ -25,6 +25,7 @@ import {
 } from '../src/cluster/nodes.ts'
 import { waitUntilDone } from '../src/cluster/wait.ts'
 import { UsageError } from '../src/common/errors.ts'
+import { kafkaWarnings } from '../src/common/kafka-warnings.ts'
 import { jsonText } from '../src/common/output.ts'
 import {
   pendingNode,
@@ -543,6 +544,15 @@ describe('the status of a cluster with TLS', () => {
     expect(linesOf(true, ...nodes)[1]).toMatch(/^~ .*: "new" for n1; "old" for n2, n3$/)
     expect(linesOf(true, ...nodes.slice(1))).toHaveLength(1)
     expect(nodeRows(nodes)[0]).toMatchObject({ issuer: 'new' })
+  })
+
+  test('shows Kafka addresses, and names a node without one, only if some node has one', () => {
+    const plain: NodeStatus[] = [node('n2'), { node: 'n3', up: false }]
+    expect(nodeRows(plain)[0]).not.toHaveProperty('kafka')
+    expect(kafkaWarnings({ nodes: plain })).toEqual([])
+    const nodes = [{ ...node('n1'), kafka: 'one:9092' }, ...plain]
+    expect(nodeRows(nodes).map(({ kafka }) => kafka)).toEqual(['one:9092', 'off', undefined])
+    expect(kafkaWarnings({ nodes })).toEqual([expect.stringMatching(/^! n2 .*--kafka-listen$/)])
   })
 
   test('has columns for TLS only if a node has a certificate', () => {

@@ -169,7 +169,7 @@ export function ruleOf(schema: JsonSchema): string {
   if (schema.type === undefined)
     return optionsOf(schema)
       .join(', ')
-      .replace(/, (?=[^,]*$)/, ' or ')
+      .replace(/, (?!.*, )/, ' or ')
   const { minimum, maximum, minLength, maxLength, minItems, maxItems, required = [] } = schema
   switch (schema.type) {
     case 'string':

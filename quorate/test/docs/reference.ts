@@ -275,7 +275,8 @@ export function eventNames(): Set<string> {
   const found = new Set<string>()
   const folder = join(repository, 'node/src')
   for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    if (!path.endsWith('.ts')) continue
+    // Kafka's options look like events.
+    if (!path.endsWith('.ts') || path.endsWith('topic-configs.ts')) continue
     const source = readFileSync(join(folder, path), 'utf8')
     for (const [, name] of source.matchAll(/'([a-z]+\.[a-z]+(?:[_-][a-z]+)*)'/g)) {
       if (!notEvents.test(name!) && !probed.has(name!)) found.add(name!)

@@ -166,7 +166,10 @@ export class KafkaRequests {
   ): Task<KafkaResponse<Api>> {
     const { adapters, dispatch } = this.#context
     const adapter = required<KafkaAdapter<Api>>(adapters[api], 'a served API has an adapter')
-    return adapter({ caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss }, request)
+    return adapter(
+      { caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss },
+      request,
+    )
   }
 
   #reply<Api extends ApiName>(

@@ -14,7 +14,8 @@ import {
   unlimited,
 } from '@quorate/protocol/private'
 import { KafkaArgumentError } from '../../api/kafka-errors.ts'
-import { segmentDefault, type TopicConfig } from '../../metadata/topic-config.ts'
+import { limits } from '../../limits/limits.ts'
+import { segmentDefault, type TopicConfig, topicConfig } from '../../metadata/topic-config.ts'
 
 type ConfigType = KafkaConfigEntry['type']
 type OptionName = TopicOption['name']
@@ -96,6 +97,40 @@ export function describedConfigs(config: TopicConfig, replicas: number): KafkaCo
     const defaultValue = 'option' in row ? String(defaultOf(config, row.option.name)) : value
     return { name, type: row.type, value, defaultValue }
   })
+}
+
+/** Maps topic options to the broker settings that hold their defaults in Kafka. */
+const brokerNames = new Map([
+  ['cleanup.policy', 'log.cleanup.policy'],
+  ['max.message.bytes', 'message.max.bytes'],
+  ['message.timestamp.type', 'log.message.timestamp.type'],
+  ['min.insync.replicas', 'min.insync.replicas'],
+  ['retention.bytes', 'log.retention.bytes'],
+  ['retention.ms', 'log.retention.ms'],
+  ['segment.bytes', 'log.segment.bytes'],
+])
+
+/** Returns the settings of a broker. `replicas` is the default for new topics. */
+export function describedBroker(
+  brokerId: number,
+  replicas: number,
+  { autoCreateTopics }: { readonly autoCreateTopics: boolean },
+): KafkaConfigEntry[] {
+  const settings = Object.entries({
+    'auto.create.topics.enable': autoCreateTopics,
+    'broker.id': brokerId,
+    'default.replication.factor': replicas,
+    'delete.topic.enable': true,
+    'num.partitions': limits.autoCreatePartitions,
+  }).map(([name, value]): KafkaConfigEntry => {
+    const type = typeof value === 'number' ? 'int' : 'boolean'
+    return { name, type, value: String(value), defaultValue: String(value) }
+  })
+  const defaults = describedConfigs(topicConfig({}), replicas).flatMap((entry) => {
+    const name = brokerNames.get(entry.name)
+    return name === undefined ? [] : { ...entry, name }
+  })
+  return [...settings, ...defaults]
 }
 
 /**

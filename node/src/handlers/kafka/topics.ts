@@ -19,7 +19,13 @@ import { callAll } from '../common/peer-calls.ts'
 import { checkDeadLetterVerb, defaultReplicas, missingTopic } from '../common/topic-lookup.ts'
 import { deleteAndWait } from '../topics/delete.ts'
 import { awaitUsable } from './metadata.ts'
-import { changedOptions, describedConfigs, kafkaDefaults, resetOfAll } from './topic-configs.ts'
+import {
+  changedOptions,
+  describedBroker,
+  describedConfigs,
+  kafkaDefaults,
+  resetOfAll,
+} from './topic-configs.ts'
 import { findKafkaTopic, isReservedName, topicRefusal, uuidOf } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'replicas' | 'held'>
@@ -150,39 +156,13 @@ function* handleTopicConfigs(
   return describedConfigs(topic.config, wantedReplicas(topic))
 }
 
-/** Maps topic options to the broker settings that hold their defaults in Kafka. */
-const brokerNames = new Map([
-  ['cleanup.policy', 'log.cleanup.policy'],
-  ['max.message.bytes', 'message.max.bytes'],
-  ['message.timestamp.type', 'log.message.timestamp.type'],
-  ['min.insync.replicas', 'min.insync.replicas'],
-  ['retention.bytes', 'log.retention.bytes'],
-  ['retention.ms', 'log.retention.ms'],
-  ['segment.bytes', 'log.segment.bytes'],
-])
-
 function brokerConfigs(context: Context, broker: string): KafkaConfigEntry[] {
   // The empty name asks for the settings that were changed for the whole cluster while it was running.
   if (broker === '') return []
   const nodes = context.metadata().nodes()
   if (!nodes.some(({ kafka }) => kafka?.brokerId.toString() === broker))
     throw invalidRequest('there is no broker with this id')
-  const replicas = defaultReplicas(context)
-  const settings = Object.entries({
-    'auto.create.topics.enable': context.cluster.autoCreateTopics,
-    'broker.id': Number(broker),
-    'default.replication.factor': replicas,
-    'delete.topic.enable': true,
-    'num.partitions': limits.autoCreatePartitions,
-  }).map(([name, value]): KafkaConfigEntry => {
-    const type = typeof value === 'number' ? 'int' : 'boolean'
-    return { name, type, value: String(value), defaultValue: String(value) }
-  })
-  const defaults = describedConfigs(topicConfig({}), replicas).flatMap((entry) => {
-    const name = brokerNames.get(entry.name)
-    return name === undefined ? [] : { ...entry, name }
-  })
-  return [...settings, ...defaults]
+  return describedBroker(Number(broker), defaultReplicas(context), context.cluster)
 }
 
 export const kafkaTopicsModule = handlerModule({

@@ -17,7 +17,9 @@ export const metadata: KafkaAdapter<'Metadata'> = function* (exchange, request) 
   )
   // Clients prefer a broker to which they are connected, so they would keep asking a node that is cut off.
   if (isInMinority && topics.length > 0 && !topics.some(hasLeader))
-    exchange.dismiss('this node reaches no majority of the nodes, and knows no leader for the client')
+    exchange.dismiss(
+      'this node reaches no majority of the nodes, and knows no leader for the client',
+    )
   return {
     ...cluster,
     brokers: brokers.map(({ brokerId, ...broker }) => ({ nodeId: brokerId, ...broker })),
