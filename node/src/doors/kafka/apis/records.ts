@@ -4,7 +4,7 @@
 import { emptyChunks } from '@quorate/protocol'
 import type { KafkaWritten } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
-import { type CallResult, invalidRequest } from '../../../api/request.ts'
+import type { CallResult } from '../../../api/request.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
 import { attempt, type KafkaAdapter } from './context.ts'
 
@@ -37,15 +37,7 @@ export const produce: KafkaAdapter<'Produce'> = function* (exchange, request) {
     : inOrder(yield* attempt(exchange, 'kafka-produce', { body }), { baseOffset: -1 })
   const responses = request.topicData.map(({ name, partitionData }) => ({
     name,
-    partitionResponses: partitionData.map(({ index }) => {
-      const { errorCode, errorMessage, baseOffset, logStartOffset } = next()
-      // Closing the connection is the only way to tell a producer that expects no response.
-      if (request.acks === 0 && errorCode !== kafkaErrors.NONE)
-        throw invalidRequest(
-          `a Produce with acks=0 failed: ${errorMessage ?? `Kafka error ${errorCode}`}`,
-        )
-      return { index, errorCode, errorMessage, baseOffset, logStartOffset }
-    }),
+    partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })),
   }))
   return { responses }
 }
