@@ -12,7 +12,19 @@ const slots = [
   { version: 9, groupInstanceId: 'b', sessionTimeoutMs: 50_000 },
 ]
 const action = fc.record({
-  kind: fc.constantFrom('poll', 'poll', 'rounds', 'rounds', 'join', 'sync', 'leave', 'restart', 'pass', 'fail-over', 'restore'),
+  kind: fc.constantFrom(
+    'poll',
+    'poll',
+    'rounds',
+    'rounds',
+    'join',
+    'sync',
+    'leave',
+    'restart',
+    'pass',
+    'fail-over',
+    'restore',
+  ),
   slot: fc.nat(slots.length - 1),
   forMs: fc.constantFrom(100, 500, 6000, 11_000, 31_000),
 })
@@ -35,10 +47,13 @@ class World {
     member.onAssigned = ({ assignment }) => {
       const { logged } = this.rig
       expect(logged?.generationId).toBe(member.generationId)
-      expect(logged?.members.find(({ memberId }) => memberId === member.memberId)?.assignment).toEqual(assignment)
+      expect(
+        logged?.members.find(({ memberId }) => memberId === member.memberId)?.assignment,
+      ).toEqual(assignment)
       expect(member.generationId).toBeGreaterThanOrEqual(this.#assignedGeneration)
       this.#assignedGeneration = member.generationId
-      if (member.groupInstanceId !== null) this.#assignedIds.set(member.groupInstanceId, numberOf(member))
+      if (member.groupInstanceId !== null)
+        this.#assignedIds.set(member.groupInstanceId, numberOf(member))
     }
     this.everyone.push(member)
     return member
@@ -50,8 +65,13 @@ class World {
       member.sync((memberId) => bytesOf(`${memberId}/${member.generationId}`))
       return
     }
-    const code = member.synced?.errorCode === 0 ? member.heartbeat() : (member.synced ?? member.joined)?.errorCode
-    expect(code, 'the newest process of a static member is never fenced').not.toBe(errors.FENCED_INSTANCE_ID)
+    const code =
+      member.synced?.errorCode === 0
+        ? member.heartbeat()
+        : (member.synced ?? member.joined)?.errorCode
+    expect(code, 'the newest process of a static member is never fenced').not.toBe(
+      errors.FENCED_INSTANCE_ID,
+    )
     if (code === errors.UNKNOWN_MEMBER_ID) member.memberId = ''
     if (code !== 0) member.join()
   }
@@ -69,7 +89,8 @@ class World {
       this.rig.restore()
       this.#lostIds = this.rig.ids
     } else this.rig.failOver()
-    if (!isRestore && before?.groupState === 'Stable') expect(this.rig.groups.describe('g')).toEqual(before)
+    if (!isRestore && before?.groupState === 'Stable')
+      expect(this.rig.groups.describe('g')).toEqual(before)
     for (const member of this.everyone) member.waiting = 0
     expect(this.rig.groups.offsetsOf('g')[0]?.offset).toBe(this.#offset)
   }
@@ -80,7 +101,9 @@ class World {
       if (member.generationId < 0 || member.commit(offset) !== 0) continue
       this.#offset = offset
       const idMin = Math.max(this.#lostIds + 1, this.#assignedIds.get(member.groupInstanceId) ?? 0)
-      expect(member.generationId >= this.#assignedGeneration && numberOf(member) >= idMin).toBe(true)
+      expect(member.generationId >= this.#assignedGeneration && numberOf(member) >= idMin).toBe(
+        true,
+      )
     }
   }
 }
@@ -101,13 +124,16 @@ test('a group logs what it assigns, fences old members, answers each request onc
       else if (kind === 'rounds') world.rounds(slot + 2, 500)
       else if (kind === 'restart') running[slot] = world.start(slot)
       else if (kind === 'pass') rig.pass(forMs)
-      else if (kind === 'fail-over' || kind === 'restore') world.replaceCoordinator(kind === 'restore')
+      else if (kind === 'fail-over' || kind === 'restore')
+        world.replaceCoordinator(kind === 'restore')
       else if (kind === 'sync' ? member.memberId !== '' : mayRepeat) member[kind]()
       world.commitAll()
     }
     world.rounds(25, 2000)
     expect(running.map((member) => member.heartbeat())).toEqual([0, 0, 0, 0])
-    expect(rig.logged?.members.map(({ memberId }) => memberId).sort()).toEqual(running.map(({ memberId }) => memberId).sort())
+    expect(rig.logged?.members.map(({ memberId }) => memberId).sort()).toEqual(
+      running.map(({ memberId }) => memberId).sort(),
+    )
     rig.pass(50_000 + limits.kafkaEmptyGroupMs)
     expect(world.everyone.filter(({ waiting }) => waiting !== 0)).toEqual([])
     rig.groups.sweep(() => true)

@@ -13,7 +13,9 @@ function stable(first: Partial<KafkaJoin> = {}, second: Partial<KafkaJoin> = {})
   return { rig, leader, follower }
 }
 
-const sized = (byteLength: number) => ({ protocols: [{ name: 'range', metadata: new Uint8Array(byteLength) }] })
+const sized = (byteLength: number) => ({
+  protocols: [{ name: 'range', metadata: new Uint8Array(byteLength) }],
+})
 
 describe('a rebalance', () => {
   test('gathers the members that start together, and logs only its result', () => {
@@ -101,7 +103,11 @@ describe('a rebalance', () => {
     ['no common protocol', { protocols: protocolsOf('own') }, 'INCONSISTENT_GROUP_PROTOCOL'],
     ['an unknown id', { memberId: 'other' }, 'UNKNOWN_MEMBER_ID'],
     ['a long instance id', { groupInstanceId: 'i'.repeat(256) }, 'POLICY_VIOLATION'],
-    ['too many protocols', { protocols: protocolsOf('range', ...'0123456789abcdef') }, 'POLICY_VIOLATION'],
+    [
+      'too many protocols',
+      { protocols: protocolsOf('range', ...'0123456789abcdef') },
+      'POLICY_VIOLATION',
+    ],
     ['a huge subscription', sized(limits.kafkaChangeBytesMax), 'POLICY_VIOLATION'],
   ])('does not follow from a join with %s', (_, settings, error) => {
     const { rig } = stable()
@@ -116,31 +122,45 @@ describe('a static member', () => {
   test.each([
     [5, { leader: 'm1', skipAssignment: false, members: [] }],
     [9, { leader: 'm3', skipAssignment: true, members: { length: 2 } }],
-  ])('keeps its assignment across a restart with version %i, and fences its old process', (version, reply) => {
-    const { rig, leader, follower } = stable(instance)
-    const restarted = rig.member({ ...instance, version })
-    restarted.join()
-    expect(restarted.joined).toMatchObject({ ...reply, memberId: 'm3', generationId: 1 })
-    rig.failOver()
-    restarted.sync()
-    expect(restarted.synced?.assignment).toEqual(bytesOf('m1'))
-    const codes = [leader.heartbeat(), leader.commit(1), leader.sync(), leader.join(), leader.leave()]
-    expect(new Set(codes)).toEqual(new Set([errors.FENCED_INSTANCE_ID]))
-    expect(follower.heartbeat()).toBe(0)
-  })
+  ])(
+    'keeps its assignment across a restart with version %i, and fences its old process',
+    (version, reply) => {
+      const { rig, leader, follower } = stable(instance)
+      const restarted = rig.member({ ...instance, version })
+      restarted.join()
+      expect(restarted.joined).toMatchObject({ ...reply, memberId: 'm3', generationId: 1 })
+      rig.failOver()
+      restarted.sync()
+      expect(restarted.synced?.assignment).toEqual(bytesOf('m1'))
+      const codes = [
+        leader.heartbeat(),
+        leader.commit(1),
+        leader.sync(),
+        leader.join(),
+        leader.leave(),
+      ]
+      expect(new Set(codes)).toEqual(new Set([errors.FENCED_INSTANCE_ID]))
+      expect(follower.heartbeat()).toBe(0)
+    },
+  )
 
-  test.each([false, true])('that restarts in a rebalance is not fenced after a failover (had left: %s)', (hasLeft) => {
-    const { rig, leader, follower } = stable(instance)
-    leader.join()
-    if (hasLeft) leader.leave()
-    const restarted = rig.member(instance)
-    restarted.join()
-    expect(leader.joined?.errorCode).toBe(hasLeft ? errors.UNKNOWN_MEMBER_ID : errors.FENCED_INSTANCE_ID)
-    follower.join()
-    rig.failOver()
-    expect(leader.commit(1)).toBe(errors.FENCED_INSTANCE_ID)
-    expect(restarted.sync()).toBe(errors.ILLEGAL_GENERATION)
-  })
+  test.each([false, true])(
+    'that restarts in a rebalance is not fenced after a failover (had left: %s)',
+    (hasLeft) => {
+      const { rig, leader, follower } = stable(instance)
+      leader.join()
+      if (hasLeft) leader.leave()
+      const restarted = rig.member(instance)
+      restarted.join()
+      expect(leader.joined?.errorCode).toBe(
+        hasLeft ? errors.UNKNOWN_MEMBER_ID : errors.FENCED_INSTANCE_ID,
+      )
+      follower.join()
+      rig.failOver()
+      expect(leader.commit(1)).toBe(errors.FENCED_INSTANCE_ID)
+      expect(restarted.sync()).toBe(errors.ILLEGAL_GENERATION)
+    },
+  )
 
   test('stays in a generation that it has missed, until an operator removes it', () => {
     const { rig, follower } = stable({ ...instance, sessionTimeoutMs: 100_000 })
@@ -220,7 +240,10 @@ describe('the limits', () => {
   test('bound the members of all groups, and expired members make room again', () => {
     const rig = new GroupRig()
     const large = sized(limits.kafkaMemberBytesMax / 128)
-    const admitted = () => Array.from({ length: 140 }, (_, at) => rig.member(large, `g${at}`).join()).indexOf(errors.POLICY_VIOLATION)
+    const admitted = () =>
+      Array.from({ length: 140 }, (_, at) => rig.member(large, `g${at}`).join()).indexOf(
+        errors.POLICY_VIOLATION,
+      )
     expect(admitted()).toBe(127)
     expect(rig.groups.list()).toHaveLength(127)
     rig.pass(11_000)
@@ -229,8 +252,12 @@ describe('the limits', () => {
 
   test('bound the number of groups, and ids that nobody uses leave no group behind', () => {
     const rig = new GroupRig()
-    for (let at = 0; at < limits.kafkaGroupsMax; at += 1) rig.member({ version: 4 }, `g${at}`).join()
-    expect([rig.member().join(), rig.member().commit(1)]).toEqual([errors.POLICY_VIOLATION, errors.POLICY_VIOLATION])
+    for (let at = 0; at < limits.kafkaGroupsMax; at += 1)
+      rig.member({ version: 4 }, `g${at}`).join()
+    expect([rig.member().join(), rig.member().commit(1)]).toEqual([
+      errors.POLICY_VIOLATION,
+      errors.POLICY_VIOLATION,
+    ])
     rig.pass(10_000)
     expect(rig.groups.list()).toEqual([])
   })
@@ -239,7 +266,11 @@ describe('the limits', () => {
     const { groups } = new GroupRig()
     const metadata = 'm'.repeat(4096)
     const commit = (topicId: number, length = 200) =>
-      groups.commit('g', noMember, Array.from({ length }, (_, partition) => offsetOf(1, topicId, partition, metadata)))
+      groups.commit(
+        'g',
+        noMember,
+        Array.from({ length }, (_, partition) => offsetOf(1, topicId, partition, metadata)),
+      )
     expect(commit(1, 240)).toBe(errors.INVALID_COMMIT_OFFSET_SIZE)
     for (let topicId = 1; topicId <= 20; topicId += 1) expect(commit(topicId)).toBe(0)
     expect([commit(21), commit(20)]).toEqual([errors.POLICY_VIOLATION, 0])

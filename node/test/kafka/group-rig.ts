@@ -1,7 +1,12 @@
 // Runs the directory of Kafka groups on a real partition machine, without a cluster. Each change is encoded into a log
 // entry and applied from it, and a failover passes through a checkpoint.
 
-import type { KafkaJoin, KafkaJoinReply, KafkaMembership, KafkaSyncReply } from '@quorate/protocol/private'
+import type {
+  KafkaJoin,
+  KafkaJoinReply,
+  KafkaMembership,
+  KafkaSyncReply,
+} from '@quorate/protocol/private'
 import { CompoundDraft } from '../../src/partition/held/compound-draft.ts'
 import { GroupDirectory } from '../../src/partition/kafka/group-directory.ts'
 import { BatchAdmission } from '../../src/partition/machine/admission.ts'
@@ -15,7 +20,8 @@ const rule = { segmentBytes: 2 ** 30, segmentMs: 2 ** 40 }
 const level = { has: () => true }
 
 export const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text)
-export const protocolsOf = (...names: string[]) => names.map((name) => ({ name, metadata: bytesOf(name) }))
+export const protocolsOf = (...names: string[]) =>
+  names.map((name) => ({ name, metadata: bytesOf(name) }))
 
 export class GroupRig {
   nowMs = 1_000_000
@@ -25,7 +31,8 @@ export class GroupRig {
 
   /** The generation of the group `g` in the applied state. */
   get logged(): Generation | undefined {
-    return [...this.machine.part(kafkaGroups).groups()].find(({ group }) => group === 'g')?.generation
+    return [...this.machine.part(kafkaGroups).groups()].find(({ group }) => group === 'g')
+      ?.generation
   }
   get state(): string | undefined {
     return this.groups.describe('g')?.groupState
@@ -49,7 +56,8 @@ export class GroupRig {
       reader.read(piece)
       byteLength += piece.byteLength
     }
-    if (byteLength !== frozen.byteLength) throw new Error('the checkpoint has another size than it announces')
+    if (byteLength !== frozen.byteLength)
+      throw new Error('the checkpoint has another size than it announces')
     this.machine = reader.finish()
     this.machine.part(kafkaGroups).checkInvariants()
     this.groups = this.#lead()
@@ -141,14 +149,24 @@ export class RigMember implements KafkaMembership {
     return this.joined?.errorCode
   }
 
-  sync(assign: (memberId: string) => Uint8Array = bytesOf, protocolName: string | null = null): number | undefined {
-    const assignments = (this.joined?.members ?? []).map(({ memberId }) => ({ memberId, assignment: assign(memberId) }))
+  sync(
+    assign: (memberId: string) => Uint8Array = bytesOf,
+    protocolName: string | null = null,
+  ): number | undefined {
+    const assignments = (this.joined?.members ?? []).map(({ memberId }) => ({
+      memberId,
+      assignment: assign(memberId),
+    }))
     this.#begin()
-    this.#rig.groups.sync(this.#group, { ...this, protocolType: null, protocolName, assignments }, (reply) => {
-      this.waiting -= 1
-      this.synced = reply
-      if (reply.errorCode === 0) this.onAssigned?.(reply)
-    })
+    this.#rig.groups.sync(
+      this.#group,
+      { ...this, protocolType: null, protocolName, assignments },
+      (reply) => {
+        this.waiting -= 1
+        this.synced = reply
+        if (reply.errorCode === 0) this.onAssigned?.(reply)
+      },
+    )
     return this.synced?.errorCode
   }
 

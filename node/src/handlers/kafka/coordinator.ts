@@ -1,6 +1,7 @@
 // Lets handlers find the coordinator of Kafka groups, which is the leader of `$kafka`, and use it on its own node.
 
 import { QuorateError } from '@quorate/protocol'
+import type { Caller } from '../../api/caller.ts'
 import { resultOf, type Task } from '../../api/task.ts'
 import type {
   CoordinatorService,
@@ -31,13 +32,28 @@ export function askCoordinator<Reply>(
   context: Needs<'kafka'>,
   judge: (groups: GroupDirectory) => Reply,
 ): Task<Reply> {
-  return awaitCoordinator(context, (groups, answer) => answer(judge(groups)))
+  return resultOf((resume) =>
+    localCoordinator(context).ask((groups, answer) => answer(judge(groups)), resume),
+  )
 }
 
-/** Works like `askCoordinator`, for a request whose answer may have to wait for other members. */
-export function awaitCoordinator<Reply>(
+/**
+ * Works like `askCoordinator`, for a request that may wait for other members. That can take minutes, so the task also
+ * ends when the caller's connection closes. The member stays in its group.
+ */
+export function* awaitCoordinator<Reply>(
   context: Needs<'kafka'>,
+  caller: Caller,
   work: CoordinatorWork<Reply>,
 ): Task<Reply> {
-  return resultOf((resume) => localCoordinator(context).ask(work, resume))
+  const coordinator = localCoordinator(context)
+  let stopWatching: (() => void) | undefined
+  try {
+    return yield* resultOf<Reply>((resume) => {
+      const request = coordinator.ask(work, resume)
+      stopWatching = caller.whenClosed(() => coordinator.abandon(request))
+    })
+  } finally {
+    stopWatching?.()
+  }
 }

@@ -64,14 +64,14 @@ function newMemberId({ host }: Needs<'host'>, { groupInstanceId, clientId }: Kaf
 
 function* handleJoin(
   context: Context,
-  { group, body }: ApiRequest<'kafka-join-group'>,
+  { caller, group, body }: ApiRequest<'kafka-join-group'>,
 ): ReplyTask<'kafka-join-group'> {
   // The refusal is final for a client, so it must not rest on a native group that has just been removed.
   if (protocolOf(context, group) === 'native') yield* catchUp(context)
   if (protocolOf(context, group) === 'native')
     return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
   const newId = newMemberId(context, body)
-  return yield* awaitCoordinator(context, (groups, answer) =>
+  return yield* awaitCoordinator(context, caller, (groups, answer) =>
     groups.join(group, body, newId, answer),
   )
 }
@@ -116,8 +116,8 @@ export const kafkaGroupsModule = handlerModule({
     )
   },
   'kafka-join-group': handleJoin,
-  'kafka-sync-group': (context, { group, body }) =>
-    awaitCoordinator(context, (groups, answer) => groups.sync(group, body, answer)),
+  'kafka-sync-group': (context, { caller, group, body }) =>
+    awaitCoordinator(context, caller, (groups, answer) => groups.sync(group, body, answer)),
   *'kafka-heartbeat'(context, { group, body }) {
     if (localCoordinator(context).acceptsHeartbeat(group, body))
       return { errorCode: kafkaErrors.NONE }

@@ -5,7 +5,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { type KafkaMembership, kafkaTopicName } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { Respond } from '../../api/request.ts'
+import type { CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
@@ -28,9 +28,15 @@ export type CoordinatorWork<Reply> = (
   answer: (reply: Reply) => void,
 ) => void
 
+interface Queued {
+  readonly request: number
+  readonly work: CoordinatorWork<unknown>
+}
+
 /** What the service proposes together. */
 interface Turn {
-  readonly answers: (() => void)[]
+  /** The outcomes by the number of their request. */
+  readonly answers: Map<number, CallResult<unknown>>
   /** The size of the changes. */
   byteLength: number
   /** The index of the last entry, which is known when the turn has ended. */
@@ -46,9 +52,10 @@ export class CoordinatorService implements LeaderService {
   readonly #metadata: () => MetadataMachine
   /** The directory is loaded in the first turn. */
   #groups: GroupDirectory | undefined
-  #queued: ((groups: GroupDirectory) => void)[] = []
+  #requests = 0
+  readonly #queued: Queued[] = []
   /** The callbacks of all unanswered requests, whether they wait for their turn, for other members or for an entry. */
-  readonly #unanswered = new Set<Respond<never>>()
+  readonly #unanswered = new Map<number, Respond<unknown>>()
   /** Set while `propose` runs. */
   #running: { readonly turn: Turn; readonly draft: CompoundDraft } | undefined
   /** The turns whose entries are not applied yet, oldest first. */
@@ -83,21 +90,25 @@ export class CoordinatorService implements LeaderService {
     return required(this.#running, 'groups change only during a turn')
   }
 
-  /** Runs `work` in the next turn. It may be called outside the actor. `done` must be a new function for each request. */
-  ask<Reply>(work: CoordinatorWork<Reply>, done: Respond<Reply>): void {
+  /** Runs `work` in the next turn, and returns the request's number. It may be called outside the actor. */
+  ask<Reply>(work: CoordinatorWork<Reply>, done: Respond<Reply>): number {
+    this.#requests += 1
+    const request = this.#requests
     if (!this.#isActive) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
     else if (this.#unanswered.size >= limits.kafkaGroupRequestsMax) done({ error: overloaded() })
     else {
-      const respond: Respond<Reply> = (outcome) => {
-        this.#current.turn.answers.push(() => this.#unanswered.delete(done) && done(outcome))
-      }
-      this.#unanswered.add(done)
-      this.#queued.push((groups) => {
-        if (this.#proposedBytes > limits.uncommittedBytesMax) respond({ error: overloaded() })
-        else work(groups, (value) => respond({ value }))
-      })
+      this.#unanswered.set(request, done as Respond<unknown>)
+      this.#queued.push({ request, work: work as CoordinatorWork<unknown> })
       this.#leadership.proposeSoon()
     }
+    return request
+  }
+
+  /** Fails a request, unless it has been answered. Its work may still take effect. */
+  abandon(request: number): void {
+    this.#end(request, {
+      error: new QuorateError('QUORATE_NOT_LEADER', undefined, { outcome: 'unknown' }),
+    })
   }
 
   /**
@@ -125,17 +136,17 @@ export class CoordinatorService implements LeaderService {
 
   propose(run: EntryRun, admission: BatchAdmission): void {
     if (!this.#isActive || this.#leadership.handingOver) return
-    const turn: Turn = { answers: [], byteLength: 0, index: 0 }
+    const turn: Turn = { answers: new Map(), byteLength: 0, index: 0 }
     const draft = new CompoundDraft(run, admission)
     this.#running = { turn, draft }
     this.#groups ??= this.#load(admission)
     const groups = this.#groups
-    for (const judge of this.#queued.splice(0)) judge(groups)
+    for (const queued of this.#queued.splice(0)) this.#judge(groups, queued)
     groups.tick()
     if (this.#isSweepDue) this.#sweep(groups)
     this.#running = undefined
     this.#leadership.wakeAt(Math.ceil(groups.dueMs / timerStepMs) * timerStepMs)
-    if (turn.byteLength === 0 && turn.answers.length === 0) return
+    if (turn.byteLength === 0 && turn.answers.size === 0) return
     if (turn.byteLength === 0) draft.reserve(0)
     turn.index = draft.index
     draft.seal()
@@ -151,16 +162,26 @@ export class CoordinatorService implements LeaderService {
     ) {
       this.#proposed.shift()
       this.#proposedBytes -= turn.byteLength
-      for (const answer of turn.answers) answer()
+      for (const [request, outcome] of turn.answers) this.#end(request, outcome)
     }
   }
 
   close(): void {
     if (this.#isActive) this.#local.coordinator = undefined
-    for (const done of this.#unanswered) {
-      this.#unanswered.delete(done)
-      done({ error: new QuorateError('QUORATE_NOT_LEADER', undefined, { outcome: 'unknown' }) })
-    }
+    for (const request of this.#unanswered.keys()) this.abandon(request)
+  }
+
+  /** A waiting member keeps only the number of its request, so an abandoned request takes no memory. */
+  #judge(groups: GroupDirectory, { request, work }: Queued): void {
+    if (this.#proposedBytes > limits.uncommittedBytesMax)
+      this.#current.turn.answers.set(request, { error: overloaded() })
+    else work(groups, (value) => this.#current.turn.answers.set(request, { value }))
+  }
+
+  #end(request: number, outcome: CallResult<unknown>): void {
+    const done = this.#unanswered.get(request)
+    this.#unanswered.delete(request)
+    done?.(outcome)
   }
 
   /** A replica can lead before its node's metadata has the topic, so the name is checked again at every tick. */
