@@ -1,7 +1,6 @@
 // Says which APIs and versions the Kafka door serves, and names the APIs that it does not serve.
 
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { adapters } from './apis/table.ts'
 import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/messages.ts'
 
 /** The names of the other APIs that Kafka's clients and tools use, by their keys. */
@@ -39,17 +38,13 @@ export const unservedApis: Readonly<Record<number, string>> = {
 }
 
 /** Returns true for the APIs that need no login, and that the door answers without an adapter. */
-export function precedesLogin(api: ApiName) {
+export function precedesLogin(api: ApiName): boolean {
   return api === 'ApiVersions' || api === 'SaslHandshake' || api === 'SaslAuthenticate'
 }
 
-export function isServed(api: ApiName, table: typeof adapters): boolean {
-  return precedesLogin(api) || api in table
-}
-
-export function servedVersions(table: typeof adapters): KafkaResponse<'ApiVersions'> {
-  const apiKeys = apiNames.filter((api) => isServed(api, table)).map(rangeOf)
-  return { errorCode: kafkaErrors.NONE, apiKeys }
+export const servedVersions: KafkaResponse<'ApiVersions'> = {
+  errorCode: kafkaErrors.NONE,
+  apiKeys: apiNames.map(rangeOf),
 }
 
 /** The response to an unknown version of ApiVersions. It tells the client with which version to ask again. */

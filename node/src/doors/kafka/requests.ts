@@ -5,14 +5,7 @@ import { type Chunks, chunksOf, joinChunks, QuorateError } from '@quorate/protoc
 import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { Task } from '../../api/task.ts'
-import { required } from '../../observe/invariants.ts'
-import {
-  isServed,
-  precedesLogin,
-  servedVersions,
-  unservedApis,
-  versionRefusal,
-} from './api-versions.ts'
+import { precedesLogin, servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
 import type { KafkaAdapter } from './apis/context.ts'
 import type { AdaptedApi } from './apis/table.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
@@ -66,8 +59,8 @@ export class KafkaRequests {
       return { close: { reason: 'protocol-error', text: 'the frame ends inside its header' } }
     const start = readRequestStart(frame)
     const api = apiByKey.get(start.apiKey)
-    if (api === undefined || !isServed(api, this.#context.adapters)) {
-      const name = api ?? unservedApis[start.apiKey]
+    if (api === undefined) {
+      const name = unservedApis[start.apiKey]
       const text = `${name ?? `the API with the key ${start.apiKey}`} is not supported`
       return this.#unsupported(name ?? 'unknown', text)
     }
@@ -97,7 +90,7 @@ export class KafkaRequests {
     switch (api) {
       case 'ApiVersions':
         this.#read(api, start, frame)
-        return this.#reply(api, start, servedVersions(this.#context.adapters))
+        return this.#reply(api, start, servedVersions)
       case 'SaslHandshake': {
         const { mechanism } = this.#read(api, start, frame)
         return this.#reply(api, start, this.login.handshake(mechanism, start.version))
@@ -165,7 +158,7 @@ export class KafkaRequests {
     request: KafkaRequest<Api>,
   ): Task<KafkaResponse<Api>> {
     const { adapters, dispatch } = this.#context
-    const adapter = required<KafkaAdapter<Api>>(adapters[api], 'a served API has an adapter')
+    const adapter: KafkaAdapter<Api> = adapters[api]
     return adapter(
       { caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss },
       request,

@@ -22,7 +22,7 @@ import {
 
 export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
 
-export const adapters: { readonly [Api in AdaptedApi]?: KafkaAdapter<Api> } = {
+export const adapters: { readonly [Api in AdaptedApi]: KafkaAdapter<Api> } = {
   // Records
   Produce: produce,
   InitProducerId: initProducerId,
