@@ -19,6 +19,6 @@ RUN ln -s /quorate/node/bin/quorate.js /usr/local/bin/quorate \
   && mkdir -p /plan /data/n1 /data/n2 /data/n3 \
   && chown -R node:node /plan /data
 USER node
-EXPOSE 4222 8222
+EXPOSE 4222 8222 9092
 ENTRYPOINT ["quorate"]
 CMD ["--help"]

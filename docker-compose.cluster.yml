@@ -15,7 +15,8 @@
 #   docker compose -f docker-compose.cluster.yml run --rm cli cluster status --plan /plan/plan.json
 #
 # Clients connect to the leader they need by its own name: to use a client library or ada.json from
-# the host, let n1, n2 and n3 lead to 127.0.0.1 in /etc/hosts.
+# the host, let n1, n2 and n3 lead to 127.0.0.1 in /etc/hosts. That includes Kafka clients, whose
+# bootstrap servers are n1:9092,n2:9093,n3:9094.
 #
 # The image is built from this repository and is in no registry, so no service may pull it.
 name: quorate
@@ -65,7 +66,7 @@ services:
     image: quorate
     pull_policy: never
     entrypoint: ["/bin/sh", "-euc", "[ -f /data/n1/secure ] || export QUORATE_INSECURE=true; exec quorate \"$$@\"", "quorate"]
-    command: ["server", "start", "--data", "/data/n1/quorate", "--listen", "0.0.0.0:4222", "--advertise", "n1:4222", "--http", "0.0.0.0:8222"]
+    command: ["server", "start", "--data", "/data/n1/quorate", "--listen", "0.0.0.0:4222", "--advertise", "n1:4222", "--http", "0.0.0.0:8222", "--kafka-listen", "0.0.0.0:9092", "--kafka-advertise", "n1:9092"]
     depends_on:
       format:
         condition: service_completed_successfully
@@ -74,6 +75,7 @@ services:
     ports:
       - "127.0.0.1:4222:4222"
       - "127.0.0.1:8222:8222"
+      - "127.0.0.1:9092:9092"
     healthcheck:
       test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8222/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
       interval: 2s
@@ -87,7 +89,7 @@ services:
     image: quorate
     pull_policy: never
     entrypoint: ["/bin/sh", "-euc", "[ -f /data/n2/secure ] || export QUORATE_INSECURE=true; exec quorate \"$$@\"", "quorate"]
-    command: ["server", "start", "--data", "/data/n2/quorate", "--listen", "0.0.0.0:4223", "--advertise", "n2:4223", "--http", "0.0.0.0:8223"]
+    command: ["server", "start", "--data", "/data/n2/quorate", "--listen", "0.0.0.0:4223", "--advertise", "n2:4223", "--http", "0.0.0.0:8223", "--kafka-listen", "0.0.0.0:9093", "--kafka-advertise", "n2:9093"]
     depends_on:
       format:
         condition: service_completed_successfully
@@ -96,6 +98,7 @@ services:
     ports:
       - "127.0.0.1:4223:4223"
       - "127.0.0.1:8223:8223"
+      - "127.0.0.1:9093:9093"
     healthcheck:
       test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8223/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
       interval: 2s
@@ -109,7 +112,7 @@ services:
     image: quorate
     pull_policy: never
     entrypoint: ["/bin/sh", "-euc", "[ -f /data/n3/secure ] || export QUORATE_INSECURE=true; exec quorate \"$$@\"", "quorate"]
-    command: ["server", "start", "--data", "/data/n3/quorate", "--listen", "0.0.0.0:4224", "--advertise", "n3:4224", "--http", "0.0.0.0:8224"]
+    command: ["server", "start", "--data", "/data/n3/quorate", "--listen", "0.0.0.0:4224", "--advertise", "n3:4224", "--http", "0.0.0.0:8224", "--kafka-listen", "0.0.0.0:9094", "--kafka-advertise", "n3:9094"]
     depends_on:
       format:
         condition: service_completed_successfully
@@ -118,6 +121,7 @@ services:
     ports:
       - "127.0.0.1:4224:4224"
       - "127.0.0.1:8224:8224"
+      - "127.0.0.1:9094:9094"
     healthcheck:
       test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8224/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
       interval: 2s

@@ -44,11 +44,13 @@ describe('compose file', () => {
       expect(at('services', node, 'depends_on', 'format', 'condition')).toBe(
         'service_completed_successfully',
       )
-      const ports = [option(node, '--listen'), option(node, '--http')].map((address) => {
+      const ports = ['--listen', '--http', '--kafka-listen'].map((flag) => {
+        const address = option(node, flag)
         expect(address).toMatch(/^0\.0\.0\.0:\d+$/)
         return address.split(':')[1]
       })
       expect(at('services', node, 'ports')).toEqual(ports.map((p) => `127.0.0.1:${p}:${p}`))
+      expect(option(node, '--kafka-advertise')).toBe(`${node}:${ports[2]}`)
     }
   })
 

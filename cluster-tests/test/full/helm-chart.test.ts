@@ -48,6 +48,7 @@ const adapted = {
   ...usual,
   ...podValues('of-nodes'),
   env: { QUORATE_SERVER: 'replaced' },
+  kafka: true,
   commonLabels: { team: 7 },
   commonAnnotations: { contact: 'ada' },
   serviceAnnotations: { internal: true },
@@ -181,6 +182,26 @@ describe('the Helm chart', needs('helm'), () => {
       { ports: [{ port: 4222 }], from: [...own, shop] },
       { ports: [{ port: 8222 }], from: adapted.networkPolicy.httpFrom },
     ])
+  })
+
+  test('opens the Kafka port only if asked, and lets each pod advertise the name in its certificate', () => {
+    expect(render({ ...adapted, kafka: null })).not.toMatch(/kafka|9092/i)
+    const manifests = manifestsIn(render(adapted))
+    const port = { name: 'kafka', port: 9092, targetPort: 'kafka' }
+    const service = { spec: { ports: expect.arrayContaining([port]) } }
+    expect(ofKind(manifests, 'Service')).toMatchObject([service, service])
+    expect(ofKind(manifests, 'StatefulSet')[0]!.spec.template.spec.containers[0]).toMatchObject({
+      ports: expect.arrayContaining([{ name: 'kafka', containerPort: 9092 }]),
+      env: expect.arrayContaining([
+        { name: 'QUORATE_ADVERTISE', value: '$(POD_NAME).broker-nodes.default.svc:4222' },
+        { name: 'QUORATE_KAFKA_ADVERTISE', value: '$(POD_NAME).broker-nodes.default.svc:9092' },
+        { name: 'QUORATE_KAFKA_LISTEN', value: '0.0.0.0:9092' },
+      ]),
+    })
+    expect(ofKind(manifests, 'NetworkPolicy')[0]!.spec.ingress[0]).toMatchObject({
+      ports: [{ port: 4222 }, { port: 9092 }],
+      from: expect.arrayContaining([shop]),
+    })
   })
 
   test('has a ServiceMonitor that logs in over TLS, and names the job as the alert rules expect', () => {

@@ -11,6 +11,9 @@ nodes: 3
 # If false, anybody who can reach a pod can read and delete every topic, unless the cluster is locked.
 secure: true
 
+# If true, the nodes also serve Kafka clients, on port 9092 of both services.
+kafka: false
+
 # The volume of each node. Kubernetes does not allow changing these values after the installation.
 storage:
   size: 20Gi
@@ -61,7 +64,7 @@ priorityClassName: ""
 networkPolicy:
   # If true, only the nodes, the backup job and the sources below can connect to the nodes.
   enabled: false
-  # The sources that may connect to port 4222, as in the `from` of a NetworkPolicy.
+  # The sources that may connect to port 4222, and to the Kafka port if it is open, as in the `from` of a NetworkPolicy.
   clientsFrom: []
   # The sources that may connect to port 8222, for the metrics, the console and the HTTP API.
   httpFrom: []

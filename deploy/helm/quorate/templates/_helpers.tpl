@@ -122,7 +122,11 @@ securityContext:
   "QUORATE_HTTP" "0.0.0.0:8222"
   "QUORATE_ADVERTISE" (printf "$(POD_NAME).%s:4222" (include "quorate.domain" .))
   "QUORATE_INSECURE" (not .Values.secure)
-  "SERVICE_NAMES" (printf "%s,%s,%s.svc" .Release.Name $service $service) -}}
+  "SERVICE_NAMES" (printf "%s,%s,%s.svc" .Release.Name $service $service) }}
+{{- if .Values.kafka }}
+{{- $_ := set $defaults "QUORATE_KAFKA_LISTEN" "0.0.0.0:9092" }}
+{{- $_ := set $defaults "QUORATE_KAFKA_ADVERTISE" (printf "$(POD_NAME).%s:9092" (include "quorate.domain" .)) }}
+{{- end -}}
 {{ include "quorate.container" . }}
 resources: {{ toJson .Values.resources }}
 env:

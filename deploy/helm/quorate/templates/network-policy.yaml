@@ -9,7 +9,7 @@ spec:
     matchLabels: {{- include "quorate.nodeLabels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 4222}]
+    - ports: [{port: 4222}{{ if .Values.kafka }}, {port: 9092}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "quorate.nodeLabels" . | nindent 14 }}

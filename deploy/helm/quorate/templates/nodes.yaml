@@ -42,6 +42,9 @@ spec:
           ports:
             - {name: nats, containerPort: 4222}
             - {name: http, containerPort: 8222}
+            {{- if .Values.kafka }}
+            - {name: kafka, containerPort: 9092}
+            {{- end }}
           # Health checks need neither TLS nor a login. A node may take an hour to recover its storage.
           startupProbe:
             httpGet: {path: /startupz, port: http}

@@ -11,6 +11,9 @@ spec:
   ports:
     - {name: nats, port: 4222, targetPort: nats}
     - {name: http, port: 8222, targetPort: http}
+    {{- if .Values.kafka }}
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- end }}
 ---
 # Leads a client to any ready node, which tells it the names of the others.
 apiVersion: v1
@@ -22,3 +25,6 @@ spec:
   selector: {{- include "quorate.nodeLabels" . | nindent 4 }}
   ports:
     - {name: nats, port: 4222, targetPort: nats}
+    {{- if .Values.kafka }}
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- end }}
