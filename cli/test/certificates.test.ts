@@ -435,7 +435,7 @@ describe("the cluster's own files", () => {
 describe('a running node', () => {
   async function open(paths = {}, host = 'localhost') {
     const log = recordingLog()
-    const files = await CertificateFiles.open({ data: root, ...paths }, [host], log)
+    const files = await CertificateFiles.open({ data: root, ...paths }, ['localhost', host], log)
     const events = () => log.records.map(({ event }) => event)
     const reloaded = async (text?: string) => {
       if (text === undefined) rmSync(join(root, 'tls.pem'))

@@ -371,6 +371,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   ],
   'quorate dev --http-port': [['-1', 'not -1']],
   'quorate dev --console-port': [['65536', 'not 65536']],
+  'quorate dev --kafka': [['localhost:9092', '--kafka must be a whole number']],
   'quorate dev status --data': devData,
   'quorate dev kill node': [['', 'the argument <node> is empty']],
   'quorate dev kill --data': devData,
@@ -402,6 +403,15 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['10.0.0.0/24', 'not "10.0.0.0/24"'],
     ['10.0.1', 'not "10.0.1"'],
     ['a,,b', 'not ""'],
+  ],
+  'quorate server start --kafka-listen': [
+    ['9092', 'is not host:port'],
+    ['PLAINTEXT://:9092', 'is not host:port'],
+    ['0.0.0.0:9092', 'give --kafka-advertise'],
+  ],
+  'quorate server start --kafka-advertise': [
+    ['broker.example:0', 'needs a port above 0'],
+    ['broker.example:9092', 'needs --kafka-listen'],
   ],
   'quorate server start --tls-cert': [['', '--tls-cert is empty']],
   'quorate server start --tls-key': [

@@ -96,6 +96,7 @@ describe('options of server start', () => {
       { httpProxy },
       `${httpProxy} is not an IP address`,
     ]),
+    [{ kafkaListen: '[::]:9092', kafkaAdvertise: '[::]:9092' }, 'wildcard address [::]:9092'],
     [{ colour: 'red' }, 'colour'],
   ] as [Flags, string][])('that are wrong are refused by name: %j', (flags, text) => {
     const error = errorOf(() => parse(flags))
@@ -132,6 +133,13 @@ describe('a bind beyond this machine', () => {
       for (const hasCertificate of [false, true])
         expect(checkStrict(parse({ [option]: `${host}:4222` }), local, hasCertificate)).toBe(false)
     }
+  })
+
+  test('by --kafka-listen alone makes the node strict', () => {
+    const config = parse({ kafkaListen: '0.0.0.0:9092', kafkaAdvertise: 'n1:9092' })
+    expect(() => checkStrict(config, local, false)).toThrow('--kafka-listen is 0.0.0.0:9092')
+    expect(checkStrict(config, local, true)).toBe(true)
+    expect(checkStrict(parse({ kafkaListen: '127.0.0.1:9092' }), local, true)).toBe(false)
   })
 
   test('also makes the node strict when it comes from the plan', () => {
