@@ -14,6 +14,7 @@ import { type FaultRow, faultTable } from '@quorate/laboratory/simulator/plan/fa
 import { probeNames } from '@quorate/laboratory/simulator/plan/probe-table'
 import { optionTable } from '@quorate/node/assembly/config-table'
 import { registerNodeMetrics } from '@quorate/node/assembly/node-metrics'
+import { defaultKafkaDoorLimits } from '@quorate/node/doors/kafka/limits'
 import { defaultNatsDoorLimits } from '@quorate/node/doors/nats/limits'
 import { verdictTable } from '@quorate/node/handlers/doctor/verdicts'
 import { limitTable } from '@quorate/node/limits/limits'
@@ -40,6 +41,7 @@ export const pages: Readonly<Record<string, string>> = {
   routes: 'http-api.md',
   'node limits': 'config.md',
   'door limits': 'config.md',
+  'Kafka door limits': 'config.md',
   'mesh limits': 'config.md',
   'storage limits': 'config.md',
   'client limits': 'config.md',
@@ -72,6 +74,8 @@ export function render(part: string): string {
       return nodeLimits()
     case 'door limits':
       return commented('node/src/doors/nats/limits.ts', 'NatsDoorLimits', defaultNatsDoorLimits)
+    case 'Kafka door limits':
+      return commented('node/src/doors/kafka/limits.ts', 'KafkaDoorLimits', defaultKafkaDoorLimits)
     case 'mesh limits':
       return commented('node/src/mesh/limits.ts', 'MeshLimits', defaultMeshLimits)
     case 'storage limits':
