@@ -1,0 +1,236 @@
+// Produce, Fetch, ListOffsets and OffsetForLeaderEpoch on simulated nodes.
+import { simulatedEpochMs } from '@quorate/actors/testing'
+import { type Compression, chunksOf, emptyChunks, encodeBatch, joinChunks } from '@quorate/protocol'
+import { afterEach, describe, expect, test } from 'vitest'
+import { restore, salvageAll } from '../../../backup/test/restore-rig.ts'
+import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
+import { limits } from '../../src/limits/limits.ts'
+import { batchOf } from '../node/client.ts'
+import { TestCluster } from '../node/cluster.ts'
+import { KafkaTestClient } from './support.ts'
+
+let cluster: TestCluster
+const usualLimits = { ...limits }
+afterEach(() => {
+  Object.assign(limits, usualLimits)
+  expect(cluster.defects).toEqual([])
+})
+
+function start(nodes = 1, options: object = {}) {
+  cluster = TestCluster.ready('kafka-records', nodes, { kafka: true })
+  const native = cluster.client('n1')
+  native.create('t', options)
+  cluster.pass(200)
+  const leader: string = native.call('route', 't').partitions[0].leader
+  return { native, leader, kafka: new KafkaTestClient(cluster, leader) }
+}
+
+function cutOff(leader: string) {
+  const others = cluster.names.filter((name) => name !== leader)
+  for (const other of others) {
+    cluster.network.cut(leader, other)
+    cluster.network.cut(other, leader)
+  }
+}
+
+const plain = (values: string) => batchOf({ values: [...values] })
+const sequenced = (values: string, sequence: number) =>
+  batchOf({ values: [...values], producerId: 7, epoch: 0, sequence })
+const valuesOf = (results: readonly { values: string[] }[]) =>
+  results.map(({ values }) => values.join(''))
+
+describe('Produce', () => {
+  test('every acks stores the records, and an acknowledged one survives a power cut', () => {
+    const { kafka, native } = start()
+    const unanswered = kafka.askProduce('t', plain('a'), 0, 0)
+    expect(kafka.produce('t', plain('bc'))).toMatchObject({ errorCode: 0, baseOffset: 1 })
+    expect(unanswered.response).toBeUndefined()
+    expect(kafka.produce('t', plain('x'), 0, 2).errorCode).toBe(errors.INVALID_REQUIRED_ACKS)
+    native.produce('t', 'd')
+    expect(kafka.produce('t', plain('e'), 0, 1).baseOffset).toBe(4)
+    cluster.crash('n1', 'power')
+    cluster.start('n1')
+    cluster.untilReady()
+    cluster.pass(2000)
+    expect(valuesOf(new KafkaTestClient(cluster).fetch('t', [0]))).toEqual(['abcde'])
+  })
+
+  test('each partition of a request is refused or stored by itself', () => {
+    const { kafka } = start(1, { partitions: 4 })
+    const damaged = joinChunks(plain('x')).with(-1, 1)
+    const batches = [
+      plain('a'),
+      chunksOf(damaged),
+      emptyChunks,
+      chunksOf(...plain('x').pieces, ...plain('y').pieces),
+      plain('x'),
+    ]
+    const partitionData = batches.map((records, index) => ({ index, records }))
+    const first = partitionData.slice(0, 1)
+    const topicData = [
+      { name: 't', partitionData },
+      { name: 't', partitionData: first },
+      { name: 'unknown', partitionData: first },
+    ]
+    const { responses } = kafka.request('Produce', { acks: -1, timeoutMs: 1, topicData })
+    expect(
+      responses.map((topic) => topic.partitionResponses.map(({ errorCode }) => errorCode)),
+    ).toEqual([[0, 87, 87, 87, 3], [42], [3]])
+    expect(responses[0]!.partitionResponses[1]!.errorMessage).toContain('CRC')
+    expect(valuesOf(kafka.fetch('t', [0, 0, 0, 0]))).toEqual(['a', '', '', ''])
+  })
+
+  test('only an exact duplicate succeeds, and a new producer begins at sequence 0', () => {
+    const { kafka } = start()
+    expect(kafka.produce('t', sequenced('x', 3))).toMatchObject({
+      errorCode: errors.UNKNOWN_PRODUCER_ID,
+      logStartOffset: 0,
+    })
+    const offsets = [sequenced('ab', 0), sequenced('c', 2), sequenced('ab', 0)].map(
+      (batch) => kafka.produce('t', batch).baseOffset,
+    )
+    expect(offsets).toEqual([0, 2, 0])
+    for (const sequence of [0, 1, 4])
+      expect(kafka.produce('t', sequenced('x', sequence)).errorCode).toBe(
+        errors.OUT_OF_ORDER_SEQUENCE_NUMBER,
+      )
+    expect(valuesOf(kafka.fetch('t', [0]))).toEqual(['abc'])
+  })
+
+  test('four batches after a retriable refusal get its error instead of a sequence error', () => {
+    const { kafka } = start()
+    const send = (sequence: number) => kafka.produce('t', sequenced('x', sequence)).errorCode
+    const overloaded = (sequence: number) => {
+      Object.assign(limits, { gatheredWriteBytesMax: -1 })
+      expect(send(sequence)).toBe(errors.NOT_ENOUGH_REPLICAS)
+      Object.assign(limits, usualLimits)
+    }
+    overloaded(0)
+    expect([1, 2, 3, 4, 5, 0].map(send)).toEqual([19, 19, 19, 19, 59, 0])
+    overloaded(1)
+    expect([2, 1, 3].map(send)).toEqual([19, 0, 45])
+  })
+
+  test('InitProducerId always gives a new id', () => {
+    const { kafka } = start()
+    const first = kafka.request('InitProducerId', { transactionTimeoutMs: 0 })
+    const second = kafka.request('InitProducerId', { ...first, transactionTimeoutMs: 0 })
+    expect(second).toMatchObject({ errorCode: 0, producerEpoch: 0 })
+    expect(second.producerId).toBeGreaterThan(first.producerId)
+  })
+})
+
+test('a leader that is cut off gives no answer that a client would take as final', () => {
+  const { kafka, leader } = start(3)
+  const connect = () => new KafkaTestClient(cluster, leader)
+  const [waiter, reader, producer] = [connect(), connect(), connect()]
+  expect(reader.fetch('t', [5])[0]!.errorCode).toBe(errors.OFFSET_OUT_OF_RANGE)
+  const waiting = waiter.askFetch('t', [0], { maxWaitMs: 30_000 })
+  cutOff(leader)
+  const ahead = reader.askFetch('t', [5])
+  const outOfSequence = producer.askProduce('t', sequenced('x', 5))
+  expect(kafka.produce('t', plain('a')).errorCode).toBe(errors.REQUEST_TIMED_OUT)
+  const others = [
+    waiter.fetched(waiting, 50)[0]!,
+    reader.fetched(ahead, 50)[0]!,
+    producer.wait(outOfSequence, 50).responses[0]!.partitionResponses[0]!,
+    kafka.produce('t', plain('b')),
+    kafka.offsetAt('t', -1),
+  ]
+  expect(others.map(({ errorCode }) => errorCode)).toEqual(
+    others.map(() => errors.NOT_LEADER_OR_FOLLOWER),
+  )
+})
+
+describe('Fetch', () => {
+  test('it keeps to its limits on size, but always returns one batch', () => {
+    const { kafka } = start(1, { partitions: 2 })
+    for (const [at, value] of [...'abcd'].entries()) kafka.produce('t', plain(value), at >> 1)
+    const size = plain('a').byteLength
+    expect(valuesOf(kafka.fetch('t', [0, 0]))).toEqual(['ab', 'cd'])
+    expect(valuesOf(kafka.fetch('t', [0, 0], { maxBytes: 0 }))).toEqual(['a', ''])
+    expect(valuesOf(kafka.fetch('t', [2, 0], { partitionMaxBytes: 1 }))).toEqual(['', 'c'])
+    expect(valuesOf(kafka.fetch('t', [0, 0], { partitionMaxBytes: size }))).toEqual(['a', 'c'])
+    expect(kafka.fetch('t', [2, -1])).toMatchObject([
+      { errorCode: 0, highWatermark: 2, lastStableOffset: 2, logStartOffset: 0 },
+      { errorCode: errors.OFFSET_OUT_OF_RANGE },
+    ])
+  })
+
+  test('the first record in any partition ends the wait at all of them', () => {
+    const { kafka } = start(1, { partitions: 2 })
+    const producer = new KafkaTestClient(cluster)
+    // A wait that stayed behind at partition 0 would make the next fetch return at once.
+    Object.assign(limits, { waitingFetchesMax: 1 })
+    for (const offset of [0, 1]) {
+      const pending = kafka.askFetch('t', [0, offset], { maxWaitMs: 30_000 })
+      cluster.pass(500)
+      expect(pending.response).toBeUndefined()
+      producer.produce('t', plain('a'), 1)
+      expect(valuesOf(kafka.fetched(pending, 50))).toEqual(['', 'a'])
+    }
+    expect(valuesOf(kafka.fetched(kafka.askFetch('t', [0, 2], { maxWaitMs: 300 }), 350))).toEqual([
+      '',
+      '',
+    ])
+  })
+
+  test('a delayed record appears when it is released', () => {
+    const { kafka, native } = start()
+    native.wait(native.ask('$Q.1.send.t', chunksOf(Buffer.from('b')), { 'q-delay': '1s' }))
+    kafka.produce('t', plain('a'))
+    expect(valuesOf(kafka.fetch('t', [0]))).toEqual(['a'])
+    expect(valuesOf(kafka.fetch('t', [1], { maxWaitMs: 5000 }))).toEqual(['b'])
+  })
+})
+
+test.each<Compression>(['none', 'gzip'])(
+  'ListOffsets finds the first record at a time, with compression %s',
+  (compression) => {
+    const { kafka } = start()
+    const nowMs = simulatedEpochMs + Math.floor(cluster.simulation.nowMs)
+    for (const times of [
+      [-5000, -3000, -4000],
+      [-2000, 500],
+    ]) {
+      const records = times.map((ms) => ({ key: null, value: null, timestampMs: nowMs + ms }))
+      kafka.produce(
+        't',
+        chunksOf(
+          encodeBatch(records, {
+            producerId: -1,
+            producerEpoch: -1,
+            baseSequence: -1,
+            compression,
+          }),
+        ),
+      )
+    }
+    const offsetAt = (timestamp: number) => kafka.offsetAt('t', timestamp).offset
+    expect([-2, -1, 0].map(offsetAt)).toEqual([0, 5, 0])
+    expect([-3000, -2999, 500, 501, 9000].map((ms) => offsetAt(nowMs + ms))).toEqual([
+      1, 3, 4, -1, -1,
+    ])
+    expect(kafka.offsetAt('t', nowMs - 4000)).toMatchObject({ offset: 1, timestamp: nowMs - 3000 })
+    Object.assign(limits, { kafkaTimeSearchBytesMax: 1 })
+    expect(offsetAt(nowMs + 500)).toBe(3)
+  },
+)
+
+test('a consumer reaches the end before a restore gap, and continues after it', () => {
+  start().kafka.produce('t', plain('ab'))
+  cluster.stop('n1')
+  restore(cluster, salvageAll(cluster), 1)
+  const kafka = new KafkaTestClient(cluster)
+  expect(kafka.offsetAt('t', -1).offset).toBe(2)
+  expect(kafka.fetch('t', [5])).toMatchObject([{ errorCode: 0, highWatermark: 2, values: [] }])
+  const topics = [{ topic: 't', partitions: [{ partition: 0, leaderEpoch: 1 }] }]
+  const epochEnd = kafka.request('OffsetForLeaderEpoch', { topics }).topics[0]!.partitions[0]
+  const { baseOffset } = kafka.produce('t', plain('c'))
+  expect(baseOffset).toBeGreaterThan(1e9)
+  expect(epochEnd).toMatchObject({ errorCode: 0, leaderEpoch: 1, endOffset: baseOffset })
+  for (const offset of [2, 5, baseOffset])
+    expect(kafka.fetch('t', [offset])).toMatchObject([
+      { highWatermark: baseOffset + 1, values: ['c'] },
+    ])
+})
