@@ -2,7 +2,8 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
-import { resultOf, type Task } from '../../api/task.ts'
+import type { CallResult } from '../../api/request.ts'
+import { race, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
 import type {
   CoordinatorService,
   CoordinatorWork,
@@ -56,4 +57,29 @@ export function* awaitCoordinator<Reply>(
   } finally {
     stopWatching?.()
   }
+}
+
+/**
+ * Runs a task that waits for other nodes, such as a read of the metadata, and throws QUORATE_NOT_LEADER as soon as this
+ * node stops coordinating. A node that is cut off would otherwise keep its client until the task times out.
+ */
+export function* whileCoordinating<Result>(
+  context: Needs<'kafka'>,
+  task: Task<Result>,
+): Task<Result> {
+  const coordinator = localCoordinator(context)
+  let request = 0
+  // A request that is never answered ends with the leadership.
+  const deposed = waitFor<CallResult<Result>>((resume) => {
+    request = coordinator.ask(() => {}, resume)
+  })
+  try {
+    return unwrap(yield* race(deposed, asOutcome(task)))
+  } finally {
+    coordinator.abandon(request)
+  }
+}
+
+function* asOutcome<Result>(task: Task<Result>): Task<CallResult<Result>> {
+  return { value: yield* task }
 }

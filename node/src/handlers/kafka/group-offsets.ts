@@ -17,10 +17,15 @@ import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
 import { seesTopic } from '../common/visibility.ts'
-import { askCoordinator, localCoordinator } from './coordinator.ts'
-import { nativeOffsets, protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
-import { findKafkaTopic, hasKafkaName, kafkaNameOf, topicRefusal } from './topic-names.ts'
+import { askCoordinator, whileCoordinating } from './coordinator.ts'
 import { makeRoomForGroup } from './group-admin.ts'
+import {
+  nativeOffsets,
+  protocolOf,
+  registerKafkaGroup,
+  unregisterKafkaGroup,
+} from './registration.ts'
+import { findKafkaTopic, hasKafkaName, kafkaNameOf, topicRefusal } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
 /** The outcome for one partition of a request so far. `topicId` is valid while there is no error. */
@@ -69,12 +74,11 @@ function* handleCommit(
   request: ApiRequest<'kafka-commit-offsets'>,
 ): ReplyTask<'kafka-commit-offsets'> {
   const { group, body } = request
-  localCoordinator(context)
   const isRegistered = ({ name }: { readonly name: string }): boolean =>
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
     'kafka'
   const isFirst = !body.topics.every(isRegistered)
-  if (isFirst) yield* synchronize(context)
+  if (isFirst) yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const topics = yield* resolve(context, request, 'consume', body.topics)
@@ -95,7 +99,7 @@ function* handleCommit(
   if (errorCode === NONE) {
     if (isFirst && offsets.length > 0) yield* makeRoomForGroup(context, group)
     for (const topicId of new Set(offsets.map((each) => each.topicId)))
-      yield* registerKafkaGroup(context, group, topicId)
+      yield* whileCoordinating(context, registerKafkaGroup(context, group, topicId))
     errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))
   }
   for (const each of withoutError(topics)) each.errorCode = errorCode
@@ -107,13 +111,12 @@ function* handleFetch(
   request: ApiRequest<'kafka-fetch-offsets'>,
 ): ReplyTask<'kafka-fetch-offsets'> {
   const { group, body } = request
-  localCoordinator(context)
   // Old metadata could hide a new topic's offsets, or give a topic those of a deleted one with the same name.
-  yield* synchronize(context)
+  yield* whileCoordinating(context, synchronize(context))
   const asked = body && (yield* resolve(context, request, 'describe', body))
   const found: readonly FoundOffset[] =
     protocolOf(context, group) === 'native'
-      ? yield* nativeOffsets(context, group)
+      ? yield* whileCoordinating(context, nativeOffsets(context, group))
       : yield* askCoordinator(context, (groups) =>
           asked
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
@@ -165,7 +168,7 @@ function* handleDelete(
   request: ApiRequest<'kafka-delete-offsets'>,
 ): ReplyTask<'kafka-delete-offsets'> {
   const { group } = request
-  yield* synchronize(context)
+  yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const topics = yield* resolve(context, request, 'describe', request.body)
@@ -180,7 +183,8 @@ function* handleDelete(
     return groups.deleteOffsets(group, withoutError(topics))
   })
   if (emptied instanceof QuorateError) throw emptied
-  for (const topicId of emptied) yield* unregisterKafkaGroup(context, group, topicId)
+  for (const topicId of emptied)
+    yield* whileCoordinating(context, unregisterKafkaGroup(context, group, topicId))
   return topics
 }
 

@@ -15,6 +15,7 @@ import {
   awaitCoordinator,
   coordinatorNode,
   localCoordinator,
+  whileCoordinating,
 } from './coordinator.ts'
 import { brokerOf } from './metadata.ts'
 import {
@@ -102,7 +103,7 @@ function* handleDelete(
   // A registration without a group is what an interrupted deletion leaves, and repeating the request completes it.
   if (errorCode !== kafkaErrors.NONE && protocol === undefined)
     throw new QuorateError('QUORATE_UNKNOWN_GROUP')
-  yield* unregisterKafkaGroup(context, group)
+  yield* whileCoordinating(context, unregisterKafkaGroup(context, group))
 }
 
 export const kafkaGroupsModule = handlerModule({

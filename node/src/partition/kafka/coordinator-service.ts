@@ -22,7 +22,7 @@ export interface LocalCoordinator {
   coordinator: CoordinatorService | undefined
 }
 
-/** Judges a request. `answer` must be called once, either now or while the directory judges something else. */
+/** Judges a request. `answer` may be called once, either now or while the directory judges something else. */
 export type CoordinatorWork<Reply> = (
   groups: GroupDirectory,
   answer: (reply: Reply) => void,

@@ -1,0 +1,410 @@
+// Tests the group APIs through the Kafka door of a simulated cluster.
+
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
+import { RightsRig } from '../access/rights-rig.ts'
+import { KafkaTestClient } from './support.ts'
+
+const subscription = Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 6, ...Buffer.from('orders'))
+const assignment = Uint8Array.of(1, 2, 3)
+
+class Scene extends RightsRig {
+  constructor(nodes: number) {
+    super(nodes, { kafka: true })
+    this.create('orders', { partitions: 2 })
+    onTestFinished(() => expect(this.cluster.defects).toEqual([]))
+  }
+
+  coordinator(through = 'n1'): string {
+    const { errorCode, host } = new KafkaTestClient(this.cluster, through).request(
+      'FindCoordinator',
+      { key: 'g' },
+      3,
+    )
+    expect(errorCode).toBe(0)
+    return `n${host.split('.').at(-1)}`
+  }
+
+  otherThan(node: string): string {
+    return node === 'n1' ? 'n2' : 'n1'
+  }
+
+  consumer(groupId = 'g', node = this.coordinator()): Consumer {
+    return new Consumer(new KafkaTestClient(this.cluster, node), groupId)
+  }
+
+  log(): { commitIndex: number; sizeBytes: number } {
+    return this.owner
+      .call('backup-logs')
+      .topics.find(({ name }: { name: string }) => name === '$kafka').logs[0]
+  }
+}
+
+class Consumer {
+  client: KafkaTestClient
+  readonly groupId: string
+  memberId = ''
+  generationId = -1
+
+  constructor(client: KafkaTestClient, groupId: string) {
+    this.client = client
+    this.groupId = groupId
+  }
+
+  askJoin(version = 3) {
+    const protocols = [{ name: 'range', metadata: subscription }]
+    const settings = {
+      sessionTimeoutMs: 10_000,
+      rebalanceTimeoutMs: 60_000,
+      protocolType: 'consumer',
+      protocols,
+    }
+    return this.client.ask('JoinGroup', { ...this, ...settings }, version)
+  }
+
+  join(version?: number): number {
+    const { errorCode, memberId, generationId } = this.client.wait(this.askJoin(version))
+    Object.assign(this, { memberId, generationId })
+    return errorCode
+  }
+
+  sync(version?: number) {
+    return this.client.request(
+      'SyncGroup',
+      { ...this, assignments: [{ memberId: this.memberId, assignment }] },
+      version,
+    )
+  }
+
+  enter(): this {
+    expect([this.join(), this.sync().errorCode]).toEqual([0, 0])
+    return this
+  }
+
+  heartbeat(): number {
+    return this.client.request('Heartbeat', this).errorCode
+  }
+
+  leave(version?: number): number {
+    return this.client.request('LeaveGroup', { ...this, members: [this] }, version).errorCode
+  }
+
+  askCommit(committedOffset: number, names = ['orders'], committedMetadata = '') {
+    const topics = names.map((name) => ({
+      name,
+      partitions: [
+        { partitionIndex: 0, committedOffset, committedLeaderEpoch: 3, committedMetadata },
+      ],
+    }))
+    return this.client.ask('OffsetCommit', { ...this, topics })
+  }
+
+  commit(...commit: Parameters<Consumer['askCommit']>): number[] {
+    return codesOf(this.client.wait(this.askCommit(...commit)))
+  }
+
+  fetch(names?: string[], version = 7) {
+    const topics = names?.map((name) => ({ name, partitionIndexes: [0] }))
+    return this.client.request('OffsetFetch', { groupId: this.groupId, topics }, version)
+  }
+
+  offsets(names?: string[]): string[] {
+    const { errorCode, topics } = this.fetch(names)
+    expect(errorCode).toBe(0)
+    return topics.map(({ name, partitions }) => `${name} ${partitions[0]?.committedOffset}`)
+  }
+
+  describe() {
+    return this.client.request('DescribeGroups', { groups: [this.groupId] }).groups[0]!
+  }
+
+  list(filters = {}): string[] {
+    return this.client.request('ListGroups', filters).groups.map(({ groupId }) => groupId)
+  }
+
+  delete(groupNames = [this.groupId]): number[] {
+    return this.client
+      .request('DeleteGroups', { groupNames })
+      .results.map(({ errorCode }) => errorCode)
+  }
+
+  deleteOffsets(...names: string[]) {
+    const topics = names.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] }))
+    return this.client.request('OffsetDelete', { groupId: this.groupId, topics })
+  }
+}
+
+function codesOf({
+  topics,
+}: {
+  topics: readonly { partitions: readonly { errorCode: number }[] }[]
+}): number[] {
+  return topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
+}
+
+describe('on one node', () => {
+  test.each([0, 9])(
+    'a group lives from its first join to its deletion, with JoinGroup version %i',
+    (version) => {
+      const consumer = new Scene(1).consumer('bills.eu *> é')
+      const others = Math.min(version, 5)
+      if (version > 3) expect(consumer.join(version)).toBe(errors.MEMBER_ID_REQUIRED)
+      expect(consumer.join(version)).toBe(0)
+      expect(consumer.sync(others).assignment).toEqual(assignment)
+      expect(consumer.commit(2 ** 40, ['orders'], 'note')).toEqual([0])
+      expect(consumer.fetch().topics[0]?.partitions).toMatchObject([
+        { committedOffset: 2 ** 40, committedLeaderEpoch: 3, metadata: 'note' },
+      ])
+      const member = {
+        clientId: 'test',
+        memberMetadata: subscription,
+        memberAssignment: assignment,
+      }
+      expect(consumer.describe()).toMatchObject({
+        groupState: 'Stable',
+        protocolData: 'range',
+        members: [member],
+      })
+      expect(consumer.list({ statesFilter: ['STABLE'], typesFilter: ['Classic'] })).toEqual([
+        consumer.groupId,
+      ])
+      expect([
+        consumer.list({ statesFilter: ['Empty'] }),
+        consumer.list({ typesFilter: ['share'] }),
+      ]).toEqual([[], []])
+      expect(consumer.delete()).toEqual([errors.NON_EMPTY_GROUP])
+      expect([consumer.leave(others), consumer.leave(0)]).toEqual([0, errors.UNKNOWN_MEMBER_ID])
+      expect([consumer.delete(), consumer.delete()]).toEqual([[0], [errors.GROUP_ID_NOT_FOUND]])
+      expect(consumer.describe()).toMatchObject({ errorCode: 0, groupState: 'Dead' })
+      expect(consumer.offsets(['orders'])).toEqual(['orders -1'])
+    },
+  )
+
+  test('what cannot be served is refused, and a refused commit reserves no name', () => {
+    const scene = new Scene(1)
+    const consumer = scene.consumer()
+    expect(
+      consumer.client.request('FindCoordinator', { keyType: 1, coordinatorKeys: ['t'] })
+        .coordinators,
+    ).toMatchObject([
+      {
+        key: 't',
+        errorCode: errors.CLUSTER_AUTHORIZATION_FAILED,
+        errorMessage: expect.stringContaining('transactions are not served'),
+      },
+    ])
+    for (const name of ['', 'g'.repeat(256)])
+      expect(scene.consumer(name).join()).toBe(errors.INVALID_GROUP_ID)
+    for (const name of ['missing', '$kafka'])
+      expect(consumer.commit(1, [name])).toEqual([errors.UNKNOWN_TOPIC_OR_PARTITION])
+    expect(consumer.commit(1, ['orders'], 'm'.repeat(4097))).toEqual([
+      errors.OFFSET_METADATA_TOO_LARGE,
+    ])
+    consumer.generationId = 4
+    expect(consumer.commit(1)).toEqual([errors.ILLEGAL_GENERATION])
+    expect(consumer.list()).toEqual([])
+    expect(scene.owner.code('group-describe.g')).toBe('QUORATE_UNKNOWN_GROUP')
+  })
+
+  test('a native group can be read, but not joined or changed', () => {
+    const scene = new Scene(1)
+    scene.join('g', 'orders')
+    const consumer = scene.consumer('g', 'n1')
+    expect(consumer.list()).toEqual(['g'])
+    expect(consumer.offsets()).toEqual(['orders 0'])
+    expect(consumer.join()).toBe(errors.INCONSISTENT_GROUP_PROTOCOL)
+    const codes = [
+      ...consumer.commit(1),
+      ...consumer.delete(),
+      consumer.deleteOffsets('orders').errorCode,
+    ]
+    expect(new Set(codes)).toEqual(new Set([errors.INVALID_GROUP_ID]))
+  })
+
+  test('offsets go on request unless a member subscribes, and go with their topic', () => {
+    const scene = new Scene(1)
+    scene.create('old')
+    const consumer = scene.consumer().enter()
+    consumer.commit(5, ['orders', 'old'])
+    expect(codesOf(consumer.deleteOffsets('orders', 'old'))).toEqual([
+      errors.GROUP_SUBSCRIBED_TO_TOPIC,
+      0,
+    ])
+    expect(consumer.offsets()).toEqual(['orders 5'])
+    scene.owner.call('delete.orders', { force: true })
+    scene.create('orders')
+    expect(consumer.offsets(['orders'])).toEqual(['orders -1'])
+    scene.cluster.pass(80_000)
+    expect(consumer.list()).toEqual([])
+  })
+
+  test('a request that repeats a group or a partition gets it once', () => {
+    const { client } = new Scene(1).consumer()
+    const group = (...partitionIndexes: number[]) => ({
+      groupId: 'g',
+      topics: [{ name: 'orders', partitionIndexes }],
+    })
+    const { groups } = client.request('OffsetFetch', { groups: [group(0, 0), group(1, 0)] })
+    expect(groups.map(codesOf)).toEqual([[0, 0]])
+    expect(client.request('DescribeGroups', { groups: ['g', 'g'] }).groups).toHaveLength(1)
+  })
+
+  test('requests of one turn share a log entry, and a heartbeat needs none', () => {
+    const scene = new Scene(1)
+    const consumer = scene.consumer().enter()
+    const before = scene.log().commitIndex
+    expect(consumer.heartbeat()).toBe(0)
+    expect(scene.log().commitIndex).toBe(before)
+    consumer.client.request('DescribeGroups', { groups: [...'abcdefgh'] })
+    expect(scene.log().commitIndex).toBe(before + 1)
+  })
+
+  test('a waiting join ends with its connection', () => {
+    const scene = new Scene(1)
+    scene.consumer().enter()
+    const second = scene.consumer()
+    second.askJoin()
+    scene.cluster.pass(100)
+    const ended = () =>
+      /_count\{.*kafka-join-group.*\} (\d+)/.exec(
+        scene.cluster.node('n1').broker!.metrics.render(),
+      )?.[1]
+    expect(ended()).toBe('1')
+    second.client.hangUp()
+    scene.cluster.pass(100)
+    expect(ended()).toBe('2')
+  })
+
+  test('the log stays short, and what its deleted entries stored survives a power loss', () => {
+    const scene = new Scene(1)
+    const consumer = scene.consumer().enter()
+    consumer.commit(5)
+    const busy = scene.consumer('busy')
+    for (let offset = 0; offset < 140; offset += 1)
+      busy.commit(offset, Array(50).fill('orders'), 'm'.repeat(4096))
+    for (let beats = 0; beats < 3; beats += 1) {
+      consumer.heartbeat()
+      scene.cluster.pass(5000)
+    }
+    expect(scene.log().sizeBytes).toBeLessThan(22 * 2 ** 20)
+    scene.cluster.crash('n1', 'power')
+    scene.cluster.start('n1')
+    scene.cluster.untilReady()
+    consumer.client = scene.consumer().client
+    expect([consumer.heartbeat(), consumer.offsets(), scene.consumer('busy').offsets()]).toEqual([
+      0,
+      ['orders 5'],
+      ['orders 139'],
+    ])
+  })
+
+  test('load shedding refuses no request of a group', () => {
+    const scene = new Scene(1)
+    scene.owner.call('degrade', { below: 'high' })
+    expect(scene.consumer().enter().commit(1)).toEqual([0])
+  })
+
+  test('a locked cluster judges and audits each group and topic by itself', () => {
+    const scene = new Scene(1)
+    scene.create('secret')
+    for (const group of ['g', 'hidden']) scene.consumer(group).commit(1, ['orders', 'secret'])
+    scene.lock()
+    const as = (...rights: string[]) => {
+      const [name, consumer] = [scene.addUser(rights), scene.consumer('g', 'n1')]
+      expect(consumer.client.logIn(name, name)).toBe(0)
+      return Object.assign(consumer, { name, node: 'n1' })
+    }
+    const [stranger, member, manager] = [
+      as('consume orders'),
+      as('group g', 'consume orders'),
+      as('manage-group g'),
+    ]
+    const refusals = [
+      ...[
+        stranger.sync(),
+        stranger.fetch(),
+        stranger.describe(),
+        member.deleteOffsets('orders'),
+      ].map(({ errorCode }) => errorCode),
+      ...[
+        stranger.join(),
+        stranger.heartbeat(),
+        stranger.leave(),
+        ...stranger.commit(2),
+        ...member.delete(),
+      ],
+    ]
+    expect(new Set(refusals)).toEqual(new Set([errors.GROUP_AUTHORIZATION_FAILED]))
+    const denied = errors.TOPIC_AUTHORIZATION_FAILED
+    expect(as('group g', 'produce orders').commit(2)).toEqual([denied])
+    expect(member.enter().commit(2, ['orders', 'secret', 'missing'])).toEqual([0, denied, denied])
+    expect(codesOf(member.fetch(['orders', 'secret', 'missing']))).toEqual([0, denied, denied])
+    expect([member.offsets(), member.offsets(['secret']), member.list()]).toEqual([
+      ['orders 2'],
+      ['secret -1'],
+      ['g'],
+    ])
+    manager.delete()
+    member.leave()
+    expect(manager.delete(['g', 'hidden'])).toEqual([0, errors.GROUP_AUTHORIZATION_FAILED])
+    expect(scene.audit('change', manager)).toMatchObject([
+      { outcome: 'QUORATE_GROUP_IN_USE' },
+      { door: 'kafka', outcome: 'done' },
+    ])
+    expect(scene.audit('change', member)).toEqual([])
+  })
+})
+
+describe('on three nodes', () => {
+  test.each(['crash', 'stop'] as const)(
+    'a %s of the coordinator causes no rebalance and loses no offset',
+    (how) => {
+      const scene = new Scene(3)
+      const first = scene.coordinator()
+      const consumer = scene.consumer().enter()
+      const elsewhere = scene.consumer('g', scene.otherThan(first))
+      expect([elsewhere.list(), codesOf(elsewhere.fetch(['orders'], 1))]).toEqual([
+        [],
+        [errors.NOT_COORDINATOR],
+      ])
+      expect(consumer.commit(7)).toEqual([0])
+      scene.cluster[how](first)
+      scene.cluster.pass(50)
+      consumer.client = new KafkaTestClient(
+        scene.cluster,
+        scene.coordinator(scene.otherThan(first)),
+      )
+      expect([consumer.heartbeat(), consumer.offsets(), consumer.commit(8)]).toEqual([
+        0,
+        ['orders 7'],
+        [0],
+      ])
+      scene.cluster.pass(10_100)
+      expect(consumer.describe().groupState).toBe('Empty')
+    },
+  )
+
+  test('a coordinator that is cut off confirms nothing, and ends all waiting requests as it steps down', () => {
+    const scene = new Scene(3)
+    const first = scene.coordinator()
+    const consumer = scene.consumer().enter()
+    consumer.commit(1)
+    const newcomer = scene.consumer('new')
+    const [joiner, reader, unknown] = [scene.consumer(), scene.consumer(), scene.consumer()]
+    for (const name of scene.cluster.names)
+      if (name !== first) scene.cluster.network.cut(first, name)
+    const commit = consumer.askCommit(2)
+    const firstCommit = newcomer.askCommit(2)
+    const join = joiner.askJoin()
+    const heartbeat = unknown.client.ask('Heartbeat', unknown)
+    const fetch = reader.client.ask('OffsetFetch', { groupId: 'g' }, 7)
+    scene.cluster.pass(1500)
+    expect([join, heartbeat, fetch].map(({ response }) => response?.errorCode)).toEqual(
+      Array(3).fill(errors.NOT_COORDINATOR),
+    )
+    for (const { response } of [commit, firstCommit])
+      expect(codesOf(response!)).toEqual([errors.NOT_COORDINATOR])
+    consumer.client = new KafkaTestClient(scene.cluster, scene.coordinator(scene.otherThan(first)))
+    expect([consumer.heartbeat(), consumer.offsets()]).toEqual([0, ['orders 1']])
+  })
+})
