@@ -15,6 +15,7 @@ import type { SubjectVerb } from '@quorate/protocol/private'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import { fetchReply } from '../node/client.ts'
+import { nearMisses, waysTo } from './needed-rights.ts'
 import {
   checksOf,
   commitOf,
@@ -413,49 +414,6 @@ const table: Record<SubjectVerb, Cases> = {
       { isChange, isInvalid: true },
     ),
   ],
-}
-
-const everyGrant = ['produce >', 'consume >', 'manage >', 'group *', 'manage-group *']
-const roleBelow: Record<string, string> = {
-  monitor: 'metrics',
-  operator: 'monitor',
-  admin: 'operator',
-  owner: 'admin',
-  node: 'admin',
-}
-/** The grants that include each right, and the strongest role that lacks it. */
-const sources: Record<string, readonly [grants: string[], role: string]> = {
-  produce: [['produce'], 'operator'],
-  consume: [['consume'], 'operator'],
-  manage: [['manage'], 'monitor'],
-  'produce|consume': [['produce', 'consume'], 'operator'],
-  'produce|manage': [['produce', 'manage'], 'monitor'],
-  describe: [['produce', 'consume', 'manage'], 'metrics'],
-  backup: [['backup'], 'operator'],
-  group: [['group'], 'operator'],
-  'manage-group': [['manage-group'], 'monitor'],
-  'describe-group': [['group', 'manage-group'], 'metrics'],
-}
-
-/** Returns each smallest right that meets a need. */
-function waysTo(need: string): string[] {
-  const [right, on] = need.split(' ')
-  if (on === undefined) return right === 'node' ? [] : [need]
-  return sources[right!]![0].map((grant) => `${grant} ${on}`)
-}
-
-/** Returns the rights that come closest to a need without meeting it. */
-function nearMisses(need: string): string[] {
-  const [right, on] = need.split(' ')
-  if (on === undefined) return [roleBelow[need]!, ...everyGrant]
-  const [grants, role] = sources[right!]!
-  if (right === 'backup') return [role, ...everyGrant]
-  const kinds = right!.endsWith('group')
-    ? ['group', 'manage-group']
-    : ['produce', 'consume', 'manage']
-  const otherRights = kinds.filter((kind) => !grants.includes(kind)).map((kind) => `${kind} ${on}`)
-  const otherResources = on === 'anything' ? [] : grants.map((grant) => `${grant} other`)
-  return [role, ...otherRights, ...otherResources]
 }
 
 function tryAt(node: string, isLeader: boolean, verb: Verb, each: Case): void {

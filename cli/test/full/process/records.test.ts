@@ -297,6 +297,16 @@ describe('topic and cluster', () => {
   })
 })
 
+test('a compacted topic says that it keeps every record, and asks before it stops doing so', async () => {
+  await quorate('topic create table --partitions 1 --cleanup-policy compact --delete-retention 0ms')
+  const { stdout, stderr } = await quorate('topic describe table -o json')
+  expect(JSON.parse(stdout)).toMatchObject({ cleanupPolicy: 'compact', deleteRetentionMs: 0 })
+  expect(stderr).toContain('keeps every record')
+  expect((await quorate('topic alter table --cleanup-policy compact,delete')).stderr).toContain(
+    'add --yes',
+  )
+})
+
 test('a topic is altered, found as it is, and read by pattern and key', async () => {
   await quorate('produce rooms.a -K :', { input: 'ada:1\nbob:2\nada:3\n' })
   const unasked = await quorate('topic alter rooms.a --retention 30m')
@@ -304,7 +314,7 @@ test('a topic is altered, found as it is, and read by pattern and key', async ()
     'from 7d to 30 min): there is no terminal to ask for confirmation, so add --yes',
   )
   const altered = await quorate('topic alter rooms.a --retention 2h --unsettled expire --yes')
-  expect(altered.stdout).toMatch(/^rooms\.a .* 2h .* 30m +expire +1h +normal +unlimited$/m)
+  expect(altered.stdout).toMatch(/^rooms\.a .* 2h .* 30m +expire +1h +normal +unlimited +delete$/m)
   const found = await quorate('topic create rooms.a --retention 2h --if-not-exists')
   expect(found.stdout).toBe(altered.stdout)
   expect(jsonLines((await quorate('consume rooms.* --key ada -o jsonl')).stdout)).toMatchObject([

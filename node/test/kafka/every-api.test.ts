@@ -1,0 +1,248 @@
+// Tries every Kafka API on a locked cluster: without a login, with no right, with each needed right missing, and with
+// exactly the needed rights. The table does not compile if an API has no row.
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { KafkaErrorName } from '../../src/api/kafka-errors.ts'
+import { type AdaptedApi, adapters } from '../../src/doors/kafka/apis/table.ts'
+import { nearMisses, waysTo } from '../access/needed-rights.ts'
+import { oneRecord, RightsRig } from '../access/rights-rig.ts'
+import { errorIn, TopicsClient } from './topics-rig.ts'
+
+interface Case {
+  /** Each is a right and its resource. */
+  readonly needs: readonly string[]
+  /** Sends the request, and returns the response. */
+  run(by: TopicsClient): unknown
+  /** What the audit log names as changed by an allowed request. */
+  readonly changes?: string
+  /** The answer to an allowed request, if it fails for another reason. */
+  readonly allowed?: KafkaErrorName
+  /** The answer to a user without the rights, if it is not the authorization error of the resource. */
+  readonly refusal?: KafkaErrorName
+}
+
+let rig: RightsRig
+let admin: TopicsClient
+let topicId: string
+
+/** Connects as a user of the rig, whose token is its name. */
+function connect(user: string): TopicsClient {
+  const client = new TopicsClient(rig.cluster)
+  expect(client.logIn(user, user)).toBe(0)
+  return client
+}
+
+const as = (rights: readonly string[]) => connect(rig.as(rights).name)
+
+beforeAll(() => {
+  rig = new RightsRig(1, { kafka: true, autoCreateTopics: true }).lock()
+  admin = as(['admin'])
+  topicId = admin.create('orders').topicId
+  rig.join('billing', 'orders')
+  rig.bury('billing', 'orders')
+  admin.request('FindCoordinator', { coordinatorKeys: [groupId] })
+  rig.cluster.pass(1000)
+})
+afterAll(() => expect(rig.cluster.defects).toEqual([]))
+
+const groupId = 'readers'
+const stranger = { groupId, memberId: 'stranger', generationId: 1 }
+const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset: 0 }] }]
+const commit = (by: TopicsClient) => by.request('OffsetCommit', { groupId, memberId: '', topics })
+
+const reads = (needs: string[], run: Case['run']): Case => ({ needs, run })
+const asMember = (run: Case['run']): Case => ({
+  needs: ['group readers'],
+  run,
+  allowed: 'UNKNOWN_MEMBER_ID',
+})
+const manages = (topic: string, run: Case['run']): Case => ({
+  needs: [`manage ${topic}`],
+  run,
+  changes: `topic ${topic}`,
+})
+
+function managesGroup(run: Case['run']): Case {
+  return {
+    needs: ['manage-group readers'],
+    changes: 'group readers',
+    run: (by) => commit(admin) && run(by),
+  }
+}
+
+const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
+  Produce: [
+    reads(['produce orders'], (by) => {
+      const topicData = [{ name: 'orders', partitionData: [{ index: 0, records: oneRecord }] }]
+      return by.request('Produce', { acks: -1, timeoutMs: 1000, topicData })
+    }),
+  ],
+  InitProducerId: [
+    {
+      needs: ['produce anything'],
+      run: (by) => by.request('InitProducerId', { transactionTimeoutMs: 0 }),
+      refusal: 'CLUSTER_AUTHORIZATION_FAILED',
+    },
+  ],
+  Fetch: [
+    reads(['consume orders'], (by) => by.fetchAt({ topic: 'orders' })),
+    reads(['consume orders'], (by) => by.fetchAt({ topicId })),
+    {
+      needs: ['group billing', 'consume orders'],
+      run: (by) => by.fetchAt({ topic: '__dlq.billing' }),
+      refusal: 'TOPIC_AUTHORIZATION_FAILED',
+    },
+  ],
+  ListOffsets: [reads(['describe orders'], (by) => by.offsetAt('orders', -1))],
+  OffsetForLeaderEpoch: [
+    reads(['describe orders'], (by) => {
+      const partitions = [{ partition: 0, leaderEpoch: 1 }]
+      return by.request('OffsetForLeaderEpoch', { topics: [{ topic: 'orders', partitions }] })
+    }),
+  ],
+  Metadata: [
+    reads([], (by) => by.request('Metadata', {})),
+    reads(['describe orders'], (by) => by.topic('orders')),
+    reads(['describe orders'], (by) => by.request('Metadata', { topics: [{ topicId }] })),
+    {
+      needs: ['describe none'],
+      run: (by) => by.topic('none'),
+      allowed: 'UNKNOWN_TOPIC_OR_PARTITION',
+    },
+    {
+      needs: ['describe-group billing'],
+      run: (by) => by.topic('__dlq.billing'),
+      refusal: 'TOPIC_AUTHORIZATION_FAILED',
+    },
+  ],
+  CreateTopics: [
+    manages('new', (by) => by.create('new')),
+    reads(['manage dry'], (by) => by.create('dry', {}, {}, true)),
+  ],
+  DeleteTopics: [
+    manages('old', (by) => admin.create('old') && by.remove('old')),
+    manages('old', (by) => by.remove(null, admin.topic('old', true).topicId)),
+  ],
+  DeleteRecords: [
+    {
+      needs: ['manage orders'],
+      run: (by) => by.deleteRecords('orders', 0),
+      changes: 'topic orders, partition 0, below 0',
+    },
+  ],
+  DescribeConfigs: [
+    reads(['describe orders'], (by) => by.describe('orders')),
+    reads([], (by) => by.describe('1', 4)),
+  ],
+  AlterConfigs: [manages('orders', (by) => by.replaceConfigs('orders', { 'retention.ms': '-1' }))],
+  IncrementalAlterConfigs: [
+    manages('orders', (by) => by.alter('orders', 'delete', { 'retention.ms': null })),
+  ],
+  FindCoordinator: [
+    reads([], (by) => by.request('FindCoordinator', { coordinatorKeys: [groupId] })),
+  ],
+  JoinGroup: [
+    asMember((by) => {
+      const protocols = [{ name: 'range', metadata: new Uint8Array() }]
+      return by.request('JoinGroup', {
+        ...stranger,
+        sessionTimeoutMs: 6000,
+        protocolType: 'consumer',
+        protocols,
+      })
+    }),
+  ],
+  SyncGroup: [asMember((by) => by.request('SyncGroup', { ...stranger, assignments: [] }))],
+  Heartbeat: [asMember((by) => by.request('Heartbeat', stranger))],
+  LeaveGroup: [asMember((by) => by.request('LeaveGroup', { groupId, members: [stranger] }))],
+  OffsetCommit: [reads(['group readers', 'consume orders'], commit)],
+  OffsetFetch: [
+    reads(['describe-group readers', 'describe orders'], (by) =>
+      by.request('OffsetFetch', {
+        groups: [{ groupId, topics: [{ name: 'orders', partitionIndexes: [0] }] }],
+      }),
+    ),
+  ],
+  DescribeGroups: [
+    reads(['describe-group readers'], (by) => by.request('DescribeGroups', { groups: [groupId] })),
+  ],
+  ListGroups: [reads([], (by) => by.request('ListGroups', {}))],
+  DeleteGroups: [managesGroup((by) => by.request('DeleteGroups', { groupNames: [groupId] }))],
+  OffsetDelete: [managesGroup((by) => by.request('OffsetDelete', { groupId, topics: [] }))],
+}
+
+/** Runs a case as a new user, and returns the answer and the user's audit records. */
+function tryAs(rights: readonly string[], run: Case['run']) {
+  const user = { name: rig.addUser([...new Set(rights)]), node: 'n1' }
+  const error = errorIn(run(connect(user.name)))
+  return { error, refusals: rig.audit('refused', user), changes: rig.audit('change', user) }
+}
+
+test.each(Object.keys(adapters) as AdaptedApi[])(
+  '%s needs exactly its rights, and is audited',
+  (api) => {
+    for (const { needs, run, changes, allowed = 'NONE', refusal } of table[api]) {
+      expect(() => run(new TopicsClient(rig.cluster))).toThrow('closed')
+      const besides = (need: string) =>
+        needs.filter((other) => other !== need).map((other) => waysTo(other)[0]!)
+      for (const need of needs) {
+        const error =
+          refusal ?? `${need.includes('group') ? 'GROUP' : 'TOPIC'}_AUTHORIZATION_FAILED`
+        for (const rights of [
+          ...(need === needs[0] ? [[]] : []),
+          [...besides(need), ...nearMisses(need)],
+        ])
+          expect(tryAs(rights, run), `${rights}`).toMatchObject({
+            error,
+            refusals: [{ door: 'kafka' }],
+            changes: [],
+          })
+      }
+      const exact = needs.flatMap((need) => waysTo(need).map((way) => [way, ...besides(need)]))
+      for (const rights of needs.length === 0 ? [[]] : exact) {
+        const audited =
+          changes === undefined ? [] : [{ door: 'kafka', resource: changes, outcome: 'done' }]
+        expect(tryAs(rights, run), `${rights}`).toMatchObject({
+          error: allowed,
+          refusals: [],
+          changes: audited,
+        })
+      }
+    }
+  },
+)
+
+test('Metadata creates a topic only for a user who may manage it', () => {
+  const run = (by: TopicsClient) => by.topic('wanted', true)
+  expect(tryAs([], run).error).toBe('TOPIC_AUTHORIZATION_FAILED')
+  expect(tryAs(['produce wanted'], run)).toMatchObject({
+    error: 'UNKNOWN_TOPIC_OR_PARTITION',
+    refusals: [{ door: 'kafka' }],
+  })
+  expect(tryAs(['manage wanted'], run)).toMatchObject({
+    error: 'NONE',
+    changes: [{ resource: 'topic wanted, create' }],
+  })
+})
+
+test('OffsetDelete also needs the right to describe each topic', () => {
+  const { needs, run } = managesGroup((by) => by.request('OffsetDelete', { groupId, topics }))
+  expect(tryAs(needs, run)).toMatchObject({
+    error: 'TOPIC_AUTHORIZATION_FAILED',
+    refusals: [{ door: 'kafka' }],
+  })
+  expect(tryAs([...needs, 'produce orders'], run).error).toBe('NONE')
+})
+
+test('no list or lookup by UUID names what the user may not describe', () => {
+  commit(admin)
+  const shownTo = (by: TopicsClient) =>
+    JSON.stringify([
+      by.names(),
+      by.request('Metadata', { topics: [{ topicId }] }),
+      by.remove(null, topicId),
+      by.request('ListGroups', {}),
+      by.request('OffsetFetch', { groups: [{ groupId }] }),
+    ])
+  expect(shownTo(as(['monitor']))).toMatch(/billing.*orders/)
+  expect(shownTo(as(['group readers']))).not.toMatch(/billing|orders/)
+})
