@@ -305,3 +305,13 @@ describe('a local cluster of one node', () => {
     expect(existsSync(dev.folder)).toBe(false)
   })
 })
+
+test('dev --kafka shows the Kafka address, on which the command in dev.json starts the node again', async () => {
+  const dev = await bench.dev(['--nodes', '1', '--kafka', '0'])
+  const { pid, command, kafka } = dev.file.nodes[0]!
+  expect(kafka).toMatch(/^127\.0\.0\.1:[1-9]\d*$/)
+  await dev.started.printed(`bootstrap.servers=${kafka}\n`)
+  process.kill(pid, 'SIGTERM')
+  await until('the node has stopped', () => !isAlive(pid))
+  await bench.startCommand(command).printed(`"kafka":"${kafka}"`)
+})
