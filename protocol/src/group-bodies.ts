@@ -303,6 +303,8 @@ const resetFields = {
   usesStore: optional(flag),
   /** True if the request has set `keepMarks`. */
   keepsMarks: optional(flag),
+  /** It is `kafka` for a group of Kafka consumers, and absent for a native group. */
+  protocol: optional(oneOf('kafka')),
 }
 /** Describes the effect of resetting a group or, in a dry run, the effect that it would have. */
 export interface GroupReset extends Shape<typeof resetFields> {}

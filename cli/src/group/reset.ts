@@ -137,13 +137,14 @@ function storeNote({ partitions, usesStore, keepsMarks }: GroupReset, group: str
   return `\nwarning: ${who} this reset overrides exactly-once processing: the handler does its database work again for each repeated record. With --keep-marks, it skips those that it has handled.`
 }
 
-function effect({ partitions }: GroupReset, { orderBy }: Wish): string {
+function effect({ partitions, protocol }: GroupReset, { orderBy }: Wish): string {
   const sum = (name: 'repeated' | 'skipped'): number =>
     partitions.reduce((total, each) => total + (each[name] ?? 0), 0)
+  const change = protocol === 'kafka' ? 'replaces the committed offsets' : 'discards attempts, dead letters and parked records'
   const moves = [
     `repeats ${counted(sum('repeated'), 'record')}`,
     `skips ${sum('skipped')}`,
-    `discards attempts, dead letters and parked records in ${counted(partitions.length, 'partition')}`,
+    `${change} in ${counted(partitions.length, 'partition')}`,
   ]
   const order = orderBy === undefined ? [] : [`sets the order to ${orderBy}`]
   return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}`

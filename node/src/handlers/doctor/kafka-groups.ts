@@ -33,9 +33,9 @@ function noCoordinator({ kafkaState }: GroupFacts): Finding | undefined {
 
 /** A consumer that assigns partitions to itself commits without being a member. */
 function noConsumer(facts: GroupFacts): Finding | undefined {
-  const { memberCount, sums, progress } = facts
+  const { memberCount, sums, progress, kafkaState } = facts
   const commits =
-    progress.counts.everAcknowledged > 0 && progress.sinceAckMs < thresholds.kafkaCommitMs
+    kafkaState === 'Standalone' && progress.counts.everAcknowledged > 0 && progress.sinceAckMs < thresholds.kafkaCommitMs
   if (memberCount > 0 || sums.lag === 0 || commits) return undefined
   return finding('no-member', {
     cause: `the Kafka group has ${counted(sums.lag, 'record')} to consume, but no member is connected`,

@@ -190,7 +190,7 @@ function* resetOffsets(
   const { partitions } = yield* resetPartitions(context, request, group, targets, true)
   const offsets = partitions.map(({ partition, to }) => ({ partition, offset: to }))
   if (!dryRun) yield* resetKafkaGroup(context, { name, topicId, offsets })
-  return { partitions, usesStore: false }
+  return { partitions, usesStore: false, protocol: 'kafka' }
 }
 
 function targetsOf(

@@ -8,7 +8,7 @@ import { cutText } from '../common/page.ts'
 import { kafkaNameOf } from './topic-names.ts'
 
 interface KafkaMembers {
-  /** The state of the group as Kafka names it, such as `Stable`. */
+  /** The state of the group as Kafka names it, such as `Stable`, or `Standalone` if it has never had a member. */
   readonly state: string
   /** All members of the group, whichever topics they consume. */
   readonly members: readonly GroupMember[]
@@ -30,7 +30,7 @@ export function kafkaMembersHere(
   const group = groups.describe(record.name)
   const members = group?.members ?? []
   return {
-    state: group?.groupState ?? 'Empty',
+    state: group?.protocolType ? group.groupState : 'Standalone',
     members: members.map(({ memberId, groupInstanceId, clientId, clientHost }) => ({
       member: memberId.slice(-nameLengthMax),
       process: `${cutText(groupInstanceId ?? clientId, nameLengthMax)} at ${clientHost.replace(/^\//, '')}`,

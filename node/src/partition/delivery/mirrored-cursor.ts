@@ -72,7 +72,7 @@ export class MirroredCursor {
     const groupId = this.#groupId
     const { startOffset } = admissionOf(this.#leadership)
     const offset = machine.gaps.after(
-      Math.max(startOffset, Math.min(committed, machine.nextOffset)),
+      Math.max(startOffset, machine.readableFrom, Math.min(committed, machine.nextOffset)),
     )
     const cursor = machine.part(cursors).get(groupId)
     if (cursor === undefined || firstOpen(cursor) !== offset)
