@@ -1,0 +1,64 @@
+// Backups, salvage and restores keep the committed offsets of Kafka groups, and the cursors that mirror them.
+
+import { summaryOf } from '@quorate/cli/backup/list'
+import { expect, test } from 'vitest'
+import { kafkaErrors } from '../../../node/src/api/kafka-errors.ts'
+import { MixedRig } from '../../../node/test/kafka/mixed-rig.ts'
+import { backupIds } from '../../src/files/reader.ts'
+import { verifyBackup } from '../../src/replay/verify.ts'
+import { verified } from '../online-rig.ts'
+import { restore, salvageAll } from '../restore-rig.ts'
+import { takeBackup } from '../take-backup.ts'
+
+test('a restore brings back the offsets of the cut without the members, and lag never includes the gap', () => {
+  const rig = new MixedRig(3)
+  const { cluster } = rig
+  const member = rig.join('my.app')
+  rig.commit('my.app', [4, 10], member)
+  const { backup } = takeBackup(cluster)
+  expect(verified(backup, '$kafka')).toBeDefined()
+  expect(summaryOf(backup.manifest)).toMatchObject({ topics: 1, partitions: 2 })
+  rig.commit('my.app', [9, 10], member)
+  rig.commit('later', [1])
+
+  restore(cluster, backup, 1)
+  expect(rig.names()).toEqual(['my.app'])
+  expect(rig.committed('my.app')).toEqual([4, 10])
+  expect(rig.describe('my.app')).toMatchObject({ protocol: 'kafka', members: 0, lag: 6 })
+  expect(rig.commit('my.app', [9], member)).toBe(kafkaErrors.UNKNOWN_MEMBER_ID)
+  expect(rig.native().call('status', undefined).reducedTopics).toMatchObject([{ topic: 'orders' }])
+
+  // A consumer that has run through the restore may commit an offset from the lost history.
+  rig.send(0, 3)
+  rig.commit('my.app', [15])
+  expect(rig.describe('my.app').lag).toBe(3)
+  expect(rig.committed('my.app')).toEqual([15, 10])
+})
+
+test('a backup has the offsets whose log entries retention has deleted from $kafka', () => {
+  const rig = new MixedRig(1, { partitions: 32 })
+  rig.commit('early', [4, 5])
+  const partitions = Array.from({ length: 32 }, (_, partitionIndex) => ({ partitionIndex, committedOffset: 1, committedMetadata: 'x'.repeat(4000) }))
+  const client = rig.kafka()
+  for (let at = 0; at < 200; at += 1)
+    client.request('OffsetCommit', { groupId: 'busy', memberId: '', topics: [{ name: 'orders', partitions }] })
+  rig.cluster.pass(20_000)
+  const { backup } = takeBackup(rig.cluster)
+  expect(verified(backup, '$kafka')!.start.index).toBeGreaterThan(0)
+  restore(rig.cluster, backup, 1)
+  expect(rig.committed('early')).toEqual([4, 5])
+})
+
+test('a salvaged node keeps the offsets, and $kafka gets three replicas in a larger cluster', () => {
+  const rig = new MixedRig()
+  const { cluster } = rig
+  rig.commit('g', [4, 5])
+  const folder = salvageAll(cluster)
+  expect(verifyBackup(folder, backupIds(folder).at(-1)!).problems).toEqual([])
+  restore(cluster, folder, 3)
+  expect(rig.cursors('g')).toEqual([4, 5])
+  cluster.pass(15_000)
+  cluster.crash(rig.coordinator())
+  cluster.pass(2000)
+  expect(rig.committed('g')).toEqual([4, 5])
+})

@@ -1,0 +1,36 @@
+// The mirror of committed offsets over long periods, and after the registration of a group and its offsets have diverged.
+
+import { expect, test } from 'vitest'
+import { changeLimits, MixedRig } from '../../kafka/mixed-rig.ts'
+
+test('a group with members holds retention back without committing, and an abandoned one does not', () => {
+  changeLimits({ groupIdleMs: 650_000, groupSeenMs: 1000 })
+  const rig = new MixedRig(1, { retentionMs: 60_000 })
+  rig.commit('present', [2], rig.join('present'))
+  rig.commit('abandoned', [10, 2])
+  rig.cluster.pass(700_000)
+  expect(rig.describe('present')).toMatchObject({ lag: 8, lost: 0 })
+  expect(rig.describe('abandoned')).toMatchObject({ lag: 0, lost: 8 })
+})
+
+test('a group that commits while it is being deleted is registered again', () => {
+  const rig = new MixedRig(3)
+  rig.commit('g', [1])
+  const [one, other] = [rig.kafka(), rig.kafka()]
+  const partitions = [{ partitionIndex: 0, committedOffset: 7, committedMetadata: '' }]
+  const deletion = one.ask('DeleteGroups', { groupsNames: ['g'] })
+  rig.cluster.pass(1)
+  other.request('OffsetCommit', { groupId: 'g', memberId: '', topics: [{ name: 'orders', partitions }] })
+  one.wait(deletion)
+  expect([rig.names(), rig.committed('g')]).toEqual([[], [7, -1]])
+  expect(rig.cursors('g')).toEqual([7, undefined])
+})
+
+test('a registration whose first commit has failed is removed', () => {
+  changeLimits({ kafkaChangeBytesMax: 1 })
+  const rig = new MixedRig()
+  expect(rig.commit('g', [1])).not.toBe(0)
+  expect(rig.names()).toEqual(['g'])
+  rig.cluster.pass(610_000)
+  expect(rig.names()).toEqual([])
+})

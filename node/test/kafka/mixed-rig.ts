@@ -1,0 +1,107 @@
+// A simulated cluster with the topic `orders`, whose groups a test uses as a Kafka client and inspects as an operator.
+
+import { apiSubject, type Diagnosis, type GroupDescription, type Verb } from '@quorate/protocol'
+import { expect, onTestFinished } from 'vitest'
+import { limits } from '../../src/limits/limits.ts'
+import { jsonBytes } from '../handlers/fake-node.ts'
+import type { TestClient } from '../node/client.ts'
+import { TestCluster } from '../node/cluster.ts'
+import { KafkaTestClient } from './support.ts'
+
+/** An assignment of the consumer protocol that has only partition 1 of `orders`. */
+const secondPartition = Buffer.from('\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\x01')
+
+export function changeLimits(changes: Partial<typeof limits>): void {
+  const before = { ...limits }
+  Object.assign(limits, changes)
+  onTestFinished(() => void Object.assign(limits, before))
+}
+
+export class MixedRig {
+  readonly cluster: TestCluster
+  readonly topicId: number
+
+  /** Each of the topic's two partitions starts with ten records. */
+  constructor(nodes = 1, options: object = {}) {
+    this.cluster = TestCluster.ready('mixed', nodes, { kafka: true })
+    onTestFinished(() => expect(this.cluster.defects).toEqual([]))
+    this.topicId = this.native().create('orders', { partitions: 2, ...options })
+    for (const partition of [0, 1]) this.send(partition, 10)
+  }
+
+  get #running(): string {
+    return this.cluster.names.find((name) => this.cluster.node(name).running)!
+  }
+
+  native(): TestClient {
+    return this.cluster.client(this.#running)
+  }
+
+  send(partition: number, count: number, value = 'value'): void {
+    const client = this.native()
+    for (let at = 0; at < count; at += 1)
+      expect(client.produce('orders', value, { 'q-partition': `${partition}` }).error).toBeUndefined()
+  }
+
+  /** Sends a native request about a group, and returns the reply or the error. */
+  call(verb: Verb, group: string, body: object = {}, topic?: string) {
+    const client = this.native()
+    return JSON.parse(client.wait(client.ask(apiSubject(verb, topic, group), jsonBytes(body))).text)
+  }
+
+  /** Describes a group, after the time that its cursors need to follow a commit. */
+  describe(group: string): GroupDescription {
+    this.cluster.pass(2000)
+    return this.call('group-describe', group).topics[0]
+  }
+
+  cursors(group: string): (number | undefined)[] {
+    return this.describe(group).partitions.map(({ offset }) => offset)
+  }
+
+  names(): string[] {
+    return this.native().call('group-list', undefined).groups.map(({ group }: GroupDescription) => group)
+  }
+
+  diagnose(name: string): Diagnosis {
+    return this.native().call('diagnose', undefined, { name }).diagnoses[0]
+  }
+
+  coordinator(): string {
+    const found = new KafkaTestClient(this.cluster, this.#running).request('FindCoordinator', { key: 'g' }, 0)
+    expect(found.errorCode).toBe(0)
+    return `n${found.host.split('.').at(-1)}`
+  }
+
+  kafka(): KafkaTestClient {
+    return new KafkaTestClient(this.cluster, this.coordinator())
+  }
+
+  /** Commits one offset for each partition from 0 on, and returns the error code. */
+  commit(groupId: string, offsets: readonly number[], member: object = {}): number {
+    const partitions = offsets.map((committedOffset, partitionIndex) => ({ partitionIndex, committedOffset, committedMetadata: '' }))
+    const request = { groupId, memberId: '', ...member, topics: [{ name: 'orders', partitions }] }
+    return this.kafka().request('OffsetCommit', request).topics[0]!.partitions[0]!.errorCode
+  }
+
+  committed(groupId: string): number[] {
+    const topics = [{ name: 'orders', partitionIndexes: [0, 1] }]
+    const [found] = this.kafka().request('OffsetFetch', { groupId, topics }, 7).topics
+    return found!.partitions.map(({ committedOffset }) => committedOffset)
+  }
+
+  /** Adds the only member of a group. It needs no heartbeat for half an hour. */
+  join(groupId: string, assignment: Uint8Array = secondPartition) {
+    const client = this.kafka()
+    const protocols = [{ name: 'range', metadata: new Uint8Array() }]
+    const request = { groupId, sessionTimeoutMs: 1_800_000, memberId: '', protocolType: 'consumer', protocols }
+    const { memberId, generationId } = client.request('JoinGroup', request, 0)
+    const member = { groupId, memberId, generationId }
+    expect(client.request('SyncGroup', { ...member, assignments: [{ memberId, assignment }] }, 0).errorCode).toBe(0)
+    return member
+  }
+
+  leave(member: { groupId: string; memberId: string }): void {
+    expect(this.kafka().request('LeaveGroup', member, 0).errorCode).toBe(0)
+  }
+}
