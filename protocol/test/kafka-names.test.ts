@@ -5,7 +5,9 @@ import { validKafkaGroupName } from '../src/kafka-names.ts'
 import { apiSubject, parseApiSubject, validSubject } from '../src/subjects.ts'
 
 test('every name of a Kafka group passes through a subject unchanged', () => {
-  const names = fc.oneof(fc.string(), fc.string({ unit: fc.constantFrom(...'é😀\n\0%2E') })).filter(validKafkaGroupName)
+  const names = fc
+    .oneof(fc.string(), fc.string({ unit: fc.constantFrom(...'é😀\n\0%2E') }))
+    .filter(validKafkaGroupName)
   fc.assert(
     fc.property(names, (group) => {
       const subject = apiSubject('group-reset', 'a.b', group)

@@ -38,10 +38,18 @@ test('a restore brings back the offsets of the cut without the members, and lag 
 test('a backup has the offsets whose log entries retention has deleted from $kafka', () => {
   const rig = new MixedRig(1, { partitions: 32 })
   rig.commit('early', [4, 5])
-  const partitions = Array.from({ length: 32 }, (_, partitionIndex) => ({ partitionIndex, committedOffset: 1, committedMetadata: 'x'.repeat(4000) }))
+  const partitions = Array.from({ length: 32 }, (_, partitionIndex) => ({
+    partitionIndex,
+    committedOffset: 1,
+    committedMetadata: 'x'.repeat(4000),
+  }))
   const client = rig.kafka()
   for (let at = 0; at < 200; at += 1)
-    client.request('OffsetCommit', { groupId: 'busy', memberId: '', topics: [{ name: 'orders', partitions }] })
+    client.request('OffsetCommit', {
+      groupId: 'busy',
+      memberId: '',
+      topics: [{ name: 'orders', partitions }],
+    })
   rig.cluster.pass(20_000)
   const { backup } = takeBackup(rig.cluster)
   expect(verified(backup, '$kafka')!.start.index).toBeGreaterThan(0)

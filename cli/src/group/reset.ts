@@ -140,7 +140,10 @@ function storeNote({ partitions, usesStore, keepsMarks }: GroupReset, group: str
 function effect({ partitions, protocol }: GroupReset, { orderBy }: Wish): string {
   const sum = (name: 'repeated' | 'skipped'): number =>
     partitions.reduce((total, each) => total + (each[name] ?? 0), 0)
-  const change = protocol === 'kafka' ? 'replaces the committed offsets' : 'discards attempts, dead letters and parked records'
+  const change =
+    protocol === 'kafka'
+      ? 'replaces the committed offsets'
+      : 'discards attempts, dead letters and parked records'
   const moves = [
     `repeats ${counted(sum('repeated'), 'record')}`,
     `skips ${sum('skipped')}`,

@@ -15,7 +15,6 @@ import {
   anyGroupName,
   checkOneOf,
   flag,
-  groupName,
   invalid,
   isGiven,
   shown,

@@ -1,7 +1,7 @@
 // Decides whether a user has a right on a resource. Every door and `quorate acl explain` use this one
 // decision. Grants only allow, so their order never matters.
 
-import { validGroupName, validPattern, validTopicName, validTopicPattern } from '@quorate/protocol'
+import { validPattern, validTopicName, validTopicPattern } from '@quorate/protocol'
 import {
   backupGrant,
   type Grant,

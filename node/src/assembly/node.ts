@@ -18,6 +18,7 @@ import type { NodeContext } from '../handlers/common/context.ts'
 import { isMajorityUp } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
 import { createDispatch, createPrecheck } from '../handlers/dispatch.ts'
+import { OffsetMirror } from '../handlers/kafka/mirror.ts'
 import { peerMethods } from '../handlers/modules.ts'
 import { ClosingTopics } from '../handlers/topics/delete.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -45,7 +46,6 @@ import { spawnMetadata, spawnSupervisor } from './node-replicas.ts'
 import { type ShardTerm, stopNode } from './node-stop.ts'
 import { NodeWatch, type Watched } from './node-watch.ts'
 import type { SupervisorMessage } from './partition-supervisor.ts'
-import { OffsetMirror } from '../handlers/kafka/mirror.ts'
 
 /** The handlers' services, plus what the peer methods in assembly/ and replication/ need. */
 interface PeerContext extends NodeContext {

@@ -29,6 +29,7 @@ import { overviewModule } from './groups/overview.ts'
 import { resetModule } from './groups/reset.ts'
 import { selectionModule } from './groups/select.ts'
 import { kafkaFetchModule } from './kafka/fetch.ts'
+import { kafkaGroupAdminModule } from './kafka/group-admin.ts'
 import { kafkaGroupOffsetsModule } from './kafka/group-offsets.ts'
 import { kafkaGroupsModule } from './kafka/groups.ts'
 import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
@@ -50,7 +51,6 @@ import { traceModule } from './trace/trace.ts'
 import { decideModule } from './transactions/decide.ts'
 import { transactionListModule } from './transactions/list.ts'
 import { transactModule } from './transactions/transact.ts'
-import { kafkaGroupAdminModule } from './kafka/group-admin.ts'
 
 const modules = [
   backupCutModule,

@@ -12,9 +12,12 @@ describe('the cursors of a Kafka group', () => {
     rig.commit('g', [4])
     expect(rig.describe('g')).toMatchObject({ protocol: 'kafka', lag: 6, members: 0 })
     expect(rig.cursors('g')).toEqual([4, undefined])
-    const stateOf = (partition: number, offset: number) => rig.native().call('trace', 'orders', { partition, offset }).groups[0].state
+    const stateOf = (partition: number, offset: number) =>
+      rig.native().call('trace', 'orders', { partition, offset }).groups[0].state
     expect([stateOf(0, 3), stateOf(0, 4), stateOf(1, 0)]).toEqual(['settled', 'ready', 'ready'])
-    expect(rig.cluster.node('n1').broker!.metrics.render()).toContain('quorate_group_lag_records{group="g",topic="orders",partition="0"} 6')
+    expect(rig.cluster.node('n1').broker!.metrics.render()).toContain(
+      'quorate_group_lag_records{group="g",topic="orders",partition="0"} 6',
+    )
 
     rig.commit('g', [1, 2 ** 53 - 1])
     expect(rig.cursors('g')).toEqual([1, 10])
@@ -40,7 +43,9 @@ describe('the cursors of a Kafka group', () => {
     expect(rig.describe('g')).toMatchObject({ lag: 12, members: 1 })
 
     const { partitions } = rig.native().call('route', 'orders')
-    const { leader } = partitions.find((each: { leader: string }) => each.leader !== first && each.leader !== rig.coordinator())
+    const { leader } = partitions.find(
+      (each: { leader: string }) => each.leader !== first && each.leader !== rig.coordinator(),
+    )
     cluster.crash(leader)
     cluster.pass(2000)
     expect(rig.commit('g', [7, 8], member)).toBe(0)
@@ -54,7 +59,10 @@ describe('the cursors of a Kafka group', () => {
     const rig = new MixedRig(1, { segmentBytes: 16_384, retentionMs: 10_000 })
     const earliest = () => {
       rig.cluster.pass(25_000)
-      return [0, 1].map((partition) => rig.native().call('offsets', 'orders', { partition, at: 'earliest' }).offset > 0)
+      return [0, 1].map(
+        (partition) =>
+          rig.native().call('offsets', 'orders', { partition, at: 'earliest' }).offset > 0,
+      )
     }
     rig.commit('g', [2])
     rig.describe('g')
@@ -67,27 +75,33 @@ describe('the cursors of a Kafka group', () => {
   })
 })
 
-test.each(['g', `a.b c/%41'"é*>`, '$x\n', 'x'.repeat(255)])('a group can be described, and reset and removed once it is empty (name %#)', (name) => {
-  const rig = new MixedRig()
-  const member = rig.join(name)
-  rig.commit(name, [4, 6], member)
-  const { partitions, connected } = rig.describe(name)
-  expect(partitions.map((each) => each.member)).toEqual([undefined, member.memberId])
-  expect(rig.call('group-members', name).members).toEqual(connected)
-  expect(connected).toMatchObject([{ member: member.memberId }])
-  const reset = (body: object) => rig.call('group-reset', name, body, 'orders')
-  expect(reset({ to: 'latest' }).error.code).toBe('QUORATE_GROUP_IN_USE')
-  expect(rig.call('group-delete', name).error.code).toBe('QUORATE_GROUP_IN_USE')
+test.each(['g', `a.b c/%41'"é*>`, '$x\n', 'x'.repeat(255)])(
+  'a group can be described, and reset and removed once it is empty (name %#)',
+  (name) => {
+    const rig = new MixedRig()
+    const member = rig.join(name)
+    rig.commit(name, [4, 6], member)
+    const { partitions, connected } = rig.describe(name)
+    expect(partitions.map((each) => each.member)).toEqual([undefined, member.memberId])
+    expect(rig.call('group-members', name).members).toEqual(connected)
+    expect(connected).toMatchObject([{ member: member.memberId }])
+    const reset = (body: object) => rig.call('group-reset', name, body, 'orders')
+    expect(reset({ to: 'latest' }).error.code).toBe('QUORATE_GROUP_IN_USE')
+    expect(rig.call('group-delete', name).error.code).toBe('QUORATE_GROUP_IN_USE')
 
-  rig.leave(member)
-  expect(reset({ to: 'latest', dryRun: true }).partitions).toMatchObject([{ skipped: 6 }, { skipped: 4 }])
-  reset({ to: { offsets: [{ partition: 1, offset: 2 }] } })
-  expect(rig.call('group-describe', name).topics[0].lag).toBe(14)
-  expect(rig.committed(name)).toEqual([4, 2])
-  expect(rig.call('group-delete', name)).toEqual({ group: name })
-  rig.cluster.pass(2000)
-  expect([rig.names(), rig.committed(name)]).toEqual([[], [-1, -1]])
-})
+    rig.leave(member)
+    expect(reset({ to: 'latest', dryRun: true }).partitions).toMatchObject([
+      { skipped: 6 },
+      { skipped: 4 },
+    ])
+    reset({ to: { offsets: [{ partition: 1, offset: 2 }] } })
+    expect(rig.call('group-describe', name).topics[0].lag).toBe(14)
+    expect(rig.committed(name)).toEqual([4, 2])
+    expect(rig.call('group-delete', name)).toEqual({ group: name })
+    rig.cluster.pass(2000)
+    expect([rig.names(), rig.committed(name)]).toEqual([[], [-1, -1]])
+  },
+)
 
 test('a name belongs to one protocol, and what only native groups can do is refused', () => {
   const rig = new MixedRig()
@@ -130,7 +144,10 @@ test('at the limit of groups, a new group of either protocol evicts the Kafka gr
   expect(rig.commit('new', [1])).toBe(kafkaErrors.POLICY_VIOLATION)
   rig.cluster.pass(11_000)
   expect(rig.commit('new', [1])).toBe(0)
-  expect([rig.names(), rig.committed('oldest')]).toEqual([['busy', 'newer', 'new'], [-1, -1]])
+  expect([rig.names(), rig.committed('oldest')]).toEqual([
+    ['busy', 'newer', 'new'],
+    [-1, -1],
+  ])
   rig.call('join', 'native', { topic: 'orders' })
   expect(rig.names()).toEqual(['busy', 'new', 'native'])
   expect(rig.call('join', 'more', { topic: 'orders' }).error.code).toBe('QUORATE_GROUPS_FULL')
@@ -171,14 +188,22 @@ test('grants cover the names of Kafka groups, and nothing reveals such a name to
   const client = new KafkaTestClient(rig.cluster)
   client.logIn(user, user)
   client.request('FindCoordinator', { key: '$my.secret app' }, 0)
-  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset: 0, committedMetadata: '' }] }]
+  const topics = [
+    {
+      name: 'orders',
+      partitions: [{ partitionIndex: 0, committedOffset: 0, committedMetadata: '' }],
+    },
+  ]
   client.request('OffsetCommit', { groupId: '$my.secret app', memberId: '', topics })
   rig.cluster.pass(2000)
 
   const token = '%24my%2Esecret%20app'
   const [own, other] = [rig.connect(user, 'n1'), rig.as(['produce >'])]
   expect(own.call(`group-describe.${token}`).topics).toHaveLength(1)
-  expect([own.code(`group-delete.${token}`), other.code(`group-describe.${token}`)]).toEqual([refused, refused])
+  expect([own.code(`group-delete.${token}`), other.code(`group-describe.${token}`)]).toEqual([
+    refused,
+    refused,
+  ])
   other.call('produce.orders')
   expect(other.ask('produce.orders').text).toContain('a group has 1 unsettled record')
   expect(other.ask('diagnose').text + other.ask('group-list').text).not.toMatch(/secret|kafka/)

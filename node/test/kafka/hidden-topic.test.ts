@@ -24,7 +24,9 @@ test('no client can reach $kafka by its name, a pattern or its id', () => {
     expect(client.call(verb, undefined, { topic: '$kafka' }).error, verb).toBeDefined()
   expect(rig.call('join', 'g', { topic: '$kafka' }).error.code).toBe('QUORATE_INVALID_TOPIC')
 
-  const lists = (['list', 'usage', 'partitions'] as const).map((verb) => client.call(verb, undefined))
+  const lists = (['list', 'usage', 'partitions'] as const).map((verb) =>
+    client.call(verb, undefined),
+  )
   const joins = ['*', '>'].map((topic) => rig.call('join', 'g', { topic }))
   for (const reply of [...lists, ...joins, rig.kafka().request('Metadata', { topics: null })]) {
     expect(JSON.stringify(reply)).toContain('orders')
@@ -39,11 +41,15 @@ test('$kafka grows and shrinks with the cluster, can be moved, and is reported w
   const client = rig.native()
   const ofKafka = expect.objectContaining({ topic: '$kafka' })
   const settle = () =>
-    cluster.until('the moves have ended', () => {
-      cluster.pass(6000)
-      const { movesCount, leaving } = client.call('status', undefined)
-      return movesCount + leaving.length === 0
-    }, 60_000)
+    cluster.until(
+      'the moves have ended',
+      () => {
+        cluster.pass(6000)
+        const { movesCount, leaving } = client.call('status', undefined)
+        return movesCount + leaving.length === 0
+      },
+      60_000,
+    )
   rig.commit('g', [4, 5])
   expect(client.call('can-stop', undefined, { node: 'n1' }).groups).toContainEqual(ofKafka)
   for (const node of ['n2', 'n3']) {
@@ -51,7 +57,9 @@ test('$kafka grows and shrinks with the cluster, can be moved, and is reported w
     settle()
   }
   expect(client.call('can-stop', undefined, { node: 'n1' }).groups).not.toContainEqual(ofKafka)
-  expect(client.call('move', '$kafka', { partition: 0, replicas: ['n2', 'n3', 'n1'] }).from).toEqual(['n1', 'n2', 'n3'])
+  expect(
+    client.call('move', '$kafka', { partition: 0, replicas: ['n2', 'n3', 'n1'] }).from,
+  ).toEqual(['n1', 'n2', 'n3'])
 
   cluster.crash('n3')
   cluster.pass(6000)

@@ -40,7 +40,9 @@ export class MixedRig {
   send(partition: number, count: number, value = 'value'): void {
     const client = this.native()
     for (let at = 0; at < count; at += 1)
-      expect(client.produce('orders', value, { 'q-partition': `${partition}` }).error).toBeUndefined()
+      expect(
+        client.produce('orders', value, { 'q-partition': `${partition}` }).error,
+      ).toBeUndefined()
   }
 
   /** Sends a native request about a group, and returns the reply or the error. */
@@ -60,7 +62,9 @@ export class MixedRig {
   }
 
   names(): string[] {
-    return this.native().call('group-list', undefined).groups.map(({ group }: GroupDescription) => group)
+    return this.native()
+      .call('group-list', undefined)
+      .groups.map(({ group }: GroupDescription) => group)
   }
 
   diagnose(name: string): Diagnosis {
@@ -68,7 +72,11 @@ export class MixedRig {
   }
 
   coordinator(): string {
-    const found = new KafkaTestClient(this.cluster, this.#running).request('FindCoordinator', { key: 'g' }, 0)
+    const found = new KafkaTestClient(this.cluster, this.#running).request(
+      'FindCoordinator',
+      { key: 'g' },
+      0,
+    )
     expect(found.errorCode).toBe(0)
     return `n${found.host.split('.').at(-1)}`
   }
@@ -79,7 +87,11 @@ export class MixedRig {
 
   /** Commits one offset for each partition from 0 on, and returns the error code. */
   commit(groupId: string, offsets: readonly number[], member: object = {}): number {
-    const partitions = offsets.map((committedOffset, partitionIndex) => ({ partitionIndex, committedOffset, committedMetadata: '' }))
+    const partitions = offsets.map((committedOffset, partitionIndex) => ({
+      partitionIndex,
+      committedOffset,
+      committedMetadata: '',
+    }))
     const request = { groupId, memberId: '', ...member, topics: [{ name: 'orders', partitions }] }
     return this.kafka().request('OffsetCommit', request).topics[0]!.partitions[0]!.errorCode
   }
@@ -94,10 +106,19 @@ export class MixedRig {
   join(groupId: string, assignment: Uint8Array = secondPartition) {
     const client = this.kafka()
     const protocols = [{ name: 'range', metadata: new Uint8Array() }]
-    const request = { groupId, sessionTimeoutMs: 1_800_000, memberId: '', protocolType: 'consumer', protocols }
+    const request = {
+      groupId,
+      sessionTimeoutMs: 1_800_000,
+      memberId: '',
+      protocolType: 'consumer',
+      protocols,
+    }
     const { memberId, generationId } = client.request('JoinGroup', request, 0)
     const member = { groupId, memberId, generationId }
-    expect(client.request('SyncGroup', { ...member, assignments: [{ memberId, assignment }] }, 0).errorCode).toBe(0)
+    expect(
+      client.request('SyncGroup', { ...member, assignments: [{ memberId, assignment }] }, 0)
+        .errorCode,
+    ).toBe(0)
     return member
   }
 

@@ -35,7 +35,9 @@ function noCoordinator({ kafkaState }: GroupFacts): Finding | undefined {
 function noConsumer(facts: GroupFacts): Finding | undefined {
   const { memberCount, sums, progress, kafkaState } = facts
   const commits =
-    kafkaState === 'Standalone' && progress.counts.everAcknowledged > 0 && progress.sinceAckMs < thresholds.kafkaCommitMs
+    kafkaState === 'Standalone' &&
+    progress.counts.everAcknowledged > 0 &&
+    progress.sinceAckMs < thresholds.kafkaCommitMs
   if (memberCount > 0 || sums.lag === 0 || commits) return undefined
   return finding('no-member', {
     cause: `the Kafka group has ${counted(sums.lag, 'record')} to consume, but no member is connected`,

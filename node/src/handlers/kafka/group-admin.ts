@@ -12,7 +12,12 @@ import { handlerModule, type Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
 import { askCoordinator, coordinatorNode } from './coordinator.ts'
 import { mirrorGroups, mirrorMethod } from './mirror.ts'
-import { kafkaShardOf, nativeOffsetsMethod, protocolOf, unregisterKafkaGroup } from './registration.ts'
+import {
+  kafkaShardOf,
+  nativeOffsetsMethod,
+  protocolOf,
+  unregisterKafkaGroup,
+} from './registration.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 type AtCoordinator = Context & Needs<'kafka'>

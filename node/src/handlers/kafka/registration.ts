@@ -3,7 +3,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
-import { type PeerMethod } from '../../api/peers.ts'
+import type { PeerMethod } from '../../api/peers.ts'
 import { type Task, unwrap } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { kafkaTopicOf, registrationWithoutChange } from '../../metadata/kafka-groups.ts'

@@ -5,8 +5,8 @@ import { limits } from '../../limits/limits.ts'
 import { firstOpen, openBelow } from '../cursors/cursor.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
-import { type Flow } from '../leases/flow.ts'
-import { type GroupContext } from '../leases/group-context.ts'
+import type { Flow } from '../leases/flow.ts'
+import type { GroupContext } from '../leases/group-context.ts'
 import { cursors } from '../parts/cursors.ts'
 
 export interface MirroredOffset {

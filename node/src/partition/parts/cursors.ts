@@ -13,7 +13,6 @@ import {
   afterStart,
   afterUnparking,
   type Cursor,
-  type CursorProgress,
   checkCursor,
   cursorAt,
   endingsOf,

@@ -18,15 +18,21 @@ test('a group that commits while it is being deleted is registered again', () =>
   const [one, other] = [rig.kafka(), rig.kafka()]
   const partitions = [{ partitionIndex: 0, committedOffset: 7, committedMetadata: '' }]
   // The commit must arrive between the deletion of the offsets and that of the registration.
- for (const delayMs of [0, 1, 2, 4, 8]) {
- rig.commit('g', [1])
- const deletion = one.ask('DeleteGroups', { groupsNames: ['g'] })
-  rig.cluster.pass(delayMs)
-  other.request('OffsetCommit', { groupId: 'g', memberId: '', topics: [{ name: 'orders', partitions }] })
-  one.wait(deletion)
-  rig.cluster.pass(2000)
- expect(rig.call('group-describe', 'g').topics?.[0].partitions[0].offset ?? -1).toBe(rig.committed('g')[0])
-}
+  for (const delayMs of [0, 1, 2, 4, 8]) {
+    rig.commit('g', [1])
+    const deletion = one.ask('DeleteGroups', { groupNames: ['g'] })
+    rig.cluster.pass(delayMs)
+    other.request('OffsetCommit', {
+      groupId: 'g',
+      memberId: '',
+      topics: [{ name: 'orders', partitions }],
+    })
+    expect(one.wait(deletion).results).toMatchObject([{ errorCode: 0 }])
+    rig.cluster.pass(2000)
+    expect(rig.call('group-describe', 'g').topics?.[0].partitions[0].offset ?? -1).toBe(
+      rig.committed('g')[0],
+    )
+  }
 })
 
 test('a registration whose first commit has failed is removed', () => {
