@@ -15,7 +15,9 @@ export const operationHeadings = [
 export function operationRows(): string[][] {
   return verbTable.map(({ verb, group, topic, lease, request, reply, meaning }) => {
     const { servedBy, retry, level = 1 } = operationOf(verb)
-    const subject = apiSubject(verb, topic ? '<topic>' : undefined, group && '<group>')
+    const subject = decodeURIComponent(
+      apiSubject(verb, topic ? '<topic>' : undefined, group && '<group>'),
+    )
     return [
       `\`${subject}${lease ? '.<lease>' : ''}\``,
       meaning,
