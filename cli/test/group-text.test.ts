@@ -79,3 +79,15 @@ test('a description shows the settings of members that disagree, and the filters
     '! records that only the earlier filter {"region":"eu\\u009b"} matches will be parked',
   )
 })
+
+test('a Kafka group is described without native settings, and its name cannot control the terminal', () => {
+  const partitions = [{ partition: 0, lag: 0, member: 'one' }]
+  const kafka = { group: 'a\u001b[2J', protocol: 'kafka', orderBy: 'partition', lag: 0 } as const
+  expect(descriptionText({ ...billing, ...kafka, partitions }, 0).split('\n', 5)).toEqual([
+    'a\\u001b[2J at orders: 1 member, lag 0',
+    'Kafka group; its lag counts from the committed offsets',
+    '',
+    'PARTITION  OFFSET  LAG  LAG-BYTES  AGE  MEMBER',
+    '0          -       -    -          -    one',
+  ])
+})

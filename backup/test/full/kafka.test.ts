@@ -1,8 +1,8 @@
 // Backups, salvage and restores keep the committed offsets of Kafka groups, and the cursors that mirror them.
 
 import { summaryOf } from '@quorate/cli/backup/list'
+import { kafkaErrors } from '@quorate/node/api/kafka-errors'
 import { expect, test } from 'vitest'
-import { kafkaErrors } from '../../../node/src/api/kafka-errors.ts'
 import { MixedRig } from '../../../node/test/kafka/mixed-rig.ts'
 import { backupIds } from '../../src/files/reader.ts'
 import { verifyBackup } from '../../src/replay/verify.ts'
