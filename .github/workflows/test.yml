@@ -54,8 +54,10 @@ jobs:
       - run: .ci/install generators
       - run: .ci/install helm
       - run: .ci/install site
-      - run: .ci/install kafka
       - run: npm ci
+      - run: .ci/install kafka
+      - run: .ci/install ruff
+      - run: .ci/lint
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root
         run: |

@@ -1,0 +1,45 @@
+"""Produces or consumes with confluent-kafka and its default settings.
+
+../README.md describes the arguments and the output.
+"""
+
+import json
+import os
+import sys
+
+from confluent_kafka import Consumer, Producer
+
+role, brokers, topic = sys.argv[1:]
+settings = {"bootstrap.servers": brokers, **json.loads(os.environ["SETTINGS"])}
+
+
+def report(error, message):
+    if error:
+        print("failed", message.value().decode(), error)
+    else:
+        print("acknowledged", message.value().decode())
+
+
+def produce():
+    producer = Producer(settings)
+    for line in sys.stdin:
+        producer.produce(topic, key=line.strip(), value=line.strip(), callback=report)
+        producer.poll(0)
+    producer.flush()
+
+
+def consume():
+    consumer = Consumer({**settings, "group.id": topic})
+    consumer.subscribe([topic], on_assign=lambda *_: print("assigned"))
+    while True:
+        message = consumer.poll()
+        if message.error():
+            print(message.error(), file=sys.stderr)
+        else:
+            print("received", message.value().decode(), message.partition())
+
+
+if role == "produce":
+    produce()
+else:
+    consume()
