@@ -31,6 +31,7 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/full/process/power-cut.test.ts',
   'cluster-tests/test/full/process/doctor.test.ts',
   'cluster-tests/test/full/process/shop.test.ts',
+  'cluster-tests/test/full/process/kafka-clients.test.ts',
 ]
 
 export class SlowFirst extends BaseSequencer {

@@ -12,6 +12,7 @@ import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
+import { areKafkaClientsInstalled } from './kafka/client-program.ts'
 import { pathOf } from './small-servers.ts'
 
 export const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
@@ -81,6 +82,11 @@ const prerequisites = {
     isMet: () => pathOf('java') !== undefined && isKafkaInstalled(),
     advice:
       'Apache Kafka is not installed. Install Java 17, Maven and Go, then run .ci/install kafka.',
+  },
+  'kafka-clients': {
+    isMet: areKafkaClientsInstalled,
+    advice:
+      "kcat or Kafka's client libraries are not installed. Run .ci/install packages and .ci/install kafka.",
   },
   prometheus: {
     isMet: () => existsSync(prometheusProgram('promtool')),

@@ -19,6 +19,12 @@ const repository = resolve(import.meta.dirname, '../../..')
 const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'package', 'results'])
 
 export const elsewhere: readonly Row[] = [
+  { lines: /^npx quorate dev --kafka$/, runBy: 'cli/test/full/process/dev.test.ts' },
+  {
+    lines: /quorate (?:topic|group|user) /,
+    pages: ['docs/guides/kafka.md'],
+    runBy: 'cluster-tests/test/full/process/kafka-interop.test.ts',
+  },
   {
     lines: /cert issue/,
     pages: ['docs/operating/cluster.md'],
