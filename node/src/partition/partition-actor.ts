@@ -10,7 +10,7 @@ import { retentionOf } from '../metadata/topic-config.ts'
 import { type InvariantChecker, required } from '../observe/invariants.ts'
 import type { DesiredConfiguration, ReplicasNow } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
-import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
+import type { MaintenanceOptions, ReplicaMaintenance } from '../replication/replica-maintenance.ts'
 import { ReplicaShell } from '../replication/replica-shell.ts'
 import { dueRolls, type KeptRecords } from '../replication/retention.ts'
 import type { ShellOwner } from '../replication/shell-owner.ts'
@@ -54,11 +54,16 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#key = shardKey(options.shard)
   }
 
-  get rule(): { readonly retentionMs: number; readonly retentionBytes: number } {
-    const topic = unlessOutdated(this.#options.topic(), this.#shell.machine)
-    const rule = retentionOf(topic?.config)
-    if (rule.retentionBytes < 0) return rule
-    return { ...rule, retentionBytes: rule.retentionBytes + heldBytesOf(this.#shell.machine!) }
+  get rule(): ReturnType<MaintenanceOptions['rule']> {
+    const { shared, shard } = this.#options
+    const machine = this.#shell.machine!
+    const topic = unlessOutdated(this.#options.topic(), machine)
+    const { retentionMs, retentionBytes } = retentionOf(topic?.config)
+    return {
+      retentionMs,
+      retentionBytes: retentionBytes < 0 ? retentionBytes : retentionBytes + heldBytesOf(machine),
+      deletedBelow: shared.pins.deletedBelow(shard, machine),
+    }
   }
 
   started(context: ActorContext<PartitionMessage>): void {

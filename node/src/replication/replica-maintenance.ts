@@ -25,7 +25,7 @@ export interface MaintenanceOptions {
   readonly probe: NodeProbe
   readonly host: RaftHost
   readonly machine: MaintainedMachine
-  rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes'>
+  rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes' | 'deletedBelow'>
   readonly nodes: ShardNodes
   /** A leader considers a peer down if it has not answered for this long. */
   readonly silenceMs: number

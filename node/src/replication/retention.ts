@@ -24,8 +24,6 @@ export interface RetentionInput {
     readonly nextOffset: number
     readonly logBytes: number
     readonly lastRecordsTimeMs: number
-    /** It is above the log start if a client has deleted records that the log still has. */
-    readonly readableFrom?: number
   }
   /** The indexes of the checkpoints on this replica's disk. */
   readonly checkpoints: readonly number[]
@@ -36,6 +34,8 @@ export interface RetentionInput {
   readonly retentionMs: number
   /** The size limit, or -1 for none. */
   readonly retentionBytes: number
+  /** A client has deleted the records below this offset, so they are due whatever the limits say. */
+  readonly deletedBelow?: number
   /** The cluster time, or undefined if it cannot be trusted. Nothing is then deleted by age. */
   readonly nowMs: number | undefined
   /**
@@ -111,11 +111,8 @@ function isDue(input: Limits, roll: RollPoint): boolean {
  * Returns true if a client has deleted the records below `offset`, and the log still has some deleted ones. Without the
  * second condition, segments that contain only held batches would be due, and those would be copied again and again.
  */
-function isDeletedUpTo(
-  { machine: { logStart, readableFrom = 0 } }: Limits,
-  offset: number,
-): boolean {
-  return offset <= readableFrom && logStart.offset < readableFrom
+function isDeletedUpTo({ machine, deletedBelow = 0 }: Limits, offset: number): boolean {
+  return offset <= deletedBelow && machine.logStart.offset < deletedBelow
 }
 
 /**

@@ -57,19 +57,23 @@ test('no read by position returns a deleted record', () => {
   expect(session.take(owner)).toMatchObject([{ record: { offset: 3 } }])
 })
 
-test('a native group still gets its unsettled records, and their segments go when it has settled them', () => {
-  const client = start(1)
-  rig.join('billing', 'orders')
-  const acknowledge = () =>
-    rig.owner.send(rig.owner.ask('next.billing.orders').reply!, jsonBytes('+ACK')).error
-  acknowledge()
-  expect(client.deleteRecords('orders', -1).lowWatermark).toBe(10)
-  rig.cluster.pass(30_000)
-  expect(replicas()[0]!.sizeBytes).toBeGreaterThan(50_000)
-  for (let left = 9; left > 0; left--) expect(acknowledge()).toBeUndefined()
-  rig.cluster.pass(30_000)
-  expect(replicas()[0]!.sizeBytes).toBeLessThan(5000)
-})
+test.each(['keep', 'expire'])(
+  'with unsettled=%s, deleted records stay until a native group has settled them',
+  (unsettled) => {
+    const client = start(1)
+    client.alter('orders', 'set', { unsettled })
+    rig.join('billing', 'orders')
+    const acknowledge = () =>
+      rig.owner.send(rig.owner.ask('next.billing.orders').reply!, jsonBytes('+ACK')).error
+    acknowledge()
+    expect(client.deleteRecords('orders', -1).lowWatermark).toBe(10)
+    rig.cluster.pass(30_000)
+    expect(replicas()[0]!.sizeBytes).toBeGreaterThan(50_000)
+    for (let left = 9; left > 0; left--) expect(acknowledge()).toBeUndefined()
+    rig.cluster.pass(30_000)
+    expect(replicas()[0]!.sizeBytes).toBeLessThan(5000)
+  },
+)
 
 test('delayed records outlive the deletion of all records, and are not copied again and again', () => {
   const client = start(1)

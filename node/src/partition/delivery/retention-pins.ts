@@ -25,9 +25,24 @@ export class RetentionPins {
 
   /** Returns whether the group blocks retention. Without a trusted clock (`nowMs`), no group counts as idle. */
   keeps({ topicId }: ShardId, { groupId, seenMs }: Cursor, nowMs: number | undefined): boolean {
-    if (this.#metadata().topicById(topicId)?.config.unsettled === 'expire') return false
+    if (this.#expires(topicId)) return false
     const isIdle = nowMs !== undefined && nowMs - seenMs > limits.groupIdleMs + limits.groupSeenMs
     return !isIdle || this.#mayHaveMembers(groupId)
+  }
+
+  /**
+   * Returns the offset below which records are due because a client has deleted them. `unsettled: 'expire'` turns the
+   * pins off, but only the retention limits may take records from a native group, so the offset then stops at such a group.
+   */
+  deletedBelow({ topicId }: ShardId, machine: PartitionMachine): number {
+    const { readableFrom, logStart } = machine
+    const metadata = this.#metadata()
+    if (!this.#expires(topicId) || readableFrom === logStart.offset) return readableFrom
+    const native = machine
+      .part(cursors)
+      .all()
+      .filter(({ groupId }) => metadata.groupById(groupId)?.protocol !== 'kafka')
+    return Math.min(readableFrom, ...native.map(firstNeeded))
   }
 
   /**
@@ -76,6 +91,10 @@ export class RetentionPins {
     const name = this.#nameOf(most[0])
     const describe = shellLine(commandWords('group describe', [name]))
     return `group ${name} holds ${most[1]} bytes that are past their retention; see: ${describe}`
+  }
+
+  #expires(topicId: number): boolean {
+    return this.#metadata().topicById(topicId)?.config.unsettled === 'expire'
   }
 
   #nameOf(groupId: number): string {
