@@ -18,6 +18,7 @@ import { latency } from './latency.ts'
 import { limit } from './limit.ts'
 import { manyPartitions } from './partitions.ts'
 import { fabric } from './peers/fabric.ts'
+import { kafkaTools } from './peers/kafka-tools.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { type BenchmarkResult, defaultFile, newReport, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
@@ -27,14 +28,14 @@ import { throughput } from './throughput.ts'
 import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          peers, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
+  WHAT          peers, kafka, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
                 timers, schedules, delay, security, backup, console, simulation, large-cluster, limit or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
                 1 for growth, and 30 for schedules)
   --rounds N    of throughput, latency, transactions, simulation, cost, console and fabric (default 3),
-                of partitions and growth (default 1), of peers (default 5), and of backup (default 6)
+                of partitions and growth (default 1), of peers and kafka (default 5), and of backup (default 6)
   --minutes N   of steady (default 10) and security (default 4)
-  --records N   of delay and timers (default 1000000), and of schedules (default 10000)
+  --records N   of delay and timers (default 1000000), of schedules (default 10000), and of kafka (default 200000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
@@ -42,6 +43,7 @@ const usage = `npm run bench -- WHAT [options]
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
+                kafka: any of quorate, kafka and kafka-flush (default all)
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
                 cost: any of 200, 1000, load and drain (default all)
@@ -49,6 +51,7 @@ const usage = `npm run bench -- WHAT [options]
                 console: any of one, many and wide (default all)
                 backup: any of load and size (default all)
   --warm-up N   peers, cost and fabric: seconds of the workload that end each warm-up (default 10, 10 and 6)
+                kafka: the least number of seconds for which each system warms up (default 30)
                 backup: seconds of sends before the first round (default 10)
   --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
@@ -122,16 +125,12 @@ async function main(): Promise<number> {
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
+    kafka: () => kafkaTools({ ...options, ...peersOptionsOf(values, 30), records: records(200_000) }),
     fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
     cost: () => cost({ ...options, ...peersOptionsOf(values, 10) }),
     simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
-    all: async () =>
-      joined([
-        ['throughput', await throughput({ ...options, profile: values.profile })],
-        ['latency', await latency(options)],
-        ['failover', await failover()],
-      ]),
+    all: () => all({ ...options, profile: values.profile }),
   }
   const run = Object.hasOwn(benchmarks, what) ? benchmarks[what] : undefined
   if (run === undefined) {
@@ -163,7 +162,7 @@ function runLengthOf(
   values: Values,
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
-    values.rounds ?? ({ partitions: '1', peers: '5', growth: '1', backup: '6' }[what] || '3')
+    values.rounds ?? ({ partitions: '1', peers: '5', kafka: '5', growth: '1', backup: '6' }[what] || '3')
   const givenSeconds =
     values.seconds ??
     ({ security: '0.2', peers: '2', cost: '2', fabric: '1.5', growth: '1', schedules: '30' }[
@@ -205,6 +204,14 @@ function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'>
     backlog: Number(values.records ?? 100_000),
   }
   return { sizes, parts: values.parts?.split(',') }
+}
+
+async function all(options: Parameters<typeof throughput>[0]): Promise<BenchmarkResult> {
+  return joined([
+    ['throughput', await throughput(options)],
+    ['latency', await latency(options)],
+    ['failover', await failover()],
+  ])
 }
 
 function joined(

@@ -21,7 +21,15 @@ export const figureTitles = {
   gap: ['Write gap after SIGKILL of a leader', 'ms'],
 } as const
 
-export type Figure = keyof typeof figureTitles
+/** The figures of `peers` together with those that only the `kafka` benchmark has. */
+const allTitles = {
+  toolProduced: ['ProducerPerformance', 'records/s'],
+  toolConsumed: ['ConsumerPerformance, after joining the group', 'records/s'],
+  ...figureTitles,
+  cpuPerConsumed: ['CPU of all servers per consumed record', 'µs'],
+} as const
+
+export type Figure = keyof typeof allTitles
 export type Figures = Partial<Record<Figure, number>>
 
 export interface SystemResult extends Description {
@@ -59,10 +67,9 @@ export function figureText(value: number): string {
   return value >= 100 ? thousands(value) : rounded(value, value >= 10 ? 1 : 2)
 }
 
-export function summary(systems: readonly SystemResult[]): ReportTable[] {
-  // The other systems that ratios refer to are JetStream, the baseline program and other checkouts.
-  const references = systems.filter(({ name, charted }) => name === 'jetstream' || !charted)
-  const figures = (Object.keys(figureTitles) as Figure[]).map((figure) =>
+/** By default, the systems that ratios refer to are JetStream, the baseline program and other checkouts. */
+export function summary(systems: readonly SystemResult[], references: readonly SystemResult[] = systems.filter(({ name, charted }) => name === 'jetstream' || !charted)): ReportTable[] {
+  const figures = (Object.keys(allTitles) as Figure[]).map((figure) =>
     figureTable(figure, systems, references),
   )
   const failures: ReportTable = {
@@ -85,7 +92,7 @@ function figureTable(
   systems: readonly SystemResult[],
   allReferences: readonly SystemResult[],
 ): ReportTable {
-  const [title, unit] = figureTitles[figure]
+  const [title, unit] = allTitles[figure]
   const measured = systems.filter((system) => spreadOf(system, figure))
   const references = allReferences.filter((system) => measured.includes(system))
   const rows = measured.map((system) => [

@@ -56,15 +56,7 @@ export async function compare(
   options: PeersOptions,
 ): Promise<BenchmarkResult> {
   const parts = chosen('part', allParts, options.parts)
-  const entrants = compared.map(
-    (system): Entrant => ({
-      system,
-      result: { ...system, versions: '', rounds: [] },
-      folder: join(options.dataFolder, system.name),
-      turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
-      topics: 0,
-    }),
-  )
+  const entrants = compared.map((system) => newEntrant(system, options))
   const { rounds, seconds } = options
   const measured = parts.filter((part) => part !== 'kill')
   const kills = parts.includes('kill') ? Math.min(options.kills, rounds) : 0
@@ -94,6 +86,52 @@ export async function compare(
   return { tables: summary(systems), raw: { systems }, place }
 }
 
+/**
+ * Runs another workload than that of `compare`. To warm up, each system repeats it for the warm-up time, and for up to
+ * three times as long while its CPU time per record still falls by more than a twentieth.
+ */
+export async function takeTurns(
+  compared: readonly System[],
+  options: PeersOptions,
+  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Figures>,
+): Promise<SystemResult[]> {
+  const { rounds, seconds, warmUpSeconds } = options
+  const entrants = compared.map((system) => newEntrant(system, options))
+  const repeatUntilWarm = async (entrant: Entrant): Promise<void> => {
+    const startedMs = performance.now()
+    for (let lowest = Number.POSITIVE_INFINITY; ; ) {
+      const { cpuPerRecord = 0 } = await withTopic(entrant, work)
+      progress(`warm-up, ${entrant.system.name}: cpuPerRecord ${figureText(cpuPerRecord)}`)
+      const secondsMax = cpuPerRecord < 0.95 * lowest ? 3 * warmUpSeconds : warmUpSeconds
+      if (performance.now() - startedMs >= 1000 * secondsMax) return
+      lowest = Math.min(lowest, cpuPerRecord)
+    }
+  }
+  try {
+    for (const entrant of entrants) {
+      await start(entrant)
+      await awake(entrant, () => repeatUntilWarm(entrant))
+    }
+    for (let round = 0; round < rounds; round += 1) {
+      for (const entrant of rotated(entrants, round))
+        record(entrant, round, await turn(entrant, work, seconds))
+    }
+  } finally {
+    await Promise.all(entrants.map(stop))
+  }
+  return entrants.map(({ result }) => result)
+}
+
+function newEntrant(system: System, options: PeersOptions): Entrant {
+  return {
+      system,
+      result: { ...system, versions: '', rounds: [] },
+      folder: join(options.dataFolder, system.name),
+      turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
+      topics: 0,
+  }
+}
+
 function chosenSystems({ systems, checkouts = [] }: PeersOptions): System[] {
   const known = knownSystems.map(({ name }) => name)
   const names = chosen('system', known, systems)
@@ -117,10 +155,7 @@ async function warmUp(
   parts: WorkloadPart[],
   options: PeersOptions,
 ): Promise<void> {
-  mkdirSync(entrant.folder)
-  const servers = await entrant.system.start(entrant.folder)
-  entrant.servers = servers
-  entrant.result.versions = servers.versions
+  await start(entrant)
   const { seconds, warmUpSeconds } = options
   await awake(entrant, async () => {
     await withTopic(entrant, (topic, pids) => sendUntilWarm(topic, pids, warmUpSeconds / 4))
@@ -210,6 +245,12 @@ function record({ result }: Entrant, round: number, figures: Figures | undefined
   result.rounds[round] = { ...result.rounds[round], ...figures }
   const texts = Object.entries(figures).map(([name, value]) => `${name} ${figureText(value)}`)
   if (texts.length > 0) progress(`round ${round + 1}, ${result.name}: ${texts.join(', ')}`)
+}
+
+async function start(entrant: Entrant): Promise<void> {
+  mkdirSync(entrant.folder)
+  entrant.servers = await entrant.system.start(entrant.folder)
+  entrant.result.versions = entrant.servers.versions
 }
 
 async function stop(entrant: Entrant): Promise<void> {

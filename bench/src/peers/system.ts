@@ -35,6 +35,8 @@ export interface BrokerServers {
 }
 
 export interface BenchmarkTopic {
+  /** How Kafka clients reach the topic, if the system serves them. */
+  readonly kafka?: { readonly bootstrap: string; readonly name: string }
   /** Sends one record, and resolves with its acknowledgement. */
   send(): Promise<unknown>
   /** Replaces `send` at fixed rates, for a client that needs other settings for low latency. */

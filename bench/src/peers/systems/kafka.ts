@@ -57,7 +57,7 @@ const patient = { timeoutMs: 60_000, everyMs: 100 }
  * minutes, and are many times slower meanwhile. These options compile sooner and inline less, and the parallel
  * collector has no threads that run beside the program. Its default young generation would add to the resident size.
  */
-const javaOptions = [
+export const javaOptions: readonly string[] = [
   ...['-Xmx1G', '-Xms1G', '-Xmn160m', '-XX:+UseParallelGC', '-XX:MetaspaceSize=256m'],
   ...['-XX:MaxInlineLevel=4', '-XX:InlineSmallCode=500', '-XX:FreqInlineSize=100'],
   ...['-XX:Tier4InvocationThreshold=1000', '-XX:Tier4MinInvocationThreshold=200'],
@@ -143,6 +143,7 @@ async function open(
     return { send, kill: () => server.kill(), restart: () => startServer(server) }
   }
   return {
+    kafka: { bootstrap: brokers.join(','), name: topic },
     send: () => batching.send(request),
     sendPromptly: () => prompt.send(request),
     stored: async () => total(await ends()) - total(first),

@@ -33,6 +33,21 @@ export const quorate: System = {
   },
 }
 
+/** quorate with its Kafka door open. */
+export const quorateForKafka: System = {
+  ...quorate,
+  consumerAck: 'The group commits one offset per partition, with fsync on 2 of 3 replicas.',
+  async start(folder) {
+    const cluster = await PlannedCluster.start({ folder, kafka: true })
+    const servers = serversOf(cluster, ownLibrary, ownVersion())
+    const bootstrap = cluster.nodes.map(({ kafka }) => kafka).join(',')
+    return {
+      ...servers,
+      open: async (name) => ({ ...(await servers.open(name)), kafka: { bootstrap, name } }),
+    }
+  },
+}
+
 export function ownVersion(): string {
   const { quorate: version, commit } = machine()
   return `${version} (${commit})`

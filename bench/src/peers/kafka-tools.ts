@@ -1,0 +1,133 @@
+// The `kafka` benchmark runs Kafka's own ProducerPerformance and ConsumerPerformance against quorate and Kafka in turn.
+// All runs share one JVM. A new JVM would spend most of a short run compiling, which makes all brokers look alike.
+import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { javaCommand } from '@quorate/cluster-tests'
+import { chosen } from '../chosen.ts'
+import { cpuSeconds } from '../process-usage.ts'
+import type { BenchmarkResult } from '../report.ts'
+import { type Figures, summary } from './figures.ts'
+import { type PeersOptions, takeTurns, untilQuiet } from './peers.ts'
+import { type BenchmarkTopic, recordValue } from './system.ts'
+import { javaOptions, kafka } from './systems/kafka.ts'
+import { quorateForKafka } from './systems/quorate.ts'
+
+export interface KafkaToolsOptions extends PeersOptions {
+  /** The number of records that the producer sends in one turn. */
+  readonly records: number
+}
+
+/** Consuming is much faster than producing, so this many groups read the topic, one after another. */
+const groups = 3
+
+export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkResult> {
+  const known = [quorateForKafka, kafka(false), kafka(true)]
+  const names = chosen('system', known.map(({ name }) => name), options.systems)
+  const compared = known.filter(({ name }) => names.includes(name))
+  kafka(false).checkInstalled?.()
+  // With `--record-size`, the producer would draw every byte at random, and take that CPU time from the brokers.
+  const payloadFile = join(options.dataFolder, 'payload')
+  writeFileSync(payloadFile, recordValue)
+  using tools = new ToolRunner()
+  const systems = await takeTurns(compared, options, async (topic, pids) => {
+    const run = { tools, topic, pids, records: options.records }
+    const produced = await produce(run, payloadFile)
+    await untilQuiet(pids, 2)
+    return { ...produced, ...(await consume(run)) }
+  })
+  const references = systems.filter(({ name }) => name !== quorateForKafka.name)
+  const place = "The servers of one system and Kafka's Java tools share the machine."
+  return { tables: summary(systems, references), raw: { systems }, place }
+}
+
+interface Run {
+  readonly tools: ToolRunner
+  readonly topic: BenchmarkTopic
+  readonly pids: readonly number[]
+  readonly records: number
+}
+
+async function produce(run: Run, payloadFile: string): Promise<Figures> {
+  const { tools, topic, pids, records } = run
+  const cpu = cpuSeconds(pids)
+  const lines = await tools.run('ProducerPerformance', [
+    ...commonArguments(run),
+    ...['--throughput', '-1', '--payload-file', payloadFile],
+  ])
+  const cpuPerRecord = (1e6 * cpu()) / records
+  const stored = await topic.stored()
+  if (stored !== records) throw new Error(`The topic holds ${stored} of ${records} records.`)
+  return { toolProduced: producerRate(lines, records), cpuPerRecord }
+}
+
+async function consume(run: Run): Promise<Figures> {
+  const { tools, pids, records } = run
+  const cpu = cpuSeconds(pids)
+  let seconds = 0
+  for (let group = 0; group < groups; group += 1) {
+    const words = [...commonArguments(run), '--group', randomUUID()]
+    seconds += fetchSeconds(await tools.run('ConsumerPerformance', words), records)
+  }
+  const consumed = groups * records
+  return { toolConsumed: consumed / seconds, cpuPerConsumed: (1e6 * cpu()) / consumed }
+}
+
+function commonArguments({ topic, records }: Run): string[] {
+  if (topic.kafka === undefined) throw new Error('The system does not serve Kafka clients.')
+  const { bootstrap, name } = topic.kafka
+  return ['--bootstrap-server', bootstrap, '--topic', name, '--num-records', `${records}`]
+}
+
+/** Returns the records per second in the summary of ProducerPerformance. Throws if a send has failed. */
+export function producerRate(lines: readonly string[], records: number): number {
+  const [, sent, rate] = /^(\d+) records sent, ([\d.]+) records\/sec/.exec(lines.at(-1) ?? '') ?? []
+  if (Number(sent) === records) return Number(rate)
+  throw new Error(`The producer did not send ${records} records: ${lines.at(-1)}`)
+}
+
+/** Returns the time that ConsumerPerformance took after joining its group. Throws if it has missed records. */
+export function fetchSeconds(lines: readonly string[], records: number): number {
+  const names = lines.find((line) => line.startsWith('start.time'))?.split(', ') ?? []
+  const column = (name: string): number => Number(lines.at(-1)?.split(', ')[names.indexOf(name)])
+  if (column('data.consumed.in.nMsg') >= records) return column('fetch.time.ms') / 1000
+  throw new Error(`The consumer did not read ${records} records: ${lines.at(-1)}`)
+}
+
+/** The JVM that runs ToolRunner.java. */
+class ToolRunner implements Disposable {
+  readonly #child
+  readonly #output: AsyncIterator<string>
+  #isRunning = false
+
+  constructor() {
+    const source = join(import.meta.dirname, 'ToolRunner.java')
+    const [java = '', ...words] = javaCommand(source, [], [...javaOptions, '-Duser.language=en'])
+    this.#child = spawn(java, words, { stdio: ['pipe', 'pipe', 'inherit'] })
+    // If the JVM has exited, `run` reports that when its output ends.
+    this.#child.stdin.on('error', () => {})
+    this.#output = createInterface(this.#child.stdout)[Symbol.asyncIterator]()
+  }
+
+  /** Runs a tool, and returns the lines that it has printed. */
+  async run(tool: string, words: readonly string[]): Promise<string[]> {
+    if (this.#isRunning) throw new Error(`${tool} cannot run, because an earlier tool has failed.`)
+    this.#isRunning = true
+    this.#child.stdin.write(`${[`org.apache.kafka.tools.${tool}`, ...words].join('\t')}\n`)
+    const lines: string[] = []
+    for (;;) {
+      const { done, value } = await this.#output.next()
+      if (done) throw new Error(`The JVM exited during ${tool}. ${lines.join(' ')}`)
+      if (value === 'END') break
+      lines.push(value)
+    }
+    this.#isRunning = false
+    return lines
+  }
+
+  [Symbol.dispose](): void {
+    this.#child.kill('SIGKILL')
+  }
+}
