@@ -7,7 +7,7 @@ import { userHost, userNetwork } from '@quorate/laboratory/testing/user-connecti
 import type { Disk } from '@quorate/node/storage/disk/disk'
 import { newPlan } from '@quorate/node/storage/folder/plan'
 import { expect } from 'vitest'
-import { TestCluster } from '../../node/test/node/cluster.ts'
+import { TestCluster, type TestClusterOptions } from '../../node/test/node/cluster.ts'
 import type { Backup } from '../src/files/reader.ts'
 import { BackupWriter } from '../src/files/writer.ts'
 import { restoreNode } from '../src/restore/restore-node.ts'
@@ -29,14 +29,18 @@ export class RestoredScene {
   #skippedMs = 0
   #isTouched = false
 
-  private constructor(nodes: number) {
-    this.cluster = TestCluster.ready('gaps', nodes)
+  private constructor(nodes: number, options: TestClusterOptions) {
+    this.cluster = TestCluster.ready('gaps', nodes, options)
     this.#disk = backupDisk(this.cluster)
   }
 
   /** Runs a test, and lets simulated time pass whenever it waits. */
-  static async run(nodes: number, body: (scene: RestoredScene) => Promise<void>): Promise<void> {
-    const scene = new RestoredScene(nodes)
+  static async run(
+    nodes: number,
+    body: (scene: RestoredScene) => Promise<void>,
+    options: TestClusterOptions = {},
+  ): Promise<void> {
+    const scene = new RestoredScene(nodes, options)
     const { simulation, defects } = scene.cluster
     let isOver = false
     const ended = scene.#connect().then(() => body(scene))

@@ -29,7 +29,7 @@ export class KafkaTestClient {
     const closed = () => {
       this.closed = true
     }
-    const { network } = cluster.clientProcess(node)
+    const { network } = cluster.directProcess()
     network.connect(
       cluster.node(node).kafkaAddress,
       { data: (chunk) => this.#read(chunk), closed },

@@ -284,17 +284,18 @@ export class TestCluster {
   /** Starts a process on a new host. Its network is the fabric if the node `name` uses one. */
   clientProcess(name = 'n1'): { host: SimulatedHost; network: Pick<Network, 'connect'> } {
     const { fabric } = this.node(name)
-    const { host, network } = this.#clientProcess()
+    const { host, network } = this.directProcess()
     return { host, network: fabric ? this.#fabricNetwork(host, fabric.name) : network }
   }
 
   /** Starts a process on a new host, and connects it to the simulated NATS. */
   natsClient(options?: SimulatedBusOptions): { host: SimulatedHost; bus: SimulatedBus } {
-    const { host } = this.#clientProcess()
+    const { host } = this.directProcess()
     return { host, bus: this.nats.connect(host.name, options) }
   }
 
-  #clientProcess(): { host: SimulatedHost; network: Network } {
+  /** Starts a process on a new host, which never uses the fabric. */
+  directProcess(): { host: SimulatedHost; network: Network } {
     this.#clients += 1
     const host = this.simulation.host(`c${this.#clients}`)
     return { host, network: this.network.host(host.name, host) }

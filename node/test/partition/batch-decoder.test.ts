@@ -1,7 +1,9 @@
 // Decodes batches with the inflater of a real node.
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { chunksOf, decodeBatch, encodeBatch, type WalkedBatch } from '@quorate/protocol'
 import { headerCount, noProducer } from '@quorate/protocol/private'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { kafkaBatch } from '../../../protocol/test/kafka-batches.ts'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import {
   BatchDecoder,
@@ -66,3 +68,21 @@ test('headers are left out only of a record that is too large to be delivered', 
   const counts = [0, 1, 2].map((offset) => headerCount(boundedRecord(walked!, offset).headers))
   expect(counts).toEqual([40_000, shownHeadersMax + 1, 1])
 })
+
+test.each(['snappy', 'lz4'] as const)(
+  'the event loop runs while a large %s batch is decoded',
+  async (compression) => {
+    const record = { value: new Uint8Array(500_000) }
+    expect(decoder.atOnce(chunksOf(kafkaBatch([record], compression)))).toMatchObject({
+      baseOffset: 0,
+    })
+    const large = kafkaBatch(Array(18).fill(record), compression)
+    expect(decoder.atOnce(chunksOf(large))).toBe('large')
+    expect(await decoded(large.subarray(0, -9))).toBeUndefined()
+    let turns = 0
+    const decoding = decoded(large)
+    while ((await Promise.race([decoding, nextTurn('turn')])) === 'turn') turns += 1
+    expect(turns).toBeGreaterThanOrEqual(6)
+    expect((await decoding)?.recordAt(17).value).toHaveLength(500_000)
+  },
+)

@@ -1,0 +1,83 @@
+// The clients of the releases, the command line and the HTTP API read what a real Kafka producer has written.
+
+import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { ReleasedClient } from '../../../src/released/released-client.ts'
+import { levelOf, releases } from '../../../src/released/releases.ts'
+import { needs } from '../../support/needs.ts'
+
+/** librdkafka compresses a batch only if that makes it smaller. */
+const compressible = 'a'.repeat(200)
+const large = 'x'.repeat(1_048_400)
+
+describe('the records of a Kafka producer', needs('git-history', 'kafka'), () => {
+  let cluster: PlannedCluster
+
+  beforeAll(async () => {
+    cluster = await PlannedCluster.start({ kafka: true })
+  })
+  afterAll(() => cluster?.stop())
+
+  async function produce(name: string, input: string, ...flags: string[]): Promise<void> {
+    const words = [
+      '-P',
+      '-b',
+      cluster.node('n1').kafka!,
+      '-t',
+      name,
+      '-X',
+      'message.max.bytes=2000000',
+    ]
+    const { exitCode, stderr } = await runCommand('kcat', [...words, ...flags], { input })
+    expect(exitCode, stderr).toBe(0)
+  }
+
+  test.each(releases)('reach the client of $commit, or fail its stream', async (release) => {
+    const released = await ReleasedClient.connect(release, cluster.servers)
+    onTestFinished(() => released.stop())
+    const cases = [
+      ['snappy', compressible, 'is compressed with snappy'],
+      ['lz4', compressible, 'is compressed with lz4'],
+      ['none', large, 'has 1048472 bytes'],
+    ] as const
+    for (const [codec, value, reason] of cases) {
+      const name = `${codec}-${release.commit}`
+      await released.call('createTopic', name)
+      for (const readable of ['gzip', 'zstd']) await produce(name, compressible, '-z', readable)
+      expect(await released.call('read', name)).toEqual([compressible, compressible])
+      await produce(name, value, '-z', codec)
+      await released.call('send', name, compressible)
+      await expect(released.call('read', name)).rejects.toThrow(`the batch at offset 2 ${reason}`)
+      if (release.level < levelOf.groups) continue
+      expect(await released.call('drain', name)).toEqual(
+        Array(value === large ? 3 : 4).fill(`${compressible}#1`),
+      )
+    }
+  })
+
+  test('are read whole by the command line, and over HTTP at every node', async () => {
+    await using client = await cluster.connect()
+    await client.admin.createTopic('whole', { partitions: 1 })
+    await produce('whole', large)
+    await produce('whole', `${compressible}:\n`, '-z', 'lz4', '-K:', '-Z', '-H', 'empty')
+    for (const { http } of cluster.nodes) {
+      const response = await fetch(`http://${http}/api/v1/topics/whole/records?limit=1`)
+      const { records } = (await response.json()) as { records: { value: string }[] }
+      expect(records[0]!.value.length).toBe(large.length)
+    }
+    const { stdout, stderr } = await quorate([
+      'consume',
+      'whole',
+      '--output',
+      'json',
+      '--server',
+      cluster.servers[0]!,
+    ])
+    const [first, second] = stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line || stderr))
+    expect(first.value.length).toBe(large.length)
+    expect(second).toMatchObject({ key: compressible, value: null, headers: { empty: '' } })
+  })
+})

@@ -1,0 +1,51 @@
+// Validates and decodes the batches of Kafka producers. testdata/producer-batches.json has one batch for each client and
+// compression, as a node stored it. Its key is its name, and its value is long enough for several blocks.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import {
+  chunksOf,
+  decodeBatch,
+  encodeBatch,
+  letterBatchFields,
+  validateBatch,
+  viewOf,
+} from '../src/index.ts'
+import { maxKafkaBatchBytes, validateKafkaBatch } from '../src/private.ts'
+import { sealBatch } from '../src/record-batch.ts'
+import { kafkaBatch, valueFilling } from './kafka-batches.ts'
+
+const file = new URL('testdata/producer-batches.json', import.meta.url)
+const stored = Object.entries<string>(JSON.parse(readFileSync(file, 'utf8')))
+const orders = Array.from({ length: 20 }, (_, at) => `order ${at * at};`).join('')
+const text = (bytes: Uint8Array | null): string => Buffer.from(bytes!).toString()
+
+test.each(stored)('a batch of %s is accepted and decoded', (name, base64) => {
+  const batch = chunksOf(Buffer.from(base64, 'base64'))
+  expect(validateKafkaBatch(batch).compression).toBe(name.split(' ').at(-1))
+  expect(decodeBatch(batch).map(({ key, value }) => [text(key), text(value)])).toEqual([
+    [name, `${orders.padEnd(66_000, 'x')}order 1;order 4;`],
+  ])
+})
+
+test("only a Kafka producer's batch may have Kafka's maximum size", () => {
+  const ofSize = (bytes: number) => chunksOf(kafkaBatch([{ value: valueFilling(bytes) }]))
+  expect(validateKafkaBatch(ofSize(maxKafkaBatchBytes)).byteLength).toBe(1_048_588)
+  expect(() => validateKafkaBatch(ofSize(maxKafkaBatchBytes + 1))).toThrow('the limit is 1048588')
+  expect(() => validateBatch(ofSize(maxKafkaBatchBytes))).toThrow('the limit is 983040')
+})
+
+test.each([
+  [8, 'log append time'],
+  [16, 'transactional'],
+  [32, 'control'],
+])('the attribute %i is refused as "%s"', (bit, name) => {
+  const batch = kafkaBatch([{ value: 'a' }])
+  viewOf(batch).setInt16(21, bit)
+  sealBatch(batch)
+  expect(() => validateKafkaBatch(chunksOf(batch))).toThrow(`(${name})`)
+})
+
+test('a Kafka producer cannot write dead letters', () => {
+  const batch = encodeBatch([{ key: null, value: null, timestampMs: 0 }], letterBatchFields)
+  expect(() => validateKafkaBatch(chunksOf(batch))).toThrow('only nodes')
+})
