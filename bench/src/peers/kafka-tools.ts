@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { javaCommand } from '@quorate/cluster-tests'
+import { javaCommand, kafkaVersion } from '@quorate/cluster-tests'
 import { chosen } from '../chosen.ts'
 import { cpuSeconds } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
@@ -39,7 +39,7 @@ export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkR
     return { ...produced, ...(await consume(run)) }
   })
   const references = systems.filter(({ name }) => name !== quorateForKafka.name)
-  const place = "The servers of one system and Kafka's Java tools share the machine."
+  const place = `The servers of one system share the machine with the tools of Kafka ${kafkaVersion()}. The Node.js clients only manage the topics.`
   return { tables: summary(systems, references), raw: { systems }, place }
 }
 

@@ -74,7 +74,7 @@ test('a batch whose records do not match its header fails a stream, and is one d
     produce(scene, kafkaBatch([{ value: 'one' }], 'snappy', 3), plain)
     await expect(streamed(scene)).rejects.toMatchObject({ code: 'QUORATE_DECODE_FAILED' })
     expect((await consumed(scene)).map(({ offset }) => offset)).toEqual([3])
-    expect(await streamed(scene, '$dlq.g')).toMatchObject([
+    expect(scene.cluster.client('n1').call('read', '$dlq.g').records).toMatchObject([
       { headers: { 'q-dead-cause': 'undecodable' } },
     ])
   }))

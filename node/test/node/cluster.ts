@@ -189,7 +189,8 @@ export class TestCluster {
         levelMax: this.#options.levelMax ?? latestLevel,
         timing: { heartbeatMs: 100, electionTimeoutMinMs: 600, electionTimeoutMaxMs: 900 },
         storage: {
-          walFileBytes: 1024 * kib,
+          // A WAL file must hold the largest batch.
+          walFileBytes: (this.#options.kafka ? 1152 : 1024) * kib,
           walBatchBytesMax: 256 * kib,
           cacheBytesMax: this.#options.cacheBytesMax ?? 1024 * kib,
           // A full disk is one that has no byte left.

@@ -69,7 +69,7 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka'), () =>
       'consume',
       'whole',
       '--output',
-      'json',
+      'jsonl',
       '--server',
       cluster.servers[0]!,
     ])
