@@ -125,7 +125,8 @@ async function main(): Promise<number> {
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
-    kafka: () => kafkaTools({ ...options, ...peersOptionsOf(values, 30), records: records(200_000) }),
+    kafka: () =>
+      kafkaTools({ ...options, ...peersOptionsOf(values, 30), records: records(200_000) }),
     fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
     cost: () => cost({ ...options, ...peersOptionsOf(values, 10) }),
     simulation: () => simulation(rounds),
@@ -162,7 +163,8 @@ function runLengthOf(
   values: Values,
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
-    values.rounds ?? ({ partitions: '1', peers: '5', kafka: '5', growth: '1', backup: '6' }[what] || '3')
+    values.rounds ??
+    ({ partitions: '1', peers: '5', kafka: '5', growth: '1', backup: '6' }[what] || '3')
   const givenSeconds =
     values.seconds ??
     ({ security: '0.2', peers: '2', cost: '2', fabric: '1.5', growth: '1', schedules: '30' }[

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { fetchSeconds, producerRate } from '../src/peers/kafka-tools.ts'
 import { chartOf } from '../src/peers/chart/svg.ts'
 import { type Figures, type SystemResult, summary } from '../src/peers/figures.ts'
+import { fetchSeconds, producerRate } from '../src/peers/kafka-tools.ts'
 import type { BenchmarkTopic } from '../src/peers/system.ts'
 import { measure } from '../src/peers/workload.ts'
 import type { Report } from '../src/report.ts'
@@ -60,7 +60,10 @@ test("a run of Kafka's tools gives a figure only if it covers all records", () =
   const produced = ['40 records sent, 8.0 records/sec', '100 records sent, 12.5 records/sec']
   expect(producerRate(produced, 100)).toBe(12.5)
   expect(() => producerRate(produced, 101)).toThrow('did not send 101 records')
-  const consumed = ['start.time, data.consumed.in.nMsg, rebalance.time.ms, fetch.time.ms', '0, 100, 500, 250']
+  const consumed = [
+    'start.time, data.consumed.in.nMsg, rebalance.time.ms, fetch.time.ms',
+    '0, 100, 500, 250',
+  ]
   expect(fetchSeconds(consumed, 100)).toBe(0.25)
   expect(() => fetchSeconds(consumed, 101)).toThrow('did not read 101 records')
   expect(() => fetchSeconds([], 1)).toThrow()

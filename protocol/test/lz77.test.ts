@@ -1,13 +1,16 @@
 // The snappy and LZ4 decoders. For a longer run of the properties, use:
 //   FUZZ_RUNS=200000 PROPERTY_SEED=7 npx vitest run protocol/test/lz77
+
+import { compressionsAlgorithms } from '@platformatic/kafka'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeLz77, decodeLz77InSteps, type Lz77Format } from '../src/lz77/decode.ts'
-import { compressed } from './kafka-batches.ts'
 
 const numRuns = Number(process.env['FUZZ_RUNS'] ?? 200)
 const xerial = '82534e4150505900 00000001 00000001'
 const hex = (text: string): Uint8Array => Buffer.from(text.replaceAll(' ', ''), 'hex')
+const compressed = (bytes: Uint8Array, format: Lz77Format): Uint8Array =>
+  new Uint8Array(compressionsAlgorithms[format].compressSync(Buffer.from(bytes)))
 const decoded = (format: Lz77Format, text: string): string =>
   Buffer.from(decodeLz77(hex(text), format, 100_000)).toString()
 

@@ -22,7 +22,7 @@ export const figureTitles = {
 } as const
 
 /** The figures of `peers` together with those that only the `kafka` benchmark has. */
-const allTitles = {
+export const allTitles = {
   toolProduced: ['ProducerPerformance', 'records/s'],
   toolConsumed: ['ConsumerPerformance, after joining the group', 'records/s'],
   ...figureTitles,
@@ -68,7 +68,12 @@ export function figureText(value: number): string {
 }
 
 /** By default, the systems that ratios refer to are JetStream, the baseline program and other checkouts. */
-export function summary(systems: readonly SystemResult[], references: readonly SystemResult[] = systems.filter(({ name, charted }) => name === 'jetstream' || !charted)): ReportTable[] {
+export function summary(
+  systems: readonly SystemResult[],
+  references: readonly SystemResult[] = systems.filter(
+    ({ name, charted }) => name === 'jetstream' || !charted,
+  ),
+): ReportTable[] {
   const figures = (Object.keys(allTitles) as Figure[]).map((figure) =>
     figureTable(figure, systems, references),
   )

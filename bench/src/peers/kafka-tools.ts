@@ -25,7 +25,11 @@ const groups = 3
 
 export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkResult> {
   const known = [quorateForKafka, kafka(false), kafka(true)]
-  const names = chosen('system', known.map(({ name }) => name), options.systems)
+  const names = chosen(
+    'system',
+    known.map(({ name }) => name),
+    options.systems,
+  )
   const compared = known.filter(({ name }) => names.includes(name))
   kafka(false).checkInstalled?.()
   // With `--record-size`, the producer would draw every byte at random, and take that CPU time from the brokers.

@@ -124,11 +124,11 @@ export async function takeTurns(
 
 function newEntrant(system: System, options: PeersOptions): Entrant {
   return {
-      system,
-      result: { ...system, versions: '', rounds: [] },
-      folder: join(options.dataFolder, system.name),
-      turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
-      topics: 0,
+    system,
+    result: { ...system, versions: '', rounds: [] },
+    folder: join(options.dataFolder, system.name),
+    turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
+    topics: 0,
   }
 }
 

@@ -1,6 +1,8 @@
 // Native readers get what Kafka producers write, and Kafka consumers get what nodes write.
 // ../full/kafka/large-batches.test.ts follows the largest batch through storage and replication.
-import type { TopicRecord } from '@quorate/client'
+
+import { Reader, readRecordsBatch } from '@platformatic/kafka'
+import type { StreamRecord } from '@quorate/client'
 import {
   apiSubject,
   chunksOf,
@@ -11,8 +13,7 @@ import {
 } from '@quorate/protocol'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
-import { kafkaBatch, valueFilling } from '../../../protocol/test/kafka-batches.ts'
-import { decodeWithKafkajs } from '../../../protocol/test/kafka-libraries.ts'
+import { kafkaBatch, valueFilling } from './batches.ts'
 import { consumed, jobs, onBothSides, produce, routeOf, streamed } from './both-sides.ts'
 import { KafkaTestClient } from './support.ts'
 
@@ -43,7 +44,7 @@ test('every native reader gets null values, unusual headers and missing timestam
       ...compressions.map((each) => kafkaBatch([{ value: null, headers: sent }], each)),
     )
     const headers = { none: '', twice: 'last', '\ufffd': 'a', ...options }
-    const seen = (all: TopicRecord<string>[]) =>
+    const seen = (all: StreamRecord<string>[]) =>
       all.map((each) => [
         each.offset,
         each.value,
@@ -146,7 +147,7 @@ test('a client that announces no feature level gets an error in place of a batch
     expect(older.heard.length).toBeGreaterThan(0)
   }))
 
-test('kafkajs decodes every kind of batch that a node stores, with its offsets, epoch and timestamps', () =>
+test('a Kafka library decodes every kind of batch that a node stores, with its offsets, epoch and timestamps', () =>
   onBothSides(1, async (scene) => {
     const { admin } = scene.client
     const producer = scene.client.producer()
@@ -164,13 +165,17 @@ test('kafkajs decodes every kind of batch that a node stores, with its offsets, 
     await admin.forwardGroup('g', { to: 'copies' })
 
     const kafka = new KafkaTestClient(scene.cluster)
-    const valuesOf = async (name: string): Promise<Set<string>> => {
+    const valuesOf = (name: string): Set<string> => {
       const values: string[] = []
       const { leaderEpoch } = kafka.request('Metadata', { topics: [{ name }] }).topics[0]!
         .partitions[0]!
       for (const { bytes } of splitBatches(kafka.fetch(name, [0])[0]!.records!)) {
-        const { records } = await decodeWithKafkajs(joinChunks(bytes))
-        const maxTimestampMs = Math.max(...records.map(({ timestampMs }) => timestampMs))
+        const { records, firstTimestamp } = readRecordsBatch(
+          Reader.from(Buffer.from(joinChunks(bytes))),
+        )
+        const maxTimestampMs = Math.max(
+          ...records.map((each) => Number(firstTimestamp + each.timestampDelta)),
+        )
         expect(validateBatch(bytes, true)).toMatchObject({
           baseOffset: values.length,
           leaderEpoch,
@@ -182,7 +187,7 @@ test('kafkajs decodes every kind of batch that a node stores, with its offsets, 
       return new Set(values)
     }
     const forwarded = ['keyed', 'committed', 'committed later', 'delayed', 'tick']
-    expect(await valuesOf('jobs')).toEqual(new Set(['dead', ...forwarded]))
-    expect(await valuesOf('copies')).toEqual(new Set(forwarded))
-    expect(await valuesOf('__dlq.g')).toEqual(new Set(['dead']))
+    expect(valuesOf('jobs')).toEqual(new Set(['dead', ...forwarded]))
+    expect(valuesOf('copies')).toEqual(new Set(forwarded))
+    expect(valuesOf('__dlq.g')).toEqual(new Set(['dead']))
   }))

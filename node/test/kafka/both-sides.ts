@@ -1,5 +1,5 @@
 // A simulated cluster whose topic `jobs` is used by both a Kafka client and the client library.
-import { type TopicRecord, topic } from '@quorate/client'
+import { type StreamRecord, topic } from '@quorate/client'
 import { chunksOf } from '@quorate/protocol'
 import { expect } from 'vitest'
 import { RestoredScene } from '../../../backup/test/restored-scene.ts'
@@ -30,19 +30,22 @@ export function produce(scene: RestoredScene, ...batches: Uint8Array[]): void {
   for (const batch of batches) expect(kafka.produce(jobs.name, chunksOf(batch)).errorCode).toBe(0)
 }
 
-export function streamed(
+export async function streamed(
   { client }: RestoredScene,
   name = jobs.name,
-): Promise<TopicRecord<string>[]> {
-  return Array.fromAsync(client.stream(topic(name, { codec: 'text' }), { until: 'end' }))
+): Promise<StreamRecord<string>[]> {
+  const records: StreamRecord<string>[] = []
+  for await (const record of client.stream(topic(name, { codec: 'text' }), { until: 'end' }))
+    records.push(record)
+  return records
 }
 
 /** Consumes as the group `g` until it has no lag and its dead letters have moved. Returns what the handler got. */
 export async function consumed(
   scene: RestoredScene,
   fails = false,
-): Promise<TopicRecord<string>[]> {
-  const messages: TopicRecord<string>[] = []
+): Promise<StreamRecord<string>[]> {
+  const messages: StreamRecord<string>[] = []
   const options = {
     group: 'g',
     orderBy: 'partition',

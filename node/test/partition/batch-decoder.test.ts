@@ -3,7 +3,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { chunksOf, decodeBatch, encodeBatch, type WalkedBatch } from '@quorate/protocol'
 import { headerCount, noProducer } from '@quorate/protocol/private'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { kafkaBatch } from '../../../protocol/test/kafka-batches.ts'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import {
   BatchDecoder,
@@ -11,6 +10,7 @@ import {
   shownHeadersMax,
 } from '../../src/partition/leader/batch-decoder.ts'
 import { inflater } from '../../src/partition/leader/inflater.io.ts'
+import { kafkaBatch } from '../kafka/batches.ts'
 
 const host = { monotonicMs: () => performance.now(), nextTurn: setImmediate }
 const decoder = new BatchDecoder(new TimeShares(host), inflater)

@@ -1,7 +1,7 @@
 // Draws the report of the `peers` benchmark as an SVG image. Every axis is linear and starts at zero. The image
 // has its own background, so it stays readable on a page whose theme differs from the system's.
 import type { Report } from '../../report.ts'
-import { type Figure, figureText, figureTitles, type SystemResult, spreadOf } from '../figures.ts'
+import { allTitles, type Figure, figureText, type SystemResult, spreadOf } from '../figures.ts'
 
 const panels: readonly Figure[] = [
   ...(['sends', 'drained', 'p50At200', 'p99At200', 'p50At1000', 'p99At1000'] as const),
@@ -60,7 +60,7 @@ export function chartOf(report: Report): string {
 }
 
 function panel(figure: Figure, systems: readonly SystemResult[]): string[] {
-  const [title, unit] = figureTitles[figure]
+  const [title, unit] = allTitles[figure]
   const spreads = systems.map((system) => spreadOf(system, figure))
   const largest = Math.max(...spreads.map((spread) => spread?.high ?? 0))
   const length = (value: number): number => Math.round((10 * barWidthMax * value) / largest) / 10

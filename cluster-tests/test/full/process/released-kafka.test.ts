@@ -10,7 +10,7 @@ import { needs } from '../../support/needs.ts'
 const compressible = 'a'.repeat(200)
 const large = 'x'.repeat(1_048_400)
 
-describe('the records of a Kafka producer', needs('git-history', 'kafka'), () => {
+describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'), () => {
   let cluster: PlannedCluster
 
   beforeAll(async () => {

@@ -3,7 +3,7 @@ import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node
 import { damageableFiles } from '@quorate/laboratory/simulator/devices/damageable-files'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
-import { kafkaBatch, valueFilling } from '../../../../protocol/test/kafka-batches.ts'
+import { kafkaBatch, valueFilling } from '../../kafka/batches.ts'
 import { consumed, onBothSides, produce, routeOf, streamed } from '../../kafka/both-sides.ts'
 import type { TestCluster } from '../../node/cluster.ts'
 

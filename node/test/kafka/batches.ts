@@ -1,9 +1,8 @@
 // Builds batches that only Kafka producers write: of any size, with any header names and timestamps, and compressed by
 // the snappy and LZ4 encoders of @platformatic/kafka.
 import { compressionsAlgorithms } from '@platformatic/kafka'
-import type { StoredCompression } from '../src/compression.ts'
-import { batchHeaderBytes, sealBatch, writeBatchHeader } from '../src/record-batch.ts'
-import { writeVarint } from '../src/varint.ts'
+import { batchHeaderBytes, crc32c, viewOf } from '@quorate/protocol'
+import { type StoredCompression, writeVarlong } from '@quorate/protocol/private'
 
 type Field = string | Uint8Array | null
 
@@ -13,13 +12,9 @@ export interface KafkaRecordFields {
   readonly headers?: readonly (readonly [name: Field, value: Field])[]
 }
 
-export function compressed(bytes: Uint8Array, compression: StoredCompression): Uint8Array {
-  return new Uint8Array(compressionsAlgorithms[compression].compressSync(Buffer.from(bytes)))
-}
-
 function varint(value: number): Uint8Array {
   const bytes = new Uint8Array(5)
-  return bytes.subarray(0, writeVarint(bytes, 0, value))
+  return bytes.subarray(0, writeVarlong(bytes, 0, value))
 }
 
 function field(content: Field): Uint8Array {
@@ -38,16 +33,24 @@ export function kafkaBatch(
     const start = [Uint8Array.of(0, 0), varint(at), field(key), field(value)]
     return field(Buffer.concat([...start, varint(headers.length), ...headers.flat().map(field)]))
   })
-  const body = compressed(Buffer.concat(encoded), compression)
-  const batch = new Uint8Array(batchHeaderBytes + body.length)
-  batch.set(body, batchHeaderBytes)
-  writeBatchHeader(batch, {
-    ...{ baseOffset: 0, byteLength: batch.length, leaderEpoch: 0 },
-    ...{ attributes: compressionsAlgorithms[compression].bitmask },
-    ...{ recordCount, lastOffsetDelta: recordCount - 1, baseTimestampMs: -1, maxTimestampMs: -1 },
-    ...{ producerId: -1, producerEpoch: 0, baseSequence: 0 },
-  })
-  sealBatch(batch)
+  const { bitmask, compressSync } = compressionsAlgorithms[compression]
+  const batch = Buffer.concat([
+    Buffer.alloc(batchHeaderBytes),
+    compressSync(Buffer.concat(encoded)),
+  ])
+  // protocol/src/record-batch.ts has the layout. Both timestamps and the producer id are -1.
+  batch.writeInt32BE(batch.length - 12, 8)
+  batch.writeInt8(2, 16)
+  batch.writeInt32BE(recordCount - 1, 23)
+  batch.fill(0xff, 27, 51)
+  batch.writeInt32BE(recordCount, 57)
+  return withAttributes(new Uint8Array(batch), bitmask)
+}
+
+/** Sets the attributes of a batch, and renews its CRC. */
+export function withAttributes(batch: Uint8Array, attributes: number): Uint8Array {
+  viewOf(batch).setInt16(21, attributes)
+  viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
   return batch
 }
 

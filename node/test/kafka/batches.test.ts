@@ -1,20 +1,18 @@
-// Validates and decodes the batches of Kafka producers. testdata/producer-batches.json has one batch for each client and
+// Validates and decodes the batches of Kafka producers. producer-batches.json has one batch for each client and
 // compression, as a node stored it. Its key is its name, and its value is long enough for several blocks.
 import { readFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
 import {
   chunksOf,
   decodeBatch,
   encodeBatch,
   letterBatchFields,
   validateBatch,
-  viewOf,
-} from '../src/index.ts'
-import { maxKafkaBatchBytes, validateKafkaBatch } from '../src/private.ts'
-import { sealBatch } from '../src/record-batch.ts'
-import { kafkaBatch, valueFilling } from './kafka-batches.ts'
+} from '@quorate/protocol'
+import { maxKafkaBatchBytes, validateKafkaBatch } from '@quorate/protocol/private'
+import { expect, test } from 'vitest'
+import { kafkaBatch, valueFilling, withAttributes } from './batches.ts'
 
-const file = new URL('testdata/producer-batches.json', import.meta.url)
+const file = new URL('producer-batches.json', import.meta.url)
 const stored = Object.entries<string>(JSON.parse(readFileSync(file, 'utf8')))
 const orders = Array.from({ length: 20 }, (_, at) => `order ${at * at};`).join('')
 const text = (bytes: Uint8Array | null): string => Buffer.from(bytes!).toString()
@@ -39,9 +37,7 @@ test.each([
   [16, 'transactional'],
   [32, 'control'],
 ])('the attribute %i is refused as "%s"', (bit, name) => {
-  const batch = kafkaBatch([{ value: 'a' }])
-  viewOf(batch).setInt16(21, bit)
-  sealBatch(batch)
+  const batch = withAttributes(kafkaBatch([{ value: 'a' }]), bit)
   expect(() => validateKafkaBatch(chunksOf(batch))).toThrow(`(${name})`)
 })
 
