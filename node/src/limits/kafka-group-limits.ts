@@ -39,7 +39,8 @@ export const kafkaGroupLimitTable = {
     error: 'none',
     about:
       'Total size of the offsets of all Kafka groups. Each takes 29 bytes, the name of its group ' +
-      'and its metadata. A commit that needs more gets `POLICY_VIOLATION`.',
+      'and its metadata. A commit that needs more gets `POLICY_VIOLATION`. Above 90% of this limit or of ' +
+      '`groupStateBytesMax`, Kafka groups without a member or a commit for `groupIdleMs` are deleted.',
   },
   kafkaOffsetMetadataBytesMax: {
     value: 4 * kib,

@@ -3,6 +3,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { RightsRig } from '../access/rights-rig.ts'
+import { changeLimits } from './mixed-rig.ts'
 import { KafkaTestClient } from './support.ts'
 
 const subscription = Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 6, ...Buffer.from('orders'))
@@ -27,6 +28,18 @@ class Scene extends RightsRig {
 
   otherThan(node: string): string {
     return node === 'n1' ? 'n2' : 'n1'
+  }
+
+  /** Makes the coordinator and the leader of the metadata log different nodes, and returns both. */
+  separateLeaders(): [coordinator: string, metadataLeader: string] {
+    this.coordinator()
+    const { metadataLeader } = this.owner.call('status')
+    const others = this.cluster.names.filter((name) => name !== metadataLeader)
+    this.owner.call('move.$kafka', { partition: 0, replicas: [...others, metadataLeader] })
+    for (let left = 30; left > 0 && this.coordinator() !== others[0]; left -= 1)
+      this.cluster.pass(2000)
+    expect(this.coordinator()).toBe(others[0])
+    return [others[0]!, metadataLeader]
   }
 
   consumer(groupId = 'g', node = this.coordinator()): Consumer {
@@ -298,6 +311,49 @@ describe('on one node', () => {
     ])
   })
 
+  test.each([
+    ['kafkaOffsetBytesMax', 300],
+    ['groupStateBytesMax', 3000],
+  ])('idle groups do not fill %s forever, and groups in use keep their offsets', (limit, bytes) => {
+    changeLimits({ [limit]: bytes, groupIdleMs: 65_000 })
+    const scene = new Scene(1)
+    const member = scene.consumer().enter()
+    const pass = (beats: number) => {
+      for (let left = beats; left > 0; left -= 1) {
+        expect(member.heartbeat()).toBe(0)
+        scene.cluster.pass(5000)
+      }
+    }
+    member.commit(5)
+    scene.consumer('a').commit(1)
+    pass(15)
+    expect(member.list()).toEqual(['g', 'a'])
+    for (const name of 'abcdefhijklmnop') scene.consumer(name).commit(1)
+    pass(2)
+    expect(scene.consumer('z').commit(1)).toEqual([errors.POLICY_VIOLATION])
+    pass(15)
+    expect([scene.consumer('z').commit(1), member.offsets()]).toEqual([[0], ['orders 5']])
+  })
+
+  test.each([{ kafkaGroupRequestsMax: 1 }, { uncommittedBytesMax: 1 }])(
+    'at the limit %o a commit is refused without effect, and members keep their sessions',
+    (limit) => {
+      const scene = new Scene(1)
+      const [first, second] = [scene.consumer('a').enter(), scene.consumer('b').enter()]
+      for (const each of [first, second]) each.commit(1)
+      scene.cluster.pass(3000)
+      changeLimits(limit)
+      scene.cluster.node('n1').disk.stall(500)
+      const waiting = first.askCommit(2)
+      scene.cluster.pass(50)
+      expect(second.heartbeat()).toBe(0)
+      expect(second.commit(2)).toEqual([errors.COORDINATOR_LOAD_IN_PROGRESS])
+      expect(codesOf(first.client.wait(waiting))).toEqual([0])
+      scene.cluster.pass(3000)
+      expect([second.offsets(), second.commit(3)]).toEqual([['orders 1'], [0]])
+    },
+  )
+
   test('load shedding refuses no request of a group', () => {
     const scene = new Scene(1)
     scene.owner.call('degrade', { below: 'high' })
@@ -383,6 +439,58 @@ describe('on three nodes', () => {
       expect(consumer.describe().groupState).toBe('Empty')
     },
   )
+
+  test('a commit that waits for its registration cannot undo a later one after its client has given up', () => {
+    const scene = new Scene(3)
+    scene.create('new')
+    const leaders = scene.separateLeaders()
+    const consumer = scene.consumer().enter()
+    const next = scene.consumer().client
+    consumer.commit(1)
+    scene.cluster.network.stall(...leaders, 400)
+    consumer.askCommit(2, ['orders', 'new'])
+    scene.cluster.pass(20)
+    consumer.client.hangUp()
+    consumer.client = next
+    expect(consumer.commit(3)).toEqual([0])
+    scene.cluster.pass(2000)
+    expect(consumer.offsets(['orders'])).toEqual(['orders 3'])
+  })
+
+  test('a coordinator with old metadata keeps an offset for a topic that has just been created again', () => {
+    const scene = new Scene(3)
+    const leaders = scene.separateLeaders()
+    const [tool, admin] = [scene.consumer(), scene.cluster.client(leaders[1])]
+    tool.commit(1)
+    scene.cluster.network.cut(...leaders)
+    admin.call('delete', 'orders')
+    admin.create('orders', { partitions: 1 })
+    const commit = tool.askCommit(2)
+    scene.cluster.pass(100)
+    scene.cluster.network.healAll()
+    expect(codesOf(tool.client.wait(commit))).toEqual([0])
+    expect(tool.offsets(['orders'])).toEqual(['orders 2'])
+  })
+
+  test('a group that is used again during a slow deletion gets its registration back', () => {
+    const scene = new Scene(3)
+    const leaders = scene.separateLeaders()
+    const [tool, consumer] = [scene.consumer(), scene.consumer()]
+    // The mirror must be able to finish while the leader of the metadata log is out of reach.
+    scene.create('near', { partitions: 1, replicas: 1 })
+    scene.owner.call('move.near', { partition: 0, replicas: [leaders[0]] })
+    tool.commit(1, ['near'])
+    scene.cluster.pass(15_000)
+    scene.cluster.network.cut(...leaders)
+    const deletion = tool.client.ask('DeleteGroups', { groupNames: ['g'] })
+    scene.cluster.pass(100)
+    expect(consumer.enter().commit(0, ['near'])).toEqual([0])
+    scene.cluster.pass(5000)
+    scene.cluster.network.healAll()
+    expect(tool.client.wait(deletion).results).toMatchObject([{ errorCode: 0 }])
+    scene.cluster.pass(8000)
+    expect(scene.owner.call('group-list').groups).toMatchObject([{ group: 'g' }])
+  })
 
   test('a coordinator that is cut off confirms nothing, and ends all waiting requests as it steps down', () => {
     const scene = new Scene(3)

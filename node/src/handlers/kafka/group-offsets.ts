@@ -78,7 +78,9 @@ function* handleCommit(
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
     'kafka'
   const isFirst = !body.topics.every(isRegistered)
-  if (isFirst) yield* whileCoordinating(context, synchronize(context))
+  // Old metadata could file an offset under a deleted topic of the same name. A member needs no linearizable read,
+  // because fetching the offsets of its assignment has made one.
+  if (isFirst || body.generationId < 0) yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const topics = yield* resolve(context, request, 'consume', body.topics)
@@ -97,13 +99,19 @@ function* handleCommit(
     ? yield* askCoordinator(context, (groups) => groups.admitCommit(group, body))
     : NONE
   if (errorCode === NONE) {
-    if (isFirst && offsets.length > 0) yield* makeRoomForGroup(context, group)
-    for (const topicId of new Set(offsets.map((each) => each.topicId)))
-      yield* whileCoordinating(context, registerKafkaGroup(context, group, topicId))
+    if (isFirst) yield* whileCoordinating(context, register(context, group, offsets))
+    // A client that has given up during the wait may have committed newer offsets on another connection.
+    if (request.caller.closed) throw new QuorateError('QUORATE_TIMEOUT')
     errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))
   }
   for (const each of withoutError(topics)) each.errorCode = errorCode
   return topics
+}
+
+function* register(context: Context, group: string, partitions: readonly PartitionName[]): Task {
+  if (partitions.length > 0) yield* makeRoomForGroup(context, group)
+  for (const topicId of new Set(partitions.map((each) => each.topicId)))
+    yield* registerKafkaGroup(context, group, topicId)
 }
 
 function* handleFetch(

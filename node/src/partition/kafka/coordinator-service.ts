@@ -213,6 +213,8 @@ export class CoordinatorService implements LeaderService {
     groups.sweep(
       (topicId) => topicId <= metadata.applied.index && metadata.topicById(topicId) === undefined,
     )
+    groups.evictIfCrowded(metadata.state.groups.sizeBytes)
+    groups.reportUnregistered((name, topicId) => metadata.groupOf(name, topicId) !== undefined)
   }
 }
 

@@ -48,6 +48,9 @@ export const noMember: KafkaMembership = { memberId: '', groupInstanceId: null, 
 
 const { NONE, POLICY_VIOLATION, UNKNOWN_MEMBER_ID } = kafkaErrors
 const deletionsPerChange = 10_000
+/** Idle groups are evicted while more than this share of a size limit is used. */
+const crowdedShare = 0.9
+const evictionsAtOnce = 16
 
 export class GroupDirectory {
   readonly #host: GroupDirectoryHost
@@ -211,6 +214,39 @@ export class GroupDirectory {
       if (group.offsets.size === 0 && (this.#emptyForMs(group) ?? 0) >= limits.kafkaEmptyGroupMs)
         this.delete(group.name)
     }
+  }
+
+  /**
+   * Deletes a few of the groups that have been idle longest, if the offsets or the registrations are close to their
+   * size limit. Abandoned groups with many partitions or topics reach these limits long before `groupsMax`.
+   */
+  evictIfCrowded(registeredBytes: number): void {
+    const share = Math.max(
+      this.#host.stored.offsetBytes / limits.kafkaOffsetBytesMax,
+      registeredBytes / limits.groupStateBytesMax,
+    )
+    if (share > crowdedShare)
+      for (const name of this.idle().slice(0, evictionsAtOnce)) this.delete(name)
+  }
+
+  /** Returns the groups that have had no member and no commit for `groupIdleMs`, the longest first. */
+  idle(): string[] {
+    return this.list()
+      .flatMap(({ groupId, emptyForMs = 0 }) =>
+        emptyForMs > limits.groupIdleMs ? { groupId, emptyForMs } : [],
+      )
+      .sort((one, other) => other.emptyForMs - one.emptyForMs)
+      .map(({ groupId }) => groupId)
+  }
+
+  /**
+   * Makes `takeChanged` return the groups that have offsets without a registration. A deletion removes the registration
+   * last, so it can remove that of a later commit.
+   */
+  reportUnregistered(isRegistered: (name: string, topicId: number) => boolean): void {
+    for (const { name, offsets } of this.#groups.values())
+      for (const topicId of offsets.keys())
+        if (!isRegistered(name, topicId)) this.#changed.add(name)
   }
 
   #emptyForMs({ name, machine }: Group): number | undefined {

@@ -91,6 +91,11 @@ export class StoredKafkaGroups extends TabledPart {
     return this.#offsets.values()
   }
 
+  /** The size that `kafkaOffsetBytesMax` limits. */
+  get offsetBytes(): number {
+    return this.#offsets.byteLength
+  }
+
   has(group: string): boolean {
     return this.#groups.get(group) !== undefined
   }
