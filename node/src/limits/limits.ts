@@ -41,6 +41,14 @@ export const limitTable = {
       'Total size of the record batches that one leader has appended but a quorum has not yet ' +
       'written to disk.',
   },
+  kafkaGatheredBytesMax: {
+    value: 320 * mib,
+    unit: 'bytes',
+    error: 'QUORATE_OVERLOADED',
+    about:
+      'Total size of the record batches waiting at one partition, up to which the batch of a ' +
+      'Kafka producer without idempotence waits too, instead of being refused by the two limits above.',
+  },
   earlyMessagesMax: {
     value: 1024,
     unit: 'messages',

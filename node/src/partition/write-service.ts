@@ -57,17 +57,22 @@ export class WriteService implements LeaderService {
     const refusal = handingOver ? 'QUORATE_NOT_LEADER' : this.#leadership.storage.writable()
     const detail = refusal === 'QUORATE_DISK_FULL' ? this.#pins.advice() : undefined
     if (refusal !== undefined) this.#queue.refuse(command, refusal, undefined, detail)
-    else if (this.#isFull()) this.#queue.refuse(command, 'QUORATE_OVERLOADED')
+    else if (this.#isFull(command)) this.#queue.refuse(command, 'QUORATE_OVERLOADED')
     else {
       this.#queue.gather(command)
       this.#leadership.proposeSoon()
     }
   }
 
-  #isFull(): boolean {
+  #isFull({ caller, header }: WriteCommand): boolean {
     const { gatheredBytes, waitingBytes } = this.#queue
-    if (gatheredBytes > limits.gatheredWriteBytesMax) return true
-    if (waitingBytes > limits.uncommittedBytesMax) return true
+    // Kafka producers pipeline batches that have no sequence numbers. Later batches would overtake a refused one, and
+    // with `acks=0` it would be lost. These batches therefore wait, and their door stops reading further ones.
+    const isFull =
+      caller?.door === 'kafka' && header.producerId < 0
+        ? gatheredBytes > limits.kafkaGatheredBytesMax
+        : gatheredBytes > limits.gatheredWriteBytesMax || waitingBytes > limits.uncommittedBytesMax
+    if (isFull) return true
     return waitingBytes > 0 && this.#leadership.probe.provoke('partition.write-refused')
   }
 
@@ -76,7 +81,7 @@ export class WriteService implements LeaderService {
   }
 
   propose(run: EntryRun, admission: BatchAdmission): void {
-    const gathered = this.#queue.takeGathered(uncommittedItemsMax)
+    const gathered = this.#queue.takeGathered(uncommittedItemsMax, limits.uncommittedBytesMax)
     let admitted = 0
     try {
       for (const write of gathered) {
@@ -232,12 +237,15 @@ export class WriteQueue {
     this.#gatheredBytes += write.batch.byteLength
   }
 
-  /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items. */
-  takeGathered(itemsMax = Number.POSITIVE_INFINITY): readonly WriteCommand[] {
+  /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items or `bytesMax` bytes. */
+  takeGathered(itemsMax = Infinity, bytesMax = Infinity): readonly WriteCommand[] {
     let count = 0
-    for (let items = this.#waitingItems; count < this.#gathered.length && items < itemsMax; ) {
+    let items = this.#waitingItems
+    let bytes = this.#waitingBytes
+    while (count < this.#gathered.length && items < itemsMax && bytes < bytesMax) {
       const write = this.#gathered[count++]!
       items += itemsOf(write)
+      bytes += write.batch.byteLength
       this.#gatheredBytes -= write.batch.byteLength
     }
     return this.#gathered.splice(0, count)

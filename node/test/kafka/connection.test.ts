@@ -23,6 +23,34 @@ describe('requests of one connection', () => {
     expect(rig.started.map(({ records }) => records?.pieces[0]?.[0])).toEqual(range(70))
   })
 
+  test('run fewer Produce requests together if these are large', () => {
+    const rig = new DoorRig()
+    rig.connect().send(...range(12).map((id) => produceFrame(id, { bytes: 2 ** 20 })))
+    expect(rig.started.length).toBe(8)
+    rig.answer(0)
+    expect(rig.started.length).toBe(9)
+  })
+
+  test('take their time from one share for each address until the client has logged in', () => {
+    const rig = new DoorRig('locked')
+    const peers = ['10.0.0.1:1', '10.0.0.1:2', '10.0.0.1:3', '10.0.0.2:1']
+    const links = peers.map((peer) => rig.connect(peer))
+    const served: string[] = []
+    const { shares } = rig.door.context.logins
+    const spent = vi.spyOn(shares, 'isSpent', 'get').mockReturnValue(true)
+    for (const link of links) {
+      vi.spyOn(link, 'write').mockImplementation(() => {
+        served.push(link.peer)
+        // The request uses up its slice, which the connection and then the rotation notice.
+        spent.mockReturnValueOnce(true).mockReturnValueOnce(true).mockReturnValueOnce(true)
+      })
+      link.send(headerOnly(18, 5))
+    }
+    spent.mockReturnValue(false)
+    rig.pass()
+    expect(served.slice(0, 2)).toEqual([peers[0], peers[3]])
+  })
+
   test('run alone unless they are Produce requests', () => {
     const rig = new DoorRig()
     const link = rig.connect().send(produceFrame(0), fetchFrame(1), fetchFrame(2), produceFrame(3))

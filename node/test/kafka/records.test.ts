@@ -111,6 +111,19 @@ describe('Produce', () => {
     expect([2, 1, 3].map(send)).toEqual([19, 0, 45])
   })
 
+  test('a busy partition keeps the batches of a producer without idempotence, and their order', () => {
+    const { kafka } = start()
+    Object.assign(limits, { gatheredWriteBytesMax: 100, uncommittedBytesMax: 100 })
+    const pending = [...'abcdefgh'].map((value) => kafka.askProduce('t', plain(value)))
+    kafka.wait(pending[0]!)
+    // The later batches wait outside the log, so they need commits of their own.
+    expect(pending[7]!.response).toBeUndefined()
+    kafka.wait(pending[7]!)
+    expect(valuesOf(kafka.fetch('t', [0]))).toEqual(['abcdefgh'])
+    Object.assign(limits, { kafkaGatheredBytesMax: -1 })
+    expect(kafka.produce('t', plain('x')).errorCode).toBe(errors.NOT_ENOUGH_REPLICAS)
+  })
+
   test('InitProducerId always gives a new id', () => {
     const { kafka } = start()
     const first = kafka.request('InitProducerId', { transactionTimeoutMs: 0 })

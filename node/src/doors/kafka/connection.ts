@@ -3,6 +3,7 @@
 
 import type { Chunks } from '@quorate/protocol'
 import { sourceOf } from '../../access/fair-queue.ts'
+import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
 import { runTask } from '../../api/task.ts'
 import { type LinkHandlers, type NetworkLink, tlsHandshakeByte } from '../../mesh/network.ts'
@@ -209,7 +210,11 @@ export class KafkaConnection implements LinkHandlers {
 
   #takeTurn(): void {
     this.#isStarting = true
-    this.#context.logins.shares.run(this.#caller, () => this.#attempt(() => this.#startRequests()))
+    // Each connection without a login would have a share of its own, so one address could outweigh all users.
+    const payer: Payer = this.#lacksLogin
+      ? { login: undefined, door: 'kafka', peer: sourceOf(this.#link.peer) }
+      : this.#caller
+    this.#context.logins.shares.run(payer, () => this.#attempt(() => this.#startRequests()))
   }
 
   #startRequests(): void {

@@ -18,6 +18,8 @@ export interface KafkaDoorLimits {
   readonly requestBytesMax: number
   /** Produce requests in progress for one connection. At the limit, further requests wait. */
   readonly producesMax: number
+  /** Size of one connection's Produce requests in progress. At the limit, further requests wait. */
+  readonly produceBytesMax: number
   /** Size of one connection's unsent responses above which its further requests wait. */
   readonly backlogBytesMax: number
   /**
@@ -48,6 +50,7 @@ export const defaultKafkaDoorLimits: KafkaDoorLimits = {
   frameDeadlineMs: 30_000,
   requestBytesMax: 256 * mebibyte,
   producesMax: 64,
+  produceBytesMax: 8 * mebibyte,
   backlogBytesMax: 64 * kibibyte,
   responseBytesMax: 512 * mebibyte,
   writeDeadlineMs: 10_000,

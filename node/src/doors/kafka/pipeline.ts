@@ -105,7 +105,9 @@ export class KafkaPipeline {
     const [oldest] = this.#running
     if (this.#owner.isBacklogged()) return false
     if (oldest === undefined) return true
-    return oldest.isProduce && this.#running.length < limits.producesMax && !budget.isFull
+    if (!oldest.isProduce || budget.isFull) return false
+    const bytes = this.#running.reduce((sum, { reservation }) => sum + reservation.bytes, 0)
+    return this.#running.length < limits.producesMax && bytes < limits.produceBytesMax
   }
 
   #readLength(): Incoming | undefined {
