@@ -7,6 +7,7 @@
 
 import type { Host } from '@quorate/actors'
 import type { Caller } from '../api/caller.ts'
+import { resultOf, type Task } from '../api/task.ts'
 import { invariant } from '../observe/invariants.ts'
 import type { Steps } from '../text/steps.ts'
 
@@ -83,6 +84,18 @@ export class TimeShares {
       else this.#queue(account, advance)
     }
     this.measure(advance)
+  }
+
+  /** Works like `begin` inside a task, and returns the result of the steps. */
+  paced<Result>(payer: Payer, steps: Steps<Result>): Task<Result> {
+    return resultOf((resume) =>
+      this.begin(
+        payer,
+        steps,
+        (error) => resume({ error }),
+        (value) => resume({ value }),
+      ),
+    )
   }
 
   #queue(account: string, work: Work): void {

@@ -1,6 +1,14 @@
 // The error codes of the Kafka protocol that quorate uses, and the translation of quorate's own errors into them.
 
-import { type ErrorCode, errorByCode, type Outcome, QuorateError } from '@quorate/protocol'
+import {
+  type ErrorCode,
+  errorByCode,
+  isLetterTopic,
+  type Outcome,
+  QuorateError,
+  topicNameRule,
+  validTopicName,
+} from '@quorate/protocol'
 
 export const kafkaErrors = {
   UNKNOWN_SERVER_ERROR: -1,
@@ -67,6 +75,14 @@ export class KafkaArgumentError extends QuorateError {
     super('QUORATE_INVALID_ARGUMENT', detail)
     this.kafkaCode = kafkaErrors[name]
   }
+}
+
+/** Returns the error for a name by which Kafka clients can know neither a topic nor a dead-letter queue. */
+export function invalidKafkaName(name: string): QuorateError | undefined {
+  const isQueue = name.startsWith('__') && isLetterTopic(`$${name.slice(2)}`)
+  if (isQueue || validTopicName(name)) return undefined
+  const detail = `${JSON.stringify(name.slice(0, 300))}; a topic name must have ${topicNameRule}`
+  return new QuorateError('QUORATE_INVALID_TOPIC', detail)
 }
 
 const translations: KafkaTranslations = {

@@ -10,3 +10,16 @@ export function finished<Result>(steps: Steps<Result>): Result {
     if (step.done) return step.value
   }
 }
+
+/** Works like an array's `map`, but may pause before each item. */
+export function* mapInSteps<Item, Result>(
+  items: readonly Item[],
+  convert: (item: Item, index: number) => Result,
+): Steps<Result[]> {
+  const results: Result[] = []
+  for (const item of items) {
+    yield
+    results.push(convert(item, results.length))
+  }
+  return results
+}

@@ -1,5 +1,7 @@
 import { apiSubject, chunksOf } from '@quorate/protocol'
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
+import { FloorService } from '../../src/partition/floor-service.ts'
+import { floor } from '../../src/partition/parts/floor.ts'
 import { RightsRig } from '../access/rights-rig.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'
@@ -125,4 +127,29 @@ test('a leader that is cut off neither confirms a deletion nor calls its offset 
     for (const name of rig.cluster.names) if (name !== leader) rig.cluster.network.cut(leader, name)
     expect(errorIn(client.deleteRecords('orders', offset))).toBe('REQUEST_TIMED_OUT')
   }
+})
+
+test('a deletion that its leader has logged but not committed has an unknown outcome, and hides nothing', () => {
+  const client = start(3)
+  const { cluster } = rig
+  const leader = rig.leaderOf('orders')
+  const others = cluster.names.filter((name) => name !== leader)
+  const reader = new TopicsClient(cluster, leader)
+  const { propose } = FloorService.prototype
+  const proposing = vi.spyOn(FloorService.prototype, 'propose').mockImplementationOnce(function (
+    this: FloorService,
+    ...draft
+  ) {
+    for (const name of others) cluster.network.cut(leader, name)
+    propose.apply(this, draft)
+  })
+  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 5 }] }]
+  const pending = client.ask('DeleteRecords', { topics, timeoutMs: 0 })
+  cluster.until('the floor is proposed', () => proposing.mock.calls.length > 0)
+  expect(proposing.mock.calls[0]![1].part(floor).offset).toBe(5)
+  expect(errorIn(reader.fetchAt({ topic: 'orders' }, 0))).toBe('NONE')
+  expect(errorIn(client.wait(pending, 2000))).toBe('REQUEST_TIMED_OUT')
+  cluster.pass(2000)
+  const starts = others.map((name) => new TopicsClient(cluster, name).offsetAt('orders', -2).offset)
+  expect(starts.sort()).toEqual([-1, 0])
 })

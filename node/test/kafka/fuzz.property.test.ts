@@ -9,6 +9,7 @@ import type { WireLayout } from '../../src/doors/kafka/wire/fields.ts'
 import { apiNames, type MessageType, messages } from '../../src/doors/kafka/wire/messages.ts'
 import { readRequest, readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeRequest, writeResponse } from '../../src/doors/kafka/wire/writer.ts'
+import { finished } from '../../src/text/steps.ts'
 import { batchOf } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { DoorRig, fetchFrame, framed, frameOf, RawKafkaLink } from './door-rig.ts'
@@ -109,7 +110,7 @@ test('every version of every message is read as it was written', { timeout }, ()
     const property = fc.property(cases, ([request, response, correlationId, cut]) => {
       const asked = received(writeRequest(type, { correlationId, clientId: 'é' }, request), cut)
       expect(textOf(readRequest(type, asked))).toBe(textOf({ clientId: 'é', body: request }))
-      const answered = received(writeResponse(type, correlationId, response), cut)
+      const answered = received(finished(writeResponse(type, correlationId, response)), cut)
       expect(textOf(readResponse(type, answered))).toBe(textOf({ correlationId, body: response }))
     })
     fc.assert(property, { numRuns: Math.ceil(numRuns / types.length) })

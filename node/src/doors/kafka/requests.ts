@@ -66,7 +66,8 @@ export class KafkaRequests {
     }
     const { min, max } = messages[api].versions
     if (start.version < min || start.version > max) {
-      if (api === 'ApiVersions') return this.#reply(api, { ...start, version: 0 }, versionRefusal)
+      if (api === 'ApiVersions')
+        return yield* this.#reply(api, { ...start, version: 0 }, versionRefusal)
       const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
       return this.#unsupported(api, text)
     }
@@ -90,17 +91,17 @@ export class KafkaRequests {
     switch (api) {
       case 'ApiVersions':
         this.#read(api, start, frame)
-        return this.#reply(api, start, servedVersions)
+        return yield* this.#reply(api, start, servedVersions)
       case 'SaslHandshake': {
         const { mechanism } = this.#read(api, start, frame)
-        return this.#reply(api, start, this.login.handshake(mechanism, start.version))
+        return yield* this.#reply(api, start, this.login.handshake(mechanism, start.version))
       }
       case 'SaslAuthenticate':
         return yield* this.#authenticate(start, this.#read(api, start, frame).authBytes)
       case 'Produce':
         return yield* this.#produce(start, this.#read(api, start, frame))
       default:
-        return this.#reply(
+        return yield* this.#reply(
           api,
           start,
           yield* this.#adapt(api, start, this.#read(api, start, frame)),
@@ -110,7 +111,7 @@ export class KafkaRequests {
 
   *#produce(start: RequestStart, request: KafkaRequest<'Produce'>): Task<FrameReply> {
     const response = yield* this.#adapt('Produce', start, request)
-    if (request.acks !== 0) return this.#reply('Produce', start, response)
+    if (request.acks !== 0) return yield* this.#reply('Produce', start, response)
     const errorCode = firstError(response)
     this.#context.requestCounts.add('Produce', errorCode)
     if (errorCode === kafkaErrors.NONE) return {}
@@ -122,7 +123,7 @@ export class KafkaRequests {
   *#authenticate(start: RequestStart, token: Uint8Array): Task<FrameReply> {
     const outcome = yield* this.login.receive(token)
     if (!('reason' in outcome))
-      return this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
+      return yield* this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
     // Clients take an error as final, so a login that was not checked gets no response.
     if (outcome.reason === 'login-unjudged') return { close: outcome }
     const isWrong = outcome.reason === 'login-refused'
@@ -131,7 +132,7 @@ export class KafkaRequests {
       errorMessage: `Authentication failed: ${outcome.text}`,
       authBytes: new Uint8Array(),
     }
-    return { ...this.#reply('SaslAuthenticate', start, refusal), close: outcome }
+    return { ...(yield* this.#reply('SaslAuthenticate', start, refusal)), close: outcome }
   }
 
   *#bareToken(frame: Chunks): Task<FrameReply> {
@@ -165,13 +166,14 @@ export class KafkaRequests {
     )
   }
 
-  #reply<Api extends ApiName>(
+  *#reply<Api extends ApiName>(
     api: Api,
     { version, correlationId }: RequestStart,
     response: KafkaResponse<Api>,
-  ): FrameReply {
+  ): Task<FrameReply> {
     this.#context.requestCounts.add(api, firstError(response))
-    const frame = writeResponse({ api, version }, correlationId, response)
+    const steps = writeResponse({ api, version }, correlationId, response)
+    const frame = yield* this.#context.logins.shares.paced(this.#caller, steps)
     return this.#dismissal ? { frame, close: this.#dismissal } : { frame }
   }
 
@@ -184,6 +186,8 @@ export class KafkaRequests {
 /** Returns the first error code in a response or in its lists, or 0 if there is none. */
 function firstError(struct: object): number {
   if ('errorCode' in struct && struct.errorCode) return Number(struct.errorCode)
+  // Options have no errors, and a response can list hundreds of thousands.
+  if ('configs' in struct) return 0
   for (const field of Object.values(struct)) {
     if (!Array.isArray(field)) continue
     for (const item of field) {

@@ -53,13 +53,13 @@ function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'
   return results
 }
 
-function openAll(context: PartitionsContext, request: Request): Task<(Source | number)[]> {
+function* openAll(context: PartitionsContext, request: Request): Task<(Source | number)[]> {
   const { partitions } = request.body
-  return all(
-    locate(context, request, 'consume', partitions).map((local, index) =>
-      open(local, partitions[index]!),
-    ),
+  const located = yield* context.shares.paced(
+    request.caller,
+    locate(context, request, 'consume', partitions),
   )
+  return yield* all(located.map((local, index) => open(local, partitions[index]!)))
 }
 
 function* open(local: LocalPartition | number, asked: KafkaFetch): Task<Source | number> {

@@ -6,11 +6,11 @@ import { readBatchHeader, type WalkedBatch } from '@quorate/protocol'
 import type { KafkaFoundOffset, KafkaOffsetQuery } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { all, resultOf, type Task, waitFor } from '../../api/task.ts'
+import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
 import type { Steps } from '../../text/steps.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { handlerModule, type ReplyTask } from '../common/context.ts'
 import {
   confirmedEnd,
   confirmedPosition,
@@ -21,7 +21,6 @@ import {
   readBatches,
 } from './partitions.ts'
 
-type Context = PartitionsContext & Needs<'shares'>
 type Request = ApiRequest<'kafka-list-offsets'>
 
 /** How far a producer's clock may be ahead of the cluster's without a search missing its records. */
@@ -35,8 +34,14 @@ const found = (offset: number, timestamp = -1): KafkaFoundOffset => ({
 })
 const failed = (errorCode: number): KafkaFoundOffset => ({ errorCode, offset: -1 })
 
-function* handleListOffsets(context: Context, request: Request): ReplyTask<'kafka-list-offsets'> {
-  const partitions = locate(context, request, 'describe', request.body)
+function* handleListOffsets(
+  context: PartitionsContext,
+  request: Request,
+): ReplyTask<'kafka-list-offsets'> {
+  const partitions = yield* context.shares.paced(
+    request.caller,
+    locate(context, request, 'describe', request.body),
+  )
   const results = yield* all(
     request.body.map(({ at }, index) => positionOf(partitions[index]!, at)),
   )
@@ -76,7 +81,7 @@ function* positionOf(
 
 /** Returns the first record from `from` on that is stamped `timeMs` or later, or -1 if there is none. */
 function* walk(
-  { shares }: Context,
+  { shares }: PartitionsContext,
   { caller }: Request,
   log: LogBrowser,
   from: number,
@@ -103,14 +108,7 @@ function* walk(
           shares.run(caller, () => log.decoder.decode(batch.payload, (run) => run(), resume)),
         )
         if (records === undefined) return found(offset, Math.max(0, baseTimestampMs))
-        const match = yield* resultOf<KafkaFoundOffset | undefined>((resume) =>
-          shares.begin(
-            caller,
-            search(records, offset, batch, timeMs),
-            (error) => resume({ error }),
-            (value) => resume({ value }),
-          ),
-        )
+        const match = yield* shares.paced(caller, search(records, offset, batch, timeMs))
         if (match !== undefined) return match
         walkedBytes += Math.max(0, records.bytes.byteLength - batch.payload.byteLength)
       }

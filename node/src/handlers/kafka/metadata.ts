@@ -16,6 +16,7 @@ import { all, deadlineIn, type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/state.ts'
 import { parseAddress } from '../../text/address.ts'
+import { mapInSteps } from '../../text/steps.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { adminDeadline, isMajorityUp, trySynchronize } from '../common/metadata.ts'
@@ -33,7 +34,7 @@ import {
   uuidOf,
 } from './topic-names.ts'
 
-type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers'>
+type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'shares'>
 type Request = ApiRequest<'kafka-metadata'>
 
 /** How long a linearizable read may delay a reply that would be useful without it. */
@@ -72,10 +73,13 @@ export function brokerOf(context: Needs<'metadata'>, node: string): KafkaBroker 
 
 function* allRoutes(context: Context, request: Request): Task<KafkaTopicRoute[]> {
   yield* readWithin(context, briefReadMs)
-  const topics = context.metadata().topics()
-  return topics
-    .filter((topic) => hasKafkaName(context, topic) && seesTopic(context, request, topic.name))
-    .map((topic) => routeOf(context, topic))
+  const routes = mapInSteps(context.metadata().topics(), ({ id }) => {
+    // The topic may have changed during a pause.
+    const topic = context.metadata().topicById(id)
+    const isShown = topic && hasKafkaName(context, topic) && seesTopic(context, request, topic.name)
+    return isShown ? routeOf(context, topic) : []
+  })
+  return (yield* context.shares.paced(request.caller, routes)).flat()
 }
 
 function* routesOf(
@@ -90,7 +94,7 @@ function* routesOf(
   const names = missing.filter(isMissing).flatMap((asked) => ('name' in asked ? asked.name : []))
   const pending =
     isCurrent && request.body.create ? yield* createMissing(context, request, names) : undefined
-  return wanted.map((asked) => {
+  const routes = mapInSteps(wanted, (asked): KafkaTopicRoute => {
     const topic = findKafkaTopic(context, asked)
     const name = 'name' in asked ? asked.name : topic && kafkaNameOf(topic)
     const refusal =
@@ -100,6 +104,7 @@ function* routesOf(
     const isUnknown = isCurrent && !pending?.has(name ?? '')
     return { asked, error: isUnknown ? 'QUORATE_UNKNOWN_TOPIC' : 'QUORATE_NO_LEADER' }
   })
+  return yield* context.shares.paced(request.caller, routes)
 }
 
 /** Tries a linearizable read of the metadata, and returns true if it has succeeded. */
@@ -116,9 +121,10 @@ function* createMissing(
   request: Request,
   names: readonly string[],
 ): Task<ReadonlySet<string>> {
-  const allowed = names.filter(
-    (name) => validTopicName(name) && !isReservedName(name) && mayCreate(context, request, name),
+  const checks = mapInSteps(names, (name) =>
+    validTopicName(name) && !isReservedName(name) && mayCreate(context, request, name) ? name : [],
   )
+  const allowed = (yield* context.shares.paced(request.caller, checks)).flat()
   const pending = new Set(allowed)
   function* create(name: string): Task {
     try {

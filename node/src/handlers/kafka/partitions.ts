@@ -10,16 +10,18 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
 import type { OffsetPosition, OffsetsAnswer } from '../../partition/leader/log-reads.ts'
 import type { PartitionMessage } from '../../partition/partition-message.ts'
+import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
 import { findKafkaTopic, nativeNameOf } from './topic-names.ts'
 
-export type PartitionsContext = Authorizing & Needs<'replicas'>
+export type PartitionsContext = Authorizing & Needs<'replicas' | 'shares'>
 
 export interface LocalPartition {
   readonly topic: TopicMetadata
   readonly partition: number
-  readonly replica: ActorRef<PartitionMessage>
+  /** Each `send` looks the replica up again, because one that is being removed would drop the message unanswered. */
+  readonly replica: Pick<ActorRef<PartitionMessage>, 'send'>
 }
 
 /**
@@ -31,18 +33,21 @@ export function locate(
   request: AnyRequest,
   use: TopicUse,
   partitions: readonly KafkaPartition[],
-): (LocalPartition | number)[] {
+): Steps<(LocalPartition | number)[]> {
   const seen = new Set<ActorRef<PartitionMessage>>()
   let topic: TopicMetadata | number = kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION
-  return partitions.map(({ topic: named, partition }, index) => {
+  return mapInSteps(partitions, ({ topic: named, partition }, index) => {
     if (named !== partitions[index - 1]?.topic) topic = allowedTopic(context, request, use, named)
     if (typeof topic === 'number') return topic
     if (topic.partitions[partition] === undefined) return kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION
-    const replica = context.replicas.get({ topicId: topic.id, partition })
+    const shard = { topicId: topic.id, partition }
+    const replica = context.replicas.get(shard)
     if (replica === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER
     if (seen.has(replica)) return kafkaErrors.INVALID_REQUEST
     seen.add(replica)
-    return { topic, partition, replica }
+    const send = (message: PartitionMessage): boolean =>
+      context.replicas.get(shard)?.send(message) ?? false
+    return { topic, partition, replica: { send } }
   })
 }
 

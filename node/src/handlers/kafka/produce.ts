@@ -19,7 +19,7 @@ import {
   type PartitionsContext,
 } from './partitions.ts'
 
-type Context = PartitionsContext & Needs<'host' | 'shares'>
+type Context = PartitionsContext & Needs<'host'>
 type Request = ApiRequest<'kafka-produce'>
 
 function handleProduce(context: Context, request: Request): undefined {
@@ -28,7 +28,7 @@ function handleProduce(context: Context, request: Request): undefined {
 
 /** Starts the writes in order. Checking the CRCs of a large request takes time, so it may pause between batches. */
 function* writeAll(context: Context, request: Request): Steps {
-  const partitions = locate(context, request, 'produce', request.body)
+  const partitions = yield* locate(context, request, 'produce', request.body)
   const scope = { host: context.host, failed: request.abort }
   const results: KafkaWritten[] = new Array(partitions.length)
   let open = partitions.length

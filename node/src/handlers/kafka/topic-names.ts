@@ -2,8 +2,9 @@
 // the dead-letter queue `$dlq.<group>` appears as `__dlq.<group>`, unless a real topic has that name. All lookups use
 // this node's copy of the metadata, which may lag.
 
-import { isLetterTopic, QuorateError, topicNameRule, validTopicName } from '@quorate/protocol'
+import { isLetterTopic, type QuorateError } from '@quorate/protocol'
 import type { KafkaTopicReference } from '@quorate/protocol/private'
+import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
@@ -64,8 +65,5 @@ export function topicRefusal(
   kafkaName: string,
 ): QuorateError | undefined {
   const topic = nativeNameOf(context, kafkaName)
-  if (topic !== kafkaName || validTopicName(topic))
-    return refusalOf(context, request, [{ on: 'topic', use, topic }])
-  const detail = `${JSON.stringify(kafkaName.slice(0, 300))}; a topic name must have ${topicNameRule}`
-  return new QuorateError('QUORATE_INVALID_TOPIC', detail)
+  return invalidKafkaName(kafkaName) ?? refusalOf(context, request, [{ on: 'topic', use, topic }])
 }

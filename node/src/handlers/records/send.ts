@@ -21,7 +21,7 @@ import {
   sendRecordsMax,
 } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import { all, type Deadline, deadlineIn, resultOf, type Task, waitFor } from '../../api/task.ts'
+import { all, type Deadline, deadlineIn, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
@@ -62,14 +62,7 @@ function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'
   if (length < 1 || length > sendRecordsMax)
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
   const checks = checkRecords(request.body.records, context.held.clusterTimeMs())
-  const records = yield* resultOf<CheckedRecord[]>((resume) =>
-    context.shares.begin(
-      request.caller,
-      checks,
-      (error) => resume({ error }),
-      (value) => resume({ value }),
-    ),
-  )
+  const records = yield* context.shares.paced(request.caller, checks)
   const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
   const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
   const results: Result[] = []

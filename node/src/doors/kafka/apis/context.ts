@@ -4,6 +4,7 @@
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf, RequestOf } from '@quorate/protocol/private'
 import type { Caller } from '../../../api/caller.ts'
+import { invalidKafkaName } from '../../../api/kafka-errors.ts'
 import type { CallResult, Dispatch } from '../../../api/request.ts'
 import { type Task, waitFor } from '../../../api/task.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from '../wire/messages.ts'
@@ -30,7 +31,7 @@ export function attempt<Each extends Verb>(
   { caller, dispatch }: KafkaExchange,
   verb: Each,
   {
-    topic = '',
+    topic,
     group = '',
     body,
   }: { readonly topic?: string; readonly group?: string; readonly body: RequestOf<Each> },
@@ -39,9 +40,12 @@ export function attempt<Each extends Verb>(
     const respond = (value: ReplyOf<Each>): void => resume({ value })
     const fail = (error: QuorateError): void => resume({ error })
     try {
+      // No right is checked for an invalid name, so any user could otherwise fill the audit log with failed changes.
+      const refusal = topic === undefined ? undefined : invalidKafkaName(topic)
+      if (refusal !== undefined) throw refusal
       dispatch({
         verb,
-        topic,
+        topic: topic ?? '',
         group,
         body,
         caller,

@@ -16,6 +16,7 @@ import {
 } from '../../../api/kafka-errors.ts'
 import { type CallResult, invalidRequest } from '../../../api/request.ts'
 import { all, sleep, type Task } from '../../../api/task.ts'
+import { limits } from '../../../limits/limits.ts'
 import type { KafkaRequest, KafkaResponse } from '../wire/messages.ts'
 import { attempt, type KafkaAdapter, type KafkaExchange } from './context.ts'
 import { referencesOf } from './metadata.ts'
@@ -27,13 +28,17 @@ const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7
 const configOperations = ['set', 'delete', 'append', 'subtract'] as const
 const operationsAtOnce = 16
 
-/** Runs a task for each item, a few at a time, so that a large request fills no queue and blocks no other client. */
+/**
+ * Runs a task for each item, a few at a time, so that a large request fills no queue and blocks no other client. It
+ * stops early once the client has left, because the request then no longer counts against the limit on memory.
+ */
 function* inBatches<Item, Result>(
+  { caller }: KafkaExchange,
   items: readonly Item[],
   run: (item: Item) => Task<Result>,
 ): Task<Result[]> {
   const results: Result[] = []
-  for (let at = 0; at < items.length; at += operationsAtOnce) {
+  for (let at = 0; at < items.length && !caller.closed; at += operationsAtOnce) {
     if (at > 0) yield* sleep(0)
     results.push(...(yield* all(items.slice(at, at + operationsAtOnce).map(run))))
   }
@@ -92,7 +97,12 @@ function configOf({ name, type, value, defaultValue }: KafkaConfigEntry, include
 
 export const createTopics: KafkaAdapter<'CreateTopics'> = function* (exchange, request) {
   const wanted = distinct(request.topics, ({ name }) => name)
-  const topics = yield* inBatches(wanted, function* ({ name, ...topic }) {
+  // With `validateOnly`, every topic could succeed, and its options would make the response 50 times the request.
+  if (wanted.length > limits.topicsMax) {
+    const status = statusOf(refused(`a request can create at most ${limits.topicsMax} topics`))
+    return { topics: wanted.map(({ name }) => ({ name, ...status, configs: [] })) }
+  }
+  const topics = yield* inBatches(exchange, wanted, function* ({ name, ...topic }) {
     const body = {
       partitions: topic.numPartitions,
       replicas: topic.replicationFactor,
@@ -119,7 +129,7 @@ export const createTopics: KafkaAdapter<'CreateTopics'> = function* (exchange, r
 export const deleteTopics: KafkaAdapter<'DeleteTopics'> = function* (exchange, request) {
   const named = [...new Set(request.topicNames)].map((name) => ({ name }))
   const wanted = [...named, ...referencesOf(request.topics)]
-  return { responses: yield* inBatches(wanted, (asked) => deleteTopic(exchange, asked)) }
+  return { responses: yield* inBatches(exchange, wanted, (asked) => deleteTopic(exchange, asked)) }
 }
 
 function* deleteTopic(
@@ -151,36 +161,44 @@ function* nameOf(exchange: KafkaExchange, asked: KafkaTopicReference): Task<Call
 }
 
 export const deleteRecords: KafkaAdapter<'DeleteRecords'> = function* (exchange, request) {
-  const topics = yield* inBatches(request.topics, function* ({ name, partitions: wanted }) {
-    const partitions = yield* inBatches(wanted, function* ({ partitionIndex, offset }) {
-      const body = {
-        partition: partitionIndex,
-        below: offset === -1 ? ('latest' as const) : offset,
-      }
-      const outcome = yield* attempt(exchange, 'kafka-delete-records', { topic: name, body })
-      return {
-        partitionIndex,
-        lowWatermark: 'value' in outcome ? outcome.value : -1,
-        ...statusOf(outcome),
-      }
-    })
-    return { name, partitions }
-  })
+  const topics = yield* inBatches(
+    exchange,
+    request.topics,
+    function* ({ name, partitions: wanted }) {
+      const partitions = yield* inBatches(exchange, wanted, function* ({ partitionIndex, offset }) {
+        const body = {
+          partition: partitionIndex,
+          below: offset === -1 ? ('latest' as const) : offset,
+        }
+        const outcome = yield* attempt(exchange, 'kafka-delete-records', { topic: name, body })
+        return {
+          partitionIndex,
+          lowWatermark: 'value' in outcome ? outcome.value : -1,
+          ...statusOf(outcome),
+        }
+      })
+      return { name, partitions }
+    },
+  )
   return { topics }
 }
 
 export const describeConfigs: KafkaAdapter<'DescribeConfigs'> = function* (exchange, request) {
-  const results = yield* inBatches(distinct(request.resources, resourceKey), function* (resource) {
-    const { resourceType, resourceName } = resource
-    const outcome = yield* entriesOf(exchange, resourceType, resourceName)
-    // A resource that is named more than once is answered once, with all its options.
-    const keys = new Set(resource.isRepeated ? [] : resource.configurationKeys)
-    const readOnly = resourceType === resourceTypes.broker
-    const configs = ('value' in outcome ? outcome.value : [])
-      .filter(({ name }) => keys.size === 0 || keys.has(name))
-      .map((entry) => ({ ...configOf(entry, request.includeSynonyms), readOnly }))
-    return { resourceType, resourceName, configs, ...statusOf(outcome) }
-  })
+  const results = yield* inBatches(
+    exchange,
+    distinct(request.resources, resourceKey),
+    function* (resource) {
+      const { resourceType, resourceName } = resource
+      const outcome = yield* entriesOf(exchange, resourceType, resourceName)
+      // A resource that is named more than once is answered once, with all its options.
+      const keys = new Set(resource.isRepeated ? [] : resource.configurationKeys)
+      const readOnly = resourceType === resourceTypes.broker
+      const configs = ('value' in outcome ? outcome.value : [])
+        .filter(({ name }) => keys.size === 0 || keys.has(name))
+        .map((entry) => ({ ...configOf(entry, request.includeSynonyms), readOnly }))
+      return { resourceType, resourceName, configs, ...statusOf(outcome) }
+    },
+  )
   return { results }
 }
 
@@ -217,16 +235,20 @@ function* alterAll(
   { resources, validateOnly: dryRun }: KafkaRequest<'IncrementalAlterConfigs'>,
   { resetsOthers }: { readonly resetsOthers: boolean },
 ): Task<KafkaResponse<'AlterConfigs'>> {
-  const responses = yield* inBatches(distinct(resources, resourceKey), function* (resource) {
-    const { resourceType, resourceName } = resource
-    const changes = resource.isRepeated
-      ? refused('the topic is named more than once')
-      : changesOf(resource)
-    if ('error' in changes) return { resourceType, resourceName, ...statusOf(changes) }
-    const body = { changes: changes.value, resetsOthers, dryRun }
-    const outcome = yield* attempt(exchange, 'kafka-alter-configs', { topic: resourceName, body })
-    return { resourceType, resourceName, ...statusOf(outcome) }
-  })
+  const responses = yield* inBatches(
+    exchange,
+    distinct(resources, resourceKey),
+    function* (resource) {
+      const { resourceType, resourceName } = resource
+      const changes = resource.isRepeated
+        ? refused('the topic is named more than once')
+        : changesOf(resource)
+      if ('error' in changes) return { resourceType, resourceName, ...statusOf(changes) }
+      const body = { changes: changes.value, resetsOthers, dryRun }
+      const outcome = yield* attempt(exchange, 'kafka-alter-configs', { topic: resourceName, body })
+      return { resourceType, resourceName, ...statusOf(outcome) }
+    },
+  )
   return { responses }
 }
 

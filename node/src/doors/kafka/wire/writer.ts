@@ -3,6 +3,7 @@
 
 import { type Chunks, FieldWriter } from '@quorate/protocol'
 import { utf8Bytes } from '@quorate/protocol/private'
+import type { Steps } from '../../../text/steps.ts'
 import type { WireLayout } from './fields.ts'
 import {
   type ApiName,
@@ -14,15 +15,19 @@ import {
   type SentKafkaRequest,
 } from './messages.ts'
 
-export function writeResponse<Api extends ApiName>(
+/** The number of bytes, without record batches, after which the writing of a response may pause. */
+const stepBytes = 64 * 1024
+
+/** Writes a response, and may pause between the items of its outermost lists, such as topics or groups. */
+export function* writeResponse<Api extends ApiName>(
   type: MessageType<Api>,
   correlationId: number,
   body: KafkaResponse<Api>,
-): Chunks {
+): Steps<Chunks> {
   const writer = new MessageWriter(type)
   writer.fields.uint32(correlationId >>> 0)
   if (hasTaggedResponseHeader(type)) writer.noTags()
-  writer.value(messages[type.api].response.layout, body)
+  yield* writer.valueInSteps(messages[type.api].response.layout, body)
   return writer.finish()
 }
 
@@ -86,6 +91,21 @@ class MessageWriter {
       this.#length(layout, bytes.byteLength)
       fields.bytes(bytes)
     }
+  }
+
+  *valueInSteps(layout: WireLayout, value: unknown): Steps {
+    if (this.#version < layout.firstVersion || this.#version > layout.lastVersion) return
+    if (layout.kind === 'struct') {
+      for (const member of layout.members)
+        yield* this.valueInSteps(member, (value as Record<string, unknown>)[member.name])
+      this.noTags()
+    } else if (layout.kind === 'array' && Array.isArray(value)) {
+      this.#length(layout, value.length)
+      for (const item of value) {
+        if (this.fields.byteLength >= stepBytes) yield
+        this.value(layout.item, item)
+      }
+    } else this.value(layout, value)
   }
 
   /** Writes an empty list of tagged fields, if the version has one. */
