@@ -52,6 +52,7 @@ jobs:
           - sim-fabric
           - sim-timers
           - sim-mistakes
+          - sim-kafka
           - sim-zones
           - sim-backup
     env:

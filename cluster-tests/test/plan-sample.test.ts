@@ -16,6 +16,7 @@ const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-timers': 1020,
   'sim-backup': 1060,
   'sim-mistakes': 1068,
+  'sim-kafka': 1000,
 }
 const usualFirstSeed = 1009
 const seedsTried = 200
@@ -47,6 +48,10 @@ test.each(planKinds)(
     if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
     if (kind === 'sim-backup') expect(result.backup?.['records read']).toBeGreaterThan(0)
     if (kind === 'sim-mistakes') expect(result.mistake?.['second histories']).toBe(1)
+    if (kind === 'sim-kafka') {
+      expect(result.kafka?.['Produce NONE']).toBeGreaterThan(0)
+      expect(result.kafka?.['mirrored lags']).toBeGreaterThan(0)
+    }
     if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
     if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
   },

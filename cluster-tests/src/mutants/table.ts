@@ -9,6 +9,7 @@ import { combinedMutants } from './combined-mutants.ts'
 import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { heldMutants } from './held-mutants.ts'
+import { kafkaMutants } from './kafka-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { nodeMutants } from './node-mutants.ts'
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...timerMutants,
   ...zoneMutants,
   ...backupMutants,
+  ...kafkaMutants,
 ]
 
 export function mutantOf(name: string): Mutant {

@@ -17,6 +17,7 @@ const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-timers': 10,
   'sim-zones': 2,
   'sim-backup': 3,
+  'sim-kafka': 6,
 }
 const limitMs = 240_000
 

@@ -29,6 +29,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each of the six scenes, and then build on other kinds.
   'sim-backup': { plansMin: 10, plansMax: 31 },
   'sim-mistakes': { plansMin: 8, plansMax: 24 },
+  // These seeds draw each of the eight scenes, and then build on each of seven other kinds.
+  'sim-kafka': { plansMin: 16, plansMax: 49 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -104,6 +106,18 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['formats', 'refused formats', 'old copies', 'second histories'],
       ...['clusters that serve', 'clusters that refuse'],
     ]),
+  'sim-kafka': ({ runs }) => ({
+    'kafka Produce NONE': 30 * runs,
+    'kafka OffsetCommit NONE': 20 * runs,
+    'kafka mirrored lags': runs,
+    ...atLeastOnce('kafka', [
+      ...['Produce REQUEST_TIMED_OUT', 'Produce NOT_ENOUGH_REPLICAS', 'reused sequences'],
+      ...['Produce OUT_OF_ORDER_SEQUENCE_NUMBER', 'Fetch OFFSET_OUT_OF_RANGE'],
+      ...['OffsetCommit ILLEGAL_GENERATION', 'OffsetCommit FENCED_INSTANCE_ID'],
+      ...['cooperative revocations', 'requests after their timeout', 'SaslAuthenticate NONE'],
+      ...['fetches inside a gap', 'lost memberships', 'restored offsets'],
+    ]),
+  }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

@@ -11,7 +11,7 @@ import { deadLetters } from '@quorate/node/partition/parts/dead-letters'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
 import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
-import { topicOption } from '@quorate/protocol/private'
+import { kafkaTopicName, topicOption } from '@quorate/protocol/private'
 import type { CommitHistory, TransactionStep } from '../../simulator/checkers/commit-history.ts'
 import type { BackupImage, ImageRecord, PartitionImage } from './backup-image.ts'
 
@@ -50,6 +50,11 @@ export function deliveryKey(groupId: number, partition: number): string {
   return `${groupId}/${partition}`
 }
 
+/** Returns a topic's groups without the Kafka groups, which harness/kafka-run.ts checks. */
+function nativeGroupsOf({ metadata }: BackupImage, topicId: number): GroupRecord[] {
+  return [...metadata.groupsOfTopic(topicId)].filter(({ protocol }) => protocol !== 'kafka')
+}
+
 /** Describes the work that a restored cluster still has to do. `now` is a backup of it. */
 export function unfinishedWork(before: BackupImage, now: BackupImage): string[] {
   const open: string[] = []
@@ -64,7 +69,7 @@ export function unfinishedWork(before: BackupImage, now: BackupImage): string[] 
       if (dueMs < now.backup.manifest.timeMs - overdueMs)
         open.push(`${name} does not release the overdue record ${number}`)
     })
-    for (const group of now.metadata.groupsOfTopic(topic.id)) {
+    for (const group of nativeGroupsOf(now, topic.id)) {
       const cursor = machine.part(cursors).get(group.id)
       if (cursor === undefined || firstUnsettled(cursor) < machine.nextOffset)
         open.push(`group ${group.name} does not finish ${name}`)
@@ -80,8 +85,9 @@ export function checkRestore(restore: ObservedRestore): string[] {
     const is = after.partitions.get(key)
     if (before.metadata.state.closingTopics.has(was.topic.id)) continue
     if (is === undefined) wrong.push(`${was.name} is missing`)
-    else wrong.push(...checkRecords(restore, key, was, is), ...checkExpiry(restore, was, is))
-    for (const group of is ? before.metadata.groupsOfTopic(was.topic.id) : [])
+    else if (was.topic.name !== kafkaTopicName)
+      wrong.push(...checkRecords(restore, key, was, is), ...checkExpiry(restore, was, is))
+    for (const group of is ? nativeGroupsOf(before, was.topic.id) : [])
       wrong.push(...checkGroup(restore, group, was, is!), ...checkDeadLetters(after, group, is!))
   }
   const kept = [...after.partitions.values()].flatMap(({ records }) => records)

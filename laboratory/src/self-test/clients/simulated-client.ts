@@ -3,11 +3,23 @@
 // top of that core is tested elsewhere.
 import type { Random } from '@quorate/actors'
 import type { SimulatedHost } from '@quorate/actors/testing'
-import { byteLinkOpener, type ClientCore, clientCore } from '@quorate/client/testing'
+import {
+  type ByteNetwork,
+  byteLinkOpener,
+  type ClientCore,
+  clientCore,
+} from '@quorate/client/testing'
 import { apiSubject, QuorateError, type Verb } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { limitsOf } from '../../simulator/plan/plan-limits.ts'
 import { ClientLinkFaults } from './client-link-faults.ts'
+
+/** One process of the client. */
+interface Incarnation {
+  readonly host: SimulatedHost
+  readonly network: ByteNetwork
+  readonly core: ClientCore
+}
 
 const startAgainMs = 200
 
@@ -18,7 +30,7 @@ export class SimulatedClient {
   readonly #cluster: SimulatedCluster
   readonly #servers: readonly string[]
   readonly #random: Random
-  #incarnation: { readonly host: SimulatedHost; readonly core: ClientCore }
+  #incarnation: Incarnation
   #connected = false
   /** For each unanswered call, a function that fails it when the process crashes. */
   readonly #calls = new Set<() => void>()
@@ -40,6 +52,10 @@ export class SimulatedClient {
   /** The host of the current process. */
   get host(): SimulatedHost {
     return this.#incarnation.host
+  }
+
+  get network(): ByteNetwork {
+    return this.#incarnation.network
   }
 
   get core(): ClientCore {
@@ -95,12 +111,13 @@ export class SimulatedClient {
     return Object.keys(all).filter((what) => all[what])
   }
 
-  #begin(): { readonly host: SimulatedHost; readonly core: ClientCore } {
+  #begin(): Incarnation {
     const { simulation, plan, probes } = this.#cluster
     const { calendarSpeed = 1 } = plan.settings
     const clocks = { wallOffsetMs: this.#wallOffsetMs, calendarSpeed }
     const host = simulation.host(this.name, clocks)
-    const opener = byteLinkOpener(this.#cluster.clientNetwork(host), host, this.#random, {
+    const network = this.#cluster.clientNetwork(host)
+    const opener = byteLinkOpener(network, host, this.#random, {
       security: () => ({ secretLogin: this.#cluster.login }),
     })
     const core = clientCore({
@@ -115,7 +132,7 @@ export class SimulatedClient {
         ...limitsOf(plan.settings, 'fetchBytes'),
       },
     })
-    return { host, core }
+    return { host, network, core }
   }
 
   call<Reply>(

@@ -58,7 +58,8 @@ export function withBackups(base: Plan): fc.Arbitrary<Plan> {
     .map((backup) => ({ ...plan, backup: { ...backup, ...ofSoakTest, ...withoutLoss } }))
 }
 
-const calm: Plan = {
+/** A short plan without faults, on which scenes build. */
+export const calm: Plan = {
   version: 1,
   seed: 0,
   nodes: 3,

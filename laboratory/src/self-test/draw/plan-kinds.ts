@@ -21,6 +21,7 @@ export const planKindTable = {
   'sim-zones': 'whole zones fail in turn, and clusters with zones change their membership',
   'sim-backup': 'plans of all other kinds with online backups, lost majorities and restores',
   'sim-mistakes': 'nodes are formatted again from the old cluster plan, or start from old copies',
+  'sim-kafka': 'Kafka producers, readers and groups beside native clients, under all faults',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

@@ -13,6 +13,7 @@ import { damagePlans } from './damage-plans.ts'
 import { overFabric } from './fabric-plans.ts'
 import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
+import { kafkaSceneOf, kindsUnderKafka, withKafka } from './kafka-plans.ts'
 import { longPlans } from './long-plans.ts'
 import { membershipPlans } from './membership-plans.ts'
 import { mistakePlans } from './mistake-plans.ts'
@@ -30,7 +31,7 @@ import { zonePlans } from './zone-plans.ts'
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
 /** The kinds whose plans build on those of other kinds. */
-type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup'
+type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup' | 'sim-kafka'
 
 const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
@@ -71,6 +72,10 @@ const seedsApart = 1_000_003
 function basePlanOfSeed(seed: number, kind: PlanKind): Plan {
   if (seed % soakEvery === 0) return planOfSeed(seed / soakEvery, 'sim-life')
   const kinds = planKinds.slice(0, planKinds.indexOf(kind)).filter((each) => each !== 'sim-life')
+  return planInTurn(seed, kinds)
+}
+
+function planInTurn(seed: number, kinds: readonly PlanKind[]): Plan {
   const turn = seed % kinds.length
   return planOfSeed(Math.floor(seed / kinds.length) + turn * seedsApart, kinds[turn])
 }
@@ -80,6 +85,8 @@ export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind), seed), seed)
   if (kind === 'sim-backup')
     return backupSceneOf(seed) ?? draw(withBackups(basePlanOfSeed(seed, kind)), seed)
+  if (kind === 'sim-kafka')
+    return kafkaSceneOf(seed) ?? draw(withKafka(planInTurn(seed, kindsUnderKafka), seed), seed)
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0

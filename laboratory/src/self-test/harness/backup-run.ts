@@ -7,6 +7,7 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { losses, type PlanBackup } from '../../simulator/plan/plan-backup.ts'
 import { imageOf } from '../checkers/backup-image.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
+import type { KafkaRun } from './kafka-run.ts'
 import { MajorityLoss } from './majority-loss.ts'
 import { runRestored } from './restored-run.ts'
 
@@ -19,6 +20,7 @@ export class SimulatedBackups {
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanBackup
   readonly #machine: BackupMachine
+  readonly #kafka: KafkaRun | undefined
   #salvaged: Backup | undefined
   #isRepeating = false
   /** The number of backups that have been started during the faults. */
@@ -28,7 +30,8 @@ export class SimulatedBackups {
     this.tally[what] = (this.tally[what] ?? 0) + times
   }
 
-  constructor(cluster: SimulatedCluster, plan: PlanBackup) {
+  constructor(cluster: SimulatedCluster, plan: PlanBackup, kafka?: KafkaRun) {
+    this.#kafka = kafka
     this.#cluster = cluster
     this.#plan = plan
     this.#machine = new BackupMachine(cluster, this.#count)
@@ -83,7 +86,7 @@ export class SimulatedBackups {
     timeMs += ageMs
     while (siblings.length < restores) {
       this.#cluster.trace('phase', { name: `backup ${backup.manifest.id} is restored` })
-      const restored = runRestored(this.#cluster, { ...order, timeMs })
+      const restored = runRestored(this.#cluster, { ...order, timeMs, kafka: this.#kafka })
       simulation.note(`restored ${restored.simulation.hash}`)
       if (restored.violated) return restored.violations.map((text) => `after a restore, ${text}`)
       this.#count(siblings.length === 0 ? `restores onto ${nodes}` : 'second restores')

@@ -10,11 +10,14 @@ import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.t
 import { checkRestore, type ObservedRestore, unfinishedWork } from '../checkers/restore-rules.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
 import { RestoredTraffic } from '../workloads/restored-traffic.ts'
+import type { KafkaRun } from './kafka-run.ts'
 
 export interface RestoreOrder
   extends Pick<ObservedRestore, 'before' | 'old' | 'siblings' | 'count'> {
   /** The wall clock at which the new cluster is planned and started. */
   readonly timeMs: number
+  /** The Kafka clients of the old cluster, which keep running. */
+  readonly kafka: KafkaRun | undefined
 }
 
 /** The time within which the new cluster must finish the restored work. It exceeds every deadline of a transaction. */
@@ -30,7 +33,7 @@ const tickWalFileBytes = 2 * 1024 * 1024
 
 /** Returns the new cluster after its run. Its `violations` include those of the restore. */
 export function runRestored(old: SimulatedCluster, order: RestoreOrder): SimulatedCluster {
-  const { before, timeMs, count } = order
+  const { before, timeMs, count, kafka } = order
   const plan = restoredPlan(old.plan, order.siblings.length + 1)
   const trace = (atMs: number, event: string, fields: object) =>
     old.trace(event, { ...fields, atMs })
@@ -48,6 +51,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   cluster.start()
   machine.client.connect()
   traffic.start()
+  kafka?.resume(cluster, before, traffic.observed)
   traffic.send()
   traffic.awaitSends()
   traffic.send()
@@ -56,6 +60,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   cluster.waitUntil(() => false, downMs)
   struck.start()
   traffic.awaitSends()
+  kafka?.finishRestored()
   count('dead letters replayed', traffic.replayDeadLetters())
   if (timeMs - before.backup.manifest.timeMs > oldMs) {
     simulation.runUntilTrue(() => cluster.violated, startMs + retentionMs)
@@ -67,12 +72,13 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   if (after === undefined) return cluster
   const [{ observed }, elapsedMs] = [traffic, simulation.nowMs - startMs]
   alarms.push(...checkRestore({ ...order, after, own, committed, elapsedMs, observed }))
+  alarms.push(...(kafka?.checkRestored({ before, committed }) ?? []))
   return cluster
 }
 
 /** Returns the fault plan of the new cluster. It keeps the settings of the old one, and has no steps. */
 function restoredPlan(
-  { version, seed, settings, workload, users, timers, backup }: Plan,
+  { version, seed, settings, workload, users, timers, kafka, backup }: Plan,
   number: number,
 ): Plan {
   const { calendarSpeed: _, formedAtLevel: __, ...kept } = settings
@@ -83,6 +89,7 @@ function restoredPlan(
     nodes: backup!.nodes as Plan['nodes'],
     workload: { ...workload, producers: 1 },
     ...(users && { users }),
+    ...(kafka && { kafka }),
     backup: backup!,
   }
 }

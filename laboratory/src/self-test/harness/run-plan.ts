@@ -24,6 +24,7 @@ import { UserTraffic } from '../workloads/user-traffic.ts'
 import { Workload } from '../workloads/workload.ts'
 import { SimulatedBackups } from './backup-run.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
+import { KafkaRun } from './kafka-run.ts'
 import { MistakeRun } from './mistake-run.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
@@ -60,6 +61,7 @@ class Run {
   readonly #combined: CombinedTraffic | undefined
   readonly #users: UserTraffic | undefined
   readonly #timers: TimerTraffic | undefined
+  readonly #kafka: KafkaRun | undefined
   readonly #zones: ZoneChecks | undefined
   readonly #backups: SimulatedBackups | undefined
   readonly #churn: TopicChurn
@@ -98,8 +100,9 @@ class Run {
     const isLost = (node: string) => this.#damages.atlas.out.has(node)
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
+    this.#kafka = plan.kafka && new KafkaRun(this.#cluster, plan.kafka, this.#workload)
     this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
-    this.#backups = plan.backup && new SimulatedBackups(this.#cluster, plan.backup)
+    this.#backups = plan.backup && new SimulatedBackups(this.#cluster, plan.backup, this.#kafka)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -155,6 +158,7 @@ class Run {
     const held = this.#held
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
     const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
+    const ofKafka: Phase = ['Kafka clients do not finish', () => this.#kafka?.finish() ?? true]
     const ofZones: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
     const phases: readonly Phase[] = [
       [
@@ -166,6 +170,7 @@ class Run {
         () => this.#checks.becomeHealthy(this.#membership, () => this.#startMoveTargets()),
       ],
       ...(this.#zones ? [ofZones] : []),
+      ...(this.#kafka ? [ofKafka] : []),
       ...((this.#plan.groups ?? this.#combined) ? [ofGroups] : []),
       ...(held
         ? [['held records do not settle after healing', () => held.settleAll()] as const]
@@ -309,7 +314,7 @@ class Run {
       this.#cluster.held.haveLevel &&
       this.#held?.sideTopic.idle !== false &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
-    if (!this.#cluster.waitUntil(led, formMs)) return false
+    if (!this.#cluster.waitUntil(led, formMs) || this.#kafka?.prepare() === false) return false
     return (this.#timers?.createTopic() ?? true) && (this.#combined?.createTopics() ?? true)
   }
 
@@ -322,6 +327,7 @@ class Run {
     this.#combined?.start()
     this.#users?.start()
     this.#timers?.start()
+    this.#kafka?.start()
     this.#zones?.start()
     this.#backups?.start()
     this.#churn.start()
@@ -336,6 +342,7 @@ class Run {
     this.#combined?.stop()
     this.#users?.stop()
     this.#timers?.stop()
+    this.#kafka?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -482,6 +489,7 @@ class Run {
       ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
       ...(this.#zones && { zoneOutages: this.#zones.survived }),
       ...(this.#backups && { backup: this.#backups.tally }),
+      ...(this.#kafka && { kafka: this.#kafka.tally }),
       ...(this.#mistake && { mistake: this.#mistake.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,

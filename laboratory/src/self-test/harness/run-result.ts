@@ -75,6 +75,8 @@ export interface RunResult {
   readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */
   readonly backup?: Readonly<Record<string, number>>
+  /** In a fault plan with Kafka clients, how often each API had each result, and what else the clients went through. */
+  readonly kafka?: Readonly<Record<string, number>>
   /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
   readonly mistake?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
@@ -157,6 +159,7 @@ export class Totals {
     this.#add('users ', result.users ?? {})
     this.#add('timers ', result.timers ?? {})
     this.#add('backup ', result.backup ?? {})
+    this.#add('kafka ', result.kafka ?? {})
     this.#add('mistake ', result.mistake ?? {})
     this.#add('fabric ', result.fabric ?? {})
     if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })

@@ -11,6 +11,7 @@ import {
   replayPartition,
   type Verb,
 } from '@quorate/protocol'
+import { kafkaTopicName } from '@quorate/protocol/private'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { makeValue } from '../../simulator/history/values.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
@@ -60,6 +61,7 @@ export class RestoredTraffic {
     for (const group of metadata.state.groups.records.values()) {
       const topic = metadata.topicById(group.topicId)
       if (topic === undefined || metadata.state.closingTopics.has(topic.id)) continue
+      if (group.protocol === 'kafka') continue
       if (group.paused) this.#ask('group-resume', undefined, group.name)
       this.#groupNames.add(group.name)
       this.#consume(group, topic.name)
@@ -108,8 +110,9 @@ export class RestoredTraffic {
 
   /** Reads each partition of a backup of this cluster, from its start to at least the end that it has there. */
   readBack({ partitions }: BackupImage): void {
-    let reading = partitions.size
-    for (const [key, image] of partitions) {
+    const readable = [...partitions].filter(([, { topic }]) => topic.name !== kafkaTopicName)
+    let reading = readable.length
+    for (const [key, image] of readable) {
       this.#read(image, (values) => {
         this.observed.read.set(key, { values, end: image.machine.nextOffset })
         reading -= 1

@@ -51,6 +51,8 @@ export class CommitHistory {
   readonly logs = new Map<ShardKey, Map<number, EntryFacts>>()
   /** The values of each counter, by a name such as `offsets of 4-0`. */
   readonly issued = new Map<string, Issued>()
+  /** The ids that producers have kept from an earlier cluster. This cluster stores them, but has not issued them. */
+  readonly keptProducerIds = new Set<number>()
   /** The topics and groups that have existed, by a description that is unique across all histories. */
   readonly named = new Map<string, NamedResource>()
   /** The highest metadata index that any node has applied. */
@@ -90,7 +92,8 @@ export class CommitHistory {
     for (const { baseOffset, nextOffset } of batchesOf(entry))
       this.issue(`offsets of ${shard}`, baseOffset, nextOffset - 1)
     const producerId = entry.type === EntryType.records && readBatchHeader(entry.payload).producerId
-    if (producerId !== false && producerId > 0) this.issue('producer ids', producerId)
+    if (producerId !== false && producerId > 0 && !this.keptProducerIds.has(producerId))
+      this.issue('producer ids', producerId)
     for (const change of entry.type === EntryType.compound ? changesOf(entry) : []) {
       if (change.kind === 'delay' || change.kind === 'activate')
         this.issue(`delayed numbers of ${shard}`, change.number)

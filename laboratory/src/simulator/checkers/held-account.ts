@@ -140,6 +140,8 @@ export interface HeldTerms {
   readonly hasRightClocks: boolean
   /** Whether the load is light and the run has no faults. */
   readonly isUndisturbed: boolean
+  /** Whether the group's cursors only mirror the offsets that Kafka clients have committed. */
+  isKafkaGroup(groupId: number): boolean
   /** Whether the handler of this record sends other records in one transaction with its ack. */
   hasOutput(record: Readable): boolean
   isGone(topicId: number): boolean

@@ -79,6 +79,7 @@ export class EntryJudge {
   cursor(payload: Chunks): void {
     const log = this.#log
     for (const change of decodeCursorEntry(payload)) {
+      if (this.#account.terms.isKafkaGroup(change.groupId)) continue
       if (change.kind === 'start' || change.kind === 'reset') log.consumedFrom = change.offset
       const ranges = change.kind === 'progress' ? change.settled : []
       for (let at = 0; at < ranges.length; at += 2) {

@@ -29,6 +29,7 @@ import { CombinedWitness } from './combined-witness.ts'
 import { ClusterFabric } from './fabric.ts'
 import { GroupWitness } from './group-witness.ts'
 import { HeldWitness } from './held-witness.ts'
+import { KafkaWitness } from './kafka-witness.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
 import type { Aim } from './targets.ts'
@@ -122,10 +123,9 @@ export class SimulatedCluster implements Aim {
   readonly combined: CombinedWitness
   readonly timers: TimerWitness = new TimerWitness(this)
   readonly backups: BackupWitness = new BackupWitness(this)
+  readonly kafka: KafkaWitness = new KafkaWitness()
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
-  /** Whether a node opens the Kafka door at its `kafkaAddress` when it starts. */
-  hasKafkaDoor = false
   /** How many node processes have exited on their own. */
   exits = 0
   /** How many times a replica was restored from its peers, by the name of the log event that reported it. */
@@ -341,10 +341,11 @@ export class SimulatedCluster implements Aim {
    * tracing if that is on.
    */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
-    const { held, groups, combined, timers, backup } = this.plan
+    const { held, groups, combined, timers, backup, kafka } = this.plan
     const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
     const second = timers ? this.timers.of(node, first) : first
-    const witness = backup ? this.backups.of(node, second) : second
+    const third = backup ? this.backups.of(node, second) : second
+    const witness = kafka ? this.kafka.of(node, third) : third
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
@@ -361,7 +362,7 @@ export class SimulatedCluster implements Aim {
         ...nodeOptions(settings),
         ...this.combined.levelOptions,
         isStrict: this.isStrict,
-        ...(this.hasKafkaDoor && { kafka: { listen: this.nodes[number]!.kafkaAddress } }),
+        ...(this.plan.kafka && { kafka: { listen: this.nodes[number]!.kafkaAddress } }),
         ...(zones && { zone: `z${zoneOfNode(zones, number)}` }),
       }),
       opened: (disk) => {

@@ -151,7 +151,9 @@ export class GroupWitness {
     for (const change of meaning.changes ?? []) {
       this.#cluster.trace('call.cursor', { partition, term: entry.term, ...change })
     }
-    this.ledger.committed(partition, meaning)
+    const { kafka } = this.#cluster
+    const changes = meaning.changes?.filter(({ groupId }) => !kafka.isKafkaGroup(groupId)) ?? []
+    this.ledger.committed(partition, { ...meaning, changes })
     this.#checkSoon(watched)
   }
 
@@ -198,6 +200,7 @@ export class GroupWitness {
     simulation.at(simulation.nowMs, eventClass.fault, () => {
       watched.isCheckDue = false
       for (const led of watched.context.groups.allLed()) {
+        if (this.#cluster.kafka.isKafkaGroup(led.group.id)) continue
         const last = this.#applied.get(led.partition)
         if (last?.term !== led.term || last.index !== watched.applied.get(led.partition)) continue
         this.ledger.described(led.group.id, led.state())

@@ -41,6 +41,7 @@ export class HeldWitness {
       isUndisturbed: steps.length === 0 && provoke === 'none' && isQuick,
       hasOutput: ({ mark, offset }) =>
         every > 0 && offset % every === 0 && !mark.startsWith(heldMark),
+      isKafkaGroup: (groupId) => cluster.kafka.isKafkaGroup(groupId),
       isGone: (topicId) => this.#isGone(topicId),
     }
     this.#cluster = cluster

@@ -18,6 +18,7 @@ import {
   tameMembers,
   tameVersion,
 } from './plan-features.ts'
+import { tameKafka } from './plan-kafka.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
 import {
   appends,
@@ -177,10 +178,9 @@ const inGroups =
   }
 
 /** Returns one function for each of the `tame` values, which sets it in that section if the plan has the section. */
-function inSection<Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric'>(
-  section: Name,
-  tame: Partial<NonNullable<Plan[Name]>>,
-): ((plan: Plan) => Plan)[] {
+function inSection<
+  Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric' | 'kafka',
+>(section: Name, tame: Partial<NonNullable<Plan[Name]>>): ((plan: Plan) => Plan)[] {
   return Object.entries(tame).map(
     ([name, value]) =>
       (plan) =>
@@ -219,6 +219,7 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 /** Each function resets one setting of a plan to its simplest value. */
 const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...inSection('backup', tameBackup),
+  ...inSection('kafka', tameKafka),
   ...inSection('mistake', tameMistake),
   ...inSection('held', tameHeld),
   ({ provoke: _, ...plan }) => plan,

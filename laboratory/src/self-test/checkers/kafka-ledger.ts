@@ -1,0 +1,192 @@
+// Checks one Kafka group in one cluster, from nothing but what its clients asked and were told:
+// - OffsetFetch returns no commit that was refused, and none that an acknowledged commit has replaced.
+// - A member that is known to be fenced never commits.
+// - All members of a generation get their shares of the same assignment.
+// - No membership from before a restore is valid after it.
+// - A failover neither evicts a member nor starts a rebalance.
+// A request without a definite answer may take effect at any later time, or never. Each method that is called at the
+// start of a request returns the function that judges the response.
+
+import type { KafkaMembership } from '@quorate/protocol/private'
+
+/** What the leader of a generation assigns to one member. */
+export interface KafkaShare {
+  /** Identifies the whole assignment. Each one that a leader computes has another. */
+  readonly assignment: string
+  /** The instance id of a static member, and otherwise the member id. */
+  readonly owner: string
+  readonly partitions: readonly number[]
+}
+
+/** An offset, and the metadata that identifies its commit within the run. The offset is -1 if nothing is committed. */
+export interface KafkaCommitted {
+  readonly offset: number
+  readonly metadata: string
+}
+
+interface Commit {
+  readonly offset: number
+  readonly sentMs: number
+  /** The time at which the commit was first acknowledged or fetched. */
+  confirmedMs: number
+  /** Why the commit must not take effect, if there is a reason. */
+  objection: string | undefined
+}
+
+export const membershipErrors = [
+  'ILLEGAL_GENERATION',
+  'UNKNOWN_MEMBER_ID',
+  'FENCED_INSTANCE_ID',
+  'REBALANCE_IN_PROGRESS',
+] as const
+
+/** A coordinator's clock may run fast, so only this fraction of a session is certain. */
+const certainFraction = 0.8
+
+const nameOf = ({ memberId, generationId }: KafkaMembership): string =>
+  `${memberId} of generation ${generationId}`
+
+export class KafkaGroupLedger {
+  /** The memberships that SyncGroup has confirmed, oldest first. */
+  readonly memberships: KafkaMembership[] = []
+  /** The memberships of the histories that came before a restore. */
+  readonly lost: readonly KafkaMembership[]
+  readonly #nowMs: () => number
+  readonly #report: (violation: string) => void
+  readonly #sessionMs: number
+  /** The commits by partition and metadata. */
+  readonly #commits = new Map<string, Commit>()
+  /** For each partition, the latest time at which a confirmed commit was sent. It replaces all confirmed before. */
+  readonly #floorsMs = new Map<number, number>()
+  readonly #assignments = new Map<number, string>()
+  /** For each member id, when its first successful JoinGroup was sent and answered. */
+  readonly #joins = new Map<string, { readonly sentMs: number; readonly answeredMs: number }>()
+  /** For each instance id, the latest time at which a JoinGroup was sent that got a new member id. */
+  readonly #replacedMs = new Map<string | null, number>()
+  /** The number of requests that may cause a rebalance after the generation `#lastJoined`. */
+  #causes = 0
+  #lastJoined = 0
+  #firstJoinMs = Infinity
+
+  constructor(
+    sessionMs: number,
+    nowMs: () => number,
+    report: (violation: string) => void,
+    lost: readonly KafkaMembership[] = [],
+  ) {
+    this.#sessionMs = certainFraction * sessionMs
+    this.#nowMs = nowMs
+    this.#report = report
+    this.lost = lost
+  }
+
+  /** Members must not join until this is true, because a group without offsets may restart its generations. */
+  get hasOffsets(): boolean {
+    return this.#floorsMs.size > 0
+  }
+
+  /** Returns why a membership can never be valid again, or undefined if it may still be valid. */
+  fenceOf(membership: KafkaMembership): string | undefined {
+    const { memberId, groupInstanceId, generationId } = membership
+    if (generationId < 0) return undefined
+    if (this.#isLost(membership)) return 'a restore'
+    const latest = Math.max(...this.#assignments.keys())
+    if (latest > generationId) return `generation ${latest}`
+    const joinedMs = this.#joins.get(memberId)?.answeredMs ?? Infinity
+    const isReplaced = (this.#replacedMs.get(groupInstanceId) ?? 0) > joinedMs
+    return isReplaced ? 'a newer member with its instance id' : undefined
+  }
+
+  joining(): (status: string, joined: KafkaMembership) => void {
+    const sentMs = this.#nowMs()
+    this.#causes += 1
+    this.#firstJoinMs = Math.min(this.#firstJoinMs, sentMs)
+    return (status, { memberId, groupInstanceId, generationId }) => {
+      if (status === 'NONE' || status === 'MEMBER_ID_REQUIRED') this.#causes -= 1
+      if (status !== 'NONE') return
+      this.#lastJoined = Math.max(this.#lastJoined, generationId)
+      if (this.#joins.has(memberId)) return
+      this.#joins.set(memberId, { sentMs, answeredMs: this.#nowMs() })
+      if (groupInstanceId !== null) this.#replacedMs.set(groupInstanceId, sentMs)
+    }
+  }
+
+  leaving(): void {
+    this.#causes += 1
+  }
+
+  synced(membership: KafkaMembership, share: KafkaShare | undefined): void {
+    const { memberId, groupInstanceId, generationId } = membership
+    this.memberships.push(membership)
+    if (share?.owner !== (groupInstanceId ?? memberId)) {
+      this.#report(`${nameOf(membership)} gets the share of ${share?.owner ?? 'nobody'}`)
+      return
+    }
+    if ((this.#assignments.get(generationId) ?? share.assignment) !== share.assignment)
+      this.#report(`generation ${generationId} has two assignments`)
+    this.#assignments.set(generationId, share.assignment)
+  }
+
+  /** Judges the answer to a heartbeat. The member must have been synced, and must not have left. */
+  heartbeat(membership: KafkaMembership, status: string): void {
+    const name = nameOf(membership)
+    const isRebalancing = status === 'REBALANCE_IN_PROGRESS'
+    if (this.#isLost(membership)) {
+      if (status === 'NONE' || isRebalancing) this.#report(`${name} is valid after a restore`)
+      return
+    }
+    const sessionStartMs = this.#nowMs() - this.#sessionMs
+    const joinedMs = this.#joins.get(membership.memberId)?.sentMs ?? 0
+    if (status === 'UNKNOWN_MEMBER_ID' && joinedMs > sessionStartMs)
+      this.#report(`${name} is evicted before its session can have ended`)
+    const isSettled = this.#causes === 0 && this.#lastJoined === membership.generationId
+    if (isRebalancing && isSettled && this.#firstJoinMs > sessionStartMs)
+      this.#report(`${name} must rebalance although no member has come or gone`)
+  }
+
+  committing(
+    membership: KafkaMembership,
+    partition: number,
+    { offset, metadata }: KafkaCommitted,
+  ): (status: string) => void {
+    const fence = this.fenceOf(membership)
+    const objection = fence && `${nameOf(membership)} is fenced by ${fence}`
+    const commit = { offset, sentMs: this.#nowMs(), confirmedMs: Infinity, objection }
+    this.#commits.set(`${partition} ${metadata}`, commit)
+    return (status) => {
+      if (membershipErrors.some((error) => error === status))
+        commit.objection ??= `it was refused with ${status}`
+      if (status === 'NONE' || commit.confirmedMs < Infinity) this.#confirm(partition, commit)
+    }
+  }
+
+  /** Records an offset that the backup of a restored cluster holds. */
+  restored(partition: number, { offset, metadata }: KafkaCommitted): void {
+    const commit = { offset, sentMs: 0, confirmedMs: 0, objection: undefined }
+    this.#commits.set(`${partition} ${metadata}`, commit)
+    this.#confirm(partition, commit)
+  }
+
+  fetching(): (partition: number, fetched: KafkaCommitted) => void {
+    const floorsMs = new Map(this.#floorsMs)
+    return (partition, { offset, metadata }) => {
+      const commit = this.#commits.get(`${partition} ${metadata}`)
+      const returns = `OffsetFetch returns ${partition}@${offset} (${metadata})`
+      if (offset !== (commit?.offset ?? -1)) this.#report(`${returns}, which nobody has committed`)
+      else if ((commit?.confirmedMs ?? -1) < (floorsMs.get(partition) ?? -1))
+        this.#report(`${returns}, so an acknowledged commit is lost`)
+      else if (commit !== undefined) this.#confirm(partition, commit)
+    }
+  }
+
+  #confirm(partition: number, commit: Commit): void {
+    const { offset, objection, sentMs } = commit
+    if (objection) this.#report(`${partition}@${offset} is committed although ${objection}`)
+    commit.confirmedMs = Math.min(commit.confirmedMs, this.#nowMs())
+    this.#floorsMs.set(partition, Math.max(sentMs, this.#floorsMs.get(partition) ?? 0))
+  }
+
+  #isLost(membership: KafkaMembership): boolean {
+    return this.lost.some((each) => nameOf(each) === nameOf(membership))
+  }
+}

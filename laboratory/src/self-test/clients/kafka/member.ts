@@ -1,0 +1,167 @@
+// A simulated member of a Kafka group, which reads its partitions and commits its positions. An eager member gives up
+// all partitions before it rejoins. A cooperative one keeps reading, and a partition changes its owner in two rebalances.
+// A static member is an eager one with an instance id. Subscriptions and assignments are JSON, since they are opaque.
+
+import { sleep, type Task } from '@quorate/node/api/task'
+import type { ReceivedKafkaResponse } from '@quorate/node/doors/kafka/wire/messages'
+import type { KafkaMembership } from '@quorate/protocol/private'
+import { type KafkaShare, membershipErrors } from '../../checkers/kafka-ledger.ts'
+import { backoffMs, type KafkaStatus, type SimulatedKafkaClient } from './client.ts'
+import { noMembership, type SimulatedKafkaGroup } from './group.ts'
+import { type FetchPosition, readPartitions } from './reader.ts'
+
+type Joined = ReceivedKafkaResponse<'JoinGroup'>
+
+const heartbeatMs = 400
+
+const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))
+const decode = <Value>(bytes: Uint8Array): Value | undefined =>
+  bytes.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(bytes))
+
+export class SimulatedKafkaMember {
+  readonly #group: SimulatedKafkaGroup
+  /** The positions in the owned partitions. A partition has none until its committed offset has been fetched. */
+  readonly #positions = new Map<number, FetchPosition>()
+  #owned: readonly number[] = []
+  #client: SimulatedKafkaClient
+  #membership: KafkaMembership
+  #mustJoin = true
+  /** The address of the coordinator whose offsets the member has last checked. */
+  #checkedAt: string | undefined
+
+  constructor(client: SimulatedKafkaClient, group: SimulatedKafkaGroup) {
+    this.#client = client
+    this.#group = group
+    const groupInstanceId = group.style === 'static' ? client.name : null
+    this.#membership = { ...noMembership, groupInstanceId }
+    this.resume(client)
+  }
+
+  /** Continues with another client, and keeps its membership and its positions. */
+  resume(client: SimulatedKafkaClient): void {
+    this.#client = client
+    client.run(this.#participate())
+    client.run(readPartitions(client, this.#positions))
+  }
+
+  *#participate(): Task {
+    for (;;) {
+      if (!this.#mustJoin) yield* this.#work()
+      else if (this.#group.ledger.hasOffsets) yield* this.#join()
+      else yield* this.#group.commit(this.#client, noMembership, [[0, 0]])
+      yield* sleep(this.#mustJoin ? backoffMs : heartbeatMs)
+    }
+  }
+
+  *#work(): Task {
+    const [client, group] = [this.#client, this.#group]
+    const status = yield* group.heartbeat(client, this.#membership)
+    this.#react(status)
+    if (status !== 'NONE' && status !== 'REBALANCE_IN_PROGRESS') return
+    // If a failover has lost a commit, the next commit would hide that.
+    const { address } = yield* client.coordinator(group.name)
+    if (address !== this.#checkedAt) yield* group.fetchOffsets(client)
+    this.#checkedAt = address
+    const offsets = [...this.#positions]
+      .filter(([, { offset }]) => offset >= 0)
+      .map(([partition, { offset }]) => [partition, Math.max(0, offset - group.heldBack)] as const)
+    if (offsets.length > 0) yield* group.commit(client, this.#membership, offsets)
+    yield* this.#findPositions()
+    const { isCalm, plan } = client.stage
+    if (!isCalm && client.draw('restart', 1_000) < plan.restartPerMille) yield* this.#restart()
+  }
+
+  *#findPositions(): Task {
+    if (this.#positions.size === this.#owned.length) return
+    for (const [partition, offset] of yield* this.#group.fetchOffsets(this.#client)) {
+      if (this.#owned.includes(partition) && !this.#positions.has(partition))
+        this.#positions.set(partition, { offset })
+    }
+  }
+
+  /** Starts over as a new member. A static member does not leave first. */
+  *#restart(): Task {
+    const [client, { name: groupId, ledger, style }] = [this.#client, this.#group]
+    const { memberId } = this.#membership
+    this.#react('UNKNOWN_MEMBER_ID')
+    client.stage.count(`restarts of ${style} members`)
+    if (style === 'static') return
+    const connection = yield* client.coordinator(groupId)
+    ledger.leaving()
+    const body = { groupId, memberId, members: [{ memberId }] }
+    const response = yield* client.request(connection, 'LeaveGroup', body)
+    client.groupStatus('LeaveGroup', response?.errorCode, 'UNKNOWN_MEMBER_ID')
+  }
+
+  *#join(): Task {
+    const [client, { name: groupId, ledger, style }] = [this.#client, this.#group]
+    const { sessionMs } = client.stage.plan
+    if (style !== 'cooperative') this.#own([])
+    const connection = yield* client.coordinator(groupId)
+    const body = {
+      ...this.#membership,
+      groupId,
+      sessionTimeoutMs: sessionMs,
+      rebalanceTimeoutMs: sessionMs,
+      protocolType: 'consumer',
+      protocols: [{ name: style, metadata: encode(this.#owned) }],
+    }
+    const judge = ledger.joining()
+    const joined = yield* client.request(connection, 'JoinGroup', body, sessionMs)
+    const code = joined?.errorCode
+    const status = client.groupStatus('JoinGroup', code, 'MEMBER_ID_REQUIRED', ...membershipErrors)
+    if (joined !== undefined && (status === 'NONE' || status === 'MEMBER_ID_REQUIRED')) {
+      const { memberId, generationId } = joined
+      this.#membership = { ...this.#membership, memberId, generationId }
+    }
+    judge(status, this.#membership)
+    this.#react(status)
+    if (joined !== undefined && status === 'NONE') yield* this.#sync(joined)
+  }
+
+  *#sync({ leader, memberId, members, skipAssignment }: Joined): Task {
+    const [client, { name: groupId, ledger }] = [this.#client, this.#group]
+    const assignments = leader === memberId && !skipAssignment ? this.#assign(members) : []
+    const connection = yield* client.coordinator(groupId)
+    const body = { ...this.#membership, groupId, assignments }
+    const synced = yield* client.request(connection, 'SyncGroup', body, client.stage.plan.sessionMs)
+    const status = client.groupStatus('SyncGroup', synced?.errorCode, ...membershipErrors)
+    this.#react(status)
+    if (synced === undefined || status !== 'NONE') return
+    const share = decode<KafkaShare>(synced.assignment)
+    const partitions = share?.partitions ?? []
+    ledger.synced(this.#membership, share)
+    this.#mustJoin = this.#owned.some((partition) => !partitions.includes(partition))
+    if (this.#mustJoin) client.stage.count('cooperative revocations')
+    this.#own(partitions)
+    yield* this.#findPositions()
+  }
+
+  /** Deals the partitions out in turn, but withholds those that another member has yet to give up. */
+  #assign(members: Joined['members']): { memberId: string; assignment: Uint8Array }[] {
+    const { name, stage, partitions: all } = this.#client
+    const assignment = `${name} at ${stage.cluster.simulation.nowMs}`
+    const sorted = members.toSorted((one, other) => (one.memberId < other.memberId ? -1 : 1))
+    return sorted.map(({ memberId, groupInstanceId }, at) => {
+      const taken = sorted.toSpliced(at, 1).flatMap(({ metadata }) => decode<number[]>(metadata))
+      const partitions = all.filter((each) => each % sorted.length === at && !taken.includes(each))
+      const share: KafkaShare = { assignment, owner: groupInstanceId ?? memberId, partitions }
+      return { memberId, assignment: encode(share) }
+    })
+  }
+
+  /** Reacts to an error as the Java client does. A fenced instance exits there, and here it is restarted at once. */
+  #react(status: KafkaStatus): void {
+    if (!membershipErrors.some((error) => error === status)) return
+    this.#mustJoin = true
+    if (status === 'REBALANCE_IN_PROGRESS') return
+    this.#own([])
+    if (status !== 'ILLEGAL_GENERATION') this.#membership = { ...this.#membership, memberId: '' }
+  }
+
+  #own(partitions: readonly number[]): void {
+    this.#owned = partitions
+    for (const partition of this.#positions.keys())
+      if (!partitions.includes(partition)) this.#positions.delete(partition)
+  }
+}

@@ -1,0 +1,133 @@
+// Generates the fault plans of the kind `sim-kafka`. Most are plans of other kinds with Kafka clients added, so that the
+// door meets every fault. The others are short scenes, which aim at moments that those plans seldom reach.
+import fc from 'fast-check'
+import type { FaultName } from '../../simulator/plan/fault-table.ts'
+import type { Plan, Step } from '../../simulator/plan/plan.ts'
+import { losses, tameBackup } from '../../simulator/plan/plan-backup.ts'
+import { type PlanKafka, tameKafka } from '../../simulator/plan/plan-kafka.ts'
+import { calm, withBackups } from './backup-plans.ts'
+import { at, quickTiming } from './group-plans.ts'
+import type { PlanKind } from './plan-kinds.ts'
+import { stepDraft, stepOf } from './steps.ts'
+
+/** The kinds of plan to which Kafka clients are added. Their traffic uses the same topic as those clients. */
+export const kindsUnderKafka: readonly PlanKind[] = [
+  ...(['sim', 'sim-mixed', 'sim-groups', 'sim-held'] as const),
+  ...(['sim-membership', 'sim-storage', 'sim-shaped'] as const),
+]
+
+const lengthsMs: readonly number[] = [100, 400, 1_500, 4_000]
+/** One seed in this many also has backups and a restore. */
+const backupsEvery = 4
+/** The native load is light, and the load of Kafka clients is stretched over plans that are longer than this. */
+const usualDurationMs = 12_000
+
+const swarms: readonly (readonly FaultName[])[] = [
+  ['transfer-storm', 'isolate-peers', 'deafen'],
+  ['crash-client', 'pause-client', 'reset'],
+  ['kill', 'power', 'stop', 'pause'],
+  ['clog', 'delay', 'cut', 'transfer-storm'],
+]
+
+const timing = fc.record({
+  metadataAgeMs: fc.constantFrom(500, 300_000),
+  requestTimeoutMs: fc.constantFrom(500, 1_500, 3_000),
+  sessionMs: fc.constantFrom(1_500, 3_000, 10_000),
+  restartPerMille: fc.constantFrom(0, 50, 200),
+  latePerMille: fc.constantFrom(0, 10, 50),
+})
+const producers = fc.constantFrom<Partial<PlanKafka>[]>(
+  { strictProducers: 1, reusingProducers: 1 },
+  { strictProducers: 1, expiringProducers: 1 },
+  { expiringProducers: 1, reusingProducers: 1 },
+)
+const members = fc.constantFrom<Partial<PlanKafka>[]>(
+  { eagerMembers: 3 },
+  { cooperativeMembers: 3 },
+  { staticMembers: 3 },
+  { cooperativeMembers: 2, staticMembers: 1 },
+)
+
+/** Returns the versions of `base` that also have Kafka clients. */
+export function withKafka(base: Plan, seed: number): fc.Arbitrary<Plan> {
+  const { durationMs, everyMs } = base.workload
+  const stretch = Math.ceil(durationMs / usualDurationMs)
+  const workload = { ...base.workload, producers: 2, everyMs: Math.max(everyMs, 250 * stretch) }
+  const isHasty = base.settings.heartbeatMs < quickTiming.heartbeatMs
+  const settings = isHasty ? { ...base.settings, ...quickTiming } : base.settings
+  const load = { ...tameKafka, readers: 1, everyMs: tameKafka.everyMs * stretch }
+  const drawn = fc.record({
+    parts: fc.tuple(timing, producers, members),
+    swarm: fc.constantFrom(...swarms),
+    drafts: fc.array(stepDraft, { minLength: 1, maxLength: 4 }),
+  })
+  const plans = fc.noBias(drawn).map(({ parts, swarm, drafts }): Plan => {
+    const own = drafts.map((draft) => stepOf(draft, swarm, durationMs, lengthsMs))
+    const kafka: PlanKafka = Object.assign({}, load, ...parts)
+    return { ...base, settings, workload, steps: [...base.steps, ...own], kafka }
+  })
+  return seed % backupsEvery === 0 ? plans.chain(withBackups) : plans
+}
+
+const light = { ...calm.workload, durationMs: 5_000, partitions: 2, everyMs: 250 }
+
+function scene(kafka: Partial<PlanKafka>, steps: Step[], rest: Partial<Plan> = {}): Plan {
+  return { ...calm, workload: light, steps, kafka: { ...tameKafka, ...kafka }, ...rest }
+}
+
+/** Applies a fault to each node in turn, so that it hits the coordinator at least once. */
+function inTurn(fault: FaultName, forMs: number): Step[] {
+  return [0, 1, 2].map((node) => at(1_800 + 1_100 * node, fault, forMs, `node:${node}`))
+}
+
+const allGroups = { eagerMembers: 2, cooperativeMembers: 2, staticMembers: 2 }
+const everybody = { strictProducers: 1, readers: 1, cooperativeMembers: 2, staticMembers: 1 }
+
+const scenes: readonly Plan[] = [
+  // Leaders replicate batches, but lose their leadership before they learn of that.
+  scene({ reusingProducers: 3, everyMs: 100 }, inTurn('deafen', 900)),
+  // Leaders refuse single batches while others are in flight.
+  scene({ strictProducers: 2, everyMs: 200 }, [at(1_000, 'transfer-storm', 2_000)], {
+    provoke: ['partition.write-refused'],
+  }),
+  // Readers alternate between a new leader and one that has yet to notice that it is deposed.
+  scene(
+    { readers: 2, metadataAgeMs: 0, fetchWaitMs: 50, requestTimeoutMs: 300 },
+    [at(500, 'isolate-peers', 2_500, 'leader:0')],
+    {
+      settings: {
+        ...{ ...calm.settings, writeTimeoutMs: 100 },
+        ...{ electionTimeoutMinMs: 2_000, electionTimeoutMaxMs: 3_000 },
+      },
+      workload: { ...calm.workload, durationMs: 3_000, partitions: 1, everyMs: 20, producers: 2 },
+    },
+  ),
+  // The coordinator of stable groups fails over.
+  scene(allGroups, inTurn('isolate-peers', 900)),
+  // The coordinator loses its followers while groups rebalance and commit.
+  scene({ ...allGroups, restartPerMille: 150, sessionMs: 1_500 }, inTurn('isolate-peers', 900), {
+    workload: { ...light, durationMs: 8_000 },
+  }),
+  // Clients that are ahead of a backup keep running across its restore.
+  scene(everybody, [], { backup: { ...tameBackup, everyMs: 3_000, restores: 1 } }),
+  // The same happens with a backup that is recovered from a survivor, whose logs have got differently far.
+  scene(everybody, [], {
+    backup: { ...tameBackup, restores: 2, nodes: 3, lagMs: 1_500, loss: losses.simultaneous },
+  }),
+  // Retention overtakes the consumers of a locked cluster while they are paused.
+  scene({ ...everybody, sessionMs: 1_500 }, [at(1_500, 'pause-client', 10_000, 'client:1')], {
+    settings: { ...calm.settings, segmentMs: 500, retentionMs: 1_000 },
+    workload: { ...light, durationMs: 12_000, everyMs: 500, producers: 2 },
+    unsettled: 'expire',
+    users: { everyMs: 1_000, locks: 1, powerCutPerMille: 300, damagePerMille: 300 },
+  }),
+]
+
+/** The first seeds of each run of this many draw the scenes in turn. */
+const scenesEvery = 41
+
+/** Returns the scene that a seed draws, or undefined if the seed builds on a plan of another kind. */
+export function kafkaSceneOf(seed: number): Plan | undefined {
+  const plan = scenes[(seed % scenesEvery) - 1]
+  return plan && { ...plan, seed }
+}

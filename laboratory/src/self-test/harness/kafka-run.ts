@@ -1,0 +1,197 @@
+// Carries out the field `kafka` of a fault plan. In the first cluster, what Kafka clients send and read becomes part of
+// the same history as the native traffic. In a restored cluster, it is compared with the logs.
+
+import { tokenVerifier } from '@quorate/node/access/verifiers'
+import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
+import { shardKey } from '@quorate/node/storage/log/log-entry'
+import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { PolledRecord } from '../../simulator/history/event.ts'
+import { topicName } from '../../simulator/plan/plan.ts'
+import type { PlanKafka } from '../../simulator/plan/plan-kafka.ts'
+import type { BackupImage } from '../checkers/backup-image.ts'
+import type { Observed, ObservedRestore } from '../checkers/restore-rules.ts'
+import {
+  backoffMs,
+  type KafkaRecorder,
+  type KafkaStage,
+  kafkaUser,
+  lateMsMax,
+} from '../clients/kafka/client.ts'
+import { SimulatedClient } from '../clients/simulated-client.ts'
+import { KafkaTraffic } from '../workloads/kafka-traffic.ts'
+import type { TrackedSend, Workload } from '../workloads/workload.ts'
+
+interface Fetched {
+  readonly client: string
+  readonly from: number
+  readonly records: readonly PolledRecord[]
+}
+
+/** At the end, groups commit this many records less than before, so that their mirrored lag must rise again. */
+const heldBack = 3
+const addUserMs = 30_000
+
+export class KafkaRun {
+  /** How often each API had each result, and how often each other notable thing has happened. */
+  readonly tally: Record<string, number> = {}
+  readonly #stage: KafkaStage
+  readonly #workload: Workload
+  readonly #traffic: KafkaTraffic
+  /** What the clients have fetched from the latest restored cluster. */
+  #fetched: Fetched[] = []
+  /** The time by which all delayed requests have been sent. */
+  #quietAtMs = 0
+
+  constructor(cluster: SimulatedCluster, plan: PlanKafka, workload: Workload) {
+    const count = (what: string): void => {
+      this.tally[what] = (this.tally[what] ?? 0) + 1
+    }
+    this.#stage = { cluster, plan, count, recorder: intoHistory(cluster, workload), isCalm: false }
+    this.#workload = workload
+    this.#traffic = new KafkaTraffic(this.#stage, workload.reader)
+  }
+
+  /** Adds the clients' user if the plan has users, and waits until the door serves. Returns false if that fails. */
+  prepare(): boolean {
+    const { cluster } = this.#stage
+    if (cluster.plan.users !== undefined && !this.#addUser()) return false
+    this.#traffic.awaitLeaders()
+    return !cluster.violated
+  }
+
+  start(): void {
+    const { clients, restartListeners } = this.#workload
+    for (const native of clients) this.#traffic.startIn(native, clients)
+    restartListeners.push((native) => this.#traffic.startIn(native, clients))
+    this.#traffic.startAudit()
+  }
+
+  stop(): void {
+    this.#stage.isCalm = true
+    this.#quietAtMs = this.#stage.cluster.simulation.nowMs + lateMsMax
+  }
+
+  /** Checks that the clients of the healed cluster finish their work, and disconnects them. */
+  finish(): boolean {
+    const { cluster, plan } = this.#stage
+    this.#traffic.sendLast()
+    this.#traffic.awaitReaders()
+    this.#traffic.awaitGroups(0)
+    if (plan.latePerMille > 0)
+      cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
+    this.#traffic.awaitGroups(heldBack)
+    this.#traffic.suspend()
+    return !cluster.violated
+  }
+
+  /**
+   * Moves the clients to a restored cluster. Call it before anything is sent there, because the readers must reach the
+   * end of a log that ends in a gap. The producers then begin to send.
+   */
+  resume(cluster: SimulatedCluster, before: BackupImage, { acked }: Observed): void {
+    this.#fetched = []
+    const recorder: KafkaRecorder = {
+      sending: (_client, _partition, value) => (outcome) => {
+        if (typeof outcome === 'number') acked.push(value)
+      },
+      fetched: (client, from, records) => this.#fetched.push({ client, from, records }),
+    }
+    const native = new SimulatedClient('kafka', cluster)
+    native.connect()
+    this.#traffic.moveTo({ ...this.#stage, cluster, recorder }, native)
+    for (const { machine } of before.partitions.values()) {
+      for (const { group, committed } of machine.part(kafkaGroups).offsets()) {
+        const { ledger } = this.#traffic.groups.find(({ name }) => name === group)!
+        ledger.restored(committed.partition, committed)
+        this.#stage.count('restored offsets')
+      }
+    }
+    this.#traffic.resume()
+    this.#traffic.awaitReaders()
+    this.#traffic.sendLast()
+  }
+
+  finishRestored(): void {
+    this.#traffic.awaitReaders()
+    this.#traffic.awaitGroups(0)
+    this.#traffic.suspend()
+  }
+
+  /** Checks that each Fetch at the restored cluster has returned exactly the records that follow its position. */
+  checkRestored({ before, committed }: Pick<ObservedRestore, 'before' | 'committed'>): string[] {
+    const topicId = this.#stage.cluster.topic!.id
+    return this.#fetched.flatMap(({ client, from, records }) => {
+      const { partition, offset: first } = records[0]!
+      const key = shardKey({ topicId, partition })
+      const { records: restored, machine } = before.partitions.get(key)!
+      const added = committed.filter(
+        ({ shard, offset }) => shard === key && offset >= machine.nextOffset,
+      )
+      const due = [...restored, ...added].filter(({ offset }) => offset >= from)
+      if (from > machine.nextOffset && from < first) this.#stage.count('fetches inside a gap')
+      const wrong = records.find(
+        ({ offset, value }, at) => offset !== due[at]?.offset || value !== due[at].value,
+      )
+      return wrong ? `${client} gets ${partition}@${wrong.offset} out of turn after ${from}` : []
+    })
+  }
+
+  #addUser(): boolean {
+    const grant = [
+      { right: 'produce', on: topicName },
+      { right: 'consume', on: topicName },
+      { right: 'group', on: 'kafka*' },
+    ]
+    const { name, token } = kafkaUser
+    const body = { name, create: true, grant, credential: tokenVerifier(token) }
+    const options = { deadlineMs: addUserMs, repeatable: true }
+    let isAdded = false
+    const { reader } = this.#workload
+    const add = (): void =>
+      reader.call('user-set', undefined, body, options, (_reply, error) => {
+        isAdded = error === undefined || error.code === 'QUORATE_USER_EXISTS'
+        // The cluster may not have the feature level for users yet.
+        if (!isAdded) reader.host.setTimer(add, backoffMs)
+      })
+    add()
+    return this.#stage.cluster.waitUntil(() => isAdded, addUserMs)
+  }
+}
+
+/** Returns a recorder that puts the records of Kafka clients through the same checks as those of the workload. */
+function intoHistory(cluster: SimulatedCluster, workload: Workload): KafkaRecorder {
+  const { simulation, plan, held } = cluster
+  const { history } = workload
+  const topic = topicName
+  return {
+    sending: (client, partition, value) => {
+      const index = history.invoke('send', client, simulation.nowMs, { topic, partition, value })
+      const send: TrackedSend = { index, value, partition, outcome: 'unknown', offset: -1 }
+      workload.sends.push(send)
+      return (outcome) => {
+        send.outcome = typeof outcome === 'number' ? 'acked' : outcome
+        if (outcome === 'unknown') history.info(index, simulation.nowMs)
+        else if (outcome === 'not-applied') history.fail(index, simulation.nowMs, 'a Kafka error')
+        else {
+          send.offset = outcome
+          history.stored(index, simulation.nowMs, partition, outcome)
+          workload.acked?.(send)
+        }
+      }
+    },
+    fetched: (client, from, fetched) => {
+      const { nowMs } = simulation
+      const { partition, offset } = fetched[0]!
+      // The history has no held records, so it would not show that one of them is skipped.
+      if (offset !== from) cluster.alarms.push(`${client} skips ${partition}@${from}`)
+      const positions = [{ topic, partition, offset: from }]
+      history.ok('assign', history.invoke('assign', client, nowMs, { positions }), nowMs, {})
+      const records = plan.held ? held.ledger.reading(cluster.topic!.id)(fetched) : fetched
+      history.delivered(client, nowMs, { records })
+    },
+    askingEnd: (client, partition) => {
+      const index = history.invoke('end', client, simulation.nowMs, { topic, partition })
+      return (offset) => history.ok('end', index, simulation.nowMs, { offset })
+    },
+  }
+}

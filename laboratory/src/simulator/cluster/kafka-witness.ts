@@ -1,0 +1,35 @@
+// Learns the ids of Kafka groups from the nodes of a fault plan, and changes nothing. The checkers of native groups need
+// these ids, so that they can ignore the cursors that mirror committed offsets.
+import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { NodeContext } from '@quorate/node/handlers/common/context'
+
+export class KafkaWitness {
+  /** The context of each node's latest process. */
+  readonly #nodes = new Map<string, NodeContext>()
+  readonly #groupIds = new Set<number>()
+
+  /** Returns the observer of one node process. It passes everything on to `other`. */
+  of(node: string, other: Witness | undefined): Witness {
+    return {
+      serving: (context, handler) => {
+        // The new process may apply entries before it knows as much as its predecessor did.
+        this.#learnGroups()
+        this.#nodes.set(node, context)
+        return other?.serving(context, handler) ?? handler
+      },
+      applied: (shard, entry) => other?.applied(shard, entry),
+    }
+  }
+
+  isKafkaGroup(groupId: number): boolean {
+    this.#learnGroups()
+    return this.#groupIds.has(groupId)
+  }
+
+  #learnGroups(): void {
+    for (const context of this.#nodes.values()) {
+      for (const { id, protocol } of context.metadata().state.groups.records.values())
+        if (protocol === 'kafka') this.#groupIds.add(id)
+    }
+  }
+}

@@ -1,0 +1,52 @@
+// The Kafka clients of a fault plan, as plain data. plan.ts validates it, kafka-plans.ts generates it, and
+// kafka-traffic.ts runs the clients.
+import { type Shape, s } from '@quorate/protocol/private'
+
+const clients = s.between(0, 10)
+
+export const kafkaFields = {
+  /** The number of producers of each style. clients/kafka/producer.ts describes the styles. */
+  strictProducers: clients,
+  expiringProducers: clients,
+  reusingProducers: clients,
+  /** The number of consumers that read all partitions by position. */
+  readers: clients,
+  /** The number of members in each of three groups. */
+  eagerMembers: clients,
+  cooperativeMembers: clients,
+  staticMembers: clients,
+  /** The average pause between two bursts of a producer. */
+  everyMs: s.between(1, 60_000),
+  /** The longest wait of a Fetch. */
+  fetchWaitMs: s.between(10, 10_000),
+  /** The age at which a client refreshes its metadata, even though no request has failed. */
+  metadataAgeMs: s.between(0, 600_000),
+  /** A client abandons a connection if a response takes this much longer than the request may wait at the node. */
+  requestTimeoutMs: s.between(100, 60_000),
+  /** The session timeout and the rebalance timeout of the members. */
+  sessionMs: s.between(1_000, 60_000),
+  /** How many of every 1,000 heartbeats are followed by a restart of the member. */
+  restartPerMille: s.between(0, 1_000),
+  /** How many of every 1,000 requests are delayed. They arrive even if their client has given up by then. */
+  latePerMille: s.between(0, 1_000),
+}
+
+export interface PlanKafka extends Shape<typeof kafkaFields> {}
+
+/** The simplest values of these settings. Shrinking a failing fault plan tries to replace its values with these. */
+export const tameKafka: PlanKafka = {
+  strictProducers: 0,
+  expiringProducers: 0,
+  reusingProducers: 0,
+  readers: 0,
+  eagerMembers: 0,
+  cooperativeMembers: 0,
+  staticMembers: 0,
+  everyMs: 600,
+  fetchWaitMs: 500,
+  metadataAgeMs: 300_000,
+  requestTimeoutMs: 3_000,
+  sessionMs: 10_000,
+  restartPerMille: 0,
+  latePerMille: 0,
+}
