@@ -24,6 +24,7 @@ const alarming: ReadonlySet<string> = new Set([
   'group.dead-letters-wait',
   'group.window-full',
   'group.records-lost',
+  'kafka.group-evicted',
   'transaction.commit-after-rollback',
   'schedule.ticks-skipped',
   'schedule.stalled',

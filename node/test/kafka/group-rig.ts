@@ -90,6 +90,7 @@ export class GroupRig {
       stored: admission.part(kafkaGroups),
       nowMs: () => this.nowMs,
       logTimeMs: () => this.nowMs,
+      evicted: () => {},
       log: (change) => {
         const run = new EntryRun(machine.applied, machine.applied.term + 1, this.nowMs)
         const draft = new CompoundDraft(run, admission)

@@ -150,7 +150,24 @@ test('at the limit of groups, a new group of either protocol evicts the Kafka gr
   ])
   rig.call('join', 'native', { topic: 'orders' })
   expect(rig.names()).toEqual(['busy', 'new', 'native'])
+  expect(rig.cluster.events(rig.coordinator(), 'kafka.group-evicted')).toMatchObject([
+    { level: 'warn', fields: { consumerGroup: 'oldest' } },
+    { fields: { consumerGroup: 'newer' } },
+  ])
   expect(rig.call('join', 'more', { topic: 'orders' }).error.code).toBe('QUORATE_GROUPS_FULL')
+})
+
+test('a group has no total lag without its coordinator, which tells readers that its members are unknown', () => {
+  const rig = new MixedRig(5, { replicas: 5 })
+  rig.commit('g', [4], rig.join('g'))
+  const summaries = () => [rig.describe('g'), rig.native().call('group-list', undefined).groups[0]]
+  expect(summaries().map(({ lag }) => lag)).toEqual([6, 6])
+  for (let stopped = 0; stopped < 2; stopped += 1) {
+    rig.cluster.crash(rig.coordinator())
+    rig.cluster.pass(2000)
+  }
+  expect(summaries().map(({ lag }) => lag)).toEqual([undefined, undefined])
+  expect(rig.cursors('g')).toEqual([4, undefined])
 })
 
 test('doctor accepts rare commits, and tells stuck, slow and missing Kafka consumers apart', () => {

@@ -34,6 +34,8 @@ interface Gathered extends GroupAtTopic {
   readonly partitions: readonly GroupPartition[]
   readonly replayed: GroupDescription['replayed']
   readonly members: number
+  /** True for a Kafka group whose coordinator has not answered. Its members and its latest commits are then unknown. */
+  readonly lacksCoordinator: boolean
   readonly connected: readonly GroupMember[]
 }
 
@@ -123,6 +125,7 @@ function merged(context: Context, group: GroupAtTopic, views: readonly GroupHere
     partitions,
     replayed,
     members,
+    lacksCoordinator: group.record.protocol === 'kafka' && coordinator === undefined,
     connected: firstWithin(connected, listBytesMax),
   }
 }
@@ -151,7 +154,8 @@ function replayedOf(state: GroupPartition | undefined): Gathered['replayed'] {
   return lag + deadLetters > 0 || others.lost ? { lag: lag + deadLetters, ...others } : undefined
 }
 
-function summaryOf({ record, topic, partitions, replayed, members }: Gathered): GroupSummary {
+function summaryOf(gathered: Gathered): GroupSummary {
+  const { record, topic, partitions, replayed, members, lacksCoordinator } = gathered
   const states = [...partitions, ...(replayed ? [{ ...replayed, deadLetters: 0, parked: 0 }] : [])]
   const sum = (name: 'lag' | 'deadLetters' | 'parked' | 'lost'): Partial<GroupSummary> =>
     states.some((state) => state[name] === undefined)
@@ -166,7 +170,7 @@ function summaryOf({ record, topic, partitions, replayed, members }: Gathered): 
     orderBy: record.orderBy,
     paused: record.paused,
     members,
-    ...sum('lag'),
+    ...(!lacksCoordinator && sum('lag')),
     ...(hasAge ? { oldestTimestampMs: Math.min(...times) } : {}),
     ...sum('deadLetters'),
     ...sum('parked'),

@@ -66,7 +66,10 @@ const groupSchema = s.inline({
   shelf: s.optionalOrUndefined(indexSchema),
   members: s.integer,
   connected: s.list(s.verbatim(groupMember)),
-  /** For each partition, the index in `connected` of the Kafka consumer that it is assigned to. */
+  /**
+   * For each partition, the index in `connected` of the Kafka consumer that it is assigned to. Only the coordinator
+   * sends this list, and leaves it empty unless `inDetail` is set.
+   */
   owners: s.optionalOrUndefined(s.list(s.integer)),
 })
 export type LedHere = ValueOf<typeof ledSchema>
@@ -109,7 +112,7 @@ export const statesMethod: PeerMethod<
         shelf: indexHere(context, groupId),
         members: members.length,
         connected: inDetail ? firstWithin(members.map(boundedMember), listBytesMax) : [],
-        owners: inDetail ? kafka?.owners() : undefined,
+        owners: inDetail ? kafka?.owners() : kafka && [],
       }
     })
     return firstWithin(groups)

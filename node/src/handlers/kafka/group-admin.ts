@@ -7,7 +7,7 @@ import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { PeerMethod } from '../../api/peers.ts'
 import { deadlineIn, type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
-import { type GroupDirectory, noMember } from '../../partition/kafka/group-directory.ts'
+import { noMember } from '../../partition/kafka/group-directory.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
 import { askCoordinator, coordinatorNode } from './coordinator.ts'
@@ -73,16 +73,11 @@ const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
   name: 'kafka-group-evict',
   request: s.inline({}),
   reply: s.list(s.text),
-  serve: servedBy((context) => askCoordinator(context, (groups) => evictOne(context, groups))),
-}
-
-function evictOne(context: Context, groups: GroupDirectory): string[] {
-  let longest = { names: [] as string[], emptyForMs: limits.groupIdleMs }
-  for (const { groupId, emptyForMs = 0 } of groups.list()) {
-    if (emptyForMs > longest.emptyForMs && protocolOf(context, groupId) === 'kafka')
-      longest = { names: [groupId], emptyForMs }
-  }
-  return longest.names.filter((name) => groups.delete(name) === kafkaErrors.NONE)
+  serve: servedBy((context) =>
+    askCoordinator(context, (groups) =>
+      groups.evict(1, (name) => protocolOf(context, name) === 'kafka'),
+    ),
+  ),
 }
 
 function inUse(name: string): QuorateError {

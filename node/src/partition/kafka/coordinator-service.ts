@@ -10,6 +10,7 @@ import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
@@ -37,6 +38,8 @@ interface Queued {
 interface Turn {
   /** The outcomes by the number of their request. */
   readonly answers: Map<number, CallResult<unknown>>
+  /** The idle groups that the changes delete. */
+  readonly evicted: string[]
   /** The size of the changes. */
   byteLength: number
   /** The index of the last entry, which is known when the turn has ended. */
@@ -50,6 +53,7 @@ export class CoordinatorService implements LeaderService {
   readonly #leadership: LeaderContext
   readonly #local: LocalCoordinator
   readonly #metadata: () => MetadataMachine
+  readonly #event: TellEvent
   /** The directory is loaded in the first turn. */
   #groups: GroupDirectory | undefined
   #requests = 0
@@ -63,7 +67,13 @@ export class CoordinatorService implements LeaderService {
   #proposedBytes = 0
   #isSweepDue = false
 
-  constructor(leadership: LeaderContext, local: LocalCoordinator, metadata: () => MetadataMachine) {
+  constructor(
+    leadership: LeaderContext,
+    local: LocalCoordinator,
+    metadata: () => MetadataMachine,
+    event: TellEvent,
+  ) {
+    this.#event = event
     this.#leadership = leadership
     this.#local = local
     this.#metadata = metadata
@@ -136,7 +146,7 @@ export class CoordinatorService implements LeaderService {
 
   propose(run: EntryRun, admission: BatchAdmission): void {
     if (!this.#isActive || this.#leadership.handingOver) return
-    const turn: Turn = { answers: new Map(), byteLength: 0, index: 0 }
+    const turn: Turn = { answers: new Map(), evicted: [], byteLength: 0, index: 0 }
     const draft = new CompoundDraft(run, admission)
     this.#running = { turn, draft }
     this.#groups ??= this.#load(admission)
@@ -162,6 +172,8 @@ export class CoordinatorService implements LeaderService {
     ) {
       this.#proposed.shift()
       this.#proposedBytes -= turn.byteLength
+      for (const consumerGroup of turn.evicted)
+        this.#event('kafka.group-evicted', { consumerGroup })
       for (const [request, outcome] of turn.answers) this.#end(request, outcome)
     }
   }
@@ -195,6 +207,7 @@ export class CoordinatorService implements LeaderService {
       stored: admission.part(kafkaGroups),
       nowMs: () => this.#leadership.clock.monotonicMs(),
       logTimeMs: () => this.#current.draft.logTimeMs,
+      evicted: (group) => this.#current.turn.evicted.push(group),
       log: (change) => {
         const { turn, draft } = this.#current
         const byteLength = kafkaChangeBytes(change)

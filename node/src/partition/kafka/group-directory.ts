@@ -32,6 +32,8 @@ export interface GroupDirectoryHost {
   /** The stored state, which includes every change that was passed to `log`. */
   readonly stored: StoredKafkaGroups
   log(change: KafkaChange): void
+  /** Reports that the changes which were just logged have deleted an idle group. */
+  evicted(group: string): void
   nowMs(): number
   logTimeMs(): number
 }
@@ -225,18 +227,22 @@ export class GroupDirectory {
       this.#host.stored.offsetBytes / limits.kafkaOffsetBytesMax,
       registeredBytes / limits.groupStateBytesMax,
     )
-    if (share > crowdedShare)
-      for (const name of this.idle().slice(0, evictionsAtOnce)) this.delete(name)
+    if (share > crowdedShare) this.evict(evictionsAtOnce, () => true)
   }
 
-  /** Returns the groups that have had no member and no commit for `groupIdleMs`, the longest first. */
-  idle(): string[] {
-    return this.list()
-      .flatMap(({ groupId, emptyForMs = 0 }) =>
-        emptyForMs > limits.groupIdleMs ? { groupId, emptyForMs } : [],
-      )
+  /** Deletes up to `count` groups that have had no member and no commit for `groupIdleMs`, and returns their names. */
+  evict(count: number, makesRoom: (name: string) => boolean): string[] {
+    const longest = this.list()
+      .map(({ groupId, emptyForMs = 0 }) => ({ groupId, emptyForMs }))
+      .filter(({ groupId, emptyForMs }) => emptyForMs > limits.groupIdleMs && makesRoom(groupId))
       .sort((one, other) => other.emptyForMs - one.emptyForMs)
+      .slice(0, count)
       .map(({ groupId }) => groupId)
+    for (const name of longest) {
+      this.delete(name)
+      this.#host.evicted(name)
+    }
+    return longest
   }
 
   /**
