@@ -14,7 +14,12 @@ import {
 
 interface DevFile {
   readonly console: string
-  readonly nodes: readonly { readonly id: string; readonly nats: string; readonly http: string }[]
+  readonly nodes: readonly {
+    readonly id: string
+    readonly nats: string
+    readonly http: string
+    readonly kafka: string
+  }[]
 }
 
 export class DevCluster {
@@ -39,7 +44,7 @@ export class DevCluster {
     const slowClock = `const now=Date.now;Date.now=()=>now()-${behindMs}`
     const preload = `--import=data:text/javascript,${encodeURIComponent(slowClock)}`
     const options = ['--data', join(this.folder, 'data'), '--port', '0', '--http-port', '0']
-    const child = spawn(process.execPath, [quorateScript, 'dev', ...options], {
+    const child = spawn(process.execPath, [quorateScript, 'dev', ...options, '--kafka', '0'], {
       stdio: ['ignore', 'ignore', 'pipe'],
       env: { ...process.env, ...(behindMs > 0 && { NODE_OPTIONS: preload }) },
     })

@@ -10,6 +10,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { launchBrowser, untilLoaded } from '../../../src/console/browser.ts'
 import { DevCluster } from '../../../src/console/dev-cluster.ts'
 import { orderCounts, orderOf, orders, Shop, views } from '../../../src/console/shop.ts'
+import { drainGroup, numbered, writeTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 
 const axeSource = readFileSync(
@@ -444,6 +445,32 @@ describe('the console', needs('chromium'), () => {
     await shows('there is no zone east', dialog())
     await page.keyboard.press('Escape')
   })
+
+  test(
+    'a user resets and deletes a Kafka group, and cannot pause it',
+    needs('kafka-clients'),
+    async () => {
+      const [brokers, group] = [dev.file.nodes[0]!.kafka, '<b>my.app/1']
+      await dev.run(['topic', 'create', 'visits', '--partitions', '1'])
+      await writeTopic(brokers, 'visits', numbered('visit', 3))
+      await drainGroup(brokers, group, 'visits')
+      await open('#/groups')
+      await link(group).click()
+      await shows('This is a Kafka group.')
+      await expectAccessible('a Kafka group')
+      expect(await button('Pause').count()).toBe(0)
+      await button('Reset').click()
+      await shows('receives 3 records again', dialog())
+      await confirm('Reset')
+      expect(await drainGroup(brokers, group, 'visits')).toHaveLength(3)
+      await button('Delete').click()
+      await page.getByLabel('Type the name of the group to confirm').fill(group)
+      await confirm('Delete')
+      expect(await shop.client.admin.listGroups()).not.toContainEqual(
+        expect.objectContaining({ group }),
+      )
+    },
+  )
 
   test('the console of a node has no playground, shows a lost connection, and recovers by itself', async () => {
     const act = (action: string) =>
