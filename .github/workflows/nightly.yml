@@ -73,3 +73,31 @@ jobs:
           name: failing-plans-${{ matrix.kind }}
           path: failing-plan-*.json
           if-no-files-found: ignore
+
+  kafka-suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: cluster-tests/kafka/suites/go.sum
+      - run: npm ci
+      - run: sudo .ci/install packages
+      - run: .ci/install kafka
+      # The suites run in a network namespace, which needs root.
+      - run: sudo env "PATH=$PATH" npm run kafka-suites -- --kafka
+      - run: sudo env "PATH=$PATH" npm run kafka-suites
+      - run: sudo chmod -R a+rX /tmp/quorate-kafka-suites-*
+        if: failure()
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: kafka-suites-logs
+          path: /tmp/quorate-kafka-suites-*/**/*.log
+          if-no-files-found: ignore

@@ -3,5 +3,6 @@ package suites
 
 import (
 	_ "github.com/segmentio/kafka-go"
+	_ "github.com/segmentio/kafka-go/sasl/scram"
 	_ "github.com/twmb/franz-go/pkg/kgo"
 )

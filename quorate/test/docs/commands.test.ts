@@ -65,7 +65,7 @@ test('a renamed option is found', async () => {
 test('every `npm run` of a page is a script of this repository', () => {
   const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8'))
   for (const { text } of pages) {
-    for (const [, name] of text.matchAll(/\bnpm run ([a-z]+)/g)) {
+    for (const [, name] of text.matchAll(/\bnpm run ([a-z-]+)/g)) {
       expect(Object.keys(manifest.scripts)).toContain(name)
     }
   }

@@ -124,6 +124,11 @@ export const elsewhere: readonly Row[] = [
     notRun: 'it does what `npm ci` has done, while nodes serve the result',
   },
   { lines: /^npm run site(?::preview)?$/, runBy: 'cluster-tests/test/full/process/site.test.ts' },
+  {
+    lines: /^npm run kafka-suites/,
+    notRun:
+      'it takes many minutes; the nightly workflow runs it, and kafka-suites.test.ts runs a part',
+  },
   { lines: /^npm run format$/, notRun: 'it rewrites the files under test' },
   {
     lines: /^quorate chaos run /,
