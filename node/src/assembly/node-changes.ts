@@ -16,6 +16,8 @@ export class NodeChanges {
   #topics = new Map<number, string>()
   /** The last term of the metadata log whose leader is known. */
   #metadataTerm = 0
+  /** The monotonic time at which each peer last became unreachable. */
+  readonly #lostAtMs = new Map<string, number>()
 
   constructor(sources: ChangeSources) {
     this.#sources = sources
@@ -35,6 +37,12 @@ export class NodeChanges {
 
   link(node: string, isUp: boolean): void {
     this.#add({ kind: isUp ? 'node-up' : 'node-down', node })
+    if (!isUp) this.#lostAtMs.set(node, this.#sources.environment.host.monotonicMs())
+  }
+
+  wasLostWithin(node: string, timeMs: number): boolean {
+    const lostAtMs = this.#lostAtMs.get(node) ?? -Infinity
+    return this.#sources.environment.host.monotonicMs() - lostAtMs < timeMs
   }
 
   topicsChanged(): void {

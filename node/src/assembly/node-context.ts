@@ -65,6 +65,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
       nodeIds: () => members.ids(),
       addressOf: (node) => parts.addressOf(node),
       isUp: (node) => node === nodeId || mesh.peerState(node) === 'up',
+      wasLostWithin: (node, timeMs) => parts.changes.wasLostWithin(node, timeMs),
       isSilent: (node) => mesh.peerState(node) === 'down' && mesh.isLinked(node),
       metadataLeader: () => health.metadataLeader,
     },

@@ -106,7 +106,6 @@ test('Metadata answers at once throughout the loss of the metadata leader, and e
     cluster.pass(100)
   }
   const { controllerId, topics } = client.request('Metadata', {})
-  expect(brokerIds(client)).toEqual(left)
   expect(controllerId).toBe(Math.min(...Object.values(left)))
   for (const partition of topics[0]!.partitions) {
     expect(partition).toMatchObject({
@@ -124,6 +123,16 @@ test('Metadata answers at once throughout the loss of the metadata leader, and e
   expect(answer.topics[1]!.partitions.map(({ leaderId }) => leaderId)).toEqual([-1, -1, -1])
   expect(answer.brokers).toHaveLength(3)
   cluster.until('the connection is closed', () => lonely.closed, 100)
+})
+
+test('a broker that has gone stays listed for several heartbeats of a consumer, and is then left out', () => {
+  const client = start(3)
+  const { n3, ...others } = brokerIds(client)
+  cluster.stop('n3')
+  cluster.pass(7000)
+  expect(brokerIds(client)).toEqual({ n3, ...others })
+  cluster.pass(4000)
+  expect(brokerIds(client)).toEqual(others)
 })
 
 test('a topic is created only if both the node and the request allow it', () => {

@@ -120,6 +120,8 @@ export interface ClusterView {
   addressOf(node: string): string | undefined
   /** Returns false if the node is known to be unreachable. */
   isUp(node: string): boolean
+  /** Returns true if the node became unreachable during the last `timeMs`. */
+  wasLostWithin(node: string, timeMs: number): boolean
   /**
    * Returns true if the node is unreachable although some link to it is still open, as when it is frozen or cut off. A
    * request to it would then not fail until its timeout.

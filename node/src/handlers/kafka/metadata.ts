@@ -42,6 +42,12 @@ const briefReadMs = 250
 /** The number of topics that one request creates. The client asks again for the others. */
 const createdAtOnce = 16
 const leaderPollMs = 10
+/**
+ * How long a broker that has failed is still listed, which is about as long as Kafka takes to notice a failure.
+ * The library @platformatic/kafka looks for a new coordinator only after it has failed to connect to the old one, and it
+ * never tries a broker that is not listed.
+ */
+const failedBrokerListedMs = 10_000
 
 function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-metadata'> {
   const { cluster } = context
@@ -54,11 +60,13 @@ function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-m
     ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.brokerId - b.brokerId)
   const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
   const isInMinority = !isMajorityUp(context, nodes)
+  const isListed = (node: string): boolean =>
+    cluster.isUp(node) || cluster.wasLostWithin(node, failedBrokerListedMs)
   return {
     clusterId: context.metadata().clusterId,
     controllerId: up[0]?.brokerId ?? -1,
     // Clients forget the brokers that are not listed. A node that may itself be cut off must not make them do that.
-    brokers: isInMinority ? brokersOf(nodes) : up,
+    brokers: brokersOf(isInMinority ? nodes : nodes.filter(isListed)),
     isInMinority,
     topics,
   }
