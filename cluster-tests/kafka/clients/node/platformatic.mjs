@@ -11,7 +11,14 @@ if (role === 'produce') {
 } else {
   const consumer = new Consumer({ ...options, groupId: topic })
   consumer.on('consumer:group:join', () => console.log('assigned'))
-  for await (const { value, partition } of await consumer.consume({ topics: [topic] })) {
-    console.log(`received ${value} ${partition}`)
+  // The library retries a fetch as a whole. If its partitions have moved to different leaders, the stream fails.
+  for (let mode = 'latest'; ; mode = 'committed') {
+    const stream = await consumer.consume({ topics: [topic], mode })
+    try {
+      for await (const { value, partition } of stream) console.log(`received ${value} ${partition}`)
+    } catch (error) {
+      if (!error.message.startsWith('fetch failed')) throw error
+      console.error(`reopening the stream: ${error.errors.at(-1).message}`)
+    }
   }
 }

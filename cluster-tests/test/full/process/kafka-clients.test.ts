@@ -48,9 +48,18 @@ describe('when the group coordinator is killed', needs('kafka-clients'), () => {
   })
 
   // Guarantee 82.
-  test.each(allExcept(rejoining))('the group of %s does not rebalance', (library) => {
-    const { rebalances, keptMemberId, log } = outcomeOf(library)
-    expect({ rebalances, keptMemberId }, log).toEqual({ rebalances: 0, keptMemberId: true })
+  test.each(allExcept([...rejoining, 'platformatic']))(
+    'the group of %s does not rebalance',
+    (library) => {
+      const { rebalances, keptMemberId, log } = outcomeOf(library)
+      expect({ rebalances, keptMemberId }, log).toEqual({ rebalances: 0, keptMemberId: true })
+    },
+  )
+
+  test('the group of platformatic rebalances only when the program opens a new stream', () => {
+    const { rebalances, keptMemberId, log } = outcomeOf('platformatic')
+    expect(rebalances, log).toBeLessThanOrEqual(log.match(/^reopening the stream/gm)?.length ?? 0)
+    expect(keptMemberId, log).toBe(true)
   })
 
   test('the new coordinator knows a member of sarama that joins again', () => {

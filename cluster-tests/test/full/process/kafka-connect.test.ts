@@ -26,6 +26,7 @@ interface Pipeline {
 }
 
 const classPath = join(kafkaFolder, '../kafka-connect/libs/*')
+const retentionMs = 3 * 24 * 3_600_000
 const timeoutMs = 180_000
 const configuration = (words: string): string => block('docs/guides/kafka.md', words)
 
@@ -91,7 +92,9 @@ async function startMirror(to: Destination): Promise<Pipeline> {
   const kafka = await startKafka(to.folder)
   onTestFinished(() => killServers(kafka.brokers))
   const source = new KafkaInspector(kafka.bootstrap)
-  await source.createTopics(['orders'], 3, 1, [{ name: 'retention.ms', value: '259200000' }])
+  await source.createTopics(['orders'], 3, 1, [
+    { name: 'retention.ms', value: String(retentionMs) },
+  ])
   let count = 0
   const produceAndConsume = async (values: readonly string[]) => {
     await writeTopic(kafka.bootstrap, 'orders', values, ['-z', 'lz4', '-H', 'origin=kafka'])
@@ -143,6 +146,8 @@ test('Kafka Connect and MirrorMaker 2 continue after a restart of their workers 
   await carry('after-restart-of-workers')
 
   await killServers(workers)
+  const { admin } = await cluster.connect()
+  expect(await admin.describeTopic('orders')).toMatchObject({ partitions: 3, retentionMs })
   await writeTopic(brokers, 'orders', ['after-the-move'])
   expect(await drainGroup(brokers, 'billing', 'orders')).toEqual(['after-the-move'])
 })

@@ -4,7 +4,8 @@ import { waitUntil } from 'quorate/laboratory'
 import { KafkaInspector } from './admin.ts'
 import { ClientProgram, type KafkaLibrary } from './client-program.ts'
 
-const partitions = 3
+/** Each broker leads two partitions, which may move to different brokers when it is killed. */
+const partitions = 6
 const sendEveryMs = 200
 /** Sending these takes 8 s, in which every library sends at least two heartbeats. */
 const recordsAfterKill = 40
