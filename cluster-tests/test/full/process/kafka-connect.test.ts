@@ -48,6 +48,16 @@ function until(worker: LocalNode, what: string, condition: () => Promise<boolean
   return waitUntil(what, condition, { timeoutMs, everyMs: 500, explain })
 }
 
+/** Returns the latest offsets that a source connector has stored. After a restart, it repeats what follows them. */
+async function sourceOffsets<Offset>(to: Destination, topic: string, connector: string) {
+  const latest = new Map<string, Offset>()
+  for (const line of await readTopic(to.brokers, topic, '[%k,%s]')) {
+    const [[name, partition], offset] = JSON.parse(line)
+    if (name === connector) latest.set(JSON.stringify(partition), offset)
+  }
+  return [...latest.values()]
+}
+
 /** Copies the lines of one file to another through a topic, with a source and a sink connector. */
 async function startConnect(to: Destination): Promise<Pipeline> {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
@@ -80,6 +90,10 @@ async function startConnect(to: Destination): Promise<Pipeline> {
     await until(worker, `the sink has committed ${all.length} lines`, async () => {
       return (await to.inspector.committedSum('connect-sink')) >= all.length
     })
+    await until(worker, 'the source has stored its offset', async () => {
+      const [stored] = await sourceOffsets<{ position: number }>(to, 'connect-offsets', 'source')
+      return stored?.position === readFileSync(input).byteLength
+    })
     // A source that had lost its offset would have sent the earlier lines again.
     expect(await readTopic(to.brokers, 'lines')).toEqual(all)
     expect([...new Set(readFileSync(output, 'utf8').trimEnd().split('\n'))]).toEqual(all)
@@ -111,6 +125,11 @@ async function startMirror(to: Destination): Promise<Pipeline> {
     await produceAndConsume(values)
     await until(worker, `the mirrored group has committed ${count} records`, async () => {
       return (await to.inspector.committedSum('billing')) >= count
+    })
+    await until(worker, 'MirrorMaker has stored its offsets', async () => {
+      const topic = 'mm2-offsets.kafka.internal'
+      const stored = await sourceOffsets<{ offset: number }>(to, topic, 'MirrorSourceConnector')
+      return stored.reduce((sum, { offset }) => sum + offset + 1, 0) === count
     })
     expect(await records(to.brokers)).toEqual(await records(kafka.bootstrap))
     expect(await to.inspector.committed('billing')).toEqual(await source.committed('billing'))
