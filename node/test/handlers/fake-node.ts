@@ -231,6 +231,9 @@ export class FakeNode implements NodeContext {
   isUp(node: string): boolean {
     return !this.down.has(node)
   }
+  wasLostWithin(): boolean {
+    return false
+  }
   isSilent(): boolean {
     return false
   }
