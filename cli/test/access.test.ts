@@ -326,6 +326,15 @@ test('a topic grant gets a note if it is * or names no existing topic', async ()
   expect(await notes(() => Promise.reject(new Error('no answer')))).not.toContain('no topic')
 })
 
+test('a grant on the Kafka name of a dead-letter queue points to the queue, unless it is a real topic', async () => {
+  const notes = (topic: string) =>
+    topicNotes({ admin: { listTopics: async () => [{ topic }] } } as never, [
+      { right: 'consume', on: '__dlq.billing' },
+    ])
+  expect(await notes('orders')).toContain("consume '$dlq.billing'")
+  expect(await notes('__dlq.billing')).toBe('')
+})
+
 test.each([
   ['user add ada --consume a.txt b.txt', "quote patterns such as 'logs.>'"],
   ['user grant ada --consume a.txt b.txt', "quote patterns such as 'logs.>'"],

@@ -550,7 +550,8 @@ describe('the status of a cluster with TLS', () => {
     const plain: NodeStatus[] = [node('n2'), { node: 'n3', up: false }]
     expect(nodeRows(plain)[0]).not.toHaveProperty('kafka')
     expect(kafkaWarnings({ nodes: plain })).toEqual([])
-    const nodes = [{ ...node('n1'), kafka: 'one:9092' }, ...plain]
+    const nodes = [{ ...node('n1'), kafka: 'one:9092', brokerId: 1 }, ...plain]
+    expect(nodeRows(nodes)[0]).toMatchObject({ brokerId: 1 })
     expect(nodeRows(nodes).map(({ kafka }) => kafka)).toEqual(['one:9092', 'off', undefined])
     expect(kafkaWarnings({ nodes })).toEqual([expect.stringMatching(/^! n2 .*--kafka-listen$/)])
   })

@@ -62,3 +62,11 @@ describe('ports of a local cluster', () => {
     await expect(asked).rejects.toThrow(words)
   })
 })
+
+test('an overlap names only the flags that are involved', async () => {
+  const given = { '--port': '29600', '--http-port': '0', '--kafka': '29600' }
+  const options = Object.entries(given).map(([flag, text]) => ({ flag, text }))
+  await expect(choosePorts(options, 1)).rejects.toThrow(
+    '--port 29600 and --kafka 29600 overlap: each needs its own port',
+  )
+})

@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib'
 import type { Diagnosis } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { shownFindings } from '../src/text/findings.ts'
+import { noFindingsText, shownFindings } from '../src/text/findings.ts'
 import { formatBytes, formatDuration, sentence } from '../src/text/format.ts'
 import { command, visibleShellWord } from '../src/text/shell.ts'
 import { beginning, indentJson, visible, visibleLine } from '../src/text/user-text.ts'
@@ -78,4 +78,11 @@ test('the built console is under 150 KiB compressed', () => {
   expect(files.length).toBeGreaterThanOrEqual(3)
   const sizes = files.map((file) => gzipSync(readFileSync(file)).byteLength)
   expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(150 * 1024)
+})
+
+test('the console does not deny a backlog that doctor cannot judge yet', () => {
+  const text = (evidence: object) => noFindingsText([{ protocol: 'kafka', evidence } as never])
+  expect(text({ lag: 0 })).toBe('No backlog is stuck or growing.')
+  expect(text({ lag: 5 })).toMatch(/^No problem was found.* 90 seconds/)
+  expect(text({ lag: 0, recordsWithoutCommit: 7 })).toContain('leaves out 7 records')
 })

@@ -97,6 +97,9 @@ describe('options of server start', () => {
       `${httpProxy} is not an IP address`,
     ]),
     [{ kafkaListen: '[::]:9092', kafkaAdvertise: '[::]:9092' }, 'wildcard address [::]:9092'],
+    [{ kafkaListen: 'PLAINTEXT://n1:9092' }, 'leave out PLAINTEXT://'],
+    [{ kafkaListen: 'n1:9092', kafkaAdvertise: 'SASL_SSL://n1:9092' }, 'leave out SASL_SSL://'],
+    [{ kafkaListen: '127.0.0.1:8222' }, "this node's HTTP port"],
     [{ colour: 'red' }, 'colour'],
   ] as [Flags, string][])('that are wrong are refused by name: %j', (flags, text) => {
     const error = errorOf(() => parse(flags))
@@ -183,4 +186,13 @@ describe('limits', () => {
       expect(limits[name as keyof typeof limits]).toBe(value)
     }
   })
+})
+
+test("--kafka-listen cannot take the node's own NATS port", () => {
+  const beside = (flags: Flags) => () =>
+    addressesOf(parse({ kafkaListen: '127.0.0.1:4222', ...flags }), '127.0.0.1:4222')
+  expect(beside({})).toThrow("this node's NATS port")
+  expect(beside({ listen: '0.0.0.0:4222', advertise: 'n1:4222' })).toThrow("this node's NATS port")
+  expect(beside({ listen: '127.0.0.2:4222' })).not.toThrow()
+  expect(beside({ listen: '127.0.0.1:0', kafkaListen: '127.0.0.1:0' })).not.toThrow()
 })

@@ -117,6 +117,8 @@ const nodeFields = {
   zone: optional(text),
   /** The `host:port` that the node advertises to Kafka clients. It is absent if the node does not serve them. */
   kafka: optional(text),
+  /** The id by which Kafka clients know the node. It is absent until the cluster has assigned one. */
+  brokerId: optional(count),
   /** True if the node uses an external NATS system, and otherwise absent. */
   fabric: optional(flag),
   /** In a restored cluster, this lists the nodes of the old cluster that have tried to connect in the last 30 seconds. */
@@ -135,6 +137,7 @@ const unreachableFields = {
   up: oneOf(false),
   incarnation: optional(text),
   zone: optional(text),
+  brokerId: optional(count),
 }
 /** Describes a node that does not answer, with the incarnation and the zone that the other nodes know. */
 export interface UnreachableNode extends Shape<typeof unreachableFields> {}

@@ -121,6 +121,8 @@ const memberFields = {
 export interface MemberEvidence extends Shape<typeof memberFields> {}
 
 const evidenceFields = {
+  /** The number of records in the partitions for which a Kafka group has not committed, if any. `lag` excludes them. */
+  recordsWithoutCommit: optional(count),
   /** The number of records that are not settled. */
   lag: optional(integer),
   /** The age of the oldest unsettled record. */
@@ -186,7 +188,12 @@ const scaleFields = {
 /** Estimates how many handlers and members a group needs to keep up with its topic. */
 export interface Scale extends Shape<typeof scaleFields> {}
 
-const subjectFields = { topic: text, group: optional(text) }
+const subjectFields = {
+  topic: text,
+  group: optional(text),
+  /** It is `kafka` for a group of Kafka consumers, and otherwise absent. */
+  protocol: optional(oneOf('kafka')),
+}
 const detailFields = {
   /** Lists further findings, the most important first. */
   also: list(object<Finding>(findingFields, 'Finding')),

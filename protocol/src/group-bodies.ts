@@ -184,6 +184,8 @@ const positionFields = {
   partition: count,
   /** Every record below this offset is settled. It is absent, and `lag` is 0, where a Kafka group has not committed. */
   offset: optional(integer),
+  /** The number of records in the partition, if a Kafka group has not committed there. `lag` excludes them. */
+  recordsWithoutCommit: optional(count),
   deadLetters: optional(integer),
   parked: optional(integer),
 }
@@ -285,7 +287,7 @@ export const groupResetRequest = request<GroupResetRequest>(resetRequestFields, 
 
 const movedFields = {
   partition: count,
-  /** The group's offset before the reset. */
+  /** The group's offset before the reset. Like the two counts, it is absent where a Kafka group has not committed. */
   from: optional(integer),
   /** The group's offset after the reset. */
   to: count,

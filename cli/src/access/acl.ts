@@ -16,7 +16,7 @@ import { UsageError } from '../common/errors.ts'
 import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { type ClientOptions, withClient } from './connection.ts'
-import { rightsText, userCommand } from './grants.ts'
+import { deadLetterNote, rightsText, userCommand } from './grants.ts'
 import { checkUser } from './requests.ts'
 
 type Question = Omit<ExplainRequest, 'user'>
@@ -65,7 +65,8 @@ async function runExplain(
     ? `allowed by ${rightsText(found) || 'the login'}`
     : `refused${command === undefined ? '' : `; to allow it: ${command}`}`
   printResult(options.output, { ...found, command }, text)
-  process.stderr.write(topicNote(right, resource))
+  const note = deadLetterNote(body.on ?? '', user)
+  process.stderr.write(note === undefined ? topicNote(right, resource) : `note: ${note}\n`)
   if (found.allowed) return
   if (!found.enforced) {
     process.stderr.write(

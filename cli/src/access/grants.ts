@@ -3,6 +3,7 @@
 
 import type { Client } from '@quorate/client'
 import { grantFlag, grantProblem } from '@quorate/node/access/rights'
+import { isLetterTopic } from '@quorate/protocol'
 import {
   backupGrant,
   type Grant,
@@ -92,10 +93,20 @@ export async function topicNotes({ admin }: Client, grants: readonly Grant[]): P
     const topics = await admin.listTopics({ timeout: '2s' }).catch(() => undefined)
     const missing = exact.filter((name) => topics?.every((each) => each.topic !== name))
     notes.push(
-      ...missing.map((name) => `there is no topic ${name}; the grant applies once it is created`),
+      ...missing.map(
+        (name) =>
+          deadLetterNote(name) ?? `there is no topic ${name}; the grant applies once it is created`,
+      ),
     )
   }
   return notes.map((note) => `note: ${note}\n`).join('')
+}
+
+/** Returns a note if `name` is how Kafka clients name a dead-letter queue, because no topic grant covers that queue. */
+export function deadLetterNote(name: string, user = 'USER'): string | undefined {
+  const queue = `$${name.slice(2)}`
+  if (!name.startsWith('__') || !isLetterTopic(queue)) return undefined
+  return `a grant on ${name} does not let Kafka clients read dead letters, because the rights of ${queue} apply; to see them: quorate acl explain ${user} consume ${shellWord(queue)}`
 }
 
 /** Returns the flags that give these rights, such as `--role monitor --produce 'app-*'`. */

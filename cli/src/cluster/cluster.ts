@@ -125,7 +125,10 @@ export function nodeRows(nodes: readonly NodeStatus[], hasLeader = true): Output
     ...nodeRow(node),
     ...(node.up && !hasLeader && { replicas: 'unknown' }),
     ...(hasTls && tlsColumns(node)),
-    ...(hasKafka && { kafka: node.up ? (node.kafka ?? 'off') : undefined }),
+    ...(hasKafka && {
+      brokerId: node.brokerId,
+      kafka: node.up ? (node.kafka ?? 'off') : undefined,
+    }),
   }))
 }
 

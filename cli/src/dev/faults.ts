@@ -29,6 +29,8 @@ export interface DevNodeStatus {
   readonly pid: number | null
   readonly nats: string
   readonly http: string
+  /** The node's address for Kafka clients. It is present only with `--kafka`. */
+  readonly kafka?: string
 }
 
 export interface FaultOutcome {
@@ -232,8 +234,12 @@ export class DevFaults {
   }
 
   async #statusOf(node: DevNode): Promise<DevNodeStatus> {
-    const { id } = node
-    const addresses = { nats: natsUrlOf(node), http: `http://${node.http}` }
+    const { id, kafka } = node
+    const addresses = {
+      nats: natsUrlOf(node),
+      http: `http://${node.http}`,
+      ...(kafka && { kafka }),
+    }
     const found = await this.#processes.find(node)
     if (found === undefined || found.kind === 'stranger') {
       return { id, state: 'down', pid: null, ...addresses }

@@ -21,9 +21,12 @@ export async function choosePorts(
     return first === 0 ? undefined : Array.from({ length: count }, (_, index) => first + index)
   })
   const all = wanted.flatMap((ports) => ports ?? [])
-  if (new Set(all).size !== all.length) {
-    const flags = options.map(({ flag, text }) => `${flag} ${text}`).join(' and ')
-    throw new UsageError(`${flags} overlap: each takes ${count} consecutive ports`)
+  const isShared = (port: number): boolean => all.indexOf(port) !== all.lastIndexOf(port)
+  const overlapping = options.filter((_option, index) => wanted[index]?.some(isShared))
+  if (overlapping.length > 0) {
+    const flags = overlapping.map(({ flag, text }) => `${flag} ${text}`).join(' and ')
+    const need = count === 1 ? 'needs its own port' : `takes ${count} consecutive ports`
+    throw new UsageError(`${flags} overlap: each ${need}`)
   }
   for (const [index, ports] of wanted.entries()) await check(options[index]!, ports ?? [])
   const free = await freePorts(wanted.filter((ports) => ports === undefined).length * count)

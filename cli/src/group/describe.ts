@@ -211,7 +211,9 @@ export function descriptionText(description: GroupDescription, nowMs: number): s
     table(partitionRows),
     members === 0 ? '' : table(memberRows) + more,
     unhandledText(description),
-    [...settingsNotes(description), ...notes(description)].join('\n'),
+    [...settingsNotes(description), ...notes(description), ...noCommitNotes(description)].join(
+      '\n',
+    ),
   ]
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`
 }
@@ -323,6 +325,15 @@ function notes({ group, paused, partitions, replayed }: GroupDescription): strin
     )
   }
   return lines.map((line) => `! ${line}`)
+}
+
+function noCommitNotes({ partitions }: GroupDescription): string[] {
+  const counts = partitions.flatMap(({ recordsWithoutCommit }) => recordsWithoutCommit || [])
+  if (counts.length === 0) return []
+  const records = counts.reduce((total, count) => total + count)
+  return [
+    `~ the lag leaves out ${counted(records, 'record')} in ${counted(counts.length, 'partition')} without a commit; this is normal if the consumers started at the end`,
+  ]
 }
 
 function replayNotes(group: string, state: Partial<GroupPartition>): string[] {

@@ -87,7 +87,7 @@ function withFlags(line: string, flags: string): string {
 }
 
 /** Formats all diagnoses. Healthy topics and groups get only one line each, unless `inDetail` is set. */
-function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
+export function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
   const byKind = Map.groupBy(
     all,
     ({ verdict, evidence }) => inDetail || verdict !== 'healthy' || evidence.refusal !== undefined,
@@ -102,10 +102,13 @@ function doctorText(all: readonly Diagnosis[], inDetail: boolean): string {
   return `${[...(byKind.get(true) ?? []).map(diagnosisText), lines.join('\n')].filter(Boolean).join('\n\n')}\n`
 }
 
-function setAside({ deadLetters = 0, parked = 0 }: Evidence): string[] {
+function setAside({ deadLetters = 0, parked = 0, recordsWithoutCommit = 0 }: Evidence): string[] {
   return [
     ...(deadLetters > 0 ? [counted(deadLetters, 'dead letter')] : []),
     ...(parked > 0 ? [counted(parked, 'parked record')] : []),
+    ...(recordsWithoutCommit > 0
+      ? [`${counted(recordsWithoutCommit, 'record')} in partitions without a commit`]
+      : []),
   ]
 }
 
@@ -125,7 +128,7 @@ function diagnosisText(diagnosis: Diagnosis): string {
   const parts = [
     findingLines(diagnosis),
     [
-      ...(group === undefined ? [] : groupLines(evidence)),
+      ...(group === undefined ? [] : groupLines(diagnosis)),
       ...scaleLines(scale),
       brokerLine(evidence),
       ...(evidence.refusal
@@ -154,21 +157,25 @@ export function trendText({ drainMs, now }: Pick<Evidence, 'drainMs' | 'now'>): 
   return isGrowing ? `, growing by ${Number(growth.toPrecision(2))}/s` : ', not shrinking'
 }
 
-function groupLines(evidence: Evidence): string[] {
+function groupLines({ evidence, protocol }: Diagnosis): string[] {
+  const isKafka = protocol === 'kafka'
   const { lag, ageMs, now, usual, handlerMs, usualHandlerMs, members } = evidence
   const rates = (when: string, of: Evidence['now'], ms: number | undefined) => {
     const perSecond = (rate: number | undefined): string =>
       rate === undefined ? unknown : `${rate}/s`
     const [arrival, settle, failure] = [of?.arrival, of?.settle, of?.failure].map(perSecond)
+    if (isKafka) return { '': when, arrival, commit: settle }
     return { '': when, arrival, settle, failure, handler: ms === undefined ? unknown : `${ms}ms` }
   }
   const rows = members.slice(0, membersShown).map((each) => ({
     member: each.member,
     process: each.process,
-    concurrency: each.concurrency,
-    p50: spanText(each.p50Ms),
-    p99: spanText(each.p99Ms),
-    loopDelay: spanText(each.loopDelayMs),
+    ...(!isKafka && {
+      concurrency: each.concurrency,
+      p50: spanText(each.p50Ms),
+      p99: spanText(each.p99Ms),
+      loopDelay: spanText(each.loopDelayMs),
+    }),
   }))
   const state =
     lag === 0 ? 'lag 0' : `lag ${lag ?? unknown}, oldest ${spanText(ageMs)}${trendText(evidence)}`

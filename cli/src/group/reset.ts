@@ -39,7 +39,7 @@ export function addReset(group: CliCommand): void {
     .command('reset <group> <topic>')
     .clientOptions()
     .description(
-      "move a group's position in a topic, even while it runs; this discards its dead letters and parked records in the partitions that are reset",
+      "move a group's position in a topic; this discards its dead letters and parked records in the partitions that are reset; a native group can keep running, but a Kafka group must be stopped, except for --dry-run",
     )
     .option(
       '--to <position>',
@@ -78,7 +78,11 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
     if (wish.to === 'latest') wish = { ...wish, to: { offsets } }
   }
   const done = await reset(dryRun)
-  printRows(options.output, done.partitions, done)
+  // The first row decides the columns of a table, so each row names all fields.
+  const rows = done.partitions.map(({ partition, from, to, repeated, skipped }) => {
+    return { partition, from, to, repeated, skipped }
+  })
+  printRows(options.output, options.output === 'table' ? rows : done.partitions, done)
   process.stderr.write(
     `${effect(done, wish)}${storeNote(done, group)}\n${dryRun ? 'dry run: nothing was changed' : `group ${group} was reset`}\n`,
   )
@@ -150,5 +154,10 @@ function effect({ partitions, protocol }: GroupReset, { orderBy }: Wish): string
     `${change} in ${counted(partitions.length, 'partition')}`,
   ]
   const order = orderBy === undefined ? [] : [`sets the order to ${orderBy}`]
-  return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}`
+  const unknown = partitions.filter(({ from }) => from === undefined).length
+  const note =
+    unknown > 0
+      ? `; the counts of records leave out ${counted(unknown, 'partition')} without a commit`
+      : ''
+  return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}${note}`
 }

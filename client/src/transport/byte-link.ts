@@ -195,7 +195,9 @@ class BytesLink implements ChunkLink {
     this.#parser = this.#newParser()
     this.#timer = host.setTimer(() => {
       events.refused(
-        new Error('connected, but the server sent no greeting: is this the port for clients?'),
+        new Error(
+          'connected, but the server sent no greeting: use the NATS port (4222 by default), not the Kafka or HTTP port',
+        ),
       )
       this.#bytes.destroy()
     }, greetingMs)

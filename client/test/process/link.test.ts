@@ -311,7 +311,7 @@ describe('over TCP nothing stays', () => {
     const before = openSockets()
     await expect(connect(address)).rejects.toMatchObject({
       code: 'QUORATE_CONNECTION_FAILED',
-      message: expect.stringContaining('is this the port for clients?'),
+      message: expect.stringContaining('use the NATS port'),
     })
     for (const socket of sockets) socket.destroy()
     await vi.waitFor(() => expect(openSockets()).toBe(before))

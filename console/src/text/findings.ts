@@ -1,5 +1,6 @@
 // Chooses and orders the findings of doctor that a page shows.
 import type { Diagnosis, Finding } from '@quorate/protocol'
+import { counted } from './format.ts'
 
 /**
  * Returns the findings with the largest backlogs first. With `onlyProblems`, it leaves out those that ask for no action,
@@ -21,4 +22,21 @@ export function shownFindings(
         Number(a.finding.verdict === 'scheduled-only') -
         Number(b.finding.verdict === 'scheduled-only'),
     )
+}
+
+/** Returns the text for diagnoses without findings. It says what doctor cannot judge about Kafka groups. */
+export function noFindingsText(diagnoses: readonly Diagnosis[]): string {
+  const kafka = diagnoses
+    .filter(({ protocol }) => protocol === 'kafka')
+    .map(({ evidence }) => evidence)
+  const records = kafka.reduce((sum, { recordsWithoutCommit = 0 }) => sum + recordsWithoutCommit, 0)
+  const notes = [
+    kafka.some(({ lag = 0 }) => lag > 0) &&
+      'The lag of a Kafka group is reported only when it is 90 seconds old, because some consumers commit rarely.',
+    records > 0 &&
+      `Lag leaves out ${counted(records, 'record')} in partitions for which a Kafka group has not committed.`,
+  ].filter(Boolean)
+  return notes.length === 0
+    ? 'No backlog is stuck or growing.'
+    : `No problem was found. ${notes.join(' ')}`
 }

@@ -97,8 +97,8 @@ const parsers = {
   /** The address of the HTTP door, or undefined if the node serves no HTTP. */
   http: withDefault((given) => (given === 'off' ? undefined : address(given)), '127.0.0.1:8222'),
   /** The address of the Kafka door, or undefined if the node serves no Kafka clients. */
-  kafkaListen: optional(address),
-  kafkaAdvertise: optional(advertised),
+  kafkaListen: optional((given) => address(refuseListenerName(given))),
+  kafkaAdvertise: optional((given) => advertised(refuseListenerName(given))),
   peer: withDefault(peersOf, []),
   zone: optional(checked(s.matching(zonePattern, 'a valid name'))),
   autoCreateTopics: withDefault(toggle, false),
@@ -162,6 +162,7 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
   const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed }
   checkRelations(config)
   checkKafkaAddresses(config)
+  if (config.http !== undefined) checkKafkaPort(config, 'HTTP', config.http)
   return config
 }
 
@@ -180,6 +181,8 @@ export interface BoundAddresses {
  */
 export function addressesOf(config: ServerConfig, planAddress: string): BoundAddresses {
   const listen = config.listen ?? parseAddress(planAddress)
+  if (config.fabric === undefined || config.listen !== undefined)
+    checkKafkaPort(config, 'NATS', listen)
   if (config.advertise !== undefined) return { listen, advertise: config.advertise }
   if (isWildcard(listen.host)) {
     throw new QuorateError(
@@ -258,6 +261,23 @@ function checkKafkaAddresses({ kafkaListen: listen, kafkaAdvertise }: ServerConf
     'QUORATE_INVALID_ARGUMENT',
     `Kafka clients cannot connect to the wildcard address ${formatAddress(host, port)}; give --kafka-advertise an address that they can reach`,
   )
+}
+
+/** Refuses a Kafka port that the node needs for another door. The failure to bind it would blame another process. */
+function checkKafkaPort({ kafkaListen }: ServerConfig, door: string, other: HostAndPort): void {
+  if (kafkaListen?.port !== other.port || other.port === 0) return
+  const { host, port } = kafkaListen
+  if (host !== other.host && !isWildcard(host) && !isWildcard(other.host)) return
+  throw new QuorateError(
+    'QUORATE_INVALID_ARGUMENT',
+    `--kafka-listen ${formatAddress(host, port)} is this node's ${door} port; give Kafka clients a port of their own`,
+  )
+}
+
+/** Returns `given`, unless it begins like an address in Kafka's own configuration, such as `PLAINTEXT://host:9092`. */
+function refuseListenerName(given: unknown): unknown {
+  const [prefix] = /^\w+:\/\//.exec(String(given)) ?? []
+  return prefix ? refuse(`${given} is not host:port; leave out ${prefix}`) : given
 }
 
 function fabricUrls(given: unknown): readonly string[] {

@@ -36,7 +36,9 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   )
   const all = metrics.onceInScrape(() => {
     const groupIds = new Set(tallies().map(({ groupId }) => groupId))
-    return [...groups.allLed(), ...[...groupIds].flatMap((id) => groups.replaysOf(id) ?? [])]
+    // The position of a Kafka group is unknown where it has not committed.
+    const known = [...groups.allLed()].filter(({ mirror }) => mirror?.exists !== false)
+    return [...known, ...[...groupIds].flatMap((id) => groups.replaysOf(id) ?? [])]
   })
   const rows = metrics.onceInScrape(() => rowsOf(shown(all()), sources))
   const each =

@@ -116,8 +116,8 @@ export const zoneSchema = withKind('set-zone', {
 })
 
 /**
- * Records the address that a node advertises to Kafka clients, which is empty if it no longer serves them. The first
- * address gives the node its broker id. Like `register-node`, it checks `incarnation`. Needs feature level 7.
+ * Records the address that a node advertises to Kafka clients, which is empty if it no longer serves them. If the node
+ * has no broker id, all nodes without one get theirs. Like `register-node`, it checks `incarnation`. Needs feature level 7.
  */
 export const kafkaAddressSchema = withKind('set-kafka-address', { nodeId, incarnation, address })
 

@@ -3,6 +3,7 @@
 
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
+import { required } from '../observe/invariants.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import { changedAt, placesAfter, type ReplicaPlace } from '../replication/places.ts'
 import type {
@@ -58,11 +59,25 @@ export function setKafkaAddress(state: MetadataState, command: SetKafkaAddress):
     return refused('QUORATE_WRONG_NODE', `node ${nodeId} has no incarnation ${incarnation}`)
   }
   if (address === (known.kafka?.address ?? '')) return unchanged
-  if (known.kafka === undefined) state.lastBrokerId += 1
-  const brokerId = known.kafka?.brokerId ?? state.lastBrokerId
+  if (known.kafka === undefined) assignBrokerIds(state)
+  const { brokerId } = required(state.nodes.get(nodeId)?.kafka, 'every node has a broker id')
   const node = { ...known, kafka: { brokerId, address } }
   state.nodes.set(nodeId, node)
   return { reply: {}, change: { kind: 'node-changed', node } }
+}
+
+/**
+ * Gives a broker id to every node that has none, in the natural order of their names: `n2` comes before `n10`. The ids
+ * therefore do not depend on which node starts first. All replicas must agree on the order, so it uses no locale.
+ */
+function assignBrokerIds(state: MetadataState): void {
+  const keyOf = ({ nodeId }: NodeRecord): string =>
+    `${nodeId.replace(/\d+/g, (digits) => digits.padStart(32, '0'))} ${nodeId}`
+  const lacking = [...state.nodes.values()].filter(({ kafka }) => kafka === undefined)
+  for (const node of lacking.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1))) {
+    state.lastBrokerId += 1
+    state.nodes.set(node.nodeId, { ...node, kafka: { brokerId: state.lastBrokerId, address: '' } })
+  }
 }
 
 function putAddress(

@@ -27,7 +27,7 @@ export interface NodeRecord {
   /** The zone that the node last reported (see topology.ts). Invariant: it is absent below `zonesLevel`. */
   readonly zone?: string
   /**
-   * The node's identity for Kafka clients, if it has ever served them. `brokerId` never changes, and `address` is empty
+   * The node's identity for Kafka clients, once it has a broker id. `brokerId` never changes, and `address` is empty
    * while the node runs without the Kafka door. Invariant: the field is absent below `kafkaLevel`.
    */
   readonly kafka?: { readonly brokerId: number; readonly address: string }

@@ -1,5 +1,7 @@
 // Kafka groups as quorate's own operations see them: their lag, their members, resets, removal and `doctor`.
 
+import { descriptionText } from '@quorate/cli/group/describe'
+import { doctorText } from '@quorate/cli/group/doctor'
 import { describe, expect, test } from 'vitest'
 import { kafkaErrors } from '../../src/api/kafka-errors.ts'
 import { RightsRig, refused } from '../access/rights-rig.ts'
@@ -103,6 +105,48 @@ test.each(['g', `a.b c/%41'"é*>`, '$x\n', 'x'.repeat(255)])(
   },
 )
 
+test('records in a partition without a commit are reported, but neither as lag nor as a problem', () => {
+  const rig = new MixedRig()
+  const refusal = () => rig.call('group-describe', 'g').error.message
+  expect(refusal()).not.toContain('Kafka')
+  const member = rig.join('g')
+  expect(refusal()).toContain('after its first commit')
+  expect(rig.diagnose('$kafka').cause).toBe('the coordinator of Kafka groups is n1')
+
+  rig.commit('g', [10], member)
+  rig.cluster.pass(100_000)
+  expect(descriptionText(rig.describe('g'), 0)).toContain(
+    '10 records in 1 partition without a commit',
+  )
+  const metrics = rig.cluster.node('n1').broker!.metrics.render()
+  expect(metrics.match(/^quorate_group_lag_records.*/gm)).toEqual([
+    expect.stringContaining('partition="0"'),
+  ])
+  const diagnosis = rig.diagnose('g')
+  expect(diagnosis.cause).toContain('leaves out 10 records')
+  expect(doctorText([diagnosis], false)).toBe(
+    'g at orders: healthy, 10 records in partitions without a commit\n',
+  )
+  expect(doctorText([diagnosis], true)).not.toMatch(/FAILURE|HANDLER|P99/)
+
+  rig.commit('g', [10, 10], member)
+  expect(descriptionText(rig.describe('g'), 0) + rig.diagnose('g').cause).not.toContain(
+    'without a commit',
+  )
+})
+
+test('a dry run of a reset works on a running group, and has no figures where it has not committed', () => {
+  const rig = new MixedRig(3)
+  rig.commit('g', [4], rig.join('g'))
+  expect(
+    rig.call('group-reset', 'g', { to: 'earliest', dryRun: true }, 'orders').partitions,
+  ).toEqual([
+    { partition: 0, from: 4, to: 0, repeated: 4, skipped: 0 },
+    { partition: 1, to: 0 },
+  ])
+  expect(rig.committed('g')).toEqual([4, -1])
+})
+
 test('a name belongs to one protocol, and what only native groups can do is refused', () => {
   const rig = new MixedRig()
   rig.commit('g', [4], rig.join('g', Buffer.alloc(9, 255)))
@@ -189,6 +233,7 @@ test('doctor accepts rare commits, and tells stuck, slow and missing Kafka consu
   expect(after(20_000, [10, 4]).verdict).toBe('hot-partition')
   rig.leave(member)
   expect(rig.diagnose(name).verdict).toBe('no-member')
+  expect(rig.diagnose(name).advice).toContain(`quorate group rm 'it'\\''s; mine'`)
 
   for (const offset of [1, 9]) {
     rig.commit('standalone', [offset])

@@ -20,7 +20,7 @@ function brokerIds(client: TopicsClient): Record<string, number> {
   return Object.fromEntries(brokers.map(({ host, nodeId }) => [`n${host.at(-1)}`, nodeId]))
 }
 
-test('a node keeps its broker id for good, and no other node ever gets it', () => {
+test('broker ids follow the order of names, stay for good, and never go to another node', () => {
   const built = new MetadataBuilder(4).raiseTo(kafkaLevel - 1)
   const named = (nodeId: string) => ({
     requestId: built.requestId(),
@@ -35,20 +35,25 @@ test('a node keeps its broker id for good, and no other node ever gets it', () =
   built.raiseTo(kafkaLevel)
   expect([report('n1', ''), report('n2', 'a:1'), report('n2', ''), report('n4', 'b:1')]).toEqual([
     undefined,
-    1,
-    1,
     2,
+    2,
+    4,
   ])
   const old = named('n2')
   built.replaceNode('n2', 'b000000000000002')
   expect(
     built.request({ kind: 'set-kafka-address', ...old, address: 'a:2' }).reply?.error?.code,
   ).toBe('QUORATE_WRONG_NODE')
-  expect(report('n2', 'c:1')).toBe(1)
+  expect(report('n2', 'c:1')).toBe(2)
   built.request({ kind: 'set-zone', ...named('n2'), zone: 'west' })
   expect(bytesOf(restored(built.machine))).toBe(bytesOf(built.machine))
   built.machine.state.nodes.delete('n4')
-  expect(report('n1', 'd:1')).toBe(3)
+  expect(report('n1', 'd:1')).toBe(1)
+  for (const [at, nodeId] of ['a-10', 'a-9'].entries()) {
+    const node = { nodeId, incarnation: `c00000000000000${at}`, address: `${nodeId}:1` }
+    built.request({ kind: 'add-node', requestId: built.requestId(), ...node })
+  }
+  expect([report('a-10', 'e:1'), report('a-9', 'f:1')]).toEqual([6, 5])
 })
 
 test('a node that restarts without the door is no broker, and its partitions have no leader', () => {
@@ -80,6 +85,11 @@ test('a node that restarts without the door is no broker, and its partitions hav
       .nodes.map(({ kafka }: { kafka?: string }) => kafka),
   ).toEqual(['10.0.0.1:9092', '10.0.0.2:9092', undefined])
   cluster.stop('n3')
+  expect(cluster.client('n1').call('status', undefined).nodes).toMatchObject([
+    { brokerId: 1 },
+    { brokerId: 2 },
+    { brokerId: 3, up: false },
+  ])
   open('n3')
   cluster.untilReady()
   expect(brokerIds(new TopicsClient(cluster, 'n3'))).toEqual({ n3, ...others })

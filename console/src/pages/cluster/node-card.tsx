@@ -31,6 +31,8 @@ export function NodeCard({ node, status }: { node: NodeStatus; status: ClusterSt
         <Properties
           rows={{
             Address: <UserText text={node.address} />,
+            'Kafka address': node.kafka && <UserText text={node.kafka} />,
+            'Kafka broker id': node.brokerId?.toString(),
             Zone: node.zone && <UserText text={node.zone} />,
             Leads: counted(node.leaders, 'partition'),
             Replicas: <Figure value={status.metadataLeader === null ? undefined : node.replicas} />,
@@ -43,6 +45,7 @@ export function NodeCard({ node, status }: { node: NodeStatus; status: ClusterSt
       ) : (
         <p class="pad muted">
           Node {status.answeredBy} gets no answer from this node, so its state is unknown.
+          {node.brokerId !== undefined && ` Its Kafka broker id is ${node.brokerId}.`}
         </p>
       )}
       <div class="card-foot">

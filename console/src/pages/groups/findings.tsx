@@ -2,7 +2,7 @@
 import type { Diagnosis, Finding } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { shownFindings } from '../../text/findings.ts'
+import { noFindingsText, shownFindings } from '../../text/findings.ts'
 import { counted, sentence } from '../../text/format.ts'
 import { visible } from '../../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
@@ -28,7 +28,7 @@ export function Findings({
   if (found.length === 0)
     return (
       <div class="pad">
-        <Notice tone="good">No backlog is stuck or growing.</Notice>
+        <Notice tone="good">{noFindingsText(diagnoses)}</Notice>
       </div>
     )
   return (

@@ -55,14 +55,16 @@ function handleStatus(context: Context, request: ApiRequest<'status'>): ReplyTas
 
 function* nodeStatus(context: Context, node: string): Task<NodeStatus> {
   const own = yield* callUnlessSilent(context, node, statusMethod, {})
-  if (own?.node === node) return { ...own, up: true }
+  const { zone, kafka } = context.metadata().nodeById(node) ?? {}
+  const broker = kafka && { brokerId: kafka.brokerId }
+  if (own?.node === node) return { ...own, ...broker, up: true }
   const known = context.cluster.members().nodes.find(({ nodeId }) => nodeId === node)
-  const zone = context.metadata().nodeById(node)?.zone
   return {
     node,
     up: false,
     ...(known && { incarnation: known.incarnation }),
     ...(zone !== undefined && { zone }),
+    ...broker,
   }
 }
 

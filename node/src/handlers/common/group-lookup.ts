@@ -5,6 +5,7 @@ import { type DecodedRecord, QuorateError } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
 import { type Task, waitFor } from '../../api/task.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
+import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
@@ -42,9 +43,16 @@ export function* findGroup(
   yield* synchronize(context)
   const { groups } = context.metadata().state
   const group = groups.all.get(request.group)
-  if (group === undefined) throw new QuorateError('QUORATE_UNKNOWN_GROUP', request.group)
+  if (group === undefined) throw unknownGroup(context, request.group)
   checkProtocol(request, group)
   return groups.ofName(group.name).map((record) => groupAtTopic(context, record))
+}
+
+/** Returns the error for a name that is not registered. A Kafka group can have members before it is registered. */
+export function unknownGroup(context: Needs<'metadata'>, detail: string): QuorateError {
+  const hasKafkaGroups = kafkaTopicOf(context.metadata().state) !== undefined
+  const hint = hasKafkaGroups ? '; a Kafka group appears only after its first commit' : ''
+  return new QuorateError('QUORATE_UNKNOWN_GROUP', detail + hint)
 }
 
 /** Works like `findGroup`, but leaves out the topics that the caller may not describe. */

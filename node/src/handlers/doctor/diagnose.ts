@@ -2,18 +2,13 @@
 // (node-facts.ts), and runs the rules on them (findings.ts). It changes nothing. Pages are ordered by topic id and
 // group id.
 
-import {
-  type DiagnoseReply,
-  type Diagnosis,
-  type Finding,
-  isLetterTopic,
-  QuorateError,
-} from '@quorate/protocol'
+import { type DiagnoseReply, type Diagnosis, type Finding, isLetterTopic } from '@quorate/protocol'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { unknownGroup } from '../common/group-lookup.ts'
 import { isMajorityUp, trySynchronize } from '../common/metadata.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
 import { callAll } from '../common/peer-calls.ts'
@@ -96,8 +91,7 @@ function subjectsOf(
     name === undefined ||
     topics.some((topic) => topic.name === name) ||
     (metadata.state.groups.all.has(name) && seesGroup(context, request, name))
-  if (!isKnown)
-    throw new QuorateError('QUORATE_UNKNOWN_GROUP', `${name}, and no topic has this name either`)
+  if (!isKnown) throw unknownGroup(context, `${name}, and no topic has this name either`)
   return all.sort((one, other) => compareRanks(rankOf(one), rankOf(other)))
 }
 

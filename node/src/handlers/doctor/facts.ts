@@ -50,6 +50,8 @@ export interface Facts
   readonly deadLetters: number | undefined
   /** The partitions for which no leader answered. If there are any, the totals may be too low. */
   readonly leaderless: readonly number[]
+  /** The nodes that lead a partition of the topic. */
+  readonly leaders: readonly string[]
   /** The slowest disk among the nodes that have replicas of the topic. */
   readonly disk: { readonly node: string; readonly diskMs: number } | undefined
   readonly ageMs: number | undefined
@@ -93,6 +95,7 @@ export function factsOf(
     deadLetters: deadLettersOf(all.map(({ letters }) => letters)),
     lags: summary.lags.filter(([partition]) => partition !== replayPartition),
     leaderless: [...topic.partitions.keys()].filter((partition) => !led.has(partition)),
+    leaders: answers.filter(({ here }) => here.led.length > 0).map(({ node }) => node),
     disk: disks.sort((one, other) => other.diskMs - one.diskMs)[0],
     slowest: all
       .flatMap(({ slowest }) => slowest ?? [])
@@ -105,6 +108,7 @@ export function factsOf(
     handlers: Math.max(...all.map(({ handlers }) => handlers)),
     silent: all.find(({ silent }) => silent !== undefined)?.silent,
     kafkaState: all.find(({ kafkaState }) => kafkaState !== undefined)?.kafkaState,
+    recordsWithoutCommit: sum(all.map(({ recordsWithoutCommit = 0 }) => recordsWithoutCommit)),
     uncommitted: all
       .flatMap(({ uncommitted = [] }) => uncommitted)
       .sort((one, other) => one - other),
@@ -164,6 +168,7 @@ export function evidenceOf(facts: Facts): Evidence {
   const drainMs = drainMsOf(facts)
   return {
     lag: sums.lag,
+    ...(facts.recordsWithoutCommit ? { recordsWithoutCommit: facts.recordsWithoutCommit } : {}),
     ...(ageMs !== undefined && { ageMs }),
     ...(now && { now: roundedRates(now) }),
     ...(usual && usual.arrival > 0 && { usual: roundedRates(usual) }),

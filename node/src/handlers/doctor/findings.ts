@@ -47,7 +47,7 @@ import {
   retryClause,
   timeoutAdvice,
 } from './failures.ts'
-import { kafkaFindings } from './kafka-groups.ts'
+import { kafkaFindings, partlyCommitted } from './kafka-groups.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
 import { errorClause, finding } from './verdicts.ts'
@@ -78,6 +78,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
   return {
     topic: topic.name,
     ...(group && { group: group.name }),
+    ...(group?.protocol && { protocol: group.protocol }),
     ...first,
     also: [...also, ...remarks],
     evidence: evidenceOf(facts),
@@ -267,7 +268,10 @@ function delayedOnly({ delayed }: Facts): Finding | undefined {
 function healthy(facts: Facts): Finding {
   const { group, sums, deadLetters = 0, progress, memberCount } = facts
   if (facts.topic.name === kafkaTopicName)
-    return finding('healthy', { cause: 'Kafka groups have a coordinator', advice: 'nothing to do' })
+    return finding('healthy', {
+      cause: `the coordinator of Kafka groups is ${facts.leaders.join(' or ')}`,
+      advice: 'nothing to do',
+    })
   if (group === undefined)
     return finding('healthy', { cause: 'no group consumes this topic', advice: 'nothing to do' })
   const { filtered, acknowledged, everExpired, everLost } = progress.counts
@@ -286,6 +290,7 @@ function healthy(facts: Facts): Finding {
     ...(sums.parked > 0 ? [replayParked({ ...facts, group })] : []),
   ].map(inline)
   const cause = notes.filter(Boolean).join('; ')
+  if (facts.recordsWithoutCommit) return partlyCommitted({ ...facts, group }, cause)
   if (replays.length === 0) {
     const advice = matchesNone ? filterAdvice({ ...facts, group }) : 'nothing to do'
     return finding('healthy', { cause, advice })

@@ -5,7 +5,7 @@ import type { Finding } from '@quorate/protocol'
 import { printable } from '../../observe/printable.ts'
 import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
-import { type Command, command } from './commands.ts'
+import { type Command, command, inline } from './commands.ts'
 import { type GroupFacts, isCatchingUp } from './facts.ts'
 import { most } from './summary.ts'
 import { thresholds } from './thresholds.ts'
@@ -15,6 +15,20 @@ import { finding } from './verdicts.ts'
 export function kafkaFindings(facts: GroupFacts): Finding[] {
   const cause = noCoordinator(facts) ?? noConsumer(facts) ?? notCommitting(facts) ?? behind(facts)
   return [cause, holdsRetention(facts)].filter((each) => each !== undefined)
+}
+
+/**
+ * Describes an otherwise healthy group that has not committed in some partitions with records. This is no alarm, because
+ * a node cannot tell a consumer that hangs at its first record from one that has started at the end of the log.
+ */
+export function partlyCommitted(facts: GroupFacts, state: string): Finding {
+  const records = counted(facts.recordsWithoutCommit ?? 0, 'record')
+  return finding('healthy', {
+    cause: `${state}; the lag leaves out ${records} in partitions without a commit`,
+    advice:
+      'this is normal if the consumers started at the end of those partitions, or do not read them; otherwise check that they commit there',
+    look: describe(facts),
+  })
 }
 
 /** Returns the command that shows the group. A name with control characters is not safe to print or to paste. */
@@ -39,10 +53,14 @@ function noConsumer(facts: GroupFacts): Finding | undefined {
     progress.counts.everAcknowledged > 0 &&
     progress.sinceAckMs < thresholds.kafkaCommitMs
   if (memberCount > 0 || sums.lag === 0 || commits) return undefined
+  const { name } = facts.group
+  const remove = command(
+    'group rm',
+    printable(name) === name && !name.includes('`') ? name : 'GROUP',
+  )
   return finding('no-member', {
     cause: `the Kafka group has ${counted(sums.lag, 'record')} to consume, but no member is connected`,
-    advice:
-      'start a consumer with this group.id; if the group is no longer needed, remove it with group rm',
+    advice: `start a consumer with this group.id; if the group is no longer needed, remove it with ${inline(remove)}`,
     look: describe(facts),
   })
 }

@@ -56,6 +56,8 @@ const factsSchema = s.inline({
   kafkaState: s.optionalOrUndefined(s.text),
   /** The partitions in which a Kafka group has old records, and has not committed any progress for a long time. */
   uncommitted: s.optionalOrUndefined(s.list(s.integer)),
+  /** The number of records in the partitions for which a Kafka group has no committed offset at all. */
+  recordsWithoutCommit: s.optionalOrUndefined(s.integer),
   /** Attempts per second across all topics that share the group's rate limit. Older nodes omit this field. */
   pooledRate: s.optionalOrUndefined(s.number),
   /**
@@ -161,6 +163,7 @@ function ofGroup(
   const kafka = kafkaMembersHere(context, groupId)
   const all: readonly MemberDescription[] = kafka?.members ?? groups.describeMembers(groupId)
   const uncommitted = lanes.filter((led) => lacksCommit(context, led, states.get(led)!))
+  const recordsWithoutCommit = sum(lanes.map((led) => states.get(led)?.recordsWithoutCommit ?? 0))
   const stuckMs = stuckAfterMs(all)
   const summary = sumOf(lanes.map((led) => summaryHere(led, states.get(led)!, stuckMs)))
   const named = new Set(summary.stuck.map(({ member }) => member))
@@ -180,6 +183,7 @@ function ofGroup(
     members: firstWithin(members, listBytesMax),
     silent: groups.silentOf(groupId),
     kafkaState: kafka?.state,
+    ...(recordsWithoutCommit > 0 && { recordsWithoutCommit }),
     ...(uncommitted.length > 0 && { uncommitted: uncommitted.map(({ partition }) => partition) }),
   }
 }

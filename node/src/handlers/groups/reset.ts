@@ -22,7 +22,7 @@ import { cutText, some } from '../common/page.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 import { forgetDeadLetters, forgetMethod } from '../dead-letters/forget.ts'
-import { resetKafkaGroup } from '../kafka/group-admin.ts'
+import { refreshKafkaGroup, resetKafkaGroup } from '../kafka/group-admin.ts'
 import { changeGroup, checkNoMembers } from './change.ts'
 
 type Context = Needs<
@@ -185,9 +185,11 @@ function* resetOffsets(
     throw invalid(
       `${name} is a Kafka group, which has no ${keepMarks ? 'marks to keep' : 'orderBy'}`,
     )
-  // This refuses a group with members, and brings the cursors up to date for the preview.
-  yield* resetKafkaGroup(context, { name, topicId, offsets: [] })
-  const { partitions } = yield* resetPartitions(context, request, group, targets, true)
+  const committed = yield* refreshKafkaGroup(context, name, topicId)
+  const preview = yield* resetPartitions(context, request, group, targets, true)
+  const partitions = preview.partitions.map((each) =>
+    committed.has(each.partition) ? each : { partition: each.partition, to: each.to },
+  )
   const offsets = partitions.map(({ partition, to }) => ({ partition, offset: to }))
   if (!dryRun) yield* resetKafkaGroup(context, { name, topicId, offsets })
   return { partitions, usesStore: false, protocol: 'kafka' }

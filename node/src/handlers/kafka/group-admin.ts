@@ -47,14 +47,33 @@ const resetMethod: PeerMethod<ValueOf<typeof resetSchema>, object, AtCoordinator
         'there is no room for further offsets of Kafka groups',
       )
     if (code !== kafkaErrors.NONE) throw inUse(name)
-    try {
-      yield* within(mirrorWaitMs, mirrorGroups(context, [name]))
-    } catch (error) {
-      // The reset is committed, and a later round mirrors it.
-      if (!(error instanceof QuorateError)) throw error
-    }
+    yield* tryMirror(context, name)
     return {}
   }),
+}
+
+const refreshSchema = s.inline({ name: s.text, topicId: s.integer })
+
+const refreshMethod: PeerMethod<ValueOf<typeof refreshSchema>, readonly number[], AtCoordinator> = {
+  name: 'kafka-group-refresh',
+  request: refreshSchema,
+  reply: s.list(s.integer),
+  serve: servedBy(function* (context, { name, topicId }) {
+    const offsets = yield* askCoordinator(context, (groups) => groups.offsetsOf(name))
+    yield* tryMirror(context, name)
+    return offsets
+      .filter((each) => each.topicId === topicId && each.offset >= 0)
+      .map(({ partition }) => partition)
+  }),
+}
+
+function* tryMirror(context: AtCoordinator, name: string): Task {
+  try {
+    yield* within(mirrorWaitMs, mirrorGroups(context, [name]))
+  } catch (error) {
+    // A later round mirrors the offsets.
+    if (!(error instanceof QuorateError)) throw error
+  }
 }
 
 const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator> = {
@@ -81,7 +100,7 @@ const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
 }
 
 function inUse(name: string): QuorateError {
-  return new QuorateError('QUORATE_GROUP_IN_USE', `stop the Kafka consumers of ${name} first`)
+  return new QuorateError('QUORATE_GROUP_IN_USE', `${name} is a Kafka group`)
 }
 
 /** Calls the coordinator, and waits for its election. A call that may have had an effect is not repeated. */
@@ -106,7 +125,16 @@ function* callCoordinator<Body, Reply>(
   throw new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
 }
 
-/** Commits offsets for a group, all or none. Throws QUORATE_GROUP_IN_USE if it has members, even without offsets. */
+/** Brings a group's cursors up to date, and returns the partitions of a topic for which the group has committed. */
+export function* refreshKafkaGroup(
+  context: Context,
+  name: string,
+  topicId: number,
+): Task<ReadonlySet<number>> {
+  return new Set(yield* callCoordinator(context, refreshMethod, { name, topicId }))
+}
+
+/** Commits offsets for a group, all or none. Throws QUORATE_GROUP_IN_USE if it has members. */
 export function* resetKafkaGroup(context: Context, reset: ValueOf<typeof resetSchema>): Task {
   yield* callCoordinator(context, resetMethod, reset)
 }
@@ -130,6 +158,7 @@ export function* makeRoomForGroup(context: Context, name: string): Task {
 
 export const kafkaGroupAdminModule = handlerModule<never>({}, [
   resetMethod,
+  refreshMethod,
   deleteMethod,
   evictMethod,
   mirrorMethod,

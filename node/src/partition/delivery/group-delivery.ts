@@ -451,7 +451,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   #withOwner(state: GroupPartition): GroupPartition {
     if (this.mirror?.exists === false) {
       const { offset: _offset, ...others } = state
-      return { ...others, unhandled: noEndings.counts }
+      const { gaps, readableFrom, nextOffset } = this.#led.leadership.machine
+      const recordsWithoutCommit = gaps.recordsBetween(readableFrom, nextOffset)
+      return { ...others, recordsWithoutCommit, unhandled: noEndings.counts }
     }
     if (this.group.orderBy !== 'partition') return state
     const owner = this.runs()[0]?.member ?? this.#roster.ownerOf(this, this.clock.monotonicMs())
