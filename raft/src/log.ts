@@ -213,8 +213,7 @@ export class Log<Entry extends RaftEntry> {
     const count = through - this.base.index
     if (count <= 0) return
     this.base = pointOf(this.entries[count - 1] as Entry)
-    this.entries.copyWithin(0, count)
-    this.entries.length -= count
+    this.entries.splice(0, count)
     this.configurations.released(through)
   }
 

@@ -4,6 +4,7 @@
 import type { QuorateError } from '@quorate/protocol'
 import type { OffsetGaps } from '@quorate/protocol/private'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
 import type { TimeRange } from '../../storage/log/log-view.ts'
 import type { LeaderContext } from './leader-service.ts'
 import { findPosition, type OffsetsAnswer, readEntries } from './log-reads.ts'
@@ -54,13 +55,15 @@ export class LogBrowser {
     done: (error: QuorateError | undefined, batches: StoredBatch[]) => void,
   ): void {
     readEntries(this.#leadership, offset, bytes, (error, entries) => {
-      const batches = entries.flatMap((entry) =>
-        batchesOf(entry).map((batch) => ({ ...batch, appendTimeMs: entry.appendTimeMs })),
-      )
-      done(
-        error,
-        batches.filter(({ nextOffset }) => nextOffset > offset),
-      )
+      const batches: StoredBatch[] = []
+      for (const entry of entries) {
+        // A records entry is one batch and knows its offsets, so its header need not be parsed.
+        const inEntry = entry.type === EntryType.records ? [entry] : batchesOf(entry)
+        const { appendTimeMs } = entry
+        for (const { baseOffset, nextOffset, payload } of inEntry)
+          if (nextOffset > offset) batches.push({ baseOffset, nextOffset, payload, appendTimeMs })
+      }
+      done(error, batches)
     })
   }
 }

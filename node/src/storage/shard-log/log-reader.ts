@@ -29,8 +29,8 @@ import {
 import type { ShardLogState } from './shard-log.ts'
 import type { TailRecord } from './tail.ts'
 
-/** The maximum size of one background read. */
-const readPieceBytes = 512 * 1024 + entryHeaderBytes
+/** The maximum size of one background read. Kafka's consumers ask for 1 MiB of a partition by default. */
+const readPieceBytes = 1024 * 1024 + entryHeaderBytes
 /** The smaller read size that is used to retry after a read has failed. */
 const carefulPieceBytes = 4096
 /** The preferred minimum size of a read, which is about the distance between two index rows. */

@@ -1,7 +1,7 @@
 // Reads Kafka messages according to the schema table. A frame is passed without its four bytes of length. Every length
 // is checked before anything is allocated, and a malformed frame throws QUORATE_INVALID_REQUEST.
 
-import { ChunkCursor, type Chunks, FieldReader } from '@quorate/protocol'
+import { type Chunks, FieldReader, joinChunks } from '@quorate/protocol'
 import { readUtf8 } from '@quorate/protocol/private'
 import { invalidRequest } from '../../../api/request.ts'
 import type { WireLayout } from './fields.ts'
@@ -62,14 +62,19 @@ export function readResponse<Api extends ApiName>(
 }
 
 class MessageReader {
-  readonly #cursor: ChunkCursor
+  readonly #pieces: readonly Uint8Array[]
+  /** The next byte is at `#within` in the piece `#index`, or in a later piece if that one is used up. */
+  #index = 0
+  #within = 0
+  #remaining: number
   readonly #version: number
   readonly #isFlexible: boolean
   #items = 0
   #copiedBytes = 0
 
   constructor(frame: Chunks, version: number, flexible: boolean) {
-    this.#cursor = new ChunkCursor(frame)
+    this.#pieces = frame.pieces
+    this.#remaining = frame.byteLength
     this.#version = version
     this.#isFlexible = flexible
   }
@@ -102,21 +107,27 @@ class MessageReader {
   }
 
   take(byteLength: number): Chunks {
-    if (byteLength > this.#cursor.remaining) throw invalidRequest('the frame ends inside a field')
-    return this.#cursor.take(byteLength)
+    this.#claim(byteLength)
+    const pieces: Uint8Array[] = []
+    for (let left = byteLength; left > 0; ) {
+      const part = this.#piece().subarray(this.#within, this.#within + left)
+      pieces.push(part)
+      this.#within += part.length
+      left -= part.length
+    }
+    return { pieces, byteLength }
   }
 
-  /** Reads a signed big-endian integer. */
+  /** Reads a signed big-endian integer. Most fields are integers, so this allocates nothing. */
   integer(byteLength: number): number {
-    let value: number | undefined
-    for (const piece of this.take(byteLength).pieces)
-      for (const byte of piece)
-        value = value === undefined ? (byte << 24) >> 24 : value * 256 + byte
-    return value ?? 0
+    this.#claim(byteLength)
+    let value = (this.#piece()[this.#within++]! << 24) >> 24
+    for (let at = 1; at < byteLength; at += 1) value = value * 256 + this.#piece()[this.#within++]!
+    return value
   }
 
   text(byteLength: number): string {
-    const text = readUtf8(this.#copy(byteLength), 0, byteLength)
+    const text = readUtf8(joinChunks(this.#takeToCopy(byteLength)), 0, byteLength)
     // Replacing invalid UTF-8 makes a string longer, and the response must still be able to repeat it.
     if (Buffer.byteLength(text) > readerLimits.stringBytesMax)
       throw invalidRequest(`a string has more than ${readerLimits.stringBytesMax} bytes`)
@@ -131,6 +142,20 @@ class MessageReader {
     }
   }
 
+  #claim(byteLength: number): void {
+    if (byteLength > this.#remaining) throw invalidRequest('the frame ends inside a field')
+    this.#remaining -= byteLength
+  }
+
+  /** Moves to the piece that has the next byte, which the caller must have claimed. */
+  #piece(): Uint8Array {
+    while (this.#within === this.#pieces[this.#index]!.length) {
+      this.#index += 1
+      this.#within = 0
+    }
+    return this.#pieces[this.#index]!
+  }
+
   #withLength(layout: WireLayout): unknown {
     const length = this.#isFlexible
       ? this.#varint() - 1
@@ -140,7 +165,7 @@ class MessageReader {
       throw invalidRequest(`${layout.name || 'an item of an array'} must not be null`)
     }
     if (layout.kind === 'string') return this.text(length)
-    if (layout.kind === 'bytes') return this.#copy(length)
+    if (layout.kind === 'bytes') return new Uint8Array(joinChunks(this.#takeToCopy(length)))
     if (layout.kind !== 'array') return this.take(length)
     const items: unknown[] = []
     for (let left = this.#counted(length); left > 0; left -= 1) items.push(this.value(layout.item))
@@ -154,20 +179,14 @@ class MessageReader {
     return count
   }
 
-  #copy(byteLength: number): Uint8Array {
-    const { pieces } = this.take(byteLength)
+  #takeToCopy(byteLength: number): Chunks {
+    const bytes = this.take(byteLength)
     this.#copiedBytes += byteLength
     if (this.#copiedBytes > readerLimits.copiedBytesMax)
       throw invalidRequest(
         `the message has more than ${readerLimits.copiedBytesMax} bytes besides its records`,
       )
-    const copy = new Uint8Array(byteLength)
-    let position = 0
-    for (const piece of pieces) {
-      copy.set(piece, position)
-      position += piece.byteLength
-    }
-    return copy
+    return bytes
   }
 
   #varint(): number {
