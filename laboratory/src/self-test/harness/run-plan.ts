@@ -436,8 +436,10 @@ class Run {
    * shard must have five replicas, because otherwise those two nodes could be a majority.
    */
   #chooseBridge(away: ReadonlySet<string>): Bridge | undefined {
-    const { heal, workload } = this.#plan
-    if (heal !== 'bridge' || workload.replicas !== 5) return undefined
+    const { heal, workload, kafka } = this.#plan
+    // A bridged node and its peer must be a minority of every shard. They can be a majority of `$kafka`, which has three
+    // replicas, and the bridged node may then rightly lead it without ever reaching the third.
+    if (heal !== 'bridge' || workload.replicas !== 5 || kafka !== undefined) return undefined
     const { nodeNames: nodes } = this.#cluster
     const { atlas } = this.#damages
     const leader = this.#cluster.leaderOf(0)
