@@ -35,7 +35,9 @@ interface Place {
 }
 
 const places: Place[] = runnable.flatMap((command) => {
-  const options = command.options.filter(({ required }) => required).map(({ long }) => long ?? '')
+  const options = command.options
+    .filter(({ required, optional }) => required || optional)
+    .map(({ long }) => long ?? '')
   const names = [...command.registeredArguments.map((argument) => argument.name()), ...options]
   return names.map((name) => ({ command, name, id: `${commandPath(command)} ${name}` }))
 })
