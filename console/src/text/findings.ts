@@ -24,7 +24,7 @@ export function shownFindings(
     )
 }
 
-/** Returns the text for diagnoses without findings. It says what doctor cannot judge about Kafka groups. */
+/** Returns the text to show when `doctor` finds no problem. For Kafka groups, it adds what `doctor` cannot detect. */
 export function noFindingsText(diagnoses: readonly Diagnosis[]): string {
   const kafka = diagnoses
     .filter(({ protocol }) => protocol === 'kafka')

@@ -16,7 +16,7 @@ import type { KafkaDoorLimits } from './limits.ts'
 /** What the Kafka door needs from its node. */
 export interface KafkaDoorServices {
   readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
-  /** The clock and timers of the adapters. */
+  /** The clock and timers that the code serving a Kafka request uses for its waits and deadlines. */
   readonly taskHost: TaskHost
   readonly adapters: typeof adapters
   readonly dispatch: Dispatch

@@ -84,7 +84,7 @@ export class SaslLogin {
     return { reason: 'login-refused', text: 'the first SCRAM message is not valid' }
   }
 
-  /** The task never ends if the connection closes while a password is hashed. */
+  /** Verifies the credentials. If the connection closes first, the check is cancelled and this task never returns. */
   #check(credentials: Credentials | undefined): Task<LoginResult> {
     return waitFor((resume) => {
       this.#caller.whenClosed(this.#logins.authenticate(credentials, this.#caller, resume))

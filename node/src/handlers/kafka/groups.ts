@@ -28,7 +28,10 @@ import {
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 
-/** A request waits for an election, because some clients pause for seconds before they ask again. */
+/**
+ * How long a request waits for a group coordinator to be elected. Answering with an error at once would be slower,
+ * because some clients pause for seconds before they ask again.
+ */
 const electionWaitMs = 2000
 const electionPollMs = 20
 const idPrefixLengthMax = 255

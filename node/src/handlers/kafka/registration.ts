@@ -50,7 +50,8 @@ export function protocolOf(
  */
 export function* registerKafkaGroup(context: Context, name: string, topicId: number): Task {
   if (context.metadata().groupOf(name, topicId)?.protocol === 'kafka') return
-  // Consumers repeat a refused commit every few seconds, which must not fill the metadata log.
+  // Check the registration before proposing it. Consumers repeat a refused commit every few seconds, and each
+  // proposal would add an entry to the metadata log.
   yield* synchronize(context)
   const answer = registrationWithoutChange(context.metadata().state, name, topicId)
   const error = answer?.reply.error
