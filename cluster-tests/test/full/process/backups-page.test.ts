@@ -33,6 +33,8 @@ const ballast = topic('ballast', { codec: 'bytes' })
 const [refunds, receipts] = [topic<string>('refunds'), topic<string>('receipts')]
 const patiently = { timeoutMs: 60_000, everyMs: 100 }
 const leastOffsetAfterGap = 3_600_000_000
+/** The entries of a transfer that is undecided at the cut of the last backup. */
+const heldEntries = [-1, 1].map((cents) => ({ transfer: 'held', account: 'a0', cents }))
 const nameOf = ({ transfer, cents }: BookEntry): string => `${transfer} ${cents}`
 
 /** Books transfers, each of which is a transaction with two entries, and remembers the outcomes. */
@@ -99,16 +101,22 @@ async function ledgerRows(pool: Pool): Promise<string[]> {
 }
 
 /**
- * The old ledger had handled every restored record, so it must gain exactly one row for each record after the gap. That
- * includes an entry of a transfer that was still held at the cut, because it gets a new offset when it is released.
+ * The old ledger had handled every restored record, so it must gain exactly one row for each new entry. An entry that was
+ * still held at the cut is not new: it gets an offset after the gap, but the store recognises it.
  */
 async function expectLedgerContinued(client: Client, pool: Pool, oldRows: string[]): Promise<void> {
-  const [restored, added]: [string[], string[]] = [[], []]
+  const [restored, afterGap]: [string[], string[]] = [[], []]
   for await (const { value, offset } of client.stream(entries, { from: 'earliest', until: 'end' }))
-    (offset < leastOffsetAfterGap ? restored : added).push(nameOf(value))
-  expect(oldRows).toEqual([...new Set(oldRows)])
-  expect(oldRows).toEqual(expect.arrayContaining(restored))
-  expect(await ledgerRows(pool)).toEqual([...oldRows, ...added].sort())
+    (offset < leastOffsetAfterGap ? restored : afterGap).push(nameOf(value))
+  expect(oldRows).toEqual(expect.arrayContaining([...restored, ...heldEntries.map(nameOf)]))
+  expect(afterGap).toEqual(expect.arrayContaining(heldEntries.map(nameOf)))
+  expect(await ledgerRows(pool)).toEqual([...new Set([...oldRows, ...afterGap])].sort())
+}
+
+/** Stores `heldEntries` as half messages, and commits them after `work` has finished. */
+async function holdTransferDuring(client: Client, work: () => Promise<unknown>): Promise<void> {
+  const half = await client.halfMessages(entries, { producerGroup: 'bank', check: () => 'unknown' })
+  await half.send(heldEntries[0]!, () => half.send(heldEntries[1]!, work))
 }
 
 /** Takes a backup, and lets the fault happen while it copies. Large records and a low rate make that last seconds. */
@@ -239,7 +247,7 @@ async function workAndLoseEverything(site: RunbookSite, teller: Teller, pool: Po
   const before = teller.applied
   desk.copyTo(desk, 'backup.json', '/etc/quorate/backup.json')
   await desk.paste(backups('enable --now quorate-backup.timer'))
-  await desk.paste(backups('[Service]'))
+  await holdTransferDuring(client, () => desk.paste(backups('[Service]')))
   const firstLost = teller.told.size + 1
   await keepLedger(client, pool)
   await teller.untilMore(5)
@@ -277,6 +285,7 @@ test('backups taken under load, a kill and a power cut restore balanced books, a
   const client = await site.connect()
   expect((await describeWithLag(client, 'ledger', patiently.timeoutMs)).lag).toBeGreaterThan(0)
   await Promise.all([post(client), keepLedger(client, pool)])
+  await client.halfMessages(entries, { producerGroup: 'bank', check: () => 'commit' })
   const later = teller.told.size
   teller.start(client)
   await teller.untilMore(10)
@@ -284,7 +293,7 @@ test('backups taken under load, a kill and a power cut restore balanced books, a
 
   // Transfers that ended during the last backup may be on either side of its cut.
   const told = new Map([...teller.told].filter(([, outcome]) => outcome === 'not-applied'))
-  for (const name of before) told.set(name, 'applied')
+  for (const name of [...before, 'held']) told.set(name, 'applied')
   for (const name of lost) told.set(name, 'not-applied')
   for (const [name, outcome] of [...teller.told].slice(later)) told.set(name, outcome)
   await expect
