@@ -116,6 +116,44 @@ describe('a rebalance', () => {
   })
 })
 
+describe('a group leader that rejoins after a failover', () => {
+  test('keeps its generation if it computes the same assignments', () => {
+    const { rig, leader, follower } = stable()
+    rig.failOver()
+    leader.join()
+    expect(leader.joined).toMatchObject({ generationId: 1, leader: 'm1', members: { length: 2 } })
+    expect([leader.sync(), leader.commit(1), follower.heartbeat()]).toEqual([0, 0, 0])
+    expect(leader.synced?.assignment).toEqual(bytesOf('m1'))
+  })
+
+  test.each([false, true])(
+    'starts a rebalance if it computes different assignments (second failover before SyncGroup: %s)',
+    (failsAgain) => {
+      const { rig, leader, follower } = stable()
+      const assign = (memberId: string) => bytesOf(memberId === 'm2' ? 'new partitions' : memberId)
+      rig.failOver()
+      leader.join()
+      if (failsAgain) rig.failOver()
+      expect(leader.sync(assign)).toBe(errors.REBALANCE_IN_PROGRESS)
+      expect(follower.heartbeat()).toBe(errors.REBALANCE_IN_PROGRESS)
+      for (const member of [leader, follower]) member.join()
+      expect([leader.sync(assign), follower.sync(), follower.generationId]).toEqual([0, 0, 2])
+      expect(follower.synced?.assignment).toEqual(bytesOf('new partitions'))
+    },
+  )
+
+  test.each<[string, Partial<KafkaJoin>, Partial<KafkaJoin>]>([
+    ['has changed its subscription', {}, sized(1)],
+    ['is a static member', { groupInstanceId: 'a' }, {}],
+    ['is not a consumer', { protocolType: 'connect' }, {}],
+  ])('starts a rebalance immediately if it %s', (_, settings, changes) => {
+    const { rig, leader, follower } = stable(settings, { ...settings, groupInstanceId: null })
+    rig.failOver()
+    leader.join(changes)
+    expect(follower.heartbeat()).toBe(errors.REBALANCE_IN_PROGRESS)
+  })
+})
+
 describe('a static member', () => {
   const instance = { groupInstanceId: 'a', version: 5 }
 

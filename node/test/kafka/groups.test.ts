@@ -472,6 +472,20 @@ describe('on three nodes', () => {
     expect(tool.offsets(['orders'])).toEqual(['orders 2'])
   })
 
+  test("a member's commit needs no metadata leader, and a recreated topic does not inherit it", () => {
+    const scene = new Scene(3)
+    const leaders = scene.separateLeaders()
+    const [member, admin] = [scene.consumer().enter(), scene.cluster.client(leaders[1])]
+    member.commit(1)
+    scene.cluster.network.cut(...leaders)
+    admin.call('delete', 'orders')
+    admin.create('orders', { partitions: 1 })
+    expect(member.commit(2)).toEqual([0])
+    scene.cluster.network.healAll()
+    expect(member.offsets(['orders'])).toEqual(['orders -1'])
+    expect([member.commit(3), member.offsets(['orders'])]).toEqual([[0], ['orders 3']])
+  })
+
   test('a group that is used again during a slow deletion gets its registration back', () => {
     const scene = new Scene(3)
     const leaders = scene.separateLeaders()

@@ -55,8 +55,8 @@ func consume(brokers []string, topic string) {
 
 type printer struct{}
 
-func (printer) Setup(sarama.ConsumerGroupSession) error {
-	fmt.Println("assigned")
+func (printer) Setup(session sarama.ConsumerGroupSession) error {
+	fmt.Println("assigned", session.GenerationID())
 	return nil
 }
 

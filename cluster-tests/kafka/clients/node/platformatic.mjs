@@ -10,7 +10,7 @@ if (role === 'produce') {
   await producer.close()
 } else {
   const consumer = new Consumer({ ...options, groupId: topic })
-  consumer.on('consumer:group:join', () => console.log('assigned'))
+  consumer.on('consumer:group:join', ({ generationId }) => console.log(`assigned ${generationId}`))
   // The library retries a fetch as a whole. If its partitions have moved to different leaders, the stream fails.
   for (let mode = 'latest'; ; mode = 'committed') {
     const stream = await consumer.consume({ topics: [topic], mode })

@@ -8,8 +8,6 @@ import { type FailoverOutcome, runFailover } from '../../support/kafka/failover.
 import { readTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 
-/** These libraries repeat a failed heartbeat at the dead broker, and then join again. They do so with Kafka too. */
-const rejoining: readonly KafkaLibrary[] = ['kafkajs', 'sarama']
 /** These libraries give up on a send after three retries, which an election on a busy machine can outlast. */
 const withFewRetries: readonly KafkaLibrary[] = ['platformatic', 'sarama']
 
@@ -47,23 +45,9 @@ describe('when the group coordinator is killed', needs('kafka-clients'), () => {
     expect(failed, log).toEqual([])
   })
 
-  // Guarantee 82.
-  test.each(allExcept([...rejoining, 'platformatic']))(
-    'the group of %s does not rebalance',
-    (library) => {
-      const { rebalances, keptMemberId, log } = outcomeOf(library)
-      expect({ rebalances, keptMemberId }, log).toEqual({ rebalances: 0, keptMemberId: true })
-    },
-  )
-
-  test('the group of platformatic rebalances only when the program opens a new stream', () => {
-    const { rebalances, keptMemberId, log } = outcomeOf('platformatic')
-    expect(rebalances, log).toBeLessThanOrEqual(log.match(/^reopening the stream/gm)?.length ?? 0)
-    expect(keptMemberId, log).toBe(true)
-  })
-
-  test('the new coordinator knows a member of sarama that joins again', () => {
-    const { keptMemberId, log } = outcomeOf('sarama')
-    expect(keptMemberId, log).toBe(true)
+  // Guarantee 82. kafkajs restarts its consumer as a new member, as it does with Apache Kafka.
+  test.each(allExcept(['kafkajs']))('the group of %s does not rebalance', (library) => {
+    const { rebalances, keptMemberId, log } = outcomeOf(library)
+    expect({ rebalances, keptMemberId }, log).toEqual({ rebalances: 0, keptMemberId: true })
   })
 })

@@ -47,6 +47,7 @@ export class ClientProgram {
   assignments = 0
   /** All other output, for error messages. */
   log = ''
+  #generation = ''
   readonly #library: KafkaLibrary
   readonly #child: ChildProcessWithoutNullStreams
   readonly #exit: Promise<number | null>
@@ -99,8 +100,15 @@ export class ClientProgram {
     const [event, value = '', partition] = line.split(' ')
     if (event === 'acknowledged') this.acknowledged.add(value)
     else if (event === 'received') this.received.set(value, Number(partition))
-    else if (event === 'assigned' || /^% Group .* assigned: /.test(line)) this.assignments += 1
+    else if (event === 'assigned') this.#assigned(value)
+    else if (/^% Group .* assigned: /.test(line)) this.#assigned('')
     else if (!line.startsWith('% Reached end')) this.log += `${line}\n`
+  }
+
+  /** Counts a join as a rebalance, unless the program reports the same generation as before. */
+  #assigned(generation: string): void {
+    if (generation === '' || generation !== this.#generation) this.assignments += 1
+    this.#generation = generation
   }
 }
 

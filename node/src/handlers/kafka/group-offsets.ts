@@ -78,8 +78,9 @@ function* handleCommit(
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
     'kafka'
   const isFirst = !body.topics.every(isRegistered)
-  // Old metadata could file an offset under a deleted topic of the same name. A member needs no linearizable read,
-  // because fetching the offsets of its assignment has made one.
+  // If a topic has been recreated, stale metadata would store the offset under the id of the deleted topic. A
+  // linearizable read prevents that. A member's later commits skip the read, so that they work while the metadata log is
+  // unavailable. They can therefore be lost if the topic was recreated after this node last read the metadata.
   if (isFirst || body.generationId < 0) yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')

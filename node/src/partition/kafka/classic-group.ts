@@ -79,6 +79,8 @@ export class ClassicGroup {
   /** Set during the first rebalance of a group that was empty. It waits for further members until this time. */
   #gatherUntilMs: number | undefined
   #dueMs = Infinity
+  /** True until this coordinator starts its first rebalance of the group. */
+  #isInherited = true
 
   /** Continues with a logged generation, and starts the sessions of its members anew. */
   constructor(host: ClassicGroupHost, logged: Generation) {
@@ -138,7 +140,10 @@ export class ClassicGroup {
     if (typeof member === 'number') answer(refusedSync(member))
     else if (!agrees) answer(refusedSync(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL))
     else if (this.#state === 'PreparingRebalance') answer(refusedSync(REBALANCE_IN_PROGRESS))
-    else {
+    else if (this.#isResumingLeader(member) && this.#differFromCurrent(request.assignments)) {
+      this.#prepareRebalance()
+      answer(refusedSync(REBALANCE_IN_PROGRESS))
+    } else {
       this.#refuseWaiting(member, REBALANCE_IN_PROGRESS)
       member.answerSync = answer
       member.owesSync = false
@@ -270,13 +275,15 @@ export class ClassicGroup {
   }
 
   /**
-   * A member whose protocols are unchanged has probably missed an answer, and gets it again. The leader of a stable
-   * group is the exception, because it joins again when it wants new assignments, for example for a new topic.
+   * Handles the join of a current member. If its protocols are unchanged, it has probably missed a response, and gets
+   * the current generation again. The leader of a stable group normally starts a rebalance instead, because joining is
+   * how it asks for new assignments, for example when a subscribed topic has been created.
    */
   #rejoin(member: LiveMember, record: AssignedMember, answer: AnswerJoin): void {
-    const isLeader = record.memberId === this.#current.leader
+    const wantsRebalance =
+      record.memberId === this.#current.leader && !this.#isResumingLeader(member)
     const mayRepeat =
-      this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader)
+      this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !wantsRebalance)
     if (mayRepeat && hasSameProtocols(member.record, record)) {
       this.#heard(member)
       answer(this.#joined(record))
@@ -284,6 +291,25 @@ export class ClassicGroup {
       this.#members.update(member, record)
       this.#awaitRebalance(member, answer)
     }
+  }
+
+  /**
+   * Returns true for a group leader that may rejoin without a rebalance. Clients such as sarama rejoin only because the
+   * previous coordinator has failed. The leader then computes the assignments again, and `sync` starts a rebalance only
+   * if they have changed. This excludes static leaders, which send no assignments after a restart, and other protocol
+   * types, such as Kafka Connect's, whose assignors keep state for each generation.
+   */
+  #isResumingLeader({ record }: LiveMember): boolean {
+    const { leader, protocolType } = this.#current
+    const isDynamicLeader = record.memberId === leader && record.groupInstanceId === null
+    return this.#isInherited && isDynamicLeader && protocolType === 'consumer'
+  }
+
+  #differFromCurrent(assignments: KafkaSync['assignments']): boolean {
+    const assigned = assignmentLookup(assignments)
+    return this.records().some(
+      (record) => Buffer.compare(assigned(record), record.assignment) !== 0,
+    )
   }
 
   /**
@@ -346,6 +372,7 @@ export class ClassicGroup {
 
   #prepareRebalance(): void {
     if (this.#state === 'PreparingRebalance') return
+    this.#isInherited = false
     this.#beginPhase('PreparingRebalance')
     for (const member of this.#members.all()) this.#refuseWaiting(member, REBALANCE_IN_PROGRESS)
   }
@@ -399,8 +426,7 @@ export class ClassicGroup {
   }
 
   #assign(assignments: KafkaSync['assignments']): void {
-    const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
-    const assigned = ({ memberId }: KafkaMemberName): Uint8Array => byId.get(memberId) ?? noBytes
+    const assigned = assignmentLookup(assignments)
     const members = this.#members.all()
     let growthBytes = 0
     for (const { record } of members)
@@ -492,6 +518,14 @@ function recordOf(
     protocols: request.protocols,
     assignment: before?.assignment ?? noBytes,
   }
+}
+
+/** Returns a function that finds a member's assignment. A member that the group leader has left out gets an empty one. */
+function assignmentLookup(
+  assignments: KafkaSync['assignments'],
+): (member: KafkaMemberName) => Uint8Array {
+  const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
+  return ({ memberId }) => byId.get(memberId) ?? noBytes
 }
 
 function hasSameProtocols(one: KafkaMember, other: KafkaMember): boolean {

@@ -27,8 +27,9 @@ test('a replica that has caught up by a snapshot continues with a generation tha
   rig.native().call('move', '$kafka', { partition: 0, replicas })
   cluster.pass(45_000)
   expect(rig.coordinator()).toBe(behind)
-  const synced = rig.kafka().request('SyncGroup', { ...member, assignments: [] }, 0)
-  expect(assignment.equals(synced.assignment)).toBe(true)
+  const [group] = rig.kafka().request('DescribeGroups', { groups: ['g'] }).groups
+  expect(assignment.equals(group!.members[0]!.memberAssignment)).toBe(true)
+  expect(rig.kafka().request('Heartbeat', member).errorCode).toBe(0)
   expect(rig.committed('g')).toEqual([4, 5])
 })
 
