@@ -17,12 +17,12 @@ export interface KafkaMemberName {
   readonly groupInstanceId: string | null
 }
 
-/** Names a member, and the generation to which it believes that it belongs. */
+/** Identifies the sender of a request: a member, and the last generation that it has joined. */
 export interface KafkaMembership extends KafkaMemberName {
   readonly generationId: number
 }
 
-/** What a member states when it joins. */
+/** The details that a member sends when it joins. */
 export interface KafkaMember extends KafkaMemberName {
   readonly clientId: string
   readonly clientHost: string
@@ -70,7 +70,7 @@ export type KafkaGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebala
 export interface KafkaGroupDescription {
   readonly groupState: KafkaGroupState
   readonly protocolType: string
-  /** The name of the chosen protocol. It is empty unless the group is stable, as are the bytes of the members. */
+  /** The name of the chosen protocol. Like the members' metadata and assignments, it is empty unless the group is stable. */
   readonly protocolData: string
   readonly members: readonly (Pick<
     KafkaMember,
@@ -97,7 +97,7 @@ export interface KafkaPosition {
   readonly committedLeaderEpoch: number
 }
 
-/** Only the coordinator serves these operations. Other nodes fail them with QUORATE_NOT_LEADER. */
+/** Defines an operation on one group. Only the coordinator serves it, and other nodes fail it with QUORATE_NOT_LEADER. */
 function ofGroup<Request, Reply>(use: GroupUse, meaning: string): Operation<Request, Reply> {
   return {
     ...ofCluster(meaning),

@@ -27,8 +27,8 @@ export function groupToken(name: string): string {
 }
 
 /**
- * Reverses `groupToken`. Any other token is taken literally, so that no second spelling of a native group can get past
- * the subject permissions of a NATS server.
+ * Reverses `groupToken`. A token that `groupToken` would not produce is returned unchanged. Otherwise a client could write
+ * `%62illing` for `billing`, and bypass the subject permissions of a NATS server.
  */
 export function groupOfToken(token: string): string {
   if (!token.includes('%')) return token

@@ -1,5 +1,6 @@
-// The rows of the table of operations with which the Kafka door finds brokers and administers topics. They name topics
-// as Kafka clients do. Only the metadata knows which topic such a name or a UUID stands for, so the handlers authorize.
+// The operations with which the Kafka door finds brokers and administers topics. They are part of the table in
+// operations.ts. Their handlers check the caller's rights themselves, because a Kafka name or a UUID must first be
+// resolved to a topic.
 import { nothing, theTopic, unlessDryRun } from './changes.ts'
 import type { ErrorCode } from './error.ts'
 import { kafkaLevel } from './feature-levels.ts'
@@ -62,7 +63,7 @@ export const kafkaTopicOperations = {
     reply: encoded<{
       readonly clusterId: string
       readonly controllerId: number
-      /** True if the node reaches no majority of the nodes, so that another broker may know more. */
+      /** True if the node cannot reach a majority of the nodes, so that another broker may know more. */
       readonly isInMinority: boolean
       readonly brokers: readonly KafkaBroker[]
       readonly topics: readonly KafkaTopicRoute[]

@@ -69,7 +69,7 @@ interface NumberOption extends OptionRow {
 interface ChoiceOption extends OptionRow {
   readonly kind: 'choice'
   readonly choices: readonly string[]
-  /** The choice that keeps data which the others delete. `topic alter` asks for confirmation before it leaves that choice. */
+  /** The choice that keeps the most data. `topic alter` asks for confirmation before it switches to another one. */
   readonly keepingChoice?: string
   readonly default: string
 }

@@ -32,13 +32,12 @@ import { firstLevel } from '@quorate/protocol/private'
  *   resets that keep marks. The metadata has the time of the last backup, with the command `set-backup-time`, and
  *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
  *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
- *   Kafka groups add the topic `$kafka`, the commands that register and unregister them, the field `protocol` of
- *   groups, and the requests between nodes that mirror and administer their offsets.
- *   Compound entries and a section of `$kafka` have their generations and committed offsets.
- *   The metadata has the broker ids and Kafka addresses of nodes, with the command `set-kafka-address`. Log-start
- *   entries and a section of the partition state have the offset below which a client has deleted the records.
- *   Record batches may be compressed with snappy or lz4, and be as large as `maxStoredBatchBytes`.
- *   A request between nodes waits for the leaders of a new topic.
+ *   For Kafka clients, the metadata stores broker ids, Kafka addresses (`set-kafka-address`) and the `protocol` of
+ *   groups (`register-kafka-group`, `unregister-kafka-group`). The topic `$kafka` stores generations and committed
+ *   offsets, in compound entries and in a section of its state. Log-start entries and a section of the partition state
+ *   store the offset below which a client has deleted the records. Record batches may be compressed with snappy or
+ *   lz4, and be as large as `maxStoredBatchBytes`. Requests between nodes mirror and administer the offsets of Kafka
+ *   groups, and wait for the leaders of a new topic.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

@@ -237,6 +237,11 @@ export function stayingNodes(state: MetadataState): string[] {
     .sort()
 }
 
+/** Returns the default number of replicas: three, or the number of nodes that are not leaving if that is lower. */
+export function defaultReplicas(state: MetadataState): number {
+  return Math.min(3, stayingNodes(state).length)
+}
+
 export function forgetNode(state: MetadataState, { nodeId }: ForgetNode): Execution {
   const node = state.nodes.get(nodeId)
   if (node === undefined) return unchanged

@@ -3,7 +3,7 @@
 // partitions can keep cursors for it. The functions do no IO.
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
-import { stayingNodes } from './execute-nodes.ts'
+import { defaultReplicas } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
 import type { GroupRecord } from './group-record.ts'
 import { type Group, growthBytes } from './group-table.ts'
@@ -15,18 +15,13 @@ export function kafkaTopicOf(state: MetadataState): TopicMetadata | undefined {
   return state.topics.get(state.topicIds.get(kafkaTopicName) ?? 0)
 }
 
-/** Returns the number of replicas that `$kafka` should have. It follows the size of the cluster in both directions. */
-export function kafkaReplicas(state: MetadataState): number {
-  return Math.min(3, stayingNodes(state).length)
-}
-
-/** Describes `$kafka` for its creation. Its state is in its checkpoints, so it keeps only a short log. */
+/** Returns the settings with which `$kafka` is created. A short log is enough, because checkpoints hold all its state. */
 export function kafkaTopicShape(state: MetadataState) {
   const config = { retentionBytes: 16 * 2 ** 20 }
-  return { name: kafkaTopicName, partitions: 1, replicas: kafkaReplicas(state), config }
+  return { name: kafkaTopicName, partitions: 1, replicas: defaultReplicas(state), config }
 }
 
-/** Refuses a command for native groups that names a Kafka group. */
+/** Returns the refusal for a command that works only on native groups, but names a Kafka group. */
 export function refusedForKafka(name: string): Execution {
   const detail = `${name} is a Kafka group; a native group needs another name`
   return refused('QUORATE_INVALID_ARGUMENT', detail)
@@ -58,7 +53,7 @@ export function executeRegistration(
   const { groups } = state
   const known = groups.all.get(name)
   const group: Group = known ?? { name, paused: false, consumed: [], protocol: 'kafka' }
-  // The settings have no effect. They describe how a Kafka consumer behaves.
+  // Every record needs delivery settings. These have no effect, and are the closest to how a Kafka consumer behaves.
   const record: GroupRecord = {
     id: entry.index,
     name,
@@ -81,7 +76,7 @@ export function executeRegistration(
   return changed
 }
 
-/** Removes a Kafka group at one topic, or at all. Its name becomes free together with its last topic. */
+/** Unregisters a Kafka group from one topic, or from all topics. The name becomes free when no topic is left. */
 export function executeUnregistration(
   { groups }: MetadataState,
   name: string,

@@ -123,11 +123,18 @@ export class MetadataMachine {
   topics(): TopicMetadata[] {
     return sortedTopics(this.state)
   }
+  /**
+   * Returns true if the topic has been deleted. A topic's id is the index of the entry that created it, so a missing
+   * topic with an id above the applied index may only be too new for this replica.
+   */
+  isDeleted(topicId: number): boolean {
+    return topicId <= this.applied.index && this.topicById(topicId) === undefined
+  }
   /** Returns the topics that clients can name, which are all but `$kafka`, sorted by name. */
   clientTopics(): TopicMetadata[] {
     return this.topics().filter(({ name }) => name !== kafkaTopicName)
   }
-  /** Finds a topic by a name that a client has given, so it never returns `$kafka`. */
+  /** Finds a topic by its name. It never returns `$kafka`, because the name may come from a client. */
   topicByName(name: string): TopicMetadata | undefined {
     if (name === kafkaTopicName) return undefined
     const topicId = this.state.topicIds.get(name)

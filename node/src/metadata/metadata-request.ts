@@ -144,6 +144,7 @@ export function levelOfRequest(request: MetadataRequest): number {
     case 'create-letter-topic':
       return heldLevel
     case 'create-kafka-topic':
+    case 'set-kafka-address':
     case 'register-kafka-group':
     case 'unregister-kafka-group':
       return kafkaLevel
@@ -155,8 +156,6 @@ export function levelOfRequest(request: MetadataRequest): number {
       return accessLevel
     case 'set-zone':
       return zonesLevel
-    case 'set-kafka-address':
-      return kafkaLevel
     case 'set-backup-time':
       return backupTimeLevel
     default:

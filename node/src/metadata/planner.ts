@@ -8,8 +8,8 @@ import { limits } from '../limits/limits.ts'
 import { isInFlight, type ReplicaPlace } from '../replication/places.ts'
 import { votersAmong } from '../storage/folder/plan.ts'
 import type { ForgetNode, SetMetadataVoters, SetRebalancing } from './commands.ts'
-import { holdsPlaces, stayingNodes } from './execute-nodes.ts'
-import { kafkaReplicas, kafkaTopicOf } from './kafka-groups.ts'
+import { defaultReplicas, holdsPlaces, stayingNodes } from './execute-nodes.ts'
+import { kafkaTopicOf } from './kafka-groups.ts'
 import type { AlterTopicRequest, ChangeReplicasRequest } from './metadata-request.ts'
 import type { NodeLoad } from './placement.ts'
 import { type ReplicaMove, rebalance } from './rebalance.ts'
@@ -55,7 +55,7 @@ export function nextSteps(state: MetadataState, isUp: Up): PlannedStep[] {
 /** Adjusts the number of replicas of `$kafka` to the size of the cluster, because no operator can alter that topic. */
 function kafkaSteps(state: MetadataState): PlannedStep[] {
   const topic = kafkaTopicOf(state)
-  const replicas = kafkaReplicas(state)
+  const replicas = defaultReplicas(state)
   if (topic === undefined || wantedReplicas(topic) === replicas) return []
   return [{ kind: 'alter-topic', name: topic.name, replicas, config: {} }]
 }

@@ -45,7 +45,7 @@ export function idempotencyWindowOf(config: TopicConfig): number {
   return config.idempotencyWindowMs ?? topicOptions.idempotencyWindowMs.default
 }
 
-/** Returns the retention limits that are in effect. A topic that is only compacted has none, and nor has an unknown one. */
+/** Returns the retention limits that are in effect. There are none if the topic is unknown or its policy is `compact`. */
 export function retentionOf(
   config: TopicConfig | undefined,
 ): Pick<TopicConfig, 'retentionMs' | 'retentionBytes'> {

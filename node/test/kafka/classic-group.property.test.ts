@@ -29,7 +29,7 @@ const action = fc.record({
   forMs: fc.constantFrom(100, 500, 6000, 11_000, 31_000),
 })
 
-/** Consumers that follow the protocol, and the processes that they have replaced, which go on committing. */
+/** Simulates well-behaved consumers. After a consumer restarts, its old process keeps trying to commit. */
 class World {
   readonly rig = new GroupRig()
   readonly everyone: RigMember[] = []

@@ -18,7 +18,7 @@ const sized = (byteLength: number) => ({
 })
 
 describe('a rebalance', () => {
-  test('gathers the members that start together, and logs only its result', () => {
+  test('includes all members that start together, and is logged only when it completes', () => {
     const rig = new GroupRig()
     const [leader, follower] = [rig.member(), rig.member()]
     leader.join()
@@ -85,7 +85,7 @@ describe('a rebalance', () => {
     expect(follower.joined?.leader).toBe(follower.memberId)
   })
 
-  test('does not follow from a failover, which starts all sessions anew', () => {
+  test('is not caused by a failover, which restarts all session timeouts', () => {
     const { rig, leader, follower } = stable()
     rig.pass(9999)
     rig.failOver()
@@ -109,7 +109,7 @@ describe('a rebalance', () => {
       'POLICY_VIOLATION',
     ],
     ['a huge subscription', sized(limits.kafkaChangeBytesMax), 'POLICY_VIOLATION'],
-  ])('does not follow from a join with %s', (_, settings, error) => {
+  ])('is not caused by a join that is refused for %s', (_, settings, error) => {
     const { rig } = stable()
     expect(rig.member(settings).join()).toBe(errors[error])
     expect(rig.state).toBe('Stable')
@@ -200,7 +200,7 @@ describe('a static member', () => {
     },
   )
 
-  test('stays in a generation that it has missed, until an operator removes it', () => {
+  test('stays in the group if it misses a rebalance, and can be removed by its instance id', () => {
     const { rig, follower } = stable({ ...instance, sessionTimeoutMs: 100_000 })
     follower.join(sized(1))
     rig.pass(30_000)
@@ -235,7 +235,7 @@ describe('offsets', () => {
     expect(rig.groups.offsetsOf('g')).toEqual([offsetOf(5)])
   })
 
-  test('go with their topic, and an empty group goes with its last offset', () => {
+  test('are deleted with their topic, and an empty group is deleted with its last offset', () => {
     const rig = new GroupRig()
     rig.groups.commit('g', noMember, [offsetOf(1, 7), offsetOf(2, 8)])
     rig.pass(limits.kafkaEmptyGroupMs)
@@ -246,7 +246,7 @@ describe('offsets', () => {
     expect(rig.machine.part(kafkaGroups).byteLength).toBe(0)
   })
 
-  test('are reported when they change and after a failover, and a commit keeps a group in use', () => {
+  test('are marked for mirroring after a change or a failover, and any commit resets the idle time', () => {
     const rig = new GroupRig()
     rig.member().commit(1)
     expect(rig.groups.takeChanged()).toEqual(['g'])
@@ -288,7 +288,7 @@ describe('the limits', () => {
     expect(admitted()).toBe(127)
   })
 
-  test('bound the number of groups, and ids that nobody uses leave no group behind', () => {
+  test('bound the number of groups, and a group disappears if its clients never finish joining', () => {
     const rig = new GroupRig()
     for (let at = 0; at < limits.kafkaGroupsMax; at += 1)
       rig.member({ version: 4 }, `g${at}`).join()
@@ -300,7 +300,7 @@ describe('the limits', () => {
     expect(rig.groups.list()).toEqual([])
   })
 
-  test('bound the offsets, but let groups advance those that they have', () => {
+  test('bound the offsets, but still let a group update its existing offsets', () => {
     const { groups } = new GroupRig()
     const metadata = 'm'.repeat(4096)
     const commit = (topicId: number, length = 200) =>

@@ -57,7 +57,7 @@ export class GroupRig {
       byteLength += piece.byteLength
     }
     if (byteLength !== frozen.byteLength)
-      throw new Error('the checkpoint has another size than it announces')
+      throw new Error('the checkpoint does not have the size that it announces')
     this.machine = reader.finish()
     this.machine.part(kafkaGroups).checkInvariants()
     this.groups = this.#lead()

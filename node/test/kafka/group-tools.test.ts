@@ -32,7 +32,7 @@ describe('the cursors of a Kafka group', () => {
     expect(rig.cluster.node('n1').broker!.metrics.render()).not.toContain('group="g"')
   })
 
-  test('get a commit that a killed coordinator has not sent, and one that a stopped partition has missed', () => {
+  test('catch up with the commits after a crash of the coordinator or of a partition leader', () => {
     const rig = new MixedRig(3, { replicas: 1 })
     const { cluster } = rig
     const member = rig.join('g')
@@ -147,7 +147,7 @@ test('a dry run of a reset works on a running group, and has no figures where it
   expect(rig.committed('g')).toEqual([4, -1])
 })
 
-test('a name belongs to one protocol, and what only native groups can do is refused', () => {
+test('a group is either native or Kafka, and a Kafka group refuses the operations of native groups', () => {
   const rig = new MixedRig()
   rig.commit('g', [4], rig.join('g', Buffer.alloc(9, 255)))
   const selection = { partition: 0, call: 'c' }
@@ -201,7 +201,7 @@ test('at the limit of groups, a new group of either protocol evicts the Kafka gr
   expect(rig.call('join', 'more', { topic: 'orders' }).error.code).toBe('QUORATE_GROUPS_FULL')
 })
 
-test('a group has no total lag without its coordinator, which tells readers that its members are unknown', () => {
+test('the total lag of a group is reported as unknown while there is no coordinator', () => {
   const rig = new MixedRig(5, { replicas: 5 })
   rig.commit('g', [4], rig.join('g'))
   const summaries = () => [rig.describe('g'), rig.native().call('group-list', undefined).groups[0]]

@@ -157,7 +157,7 @@ function codesOf({
 
 describe('on one node', () => {
   test.each([0, 9])(
-    'a group lives from its first join to its deletion, with JoinGroup version %i',
+    'a group can be joined, described, listed, left and deleted, with JoinGroup version %i',
     (version) => {
       const consumer = new Scene(1).consumer('bills.eu *> é')
       const others = Math.min(version, 5)
@@ -193,7 +193,7 @@ describe('on one node', () => {
     },
   )
 
-  test('what cannot be served is refused, and a refused commit reserves no name', () => {
+  test('invalid and unsupported requests are refused, and a refused commit does not register its group', () => {
     const scene = new Scene(1)
     const consumer = scene.consumer()
     expect(
@@ -234,7 +234,7 @@ describe('on one node', () => {
     expect(new Set(codes)).toEqual(new Set([errors.INVALID_GROUP_ID]))
   })
 
-  test('offsets go on request unless a member subscribes, and go with their topic', () => {
+  test('OffsetDelete refuses subscribed topics, and deleting a topic deletes its offsets', () => {
     const scene = new Scene(1)
     scene.create('old')
     const consumer = scene.consumer().enter()
@@ -251,7 +251,7 @@ describe('on one node', () => {
     expect(consumer.list()).toEqual([])
   })
 
-  test('a request that repeats a group or a partition gets it once', () => {
+  test('a group or partition that a request names twice is answered once', () => {
     const { client } = new Scene(1).consumer()
     const group = (...partitionIndexes: number[]) => ({
       groupId: 'g',
@@ -262,7 +262,7 @@ describe('on one node', () => {
     expect(client.request('DescribeGroups', { groups: ['g', 'g'] }).groups).toHaveLength(1)
   })
 
-  test('requests of one turn share a log entry, and a heartbeat needs none', () => {
+  test('concurrent requests share a log entry, and a heartbeat needs none', () => {
     const scene = new Scene(1)
     const consumer = scene.consumer().enter()
     const before = scene.log().commitIndex
@@ -272,7 +272,7 @@ describe('on one node', () => {
     expect(scene.log().commitIndex).toBe(before + 1)
   })
 
-  test('a waiting join ends with its connection', () => {
+  test('a waiting JoinGroup request ends when its connection closes', () => {
     const scene = new Scene(1)
     scene.consumer().enter()
     const second = scene.consumer()
@@ -288,7 +288,7 @@ describe('on one node', () => {
     expect(ended()).toBe('2')
   })
 
-  test('the log stays short, and what its deleted entries stored survives a power loss', () => {
+  test('the log of $kafka is trimmed, and groups and offsets still survive a power loss', () => {
     const scene = new Scene(1)
     const consumer = scene.consumer().enter()
     consumer.commit(5)
@@ -360,7 +360,7 @@ describe('on one node', () => {
     expect(scene.consumer().enter().commit(1)).toEqual([0])
   })
 
-  test('a locked cluster judges and audits each group and topic by itself', () => {
+  test('a locked cluster authorizes and audits each group and topic separately', () => {
     const scene = new Scene(1)
     scene.create('secret')
     for (const group of ['g', 'hidden']) scene.consumer(group).commit(1, ['orders', 'secret'])
@@ -457,7 +457,7 @@ describe('on three nodes', () => {
     expect(consumer.offsets(['orders'])).toEqual(['orders 3'])
   })
 
-  test('a coordinator with old metadata keeps an offset for a topic that has just been created again', () => {
+  test('a commit from outside the group reaches a recreated topic even if the coordinator has stale metadata', () => {
     const scene = new Scene(3)
     const leaders = scene.separateLeaders()
     const [tool, admin] = [scene.consumer(), scene.cluster.client(leaders[1])]

@@ -20,7 +20,7 @@ function brokerIds(client: TopicsClient): Record<string, number> {
   return Object.fromEntries(brokers.map(({ host, nodeId }) => [`n${host.at(-1)}`, nodeId]))
 }
 
-test('broker ids follow the order of names, stay for good, and never go to another node', () => {
+test('broker ids follow the order of names, never change, and are never reused', () => {
   const built = new MetadataBuilder(4).raiseTo(kafkaLevel - 1)
   const named = (nodeId: string) => ({
     requestId: built.requestId(),
@@ -56,7 +56,7 @@ test('broker ids follow the order of names, stay for good, and never go to anoth
   expect([report('a-10', 'e:1'), report('a-9', 'f:1')]).toEqual([6, 5])
 })
 
-test('a node that restarts without the door is no broker, and its partitions have no leader', () => {
+test('a node that restarts without a Kafka port is not listed as a broker, and its partitions have no leader', () => {
   cluster = new TestCluster('kafka-no-door', 3)
   const open = (name: string) =>
     cluster.start(name, { zone: name, kafka: { listen: cluster.node(name).kafkaAddress } })
@@ -126,7 +126,7 @@ test('Metadata answers at once throughout the loss of the metadata leader, and e
     expect(partition.isrNodes).toContain(partition.leaderId)
   }
 
-  // The node that is cut off calls no topic unknown, lists all brokers, and sends its client to them.
+  // The node that is cut off reports no topic as unknown. It lists all brokers and disconnects, so the client moves on.
   client.create('new')
   const answer = lonely.request('Metadata', { topics: [{ name: 'new' }, { name: 'orders' }] })
   expect(errorIn(answer.topics[0])).toBe('LEADER_NOT_AVAILABLE')
@@ -163,7 +163,7 @@ test('a topic is created only if both the node and the request allow it', () => 
   ).toHaveLength(1)
 })
 
-test('a dead-letter queue is an internal topic until a real topic takes its name, and $kafka is none', () => {
+test('a dead-letter queue is an internal topic until a real topic takes its name, and $kafka is never listed', () => {
   const rig = new RightsRig(1, { kafka: true })
   cluster = rig.cluster
   const client = new TopicsClient(cluster)

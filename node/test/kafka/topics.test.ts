@@ -76,7 +76,7 @@ test('a request that only validates changes nothing', () => {
   expect(client.overrides('taken')).toEqual({})
 })
 
-test('options are brought into range, and those that only tune Kafka show the value that holds', () => {
+test('options are clamped to their ranges, and ignored options are described with fixed values', () => {
   client.create('ranged', {
     'retention.ms': '9223372036854775807',
     'retention.bytes': '1',

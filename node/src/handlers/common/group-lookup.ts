@@ -33,8 +33,8 @@ export function groupAtTopic(context: Needs<'metadata'>, record: GroupRecord): G
 
 /**
  * Returns the metadata records of the request's group, ordered by id. The list is empty if the group's
- * topics have been deleted or do not exist yet. Throws if the group is unknown, or if the operation does not serve its
- * protocol.
+ * topics have been deleted or do not exist yet. Throws if the group is unknown, or if it is a Kafka group and the
+ * operation is only for native groups.
  */
 export function* findGroup(
   context: Needs<'metadata' | 'metadataLog'>,

@@ -27,12 +27,14 @@ const nativeOnly: Readonly<Partial<Record<Verb, string>>> = {
   'dlq-delete': noDeadLetters,
 }
 
-/** Throws unless a group that the operation serves can have this name. */
+/** Throws if the name is invalid. An operation that also serves Kafka groups accepts their wider range of names. */
 export function checkGroupName(verb: Verb, name: string): void {
   const reason = nativeOnly[verb]
   if (reason === undefined ? validKafkaGroupName(name) : validGroupName(name)) return
   const rule =
-    reason === undefined ? anyGroupNameRule : `${groupNameRule}, and a Kafka group ${reason}`
+    reason === undefined
+      ? anyGroupNameRule
+      : `${groupNameRule}; if this is a Kafka group, it ${reason}`
   throw new QuorateError(
     'QUORATE_INVALID_ARGUMENT',
     `${JSON.stringify(name)} is not a valid group name; a group name must have ${rule}`,

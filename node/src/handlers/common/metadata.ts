@@ -121,14 +121,9 @@ export function* catchUp(context: Needs<'cluster' | 'host' | 'metadataLog'>): Ta
     yield* trySynchronize(context, context.host.monotonicMs() + catchUpMs)
 }
 
-/**
- * Returns true if the topic has been deleted, and false if it exists or this node has not heard of it yet. A
- * topic's id is the index of the metadata entry that created it. If this node has applied that entry and lacks the
- * topic, the topic must have been deleted.
- */
+/** Returns true if the topic has been deleted, and false if it exists or this node has not heard of it yet. */
 export function isDeleted(context: Needs<'metadata'>, topicId: number): boolean {
-  const machine = context.metadata()
-  return topicId <= machine.applied.index && machine.topicById(topicId) === undefined
+  return context.metadata().isDeleted(topicId)
 }
 
 /** Returns true if this node can reach more than half of the given nodes. */

@@ -22,6 +22,15 @@ export function firstWithin<Item>(
   return taken
 }
 
+/** Splits a list so that a peer request about one page, with a number for each partition, fits into a message. */
+export function* pagesOfPartitions<Item>(
+  items: readonly Item[],
+  partitionsOf: (item: Item) => number,
+): Iterable<Item[]> {
+  for (const left = [...items]; left.length > 0; )
+    yield left.splice(0, firstWithin(left, 4 * limits.partitionsPerTopicMax, partitionsOf).length)
+}
+
 /**
  * Parses the paging token `after`, which consists of `count` numbers joined by `-`. Returns undefined for the first
  * page.

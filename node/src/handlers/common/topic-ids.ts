@@ -28,7 +28,7 @@ export class TopicIds {
 
   /**
    * `isTagged` is true if the cluster was formed at feature level 2 or above. `origins` are the clusters from which it
-   * was restored, oldest first. `hiddenId` returns the id of the topic that no client may name, if it exists.
+   * was restored, oldest first. `hiddenId` returns the id of `$kafka`, which clients may not use, if it exists.
    */
   constructor(
     clusterId: string,

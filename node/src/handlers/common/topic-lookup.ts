@@ -7,6 +7,7 @@ import type { TopicOptionValues } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Needs } from './context.ts'
 import { adminDeadline, auditProposal, propose, synchronize, trySynchronize } from './metadata.ts'
@@ -83,17 +84,6 @@ export function missingTopic(name: string): QuorateError {
   return new QuorateError('QUORATE_UNKNOWN_TOPIC', name)
 }
 
-/** Returns the default number of replicas: three, or the number of nodes that are not leaving if that is lower. */
-export function defaultReplicas(context: Needs<'metadata'>): number {
-  return Math.min(
-    3,
-    context
-      .metadata()
-      .nodes()
-      .filter(({ leaving }) => !leaving).length,
-  )
-}
-
 export function* createOnProduce(
   context: Context,
   request: AnyRequest,
@@ -101,7 +91,10 @@ export function* createOnProduce(
   deadlineMs: number,
   config: TopicOptionValues = {},
 ): Task<TopicMetadata> {
-  const size = { partitions: limits.autoCreatePartitions, replicas: defaultReplicas(context) }
+  const size = {
+    partitions: limits.autoCreatePartitions,
+    replicas: defaultReplicas(context.metadata().state),
+  }
   const outcome = yield* propose(
     context,
     { kind: 'create-topic', name, ...size, config },

@@ -109,8 +109,8 @@ export function factsOf(
     silent: all.find(({ silent }) => silent !== undefined)?.silent,
     kafkaState: all.find(({ kafkaState }) => kafkaState !== undefined)?.kafkaState,
     recordsWithoutCommit: sum(all.map(({ recordsWithoutCommit = 0 }) => recordsWithoutCommit)),
-    uncommitted: all
-      .flatMap(({ uncommitted = [] }) => uncommitted)
+    stalledPartitions: all
+      .flatMap(({ stalledPartitions = [] }) => stalledPartitions)
       .sort((one, other) => one - other),
     ageMs: oldestMs === null || oldestMs === noOldestMs ? undefined : Math.max(0, nowMs - oldestMs),
     handlerMs: handlerMsOf(members.map(({ handler }) => handler)),

@@ -18,7 +18,7 @@ export function kafkaFindings(facts: GroupFacts): Finding[] {
 }
 
 /**
- * Describes an otherwise healthy group that has not committed in some partitions with records. This is no alarm, because
+ * Describes an otherwise healthy group that has not committed in some partitions with records. It stays healthy, because
  * a node cannot tell a consumer that hangs at its first record from one that has started at the end of the log.
  */
 export function partlyCommitted(facts: GroupFacts, state: string): Finding {
@@ -31,7 +31,7 @@ export function partlyCommitted(facts: GroupFacts, state: string): Finding {
   })
 }
 
-/** Returns the command that shows the group. A name with control characters is not safe to print or to paste. */
+/** Returns `group describe`, or `group ls` if the name has control characters, which are not safe to print or paste. */
 function describe({ group: { name } }: GroupFacts): Command {
   return printable(name) === name ? command('group describe', name) : command('group ls')
 }
@@ -45,7 +45,7 @@ function noCoordinator({ kafkaState }: GroupFacts): Finding | undefined {
   })
 }
 
-/** A consumer that assigns partitions to itself commits without being a member. */
+/** Reports lag without a consumer. Recent commits count too, because a consumer that uses `assign` is not a member. */
 function noConsumer(facts: GroupFacts): Finding | undefined {
   const { memberCount, sums, progress, kafkaState } = facts
   const commits =
@@ -66,9 +66,9 @@ function noConsumer(facts: GroupFacts): Finding | undefined {
 }
 
 function notCommitting(facts: GroupFacts): Finding | undefined {
-  const { uncommitted = [], kafkaState } = facts
-  if (uncommitted.length === 0) return undefined
-  const where = `${uncommitted.length === 1 ? 'partition' : 'partitions'} ${some(uncommitted)}`
+  const { stalledPartitions = [], kafkaState } = facts
+  if (stalledPartitions.length === 0) return undefined
+  const where = `${stalledPartitions.length === 1 ? 'partition' : 'partitions'} ${some(stalledPartitions)}`
   const advice = kafkaState?.endsWith('Rebalance')
     ? 'the group is rebalancing; look for consumers that keep restarting, or that exceed max.poll.interval.ms'
     : 'check that a consumer is assigned there, that it commits its offsets, and that it does not hang or fail at one record'
@@ -105,7 +105,7 @@ function holdsRetention(facts: GroupFacts): Finding | undefined {
   return finding('retention-held', {
     cause: `records after the committed offsets keep ${roughSizeText(facts.sums.heldBytes)} of log past its retention`,
     advice:
-      'let the consumers catch up; to give these records up as Kafka would, set --unsettled expire with topic alter, which affects all groups of the topic',
+      'let the consumers catch up; to let retention delete these records as Kafka would, set --unsettled expire with topic alter, which affects all groups of the topic',
     look: describe(facts),
   })
 }

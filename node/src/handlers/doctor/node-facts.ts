@@ -54,8 +54,8 @@ const factsSchema = s.inline({
   silent: s.optionalOrUndefined(s.inline({ process: s.text, silentMs: s.number })),
   /** The state of a Kafka group, such as `Stable`. Only its coordinator reports it. */
   kafkaState: s.optionalOrUndefined(s.text),
-  /** The partitions in which a Kafka group has old records, and has not committed any progress for a long time. */
-  uncommitted: s.optionalOrUndefined(s.list(s.integer)),
+  /** The partitions in which a Kafka group has records waiting, but its offset has not advanced for `kafkaCommitMs`. */
+  stalledPartitions: s.optionalOrUndefined(s.list(s.integer)),
   /** The number of records in the partitions for which a Kafka group has no committed offset at all. */
   recordsWithoutCommit: s.optionalOrUndefined(s.integer),
   /** Attempts per second across all topics that share the group's rate limit. Older nodes omit this field. */
@@ -162,7 +162,7 @@ function ofGroup(
   const idPrefix = `${context.metadata().topicById(topicId)?.name}/`
   const kafka = kafkaMembersHere(context, groupId)
   const all: readonly MemberDescription[] = kafka?.members ?? groups.describeMembers(groupId)
-  const uncommitted = lanes.filter((led) => lacksCommit(context, led, states.get(led)!))
+  const stalledPartitions = lanes.filter((led) => isStalled(context, led, states.get(led)!))
   const recordsWithoutCommit = sum(lanes.map((led) => states.get(led)?.recordsWithoutCommit ?? 0))
   const stuckMs = stuckAfterMs(all)
   const summary = sumOf(lanes.map((led) => summaryHere(led, states.get(led)!, stuckMs)))
@@ -184,11 +184,13 @@ function ofGroup(
     silent: groups.silentOf(groupId),
     kafkaState: kafka?.state,
     ...(recordsWithoutCommit > 0 && { recordsWithoutCommit }),
-    ...(uncommitted.length > 0 && { uncommitted: uncommitted.map(({ partition }) => partition) }),
+    ...(stalledPartitions.length > 0 && {
+      stalledPartitions: stalledPartitions.map(({ partition }) => partition),
+    }),
   }
 }
 
-function lacksCommit(
+function isStalled(
   context: Context,
   led: LedGroup,
   { oldestTimestampMs }: GroupPartition,

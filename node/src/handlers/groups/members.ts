@@ -18,7 +18,7 @@ const wantedSchema = s.inline({ groupIds: s.list(s.integer), after: s.text })
 const answerSchema = s.inline({
   members: s.list(s.verbatim(memberDescription)),
   hasMore: s.flag,
-  /** The number of partitions whose leader knows the members and is on this node. For a Kafka group, that is `$kafka`. */
+  /** The number of the group's partitions that this node leads. For a Kafka group, it is 1 at the coordinator, else 0. */
   led: s.integer,
 })
 type MembersHere = ValueOf<typeof answerSchema>

@@ -1,22 +1,39 @@
-// Lets handlers find the coordinator of Kafka groups, which is the leader of `$kafka`, and use it on its own node.
+// Gives handlers access to the coordinator of Kafka groups, which is the leader of `$kafka`. Any node can find the
+// coordinator, but only handlers on the coordinator's node can call it.
 
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
 import type { CallResult } from '../../api/request.ts'
-import { race, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
+import { type Deadline, race, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
+import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type {
   CoordinatorService,
   CoordinatorWork,
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { Needs } from '../common/context.ts'
-import { kafkaShardOf } from './registration.ts'
 
-/** Returns the coordinator's node, or undefined if this node knows none that it can reach. */
-export function coordinatorNode(context: Needs<'cluster' | 'metadata'>): string | undefined {
-  const shard = kafkaShardOf(context)
-  const node = shard && context.cluster.leaders.get(shard)?.node
-  return node !== undefined && context.cluster.isUp(node) ? node : undefined
+const electionPollMs = 20
+
+export function hasKafkaTopic(context: Needs<'metadata'>): boolean {
+  return kafkaTopicOf(context.metadata().state) !== undefined
+}
+
+/** Waits until a reachable node is the coordinator, and returns that node. Throws QUORATE_NO_LEADER at the deadline. */
+export function* coordinatorNode(
+  context: Needs<'cluster' | 'metadata'>,
+  deadline: Deadline,
+): Task<string> {
+  do {
+    const topic = kafkaTopicOf(context.metadata().state)
+    const node = topic && context.cluster.leaders.get({ topicId: topic.id, partition: 0 })?.node
+    if (node !== undefined && context.cluster.isUp(node)) return node
+  } while (yield* deadline.backOff(electionPollMs))
+  throw noCoordinator()
+}
+
+export function noCoordinator(): QuorateError {
+  return new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
 }
 
 /** Returns the coordinator, and throws QUORATE_NOT_LEADER if it is not on this node. */
@@ -26,15 +43,15 @@ export function localCoordinator({ kafka }: Needs<'kafka'>): CoordinatorService 
 }
 
 /**
- * Reads or changes groups linearizably, and returns the result once it is durable. `judge` runs in the partition's
+ * Reads or changes groups linearizably, and returns the result once it is durable. `work` runs in the partition's
  * actor and must not throw. The task throws QUORATE_NOT_LEADER or QUORATE_OVERLOADED.
  */
 export function askCoordinator<Reply>(
   context: Needs<'kafka'>,
-  judge: (groups: GroupDirectory) => Reply,
+  work: (groups: GroupDirectory) => Reply,
 ): Task<Reply> {
   return resultOf((resume) =>
-    localCoordinator(context).ask((groups, answer) => answer(judge(groups)), resume),
+    localCoordinator(context).ask((groups, answer) => answer(work(groups)), resume),
   )
 }
 
@@ -61,7 +78,7 @@ export function* awaitCoordinator<Reply>(
 
 /**
  * Runs a task that waits for other nodes, such as a read of the metadata, and throws QUORATE_NOT_LEADER as soon as this
- * node stops coordinating. A node that is cut off would otherwise keep its client until the task times out.
+ * node stops coordinating. A node that is cut off would otherwise keep its client waiting until the task times out.
  */
 export function* whileCoordinating<Result>(
   context: Needs<'kafka'>,
@@ -69,7 +86,7 @@ export function* whileCoordinating<Result>(
 ): Task<Result> {
   const coordinator = localCoordinator(context)
   let request = 0
-  // A request that is never answered ends with the leadership.
+  // This request never answers, so it stays open until the coordinator steps down and fails all open requests.
   const deposed = waitFor<CallResult<Result>>((resume) => {
     request = coordinator.ask(() => {}, resume)
   })

@@ -1,5 +1,5 @@
-// Lets any node reset, delete and evict Kafka groups, for the operations that also serve native groups. The coordinator
-// makes each change, because only it can tell that the group has no members.
+// Resets, deletes and evicts Kafka groups for quorate's own operations, such as `group reset` and `group rm`. Any node
+// can receive these. It forwards the change to the coordinator, which alone knows whether the group has members.
 
 import { QuorateError } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
@@ -10,20 +10,15 @@ import { limits } from '../../limits/limits.ts'
 import { noMember } from '../../partition/kafka/group-directory.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
-import { askCoordinator, coordinatorNode } from './coordinator.ts'
+import { askCoordinator, coordinatorNode, hasKafkaTopic, noCoordinator } from './coordinator.ts'
 import { mirrorGroups, mirrorMethod } from './mirror.ts'
-import {
-  kafkaShardOf,
-  nativeOffsetsMethod,
-  protocolOf,
-  unregisterKafkaGroup,
-} from './registration.ts'
+import { protocolOf, unregisterKafkaGroup } from './registration.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 type AtCoordinator = Context & Needs<'kafka'>
 
 const retryMs = 50
-/** A reset waits this long for the cursors to follow, so that the next report shows it. */
+/** A reset waits this long for the partitions to update their cursors, so that `group describe` shows the new lag. */
 const mirrorWaitMs = 300
 
 const resetSchema = s.inline({
@@ -44,7 +39,7 @@ const resetMethod: PeerMethod<ValueOf<typeof resetSchema>, object, AtCoordinator
     if (code === kafkaErrors.POLICY_VIOLATION)
       throw new QuorateError(
         'QUORATE_GROUPS_FULL',
-        'there is no room for further offsets of Kafka groups',
+        'the coordinator has no room for more offsets of Kafka groups',
       )
     if (code !== kafkaErrors.NONE) throw inUse(name)
     yield* tryMirror(context, name)
@@ -71,7 +66,7 @@ function* tryMirror(context: AtCoordinator, name: string): Task {
   try {
     yield* within(mirrorWaitMs, mirrorGroups(context, [name]))
   } catch (error) {
-    // A later round mirrors the offsets.
+    // The error can be ignored, because `OffsetMirror` also sends the offsets in the background.
     if (!(error instanceof QuorateError)) throw error
   }
 }
@@ -87,7 +82,7 @@ const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator>
   }),
 }
 
-/** Deletes the registered group that has been empty longest, if it counts as idle. The reply names it. */
+/** Deletes the registered group that has been empty longest, if that exceeds `groupIdleMs`. The reply has its name. */
 const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
   name: 'kafka-group-evict',
   request: s.inline({}),
@@ -103,7 +98,7 @@ function inUse(name: string): QuorateError {
   return new QuorateError('QUORATE_GROUP_IN_USE', `${name} is a Kafka group`)
 }
 
-/** Calls the coordinator, and waits for its election. A call that may have had an effect is not repeated. */
+/** Calls the coordinator, after waiting for one to be elected. A call that may have had an effect is not repeated. */
 function* callCoordinator<Body, Reply>(
   context: Context,
   method: PeerMethod<Body, Reply, never>,
@@ -111,8 +106,7 @@ function* callCoordinator<Body, Reply>(
 ): Task<Reply> {
   const deadline = yield* deadlineIn(limits.groupStartWaitMs)
   do {
-    const node = coordinatorNode(context)
-    if (node === undefined) continue
+    const node = yield* coordinatorNode(context, deadline)
     const outcome = yield* callPeer(context, node, method, body)
     if ('value' in outcome) return outcome.value
     if (!outcome.error.retriable) throw outcome.error
@@ -122,7 +116,7 @@ function* callCoordinator<Body, Reply>(
         'the coordinator of Kafka groups did not answer',
       )
   } while (yield* deadline.backOff(retryMs))
-  throw new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
+  throw noCoordinator()
 }
 
 /** Brings a group's cursors up to date, and returns the partitions of a topic for which the group has committed. */
@@ -151,7 +145,7 @@ export function* deleteKafkaGroup(context: Context, name: string): Task {
  */
 export function* makeRoomForGroup(context: Context, name: string): Task {
   const { all } = context.metadata().state.groups
-  if (all.size < limits.groupsMax || all.has(name) || kafkaShardOf(context) === undefined) return
+  if (all.size < limits.groupsMax || all.has(name) || !hasKafkaTopic(context)) return
   for (const evicted of yield* callCoordinator(context, evictMethod, {}))
     yield* unregisterKafkaGroup(context, evicted)
 }
@@ -162,5 +156,4 @@ export const kafkaGroupAdminModule = handlerModule<never>({}, [
   deleteMethod,
   evictMethod,
   mirrorMethod,
-  nativeOffsetsMethod,
 ])

@@ -3,6 +3,7 @@
 
 import { FieldReader, type PartitionName, QuorateError } from '@quorate/protocol'
 import {
+  groupBy,
   type KafkaMember,
   type KafkaOutcome,
   type KafkaPartitions,
@@ -13,22 +14,18 @@ import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
-import { seesTopic } from '../common/visibility.ts'
 import { askCoordinator, whileCoordinating } from './coordinator.ts'
 import { makeRoomForGroup } from './group-admin.ts'
-import {
-  nativeOffsets,
-  protocolOf,
-  registerKafkaGroup,
-  unregisterKafkaGroup,
-} from './registration.ts'
-import { findKafkaTopic, hasKafkaName, kafkaNameOf, topicRefusal } from './topic-names.ts'
+import { nativeOffsets, nativeOffsetsMethod } from './native-offsets.ts'
+import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
+import { findKafkaTopic, kafkaNameOf, topicRefusal, visibleKafkaTopic } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
-/** The outcome for one partition of a request so far. `topicId` is valid while there is no error. */
+/** A partition of a request, with its error code so far. `topicId` is 0 if the topic is unknown or not permitted. */
 type Resolved = PartitionName & { errorCode: number }
 /** An offset of a Kafka group, or of a native group, which has no leader epoch and no metadata. */
 type FoundOffset = PartitionName & Partial<CommittedOffset>
@@ -120,7 +117,7 @@ function* handleFetch(
   request: ApiRequest<'kafka-fetch-offsets'>,
 ): ReplyTask<'kafka-fetch-offsets'> {
   const { group, body } = request
-  // Old metadata could hide a new topic's offsets, or give a topic those of a deleted one with the same name.
+  // Stale metadata could hide the offsets of a new topic, or return those of a deleted topic with the same name.
   yield* whileCoordinating(context, synchronize(context))
   const asked = body && (yield* resolve(context, request, 'describe', body))
   const found: readonly FoundOffset[] =
@@ -131,12 +128,11 @@ function* handleFetch(
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
             : groups.offsetsOf(group),
         )
-  const keyOf = ({ topicId, partition }: PartitionName): string => `${topicId}/${partition}`
-  const byKey = new Map(found.map((each) => [keyOf(each), each]))
+  const byKey = new Map(found.map((each) => [shardKey(each), each]))
   return (asked ?? visiblePartitions(context, request, found)).map(({ name, partitions }) => ({
     name,
     partitions: partitions.map((each) => {
-      const { offset = -1, leaderEpoch = -1, metadata = '' } = byKey.get(keyOf(each)) ?? {}
+      const { offset = -1, leaderEpoch = -1, metadata = '' } = byKey.get(shardKey(each)) ?? {}
       // As in Kafka, a partition that does not exist simply has no offset.
       const errorCode = each.errorCode === UNKNOWN_TOPIC_OR_PARTITION ? NONE : each.errorCode
       return {
@@ -150,25 +146,18 @@ function* handleFetch(
   }))
 }
 
-/** Lists by topic those partitions whose topics still exist and may be described by the caller. */
+/** Groups partitions by topic, and leaves out the topics that are deleted or that the caller may not describe. */
 function visiblePartitions(
   context: Context,
   request: AnyRequest,
   all: readonly PartitionName[],
 ): KafkaPartitions<Resolved> {
-  const byTopic = new Map<number, (Resolved & { readonly partitionIndex: number })[]>()
-  for (const { topicId, partition } of all.toSorted(
-    (one, other) => one.partition - other.partition,
-  )) {
-    const partitions = byTopic.get(topicId) ?? []
-    partitions.push({ topicId, partition, partitionIndex: partition, errorCode: NONE })
-    byTopic.set(topicId, partitions)
-  }
-  return [...byTopic].flatMap(([topicId, partitions]) => {
-    const topic = context.metadata().topicById(topicId)
-    const isShown =
-      topic !== undefined && hasKafkaName(context, topic) && seesTopic(context, request, topic.name)
-    return isShown ? { name: kafkaNameOf(topic), partitions } : []
+  const sorted = all
+    .map((each) => ({ ...each, partitionIndex: each.partition, errorCode: NONE }))
+    .sort((one, other) => one.partition - other.partition)
+  return [...groupBy(sorted, ({ topicId }) => topicId)].flatMap(([topicId, partitions]) => {
+    const topic = visibleKafkaTopic(context, request, topicId)
+    return topic ? { name: kafkaNameOf(topic), partitions } : []
   })
 }
 
@@ -197,7 +186,7 @@ function* handleDelete(
   return topics
 }
 
-/** Returns the topics of consumers' subscriptions, or undefined if one of them cannot be read. */
+/** Returns the topics to which the members subscribe, or undefined if a subscription is malformed. */
 function subscribedTopics(members: readonly KafkaMember[]): Set<string> | undefined {
   const topics = new Set<string>()
   try {
@@ -214,8 +203,11 @@ function subscribedTopics(members: readonly KafkaMember[]): Set<string> | undefi
   return topics
 }
 
-export const kafkaGroupOffsetsModule = handlerModule({
-  'kafka-commit-offsets': handleCommit,
-  'kafka-fetch-offsets': handleFetch,
-  'kafka-delete-offsets': handleDelete,
-})
+export const kafkaGroupOffsetsModule = handlerModule(
+  {
+    'kafka-commit-offsets': handleCommit,
+    'kafka-fetch-offsets': handleFetch,
+    'kafka-delete-offsets': handleDelete,
+  },
+  [nativeOffsetsMethod],
+)

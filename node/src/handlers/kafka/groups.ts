@@ -5,26 +5,21 @@ import { QuorateError } from '@quorate/protocol'
 import type { KafkaGroupDescription, KafkaJoin } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { deadlineIn, type Task } from '../../api/task.ts'
+import { deadlineIn, type Task, unwrap } from '../../api/task.ts'
 import { refusedJoin } from '../../partition/kafka/classic-group.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
-import { catchUp } from '../common/metadata.ts'
+import { adminDeadline, catchUp, propose, synchronize } from '../common/metadata.ts'
 import { seesGroup } from '../common/visibility.ts'
 import {
   askCoordinator,
   awaitCoordinator,
   coordinatorNode,
+  hasKafkaTopic,
   localCoordinator,
   whileCoordinating,
 } from './coordinator.ts'
 import { brokerOf } from './metadata.ts'
-import {
-  ensureKafkaShard,
-  kafkaShardOf,
-  nativeGroupNames,
-  protocolOf,
-  unregisterKafkaGroup,
-} from './registration.ts'
+import { nativeGroupNames, protocolOf, unregisterKafkaGroup } from './registration.ts'
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 
@@ -33,7 +28,6 @@ type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'meta
  * because some clients pause for seconds before they ask again.
  */
 const electionWaitMs = 2000
-const electionPollMs = 20
 const idPrefixLengthMax = 255
 const nativeGroup: KafkaGroupDescription = {
   groupState: 'Empty',
@@ -42,19 +36,22 @@ const nativeGroup: KafkaGroupDescription = {
   members: [],
 }
 
+/** Returns the coordinator's node. The first call in a cluster creates the topic `$kafka`. */
 function* electedCoordinator(context: Context): Task<string> {
-  yield* ensureKafkaShard(context)
-  const deadline = yield* deadlineIn(electionWaitMs)
-  do {
-    const node = coordinatorNode(context)
-    if (node !== undefined) return node
-  } while (yield* deadline.backOff(electionPollMs))
-  throw new QuorateError('QUORATE_NO_LEADER', 'no node coordinates Kafka groups at the moment')
+  if (!hasKafkaTopic(context)) {
+    const { atMs } = yield* adminDeadline()
+    const outcome = yield* propose(context, { kind: 'create-kafka-topic' }, atMs)
+    // A refusal does not matter if another request has created the topic meanwhile.
+    yield* synchronize(context)
+    if (!hasKafkaTopic(context))
+      throw new QuorateError('QUORATE_NO_LEADER', unwrap(outcome).reply.error?.detail)
+  }
+  return yield* coordinatorNode(context, yield* deadlineIn(electionWaitMs))
 }
 
 /**
- * Returns an id in Kafka's form, a name followed by a UUID. It is random, so that no member of another leadership, of a
- * history that a restore has lost, or of an earlier cluster at the same address can have it.
+ * Returns a member id in Kafka's format, a name followed by a UUID. The id is random, because a counter could repeat
+ * the id of a running consumer after a failover or a restore.
  */
 function newMemberId({ host }: Needs<'host'>, { groupInstanceId, clientId }: KafkaJoin): string {
   const prefix = [...(groupInstanceId ?? clientId)].slice(0, idPrefixLengthMax).join('')
@@ -70,7 +67,7 @@ function* handleJoin(
   context: Context,
   { caller, group, body }: ApiRequest<'kafka-join-group'>,
 ): ReplyTask<'kafka-join-group'> {
-  // The refusal is final for a client, so it must not rest on a native group that has just been removed.
+  // Clients do not retry this error, so first make sure that the native group has not just been removed.
   if (protocolOf(context, group) === 'native') yield* catchUp(context)
   if (protocolOf(context, group) === 'native')
     return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
@@ -86,7 +83,7 @@ function* handleList(
 ): ReplyTask<'kafka-list-groups'> {
   yield* catchUp(context)
   const native = new Set(nativeGroupNames(context))
-  if (native.size === 0 && kafkaShardOf(context) === undefined) return []
+  if (native.size === 0 && !hasKafkaTopic(context)) return []
   if ((yield* electedCoordinator(context)) !== context.cluster.self) return []
   const listed = yield* askCoordinator(context, (groups) => groups.list())
   return [
@@ -103,7 +100,7 @@ function* handleDelete(
   if (protocol === 'native') throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const errorCode = yield* askCoordinator(context, (groups) => groups.delete(group))
   if (errorCode === kafkaErrors.NON_EMPTY_GROUP) throw new QuorateError('QUORATE_GROUP_IN_USE')
-  // A registration without a group is what an interrupted deletion leaves, and repeating the request completes it.
+  // An interrupted deletion leaves the group registered but unknown to the coordinator. This request then completes it.
   if (errorCode !== kafkaErrors.NONE && protocol === undefined)
     throw new QuorateError('QUORATE_UNKNOWN_GROUP')
   yield* whileCoordinating(context, unregisterKafkaGroup(context, group))

@@ -1,4 +1,4 @@
-// Describes the members of a Kafka group in the terms of native groups, for `group describe` and `doctor`. Only the
+// Describes the members of a Kafka group in the format of native members, for `group describe` and `doctor`. Only the
 // node of the coordinator knows them. It answers from memory, so a report writes nothing to `$kafka`.
 
 import { FieldReader, type GroupMember, QuorateError } from '@quorate/protocol'
@@ -52,7 +52,7 @@ export function kafkaMembersHere(
 
 /**
  * Reads the partitions of one topic from an assignment of the consumer protocol: a version, and then a list of topics,
- * each with its name and its partitions. A client has written these bytes, so they may be anything.
+ * each with its name and its partitions. A client has written these bytes, so they may be malformed.
  */
 function assignedPartitions(bytes: Uint8Array, topic: string): number[] {
   try {

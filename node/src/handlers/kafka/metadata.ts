@@ -22,16 +22,15 @@ import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { adminDeadline, isMajorityUp, trySynchronize } from '../common/metadata.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
-import { seesTopic } from '../common/visibility.ts'
 import { membersOf } from '../topics/describe.ts'
 import { kafkaDefaults } from './topic-configs.ts'
 import {
   findKafkaTopic,
-  hasKafkaName,
   isReservedName,
   kafkaNameOf,
   topicRefusal,
   uuidOf,
+  visibleKafkaTopic,
 } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'shares'>
@@ -39,7 +38,7 @@ type Request = ApiRequest<'kafka-metadata'>
 
 /** How long a linearizable read may delay a reply that would be useful without it. */
 const briefReadMs = 250
-/** The number of topics that one request creates. The client asks again for the others. */
+/** The maximum number of topics that one request creates. The client asks again for the others. */
 const createdAtOnce = 16
 const leaderPollMs = 10
 /**
@@ -65,7 +64,7 @@ function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-m
   return {
     clusterId: context.metadata().clusterId,
     controllerId: up[0]?.brokerId ?? -1,
-    // Clients forget the brokers that are not listed. A node that may itself be cut off must not make them do that.
+    // Clients forget the brokers that are not listed. A node in a minority lists all, because the others may be healthy.
     brokers: brokersOf(isInMinority ? nodes : nodes.filter(isListed)),
     isInMinority,
     topics,
@@ -82,10 +81,9 @@ export function brokerOf(context: Needs<'metadata'>, node: string): KafkaBroker 
 function* allRoutes(context: Context, request: Request): Task<KafkaTopicRoute[]> {
   yield* readWithin(context, briefReadMs)
   const routes = mapInSteps(context.metadata().topics(), ({ id }) => {
-    // The topic may have changed during a pause.
-    const topic = context.metadata().topicById(id)
-    const isShown = topic && hasKafkaName(context, topic) && seesTopic(context, request, topic.name)
-    return isShown ? routeOf(context, topic) : []
+    // Look the topic up again, because other work runs between the steps and may change or delete it.
+    const topic = visibleKafkaTopic(context, request, id)
+    return topic ? routeOf(context, topic) : []
   })
   return (yield* context.shares.paced(request.caller, routes)).flat()
 }
@@ -123,7 +121,10 @@ function* readWithin(context: Context, timeMs: number): Task<boolean> {
   return outcome !== undefined && 'value' in outcome
 }
 
-/** Creates the topics that the node and the caller's rights allow. Returns the names of those that exist or may soon. */
+/**
+ * Creates topics if the node creates them automatically and the caller has the right. Returns the names of those that
+ * were created or may yet be, which must not be reported as unknown.
+ */
 function* createMissing(
   context: Context,
   request: Request,
@@ -170,14 +171,14 @@ function partitionRoute(
   const members = membersOf(places).map(({ nodeId }) => nodeId)
   const { node: leader, term = -1 } =
     cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
-  // A leader that was cut off has stepped down, but the table keeps it until this node hears of a later term.
+  // A node that is cut off does not hear of new elections, so the leader that it knows has probably been replaced.
   const isCutOff = !isMajorityUp(context, members) && !isMajorityUp(context, cluster.nodeIds())
   const [leaderId = -1] = leader !== undefined && isLive(leader) && !isCutOff ? idsOf([leader]) : []
   return {
     partitionIndex: places.partition,
     leaderId,
-    // Clients ignore a leader whose epoch is below one that they have seen. A term without a leader may be that of a
-    // candidate that nobody has heard, so it is not reported.
+    // Clients ignore a leader whose epoch is below one that they have seen. A term without a leader is not reported,
+    // because it may belong to an isolated candidate and be higher than the term of the real leader.
     leaderEpoch: leader === undefined ? -1 : term,
     replicaNodes: idsOf(members),
     isrNodes: idsOf(members.filter(isLive)),

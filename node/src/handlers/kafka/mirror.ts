@@ -2,7 +2,7 @@
 // (partition/delivery/mirrored-cursor.ts). It runs on the coordinator's node. Kafka clients never read these copies.
 //
 // The offsets and the registration of a group are in different logs, so a crash or a race can leave one without the
-// other. The offsets are the truth, and the mirror makes the registration follow them.
+// other. The offsets are authoritative, so the mirror also adds and removes registrations to match them.
 
 import { QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
@@ -15,26 +15,24 @@ import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { isDeleted } from '../common/metadata.ts'
-import { firstWithin } from '../common/page.ts'
+import { pagesOfPartitions } from '../common/page.ts'
 import { callAll, inBackground, servedBy } from '../common/peer-calls.ts'
 import { askCoordinator, localCoordinator } from './coordinator.ts'
-import {
-  pagePartitionsMax,
-  protocolOf,
-  registerKafkaGroup,
-  unregisterKafkaGroup,
-} from './registration.ts'
+import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
 
 type Context = Needs<'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
 
 const roundMs = 1000
-/** All groups are sent this often, which shows that an idle group still has members, and corrects any stale cursor. */
+/**
+ * The interval at which unchanged offsets are sent again. This corrects stale cursors, and tells the partitions which
+ * groups still have members, so that retention keeps waiting for those groups.
+ */
 const refreshMs = 600_000
 /** A new registration may lack offsets for this long, because it precedes the first commit. */
 const firstCommitMs = 60_000
 const groupsPerRead = 256
 
-/** One group at one topic. `offsets` has an item for each partition, which is negative if nothing is committed there. */
+/** The offsets of one group in one topic, indexed by partition. A negative offset means that none is committed. */
 const rowSchema = s.inline({ groupId: s.integer, hasMembers: s.flag, offsets: s.list(s.number) })
 const requestSchema = s.inline({ index: s.integer, rows: s.list(rowSchema) })
 type Row = ValueOf<typeof rowSchema>
@@ -66,9 +64,9 @@ function* follow({ mirror, partition }: LedGroup, to: MirroredOffset): Task<numb
 
 export class OffsetMirror {
   readonly #context: Context
-  /** The groups that must be sent. */
+  /** The groups whose offsets have not reached all their partitions yet. */
   readonly #pending = new Set<string>()
-  /** The leadership of the last refresh. */
+  /** When all groups were last marked as pending, and under which coordinator. A new coordinator sends them all again. */
   #refreshed: { readonly coordinator: CoordinatorService; readonly atMs: number } | undefined
   /** The time of the next round. It is infinite while one is running. */
   #dueMs = 0
@@ -79,11 +77,8 @@ export class OffsetMirror {
 
   /** Starts a round if one is due. Call it periodically. */
   tick(): void {
-    const {
-      host,
-      kafka: { coordinator },
-      metadata,
-    } = this.#context
+    const { host, kafka, metadata } = this.#context
+    const { coordinator } = kafka
     const nowMs = host.monotonicMs()
     if (coordinator === undefined) this.#refreshed = undefined
     if (coordinator === undefined || nowMs < this.#dueMs) return
@@ -134,17 +129,12 @@ export function* mirrorGroups(context: Context, names: readonly string[]): Task<
     ),
   )
   const index = coordinator.appliedIndex
-  const mirrored = new Set(names)
   const registered = yield* all(found.map((group) => correctRegistration(context, group)))
-  for (const [at, name] of names.entries()) if (!registered[at]) mirrored.delete(name)
-  const left = found.flatMap((group) =>
+  const mirrored = new Set(names.filter((_, at) => registered[at]))
+  const rows = found.flatMap((group) =>
     rowsOf(context, group).map((row) => ({ name: group.name, row })),
   )
-  while (left.length > 0) {
-    const page = left.splice(
-      0,
-      firstWithin(left, pagePartitionsMax, ({ row }) => row.offsets.length).length,
-    )
+  for (const page of pagesOfPartitions(rows, ({ row }) => row.offsets.length)) {
     const { answers } = yield* callAll(context, mirrorMethod, {
       index,
       rows: page.map(({ row }) => row),
@@ -170,7 +160,7 @@ function rowsOf(context: Context, { name, hasMembers, byTopic }: GroupOffsets): 
     })
 }
 
-/** Registers a group at exactly the topics for which it has offsets. Returns false if that must be tried again. */
+/** Registers a group for exactly the topics in which it has offsets. Returns false if that must be tried again. */
 function* correctRegistration(context: Context, { name, byTopic }: GroupOffsets): Task<boolean> {
   try {
     for (const topicId of byTopic.keys())

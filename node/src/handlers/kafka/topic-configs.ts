@@ -1,6 +1,6 @@
 // The table of Kafka's topic options, and their translation to and from quorate's. An option that only tunes Kafka is
-// accepted and ignored, because tools such as MirrorMaker and Kafka Streams set many of them. It is always described
-// with the value that holds here.
+// accepted and ignored, because tools such as MirrorMaker and Kafka Streams set many of them. DescribeConfigs reports a
+// fixed value for such an option, whatever was set.
 
 import {
   type KafkaConfigChange,
@@ -134,7 +134,7 @@ export function describedBroker(
 }
 
 /**
- * Returns the value that an option has unless it is set. For `unsettled` that is its current value, so that Kafka tools
+ * Returns the default of an option. For `unsettled`, the current value counts as the default, so that Kafka tools
  * neither reset it nor copy it to a Kafka cluster, which would refuse it.
  */
 function defaultOf(options: TopicOptionValues, name: OptionName): string | number {
@@ -143,7 +143,7 @@ function defaultOf(options: TopicOptionValues, name: OptionName): string | numbe
   return name === 'unsettled' ? topicOption(options, name) : topicOptions[name].default
 }
 
-/** Returns the options of quorate that the changes set. Throws a KafkaArgumentError if a change is refused. */
+/** Translates changes of Kafka options into quorate's options. Throws a KafkaArgumentError if a change is refused. */
 export function changedOptions(
   before: TopicOptionValues,
   changes: readonly KafkaConfigChange[],
@@ -157,7 +157,7 @@ export function changedOptions(
       values.set(row.option.name, valueAfter(change, row.option, before))
   }
   let options: TopicOptionValues = {}
-  // In the order of this list, the retention limits come before the segment limits whose defaults follow from them.
+  // The default segment limits depend on the retention limits, which come first in this list.
   for (const { name } of topicOptionList) {
     if (values.has(name))
       options = {
@@ -165,7 +165,8 @@ export function changedOptions(
         [name]: values.get(name) ?? defaultOf({ ...before, ...options }, name),
       }
   }
-  // Unlike Kafka, quorate allows no segment above the partition's size limit. A derived size follows the limit by itself.
+  // Unlike Kafka, quorate refuses a `segmentBytes` above `retentionBytes`, so an explicit value is lowered to fit.
+  // A default value needs no such care, because it is derived from `retentionBytes` again.
   const isDerived = before.segmentBytes === defaultOf(before, 'segmentBytes')
   const segmentBytes = options.segmentBytes ?? (isDerived ? 0 : (before.segmentBytes ?? 0))
   const limitBytes = topicOption({ ...before, ...options }, 'retentionBytes')
@@ -194,7 +195,7 @@ function check(change: KafkaConfigChange, row: ConfigRow | undefined): void {
     throw mustBe(change, "CreateTime, because quorate keeps the producer's timestamps")
 }
 
-/** Returns the value that a change gives an option, brought into its range, or undefined for the default. */
+/** Returns the value that a change gives an option, clamped to its range, or undefined for the default. */
 function valueAfter(
   change: KafkaConfigChange,
   option: TopicOption,

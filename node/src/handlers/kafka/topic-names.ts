@@ -9,13 +9,14 @@ import type { AnyRequest } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
+import { seesTopic } from '../common/visibility.ts'
 
-/** Returns true if the name is kept for dead-letter queues, so that Kafka clients cannot create such a topic. */
+/** Returns true if the name is reserved for dead-letter queues, so that Kafka clients cannot create such a topic. */
 export function isReservedName(kafkaName: string): boolean {
   return kafkaName.startsWith('__dlq.')
 }
 
-/** Returns the name by which rights and operations know a topic, whether or not the topic exists. */
+/** Returns quorate's own name for a topic, which grants and operations use, whether or not the topic exists. */
 export function nativeNameOf(context: Needs<'metadata'>, kafkaName: string): string {
   if (!isReservedName(kafkaName) || context.metadata().topicByName(kafkaName)) return kafkaName
   const queue = `$${kafkaName.slice(2)}`
@@ -46,16 +47,24 @@ export function findKafkaTopic(
   return isMeant && hasKafkaName(context, topic) ? topic : undefined
 }
 
+/** Returns a topic if it exists, has a Kafka name, and may be described by the caller. */
+export function visibleKafkaTopic(
+  context: Authorizing,
+  request: AnyRequest,
+  topicId: number,
+): TopicMetadata | undefined {
+  const topic = context.metadata().topicById(topicId)
+  const isVisible = topic && hasKafkaName(context, topic) && seesTopic(context, request, topic.name)
+  return isVisible ? topic : undefined
+}
+
 /** Returns false for `$kafka`, and for a dead-letter queue whose Kafka name belongs to a real topic. */
-export function hasKafkaName(
-  context: Needs<'cluster' | 'metadata'>,
-  topic: TopicMetadata,
-): boolean {
+function hasKafkaName(context: Needs<'cluster' | 'metadata'>, topic: TopicMetadata): boolean {
   return findKafkaTopic(context, { name: kafkaNameOf(topic) }) === topic
 }
 
 /**
- * Returns the error for a name that is invalid or that the caller lacks a right for, and audits the latter. The result
+ * Returns an error if the name is invalid or the caller lacks the right. A missing right is audited. The result
  * does not reveal whether the topic exists.
  */
 export function topicRefusal(

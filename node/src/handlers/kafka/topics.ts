@@ -7,6 +7,7 @@ import { KafkaArgumentError } from '../../api/kafka-errors.ts'
 import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import { nodeShortage, replicasProblem, topicShapeProblem } from '../../metadata/execute-topics.ts'
 import { type TopicMetadata, wantedReplicas } from '../../metadata/state.ts'
 import { alteredConfig, topicConfig } from '../../metadata/topic-config.ts'
@@ -16,7 +17,7 @@ import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, catchUpMethod, synchronize } from '../common/metadata.ts'
 import { callAll } from '../common/peer-calls.ts'
-import { checkDeadLetterVerb, defaultReplicas, missingTopic } from '../common/topic-lookup.ts'
+import { checkDeadLetterVerb, missingTopic } from '../common/topic-lookup.ts'
 import { deleteAndWait } from '../topics/delete.ts'
 import { awaitUsable } from './metadata.ts'
 import {
@@ -63,7 +64,7 @@ function* handleCreate(
   if (isReservedName(name))
     throw new QuorateError(
       'QUORATE_INVALID_TOPIC',
-      `${name}; names that begin with "__dlq." are kept for dead-letter queues`,
+      `${name}; names that begin with "__dlq." are reserved for dead-letter queues`,
     )
   const shape = shapeOf(context, body)
   const config = topicConfig({ ...kafkaDefaults, ...changedOptions({}, body.changes) })
@@ -87,7 +88,7 @@ function shapeOf(
   }
   const { state } = context.metadata()
   const partitions = body.partitions === -1 ? limits.autoCreatePartitions : body.partitions
-  const replicas = body.replicas === -1 ? defaultReplicas(context) : body.replicas
+  const replicas = body.replicas === -1 ? defaultReplicas(context.metadata().state) : body.replicas
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) throw new QuorateError('QUORATE_NOT_ENOUGH_NODES', shortage)
   const problem = topicShapeProblem(state, replicas, partitions)
@@ -141,7 +142,7 @@ function* handleAlter(
   const { name, config: before } = yield* existingTopic(context, request, 'manage')
   const config = changedOptions(before, resetsOthers ? [...resetOfAll, ...changes] : changes)
   const after = alteredConfig(before, config)
-  // MirrorMaker sends the same options of every topic again and again, which should not fill the logs.
+  // MirrorMaker sends the same options of every topic again and again, so unchanged options are not logged.
   const isSame = topicOptionList.every(
     (each) => topicOption(before, each.name) === topicOption(after, each.name),
   )
@@ -157,12 +158,12 @@ function* handleTopicConfigs(
 }
 
 function brokerConfigs(context: Context, broker: string): KafkaConfigEntry[] {
-  // The empty name asks for the settings that were changed for the whole cluster while it was running.
+  // The empty name asks for Kafka's dynamic cluster-wide settings, of which quorate has none.
   if (broker === '') return []
   const nodes = context.metadata().nodes()
   if (!nodes.some(({ kafka }) => kafka?.brokerId.toString() === broker))
     throw invalidRequest('there is no broker with this id')
-  return describedBroker(Number(broker), defaultReplicas(context), context.cluster)
+  return describedBroker(Number(broker), defaultReplicas(context.metadata().state), context.cluster)
 }
 
 export const kafkaTopicsModule = handlerModule({

@@ -11,13 +11,14 @@ import {
 import { topicOptionList } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
+import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { reportedOptions } from '../../metadata/topic-config.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange } from '../common/metadata.ts'
 import { firstWithin } from '../common/page.ts'
-import { defaultReplicas, visibleTopics } from '../common/topic-lookup.ts'
+import { visibleTopics } from '../common/topic-lookup.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
 
@@ -25,7 +26,7 @@ function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTa
   const { topic: name, body } = request
   const {
     partitions = limits.autoCreatePartitions,
-    replicas = defaultReplicas(context),
+    replicas = defaultReplicas(context.metadata().state),
     ...config
   } = body
   yield* applyChange(context, { kind: 'create-topic', name, partitions, replicas, config })

@@ -44,7 +44,7 @@ export class MirroredCursor {
   }
 
   /**
-   * Moves the cursor. `done` gets false if the offset must be sent again. An unchanged offset writes no `start`, because
+   * Moves the cursor. `done` gets false if the offset must be sent again. An unchanged offset is not logged, because
    * that would count as activity, and an abandoned group would then block retention forever.
    */
   follow({ offset, hasMembers, index }: MirroredOffset, done: (isStored: boolean) => void): void {
@@ -79,6 +79,7 @@ export class MirroredCursor {
       this.#writer.add({ kind: 'start', groupId, offset })
     else if (hasMembers && host.logTimeMs() - cursor.seenMs >= limits.groupSeenMs)
       this.#writer.add({ kind: 'seen', groupId })
+    // A new cursor starts counting the records that the group loses to retention.
     if (cursor === undefined) this.#writer.add({ kind: 'count', groupId, offset: 0 })
     this.#willExist = true
     const consumed = cursor === undefined ? 0 : openBelow(cursor, offset)

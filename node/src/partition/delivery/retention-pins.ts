@@ -31,8 +31,9 @@ export class RetentionPins {
   }
 
   /**
-   * Returns the offset below which records are due because a client has deleted them. `unsettled: 'expire'` turns the
-   * pins off, but only the retention limits may take records from a native group, so the offset then stops at such a group.
+   * Returns the offset below which segments may be removed because of Kafka's DeleteRecords. That request must not take
+   * unsettled records from a native group. Retention pins normally ensure this, but `unsettled: 'expire'` turns them off,
+   * so the result is then limited to the oldest record that a native group needs.
    */
   deletedBelow({ topicId }: ShardId, machine: PartitionMachine): number {
     const { readableFrom, logStart } = machine

@@ -29,7 +29,7 @@ import { type LiveMember, MemberSet } from './member-set.ts'
 export interface ClassicGroupHost {
   nowMs(): number
   log(generation: Generation): void
-  /** Returns by how much the group's `weightBytes` may grow. */
+  /** Returns by how much the group's `memoryBytes` may grow. */
   roomBytes(): number
 }
 
@@ -40,12 +40,12 @@ const noBytes = new Uint8Array()
 const sessionTimeoutMs = { min: 1000, max: 30 * 60_000 }
 const protocolsMax = 16
 const nameLengthMax = 255
-/** The memory that is counted for each member or promised id, besides the member's logged size. */
+/** The memory that is counted for each member or pending id, besides the member's logged size. */
 const memberOverheadBytes = 1024
 /** From this version of JoinGroup on, a client gets its id before it joins, so a retry adds no second member. */
-const asksForIdFirst = 4
+const memberIdRequiredVersion = 4
 /** From this version of JoinGroup on, a group leader can be told not to compute assignments. */
-const canSkipAssignment = 9
+const skipAssignmentVersion = 9
 
 export function refusedJoin(errorCode: number, memberId: string): KafkaJoinReply {
   return {
@@ -68,28 +68,28 @@ export class ClassicGroup {
   readonly #host: ClassicGroupHost
   readonly #members = new MemberSet()
   /** The ids that clients have received but not yet joined with, and when each expires. A rebalance waits for them. */
-  readonly #promisedIds = new Map<string, number>()
+  readonly #pendingIds = new Map<string, number>()
   #state: KafkaGroupState
   #current: Omit<Generation, 'members'>
-  /** The generation with which the next coordinator would continue, and the weight of its members. */
+  /** The generation with which the next coordinator would continue, and the memory that its members take. */
   #logged: Generation
   #loggedBytes: number
-  /** The time by which all members must have joined or, once they have, asked for their assignments. */
+  /** The deadline for the current phase of a rebalance: first for all JoinGroup requests, then for all SyncGroup requests. */
   #phaseEndMs = Infinity
-  /** Set during the first rebalance of a group that was empty. It waits for further members until this time. */
-  #gatherUntilMs: number | undefined
+  /** A group that was empty waits for more members until this time, like Kafka's `group.initial.rebalance.delay.ms`. */
+  #initialDelayEndMs: number | undefined
   #dueMs = Infinity
   /** True until this coordinator starts its first rebalance of the group. */
   #isInherited = true
 
-  /** Continues with a logged generation, and starts the sessions of its members anew. */
+  /** Continues with a logged generation, and restarts the session timeouts of its members. */
   constructor(host: ClassicGroupHost, logged: Generation) {
     const { members, ...current } = logged
     this.#host = host
     this.#state = members.length === 0 ? 'Empty' : 'Stable'
     this.#current = current
     this.#logged = logged
-    for (const record of members) this.#heard(this.#add(record))
+    for (const record of members) this.#extendSession(this.#add(record))
     this.#loggedBytes = this.#liveBytes
   }
 
@@ -104,33 +104,37 @@ export class ClassicGroup {
     return this.#dueMs
   }
   /** Roughly the memory that the members take. It is 0 if nobody is in the group or about to join it. */
-  get weightBytes(): number {
+  get memoryBytes(): number {
     return Math.max(this.#liveBytes, this.#loggedBytes)
   }
   get #liveBytes(): number {
     return (
-      this.#members.byteLength + (this.#members.size + this.#promisedIds.size) * memberOverheadBytes
+      this.#members.byteLength + (this.#members.size + this.#pendingIds.size) * memberOverheadBytes
     )
   }
 
-  /** `newId` becomes the id of a member that has none yet. It must never have been used before. */
+  /** Handles JoinGroup. A member without an id gets `newId`, which must never have been used before. */
   join(request: KafkaJoin, newId: string, answer: AnswerJoin): void {
     const known = this.#joiner(request)
-    const record = recordOf(request, newId, typeof known === 'object' ? known.record : undefined)
-    const refusal = typeof known === 'number' ? known : this.#joinRefusal(request, record, known)
+    if (typeof known === 'number') {
+      answer(refusedJoin(known, request.memberId))
+      return
+    }
+    const record = recordOf(request, newId, known?.record)
+    const refusal = this.#joinRefusal(request, record, known)
     const hasId = request.memberId !== ''
-    if (typeof known === 'number' || refusal !== NONE)
-      answer(refusedJoin(refusal, request.memberId))
+    if (refusal !== NONE) answer(refusedJoin(refusal, request.memberId))
     else if (known !== undefined && hasId) this.#rejoin(known, record, answer)
     else if (known !== undefined) this.#replace(known, record, request.version, answer)
-    else if (hasId || record.groupInstanceId !== null || request.version < asksForIdFirst)
+    else if (hasId || record.groupInstanceId !== null || request.version < memberIdRequiredVersion)
       this.#admit(record, request.protocolType, answer)
     else {
-      this.#promisedIds.set(newId, this.#dueIn(request.sessionTimeoutMs))
+      this.#pendingIds.set(newId, this.#dueIn(request.sessionTimeoutMs))
       answer(refusedJoin(kafkaErrors.MEMBER_ID_REQUIRED, newId))
     }
   }
 
+  /** Handles SyncGroup. During a rebalance, the answer waits until the group leader has sent the assignments. */
   sync(request: KafkaSync, answer: (reply: KafkaSyncReply) => void): void {
     const member = this.#inGeneration(request)
     const { protocolType, protocolName, leader } = this.#current
@@ -152,28 +156,28 @@ export class ClassicGroup {
     }
   }
 
-  /** Extends a session, and returns an error code. It logs nothing and answers no other request. */
+  /** Extends a session, and returns an error code. It logs nothing, so it may be called outside a turn. */
   heartbeat(request: KafkaMembership): number {
     const member = this.#inGeneration(request)
     if (typeof member === 'number') return member
-    this.#heard(member)
+    this.#extendSession(member)
     return this.#state === 'PreparingRebalance' ? REBALANCE_IN_PROGRESS : NONE
   }
 
-  /** Returns the error code for a commit. Members commit before they rejoin, so a rebalance at first allows it. */
+  /** Returns the error code for a commit. PreparingRebalance allows commits, because members commit before they rejoin. */
   admitCommit(request: KafkaMembership): number {
     if (request.generationId < 0 && this.#state === 'Empty') return NONE
     const member = this.#inGeneration(request)
     if (typeof member === 'number') return member
     if (this.#state === 'CompletingRebalance') return REBALANCE_IN_PROGRESS
-    this.#heard(member)
+    this.#extendSession(member)
     return NONE
   }
 
   /** Removes members, and returns an error code for each. An operator may name a static member without its id. */
   leave(names: readonly KafkaMemberName[]): number[] {
     const codes = names.map((name) => {
-      if (this.#promisedIds.delete(name.memberId)) return NONE
+      if (this.#pendingIds.delete(name.memberId)) return NONE
       const instance =
         name.memberId === '' ? this.#members.ofInstance(name.groupInstanceId) : undefined
       const member = instance ?? this.#members.identify(name)
@@ -188,8 +192,7 @@ export class ClassicGroup {
   /** Acts on the timeouts that have passed. */
   tick(): void {
     const nowMs = this.#host.nowMs()
-    for (const [id, untilMs] of this.#promisedIds)
-      if (untilMs <= nowMs) this.#promisedIds.delete(id)
+    for (const [id, untilMs] of this.#pendingIds) if (untilMs <= nowMs) this.#pendingIds.delete(id)
     const isSyncLate = this.#state !== 'PreparingRebalance' && this.#phaseEndMs <= nowMs
     if (isSyncLate) this.#phaseEndMs = Infinity
     for (const member of this.#members.all())
@@ -197,8 +200,8 @@ export class ClassicGroup {
     this.#completeJoinIfReady()
     this.#dueMs = Math.min(
       this.#phaseEndMs,
-      this.#gatherUntilMs ?? Infinity,
-      ...this.#promisedIds.values(),
+      this.#initialDelayEndMs ?? Infinity,
+      ...this.#pendingIds.values(),
       ...this.#members.all().map(sessionEndOf),
     )
   }
@@ -230,7 +233,7 @@ export class ClassicGroup {
   #joiner(request: KafkaJoin): LiveMember | undefined | number {
     const { memberId, groupInstanceId } = request
     if (memberId === '') return this.#members.ofInstance(groupInstanceId)
-    if (groupInstanceId === null && this.#promisedIds.has(memberId)) return undefined
+    if (groupInstanceId === null && this.#pendingIds.has(memberId)) return undefined
     return this.#members.identify(request)
   }
 
@@ -246,7 +249,7 @@ export class ClassicGroup {
     const names = [protocolType, record.groupInstanceId ?? '', ...protocols.map(({ name }) => name)]
     if (names.some(({ length }) => length > nameLengthMax)) return POLICY_VIOLATION
     const isNew = known === undefined && request.memberId === ''
-    if (isNew && members.size + this.#promisedIds.size >= limits.kafkaMembersMax)
+    if (isNew && members.size + this.#pendingIds.size >= limits.kafkaMembersMax)
       return kafkaErrors.GROUP_MAX_SIZE_REACHED
     const growthBytes = memberBytes(record) - (known ? memberBytes(known.record) : 0)
     return this.#hasRoom(growthBytes, isNew ? memberOverheadBytes : 0) ? NONE : POLICY_VIOLATION
@@ -255,7 +258,7 @@ export class ClassicGroup {
   #hasRoom(growthBytes: number, overheadBytes = 0): boolean {
     if (this.#members.byteLength + growthBytes > limits.kafkaChangeBytesMax) return false
     return (
-      this.#liveBytes + growthBytes + overheadBytes <= this.weightBytes + this.#host.roomBytes()
+      this.#liveBytes + growthBytes + overheadBytes <= this.memoryBytes + this.#host.roomBytes()
     )
   }
 
@@ -266,10 +269,10 @@ export class ClassicGroup {
   }
 
   #admit(record: AssignedMember, protocolType: string, answer: AnswerJoin): void {
-    this.#promisedIds.delete(record.memberId)
+    this.#pendingIds.delete(record.memberId)
     this.#current = { ...this.#current, protocolType }
-    if (this.#state === 'Empty' || this.#gatherUntilMs !== undefined)
-      this.#gatherUntilMs = this.#dueIn(limits.kafkaFirstJoinWaitMs)
+    if (this.#state === 'Empty' || this.#initialDelayEndMs !== undefined)
+      this.#initialDelayEndMs = this.#dueIn(limits.kafkaFirstJoinWaitMs)
     this.#logInstance(record)
     this.#awaitRebalance(this.#add(record), answer)
   }
@@ -285,7 +288,7 @@ export class ClassicGroup {
     const mayRepeat =
       this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !wantsRebalance)
     if (mayRepeat && hasSameProtocols(member.record, record)) {
-      this.#heard(member)
+      this.#extendSession(member)
       answer(this.#joined(record))
     } else {
       this.#members.update(member, record)
@@ -328,13 +331,14 @@ export class ClassicGroup {
       return
     }
     this.#logCurrent()
-    this.#heard(member)
-    // A stable group ignores new assignments. An older client computes none if it does not see itself as the leader.
-    if (version < canSkipAssignment) answer({ ...this.#joined(record), leader, members: [] })
+    this.#extendSession(member)
+    // A restarted leader must not compute assignments, because the group would ignore them. A client that does not know
+    // `skipAssignment` is given the leader's old id, so that it acts as a follower.
+    if (version < skipAssignmentVersion) answer({ ...this.#joined(record), leader, members: [] })
     else answer({ ...this.#joined(record), skipAssignment: isLeader })
   }
 
-  /** Writes a static member's new id into the logged generation, so that the next coordinator fences the right one. */
+  /** Writes a static member's new id into the logged generation, so that the next coordinator fences the old id. */
   #logInstance({ memberId, groupInstanceId }: KafkaMemberName): void {
     if (groupInstanceId === null) return
     const { leader, members } = this.#logged
@@ -387,11 +391,14 @@ export class ClassicGroup {
   #completeJoinIfReady(): void {
     if (this.#state !== 'PreparingRebalance') return
     const members = this.#members.all()
-    const isOver = this.#host.nowMs() >= Math.min(this.#phaseEndMs, this.#gatherUntilMs ?? Infinity)
+    const isOver =
+      this.#host.nowMs() >= Math.min(this.#phaseEndMs, this.#initialDelayEndMs ?? Infinity)
     const expectsMore =
-      this.#gatherUntilMs !== undefined || this.#promisedIds.size > 0 || !members.every(hasJoined)
+      this.#initialDelayEndMs !== undefined ||
+      this.#pendingIds.size > 0 ||
+      !members.every(hasJoined)
     if (expectsMore && !isOver && members.length > 0) return
-    this.#gatherUntilMs = undefined
+    this.#initialDelayEndMs = undefined
     // A static member that is late keeps its place until its session ends.
     for (const member of members)
       if (!hasJoined(member) && member.record.groupInstanceId === null) this.#remove(member)
@@ -485,10 +492,10 @@ export class ClassicGroup {
   #answered(member: LiveMember): void {
     member.answerJoin = undefined
     member.answerSync = undefined
-    this.#heard(member)
+    this.#extendSession(member)
   }
 
-  #heard(member: LiveMember): void {
+  #extendSession(member: LiveMember): void {
     member.heardMs = this.#host.nowMs()
     this.#dueIn(member.record.sessionTimeoutMs)
   }

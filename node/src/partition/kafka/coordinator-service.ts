@@ -1,6 +1,9 @@
-// The leader service that coordinates Kafka groups. It is idle in every partition but that of `$kafka`. The requests of
-// one turn are judged against the end of the log, and share a log entry. Their answers wait until that entry is applied,
-// even if it holds no change, because its commit proves that no other coordinator had taken over.
+// The leader service that coordinates Kafka groups. It is active only in the partition of `$kafka`.
+//
+// The service handles requests in batches, called turns: one turn is one call of `propose`. Each request sees all
+// earlier changes, including uncommitted ones, and the requests of a turn share a log entry. Their responses wait until
+// that entry is applied. Even a turn that only reads writes an entry, because its commit proves that no other
+// coordinator has taken over.
 
 import { QuorateError } from '@quorate/protocol'
 import { type KafkaMembership, kafkaTopicName } from '@quorate/protocol/private'
@@ -19,11 +22,11 @@ import { kafkaGroups } from '../parts/kafka-groups.ts'
 import { GroupDirectory } from './group-directory.ts'
 
 export interface LocalCoordinator {
-  /** The coordinator, while this node leads `$kafka`. Each leadership has its own object. */
+  /** The coordinator, while this node leads `$kafka`. Each Raft term gets a new object. */
   coordinator: CoordinatorService | undefined
 }
 
-/** Judges a request. `answer` may be called once, either now or while the directory judges something else. */
+/** Handles a request. It calls `answer` at most once, either immediately or in a later turn, as when a rebalance ends. */
 export type CoordinatorWork<Reply> = (
   groups: GroupDirectory,
   answer: (reply: Reply) => void,
@@ -34,7 +37,7 @@ interface Queued {
   readonly work: CoordinatorWork<unknown>
 }
 
-/** What the service proposes together. */
+/** The results of one turn, which are held back until its log entries are applied. */
 interface Turn {
   /** The outcomes by the number of their request. */
   readonly answers: Map<number, CallResult<unknown>>
@@ -46,7 +49,7 @@ interface Turn {
   index: number
 }
 
-/** Timeouts are rounded up to this step, because acting on one visits all groups. */
+/** Timeouts are rounded up to this step, because each wake-up scans all groups. */
 const timerStepMs = 20
 
 export class CoordinatorService implements LeaderService {
@@ -81,9 +84,7 @@ export class CoordinatorService implements LeaderService {
   }
 
   /** A view for reports, which costs no log entry. It may be out of date, or show changes that never commit. */
-  get groups():
-    | Pick<GroupDirectory, 'describe' | 'membersOf' | 'offsetsOf' | 'offsetAt'>
-    | undefined {
+  get groups(): Pick<GroupDirectory, 'describe'> | undefined {
     return this.#groups
   }
   /** True if `GroupDirectory.takeChanged` would return a group. */
@@ -122,8 +123,8 @@ export class CoordinatorService implements LeaderService {
   }
 
   /**
-   * Returns true if a heartbeat has succeeded, which needs no log entry. Any other outcome must be found with `ask`,
-   * so that a deposed coordinator cannot start a rebalance.
+   * Handles a heartbeat without a log entry, and returns true if it has succeeded. Otherwise the caller must repeat it
+   * through `ask`, so that a deposed coordinator cannot make a member rejoin.
    */
   acceptsHeartbeat(group: string, request: KafkaMembership): boolean {
     return this.#groups?.heartbeat(group, request) === kafkaErrors.NONE
@@ -151,12 +152,13 @@ export class CoordinatorService implements LeaderService {
     this.#running = { turn, draft }
     this.#groups ??= this.#load(admission)
     const groups = this.#groups
-    for (const queued of this.#queued.splice(0)) this.#judge(groups, queued)
+    for (const queued of this.#queued.splice(0)) this.#run(groups, queued)
     groups.tick()
     if (this.#isSweepDue) this.#sweep(groups)
     this.#running = undefined
     this.#leadership.wakeAt(Math.ceil(groups.dueMs / timerStepMs) * timerStepMs)
     if (turn.byteLength === 0 && turn.answers.size === 0) return
+    // A turn without changes writes an empty entry.
     if (turn.byteLength === 0) draft.reserve(0)
     turn.index = draft.index
     draft.seal()
@@ -165,11 +167,8 @@ export class CoordinatorService implements LeaderService {
 
   applied(): void {
     const { index } = this.#leadership.machine.applied
-    for (
-      let turn = this.#proposed[0];
-      turn !== undefined && turn.index <= index;
-      turn = this.#proposed[0]
-    ) {
+    while (this.#proposed[0] !== undefined && this.#proposed[0].index <= index) {
+      const turn = this.#proposed[0]
       this.#proposed.shift()
       this.#proposedBytes -= turn.byteLength
       for (const consumerGroup of turn.evicted)
@@ -183,8 +182,8 @@ export class CoordinatorService implements LeaderService {
     for (const request of this.#unanswered.keys()) this.abandon(request)
   }
 
-  /** A waiting member keeps only the number of its request, so an abandoned request takes no memory. */
-  #judge(groups: GroupDirectory, { request, work }: Queued): void {
+  /** Runs a request. Its `answer` refers to it only by number, so `abandon` frees its memory even while a member waits. */
+  #run(groups: GroupDirectory, { request, work }: Queued): void {
     if (this.#proposedBytes > limits.uncommittedBytesMax)
       this.#current.turn.answers.set(request, { error: overloaded() })
     else work(groups, (value) => this.#current.turn.answers.set(request, { value }))
@@ -196,7 +195,7 @@ export class CoordinatorService implements LeaderService {
     done?.(outcome)
   }
 
-  /** A replica can lead before its node's metadata has the topic, so the name is checked again at every tick. */
+  /** Becomes the coordinator if this partition is `$kafka`. Every tick checks again, because the metadata may lag. */
   #activate(): void {
     const topic = this.#metadata().topicById(this.#leadership.host.shard.topicId)
     if (topic?.name === kafkaTopicName) this.#local.coordinator = this
@@ -222,10 +221,7 @@ export class CoordinatorService implements LeaderService {
   #sweep(groups: GroupDirectory): void {
     this.#isSweepDue = false
     const metadata = this.#metadata()
-    // A topic's id is the index of the entry that created it, so a higher id belongs to a topic that is not known yet.
-    groups.sweep(
-      (topicId) => topicId <= metadata.applied.index && metadata.topicById(topicId) === undefined,
-    )
+    groups.sweep((topicId) => metadata.isDeleted(topicId))
     groups.evictIfCrowded(metadata.state.groups.sizeBytes)
     groups.reportUnregistered((name, topicId) => metadata.groupOf(name, topicId) !== undefined)
   }

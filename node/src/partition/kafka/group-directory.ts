@@ -1,6 +1,6 @@
-// All Kafka groups with their offsets, as the coordinator sees them at the end of its log. The directory creates and
-// forgets groups, enforces the limits that they share, and says what must be logged. Like classic-group.ts, it does no IO.
-// The numbers that its methods return are Kafka error codes.
+// Holds all Kafka groups and their offsets on the coordinator, including changes that are logged but not yet committed.
+// The directory creates and deletes groups, enforces the limits that they share, and decides what must be logged. It does
+// no IO. A method that returns a single number returns a Kafka error code.
 
 import type { PartitionName } from '@quorate/protocol'
 import type {
@@ -59,8 +59,8 @@ export class GroupDirectory {
   readonly #groups = new Map<string, Group>()
   /** The groups whose offsets have changed since the last call of `takeChanged`. */
   readonly #changed = new Set<string>()
-  /** The sum of the weights of all groups. */
-  #weightBytes = 0
+  /** The sum of `memoryBytes` over all groups. */
+  #memoryBytes = 0
   #dueMs = Infinity
 
   constructor(host: GroupDirectoryHost) {
@@ -81,14 +81,14 @@ export class GroupDirectory {
     return this.#changed.size > 0
   }
 
-  /** Returns the groups whose offsets were committed or deleted since the last call, and at first all that have offsets. */
+  /** Returns the groups whose offsets have changed since the last call. The first call returns all groups with offsets. */
   takeChanged(): string[] {
     const names = [...this.#changed]
     this.#changed.clear()
     return names
   }
 
-  /** `emptyForMs` is the time since an empty group last had a member or a commit. */
+  /** Lists all groups. `emptyForMs` is the time since an empty group last had a member or a commit. */
   list(): (KafkaGroupListing & { readonly emptyForMs: number | undefined })[] {
     return Array.from(this.#groups.values(), (group) => ({
       groupId: group.name,
@@ -147,6 +147,7 @@ export class GroupDirectory {
     }
   }
 
+  /** Checks whether the sender may commit, and stores nothing. */
   admitCommit(name: string, sender: KafkaMembership): number {
     const withoutGroup = sender.generationId < 0 ? NONE : kafkaErrors.ILLEGAL_GENERATION
     return this.#groups.get(name)?.machine.admitCommit(sender) ?? withoutGroup
@@ -166,7 +167,7 @@ export class GroupDirectory {
     return NONE
   }
 
-  /** Deletes offsets, and returns the ids of the topics in which the group has thereby lost its last one. */
+  /** Deletes offsets, and returns the ids of the topics in which the group now has no offset left. */
   deleteOffsets(name: string, partitions: readonly PartitionName[]): number[] {
     const offsets = this.#groups.get(name)?.offsets
     const deleted = partitions.filter(({ topicId, partition }) =>
@@ -192,7 +193,7 @@ export class GroupDirectory {
     if (group.machine.state !== 'Empty') return kafkaErrors.NON_EMPTY_GROUP
     this.deleteOffsets(name, this.offsetsOf(name))
     this.#host.log({ kind: 'forget', group: name })
-    this.#weightBytes -= group.machine.weightBytes
+    this.#memoryBytes -= group.machine.memoryBytes
     this.#groups.delete(name)
     return NONE
   }
@@ -231,10 +232,10 @@ export class GroupDirectory {
   }
 
   /** Deletes up to `count` groups that have had no member and no commit for `groupIdleMs`, and returns their names. */
-  evict(count: number, makesRoom: (name: string) => boolean): string[] {
+  evict(count: number, isEligible: (name: string) => boolean): string[] {
     const longest = this.list()
       .map(({ groupId, emptyForMs = 0 }) => ({ groupId, emptyForMs }))
-      .filter(({ groupId, emptyForMs }) => emptyForMs > limits.groupIdleMs && makesRoom(groupId))
+      .filter(({ groupId, emptyForMs }) => emptyForMs > limits.groupIdleMs && isEligible(groupId))
       .sort((one, other) => other.emptyForMs - one.emptyForMs)
       .slice(0, count)
       .map(({ groupId }) => groupId)
@@ -246,8 +247,8 @@ export class GroupDirectory {
   }
 
   /**
-   * Makes `takeChanged` return the groups that have offsets without a registration. A deletion removes the registration
-   * last, so it can remove that of a later commit.
+   * Marks the groups that have offsets but no registration as changed, so that the mirror registers them again. This
+   * happens if a commit arrives between the two steps of a deletion, which removes the offsets and then the registration.
    */
   reportUnregistered(isRegistered: (name: string, topicId: number) => boolean): void {
     for (const { name, offsets } of this.#groups.values())
@@ -256,7 +257,7 @@ export class GroupDirectory {
   }
 
   #emptyForMs({ name, machine }: Group): number | undefined {
-    if (machine.weightBytes > 0) return undefined
+    if (machine.memoryBytes > 0) return undefined
     return this.#host.stored.unchangedForMs(name, this.#host.logTimeMs())
   }
 
@@ -271,24 +272,25 @@ export class GroupDirectory {
       {
         nowMs: () => this.#host.nowMs(),
         log: (generation) => this.#host.log({ kind: 'generation', group: name, generation }),
-        roomBytes: () => limits.kafkaMemberBytesMax - this.#weightBytes,
+        roomBytes: () => limits.kafkaMemberBytesMax - this.#memoryBytes,
       },
       logged,
     )
     const group = { name, machine, offsets: new Map() }
     this.#groups.set(name, group)
-    this.#weightBytes += machine.weightBytes
+    this.#memoryBytes += machine.memoryBytes
     this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
     return group
   }
 
-  /** Runs a step that can change a group's members, and updates the totals. A refused first join leaves no group. */
+  /** Runs a step that can change a group's members, and updates the totals. */
   #step<Result>({ name, machine }: Group, step: (machine: ClassicGroup) => Result): Result {
-    const beforeBytes = machine.weightBytes
+    const beforeBytes = machine.memoryBytes
     const result = step(machine)
-    this.#weightBytes += machine.weightBytes - beforeBytes
+    this.#memoryBytes += machine.memoryBytes - beforeBytes
     this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
-    if (machine.weightBytes === 0 && !this.#host.stored.has(name)) this.#groups.delete(name)
+    // Drop a group that has neither members nor stored state, for example because its first join was refused.
+    if (machine.memoryBytes === 0 && !this.#host.stored.has(name)) this.#groups.delete(name)
     return result
   }
 

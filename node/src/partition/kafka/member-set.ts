@@ -1,4 +1,4 @@
-// Holds the members of one Kafka group, with the totals that let classic-group.ts judge a request without visiting them all.
+// Holds the members of one Kafka group. It keeps running totals, so that a join can be checked without a scan of all members.
 
 import type { KafkaJoinReply, KafkaMemberName, KafkaSyncReply } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
@@ -12,6 +12,7 @@ export interface LiveMember {
   heardMs: number
   /** True from the start of a generation until the member asks for its assignment. */
   owesSync: boolean
+  /** The callbacks of the member's waiting JoinGroup or SyncGroup request. Invariant: at most one is set. */
   answerJoin?: ((reply: KafkaJoinReply) => void) | undefined
   answerSync?: ((reply: KafkaSyncReply) => void) | undefined
 }
@@ -35,17 +36,14 @@ export class MemberSet {
     return [...this.#byId.values()]
   }
 
-  get(memberId: string): LiveMember | undefined {
-    return this.#byId.get(memberId)
-  }
-
   ofInstance(groupInstanceId: string | null): LiveMember | undefined {
     return this.#byInstance.get(groupInstanceId)
   }
 
   /** Returns the member that a request names, or the error code for that request. */
   identify({ memberId, groupInstanceId }: KafkaMemberName): LiveMember | number {
-    const member = groupInstanceId === null ? this.get(memberId) : this.ofInstance(groupInstanceId)
+    const member =
+      groupInstanceId === null ? this.#byId.get(memberId) : this.ofInstance(groupInstanceId)
     if (member === undefined) return kafkaErrors.UNKNOWN_MEMBER_ID
     return member.record.memberId === memberId ? member : kafkaErrors.FENCED_INSTANCE_ID
   }

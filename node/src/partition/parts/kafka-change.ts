@@ -1,5 +1,5 @@
-// Defines and encodes the changes to Kafka groups, which occur only in the log of `$kafka`. They are changes of compound
-// entries, so they can take effect atomically with others, such as the commit of a transaction. The format is big-endian:
+// Defines and encodes the changes to Kafka groups, which occur only in the log of `$kafka`. They are stored in compound
+// entries, so that several changes can take effect atomically. The format is big-endian:
 //
 //   change     = 1 group:string generation | 2 group:string           ; generation, forget
 //              | 3 group:string count:uint16 *offset                  ; offsets

@@ -36,7 +36,7 @@ interface OffsetRow {
   readonly committed: CommittedOffset
 }
 
-/** This exceeds the size of the names and numbers that precede the members in the row of a group. */
+/** An upper bound on the size of a group's row without its members. */
 const headBytesMax = 4096
 
 export const kafkaGroups: PartKind<StoredKafkaGroups> = {
@@ -135,7 +135,7 @@ export class StoredKafkaGroups extends TabledPart {
     }
   }
 
-  /** A restore empties all groups, because their members may have lived on into the history that was lost. */
+  /** Empties all groups at a restore. A member in the backup may have lost its partitions since, so it must rejoin. */
   override apply(step: PartStep): void {
     super.apply(step)
     if (step.restore === undefined) return
