@@ -11,6 +11,7 @@ import type { ErrorCode, QuorateError } from '@quorate/protocol'
 import { passwordIterations } from './access/verifiers.ts'
 import { CertificateFiles } from './assembly/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './assembly/config.ts'
+import { useFastCrc } from './assembly/fast-crc.io.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
 import { setV8Flags } from './assembly/v8-flags.io.ts'
@@ -64,6 +65,7 @@ export async function runServer(
   // Node.js would write its compile cache only on a clean exit, and V8 rejects code that was saved under other flags.
   flushCompileCache()
   setV8Flags()
+  useFastCrc()
   const lock = await lockDataFolder(config.data)
   let connections: FabricConnections | undefined
   try {

@@ -11,14 +11,19 @@ type Checksum = (bytes: Uint8Array, previous: number) => number
 const nativeFromBytes = 200
 
 /** The native implementation; `undefined` where the platform has no binary of it. */
-export const nativeCrc32c: Checksum | undefined = loadNative()
+export let nativeCrc32c: Checksum | undefined
 
-function loadNative(): Checksum | undefined {
+useNativeCrc32c(() => createRequire(import.meta.url)('@node-rs/crc32'))
+
+/** Switches to the native module that `load` returns. Returns false, and changes nothing, if the module does not work. */
+export function useNativeCrc32c(load: () => { readonly crc32c: Checksum } | undefined): boolean {
   try {
-    const native = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: Checksum }
-    return native.crc32c(new Uint8Array([0x61]), 0) === 0xc1d04330 ? native.crc32c : undefined
+    const native = load()?.crc32c
+    if (native?.(new Uint8Array([0x61]), 0) !== 0xc1d04330) return false
+    nativeCrc32c = native
+    return true
   } catch {
-    return undefined
+    return false
   }
 }
 
@@ -40,10 +45,15 @@ function makeTables(): Int32Array {
   return made
 }
 
-export function softwareCrc32c(bytes: Uint8Array, previous = 0): number {
+export function softwareCrc32c(
+  bytes: Uint8Array,
+  previous = 0,
+  from = 0,
+  to: number = bytes.length,
+): number {
   let crc = ~previous
-  let position = 0
-  for (const end = bytes.length - 7; position < end; position += 8) {
+  let position = from
+  for (const end = to - 7; position < end; position += 8) {
     const low =
       crc ^
       (bytes[position]! |
@@ -60,7 +70,7 @@ export function softwareCrc32c(bytes: Uint8Array, previous = 0): number {
       tables[0x100 + bytes[position + 6]!]! ^
       tables[bytes[position + 7]!]!
   }
-  for (; position < bytes.length; position++) {
+  for (; position < to; position++) {
     crc = (crc >>> 8) ^ tables[(crc ^ bytes[position]!) & 0xff]!
   }
   return ~crc >>> 0
@@ -71,6 +81,22 @@ export function crc32c(bytes: Uint8Array | Chunks, previous = 0): number {
   if (bytes instanceof Uint8Array) return one(bytes, previous)
   let crc = previous
   for (const piece of bytes.pieces) crc = one(piece, crc)
+  return crc
+}
+
+/** Returns the CRC of the bytes from `from` up to `to`. It costs less than `crc32c` of a slice. */
+export function crc32cBetween({ pieces }: Chunks, from: number, to: number): number {
+  let crc = 0
+  for (let index = 0, start = 0; start < to && index < pieces.length; index++) {
+    const piece = pieces[index]!
+    const first = Math.max(from - start, 0)
+    const end = Math.min(to - start, piece.length)
+    crc =
+      end - first < nativeFromBytes
+        ? softwareCrc32c(piece, crc, first, end)
+        : one(piece.subarray(first, end), crc)
+    start += piece.length
+  }
   return crc
 }
 

@@ -43,6 +43,7 @@ export {
 } from './call-operation.ts'
 export { nearExpiry } from './certificate-life.ts'
 export type { StoredCompression } from './compression.ts'
+export { crc32cBetween, useNativeCrc32c } from './crc32c.ts'
 export {
   type CredentialsFile,
   type LoginCredentials,

@@ -1,7 +1,7 @@
 import { crc32c as platformaticCrc32c } from '@platformatic/kafka'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { nativeCrc32c, softwareCrc32c } from '../src/crc32c.ts'
+import { crc32cBetween, nativeCrc32c, softwareCrc32c } from '../src/crc32c.ts'
 import { crc32c } from '../src/index.ts'
 import { bytes, cutAt, cuts, utf8 } from './arbitraries.ts'
 
@@ -25,6 +25,16 @@ describe('CRC-32C', () => {
 
   test('the native implementation is there on this platform', () => {
     expect(nativeCrc32c?.(utf8('123456789'), 0)).toBe(0xe3069283)
+  })
+
+  test('the CRC of a range equals that of the same bytes on their own', () => {
+    const position = fc.nat(700)
+    const input = Uint8Array.from({ length: 650 }, (_, index) => index * 7)
+    fc.assert(
+      fc.property(cuts, position, position, (places, from, to) => {
+        expect(crc32cBetween(cutAt(input, places), from, to)).toBe(crc32c(input.slice(from, to)))
+      }),
+    )
   })
 
   test('native, own and a foreign implementation agree on any bytes, cut anywhere', () => {

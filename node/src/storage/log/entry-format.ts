@@ -5,7 +5,6 @@
 import {
   type BatchHeader,
   batchCrcFrom,
-  ChunkCursor,
   type Chunks,
   crc32c,
   readInt64,
@@ -14,6 +13,7 @@ import {
   writeInt64,
   writeUint64,
 } from '@quorate/protocol'
+import { crc32cBetween } from '@quorate/protocol/private'
 import type { Chain, LogPoint } from '@quorate/raft'
 import { nextChain, sameChain } from './chain.ts'
 import { sectionsOf } from './compound-entry.ts'
@@ -142,12 +142,20 @@ function verifyCompound({ index, payload, baseOffset }: LogEntry): string | unde
     : `offsets at index ${index}`
 }
 
+/** The start of a record batch, up to its last offset delta, is copied here. That costs less than a view of each batch. */
+const batchStart = new Uint8Array(batchCrcFrom + 6)
+const batchStartView = viewOf(batchStart)
+
 function verifyRecords(entry: LogEntry): string | undefined {
-  if (entry.payload.byteLength < batchCrcFrom + 6) return `batch length at index ${entry.index}`
-  const cursor = new ChunkCursor(entry.payload)
-  const view = viewOf(cursor.peekJoined(batchCrcFrom + 6))
-  cursor.take(batchCrcFrom)
-  if (crc32c(cursor.take(cursor.remaining)) !== view.getUint32(17)) {
+  const { payload } = entry
+  if (payload.byteLength < batchStart.length) return `batch length at index ${entry.index}`
+  let filled = 0
+  for (const piece of payload.pieces) {
+    const end = Math.min(piece.length, batchStart.length - filled)
+    for (let position = 0; position < end; position++) batchStart[filled++] = piece[position]!
+  }
+  const view = batchStartView
+  if (crc32cBetween(payload, batchCrcFrom, payload.byteLength) !== view.getUint32(17)) {
     return `batch CRC at index ${entry.index}`
   }
   const baseOffset = readInt64(view, 0)
@@ -159,13 +167,7 @@ function verifyRecords(entry: LogEntry): string | undefined {
 
 /** Computes `LogEntry.payloadCrc`. For a record batch, it skips what the batch's own CRC covers. */
 function hashPayload(type: number, payload: Chunks): number {
-  if (type !== EntryType.records) return crc32c(payload)
-  const first = payload.pieces[0]
-  if (first !== undefined && first.byteLength >= batchCrcFrom) {
-    return crc32c(first.subarray(0, batchCrcFrom))
-  }
-  const length = Math.min(batchCrcFrom, payload.byteLength)
-  return crc32c(new ChunkCursor(payload).take(length))
+  return type === EntryType.records ? crc32cBetween(payload, 0, batchCrcFrom) : crc32c(payload)
 }
 
 export function encodeEntryHeader(entry: LogEntry): Uint8Array {
@@ -174,7 +176,7 @@ export function encodeEntryHeader(entry: LogEntry): Uint8Array {
   return bytes
 }
 
-/** Headers are encoded here and then copied, which costs less than creating two views of each destination. */
+/** A header's CRC is computed in this buffer, because copying 64 bytes costs less than creating views of them. */
 const scratch = new Uint8Array(entryHeaderBytes)
 const scratchView = viewOf(scratch)
 const scratchAfterCrc = scratch.subarray(4)
@@ -200,9 +202,9 @@ export function writeEntryHeader(into: Uint8Array, entry: Omit<EntryHeader, 'pay
 
 /** Decodes an entry's header. Returns undefined if its CRC or one of its fields is invalid. */
 export function decodeEntryHeader(view: DataView, position: number): EntryHeader | undefined {
-  const start = view.byteOffset + position + 4
-  const covered = new Uint8Array(view.buffer, start, entryHeaderBytes - 4)
-  if (crc32c(covered) !== view.getUint32(position + at.headerCrc)) return undefined
+  for (let word = 4; word < entryHeaderBytes; word += 4)
+    scratchView.setInt32(word, view.getInt32(position + word))
+  if (crc32c(scratchAfterCrc) !== view.getUint32(position + at.headerCrc)) return undefined
   if ((view.getUint32(position + at.type) & 0xff_ffff) !== 0) return undefined
   if (view.getUint32(position + 60) !== 0) return undefined
   const payloadBytes = view.getUint32(position + at.payloadBytes)

@@ -1,7 +1,7 @@
 // Splits the bytes of a segment or WAL file into entries. It accepts blocks of any size, and
 // payloads refer to those blocks without being copied. It detects damaged headers, but the caller
 // must verify payloads and chain hashes. log-reader.ts, recovery and `storage dump` use it.
-import { type Chunks, emptyChunks, viewOf } from '@quorate/protocol'
+import { type Chunks, emptyChunks, joinChunks, viewOf } from '@quorate/protocol'
 import { decodeEntryHeader, type EntryHeader, entryHeaderBytes } from './entry-format.ts'
 
 export interface ScannedEntry {
@@ -16,6 +16,8 @@ export class EntryScanner {
   #pieces: Uint8Array[] = []
   /** The number of bytes of `#pieces[0]` that have been consumed. */
   #within = 0
+  /** A view of `#pieces[0]`, which is created when the first header in that piece is decoded. */
+  #view: DataView | undefined
   #available = 0
   #header: EntryHeader | undefined
 
@@ -45,7 +47,7 @@ export class EntryScanner {
   /** Like `next`, but returns only the header, and does not advance. */
   peek(): EntryHeader | 'damaged' | undefined {
     if (this.#available < entryHeaderBytes) return undefined
-    this.#header ??= decodeEntryHeader(viewOf(this.#peekHeader()), 0)
+    this.#header ??= this.#decodeHeader()
     return this.#header ?? 'damaged'
   }
 
@@ -54,50 +56,44 @@ export class EntryScanner {
     const header = this.peek()
     if (typeof header !== 'object') return header
     if (this.#available < header.sizeBytes) return undefined
-    this.#take(entryHeaderBytes)
-    const payload = this.#take(header.payloadBytes)
+    this.#skip(entryHeaderBytes)
+    const payload = this.#slice(header.payloadBytes)
+    this.#skip(header.payloadBytes)
     const position = this.#position
     this.#position += header.sizeBytes
     this.#header = undefined
     return { header, payload, position }
   }
 
-  #peekHeader(): Uint8Array {
+  #decodeHeader(): EntryHeader | undefined {
     const first = this.#pieces[0]!
-    if (first.byteLength - this.#within >= entryHeaderBytes) {
-      return first.subarray(this.#within, this.#within + entryHeaderBytes)
-    }
-    const joined = new Uint8Array(entryHeaderBytes)
-    let filled = 0
-    let within = this.#within
-    for (const piece of this.#pieces) {
-      const part = piece.subarray(within, within + entryHeaderBytes - filled)
-      joined.set(part, filled)
-      filled += part.byteLength
-      within = 0
-      if (filled === entryHeaderBytes) break
-    }
-    return joined
+    if (first.byteLength - this.#within < entryHeaderBytes)
+      return decodeEntryHeader(viewOf(joinChunks(this.#slice(entryHeaderBytes))), 0)
+    this.#view ??= viewOf(first)
+    return decodeEntryHeader(this.#view, this.#within)
   }
 
-  #take(byteLength: number): Chunks {
+  /** Returns the next bytes by reference, and does not advance. */
+  #slice(byteLength: number): Chunks {
     if (byteLength === 0) return emptyChunks
-    const taken: Uint8Array[] = []
-    let wanted = byteLength
-    let used = 0
-    while (wanted > 0) {
-      const piece = this.#pieces[used]!
-      const end = Math.min(this.#within + wanted, piece.byteLength)
-      taken.push(piece.subarray(this.#within, end))
-      wanted -= end - this.#within
-      this.#within = end
-      if (end === piece.byteLength) {
-        used += 1
-        this.#within = 0
-      }
+    const pieces = [this.#pieces[0]!.subarray(this.#within, this.#within + byteLength)]
+    for (let wanted = byteLength - pieces[0]!.byteLength; wanted > 0; ) {
+      const piece = this.#pieces[pieces.length]!.subarray(0, wanted)
+      pieces.push(piece)
+      wanted -= piece.byteLength
     }
-    if (used > 0) this.#pieces.splice(0, used)
+    return { pieces, byteLength }
+  }
+
+  #skip(byteLength: number): void {
+    const pieces = this.#pieces
     this.#available -= byteLength
-    return { pieces: taken, byteLength }
+    this.#within += byteLength
+    let used = 0
+    while (used < pieces.length && this.#within >= pieces[used]!.byteLength)
+      this.#within -= pieces[used++]!.byteLength
+    if (used === 0) return
+    pieces.splice(0, used)
+    this.#view = undefined
   }
 }
