@@ -169,6 +169,30 @@ test('a fail-over and a goodbye allow one more start each, and a reset begins a 
   expect(story.ledger.violations).toEqual([])
 })
 
+test.for([
+  ['may start again if the first has failed', 'partition', 'fail', []],
+  ['may not start again without a failure', 'partition', 'give-back', ['0@0', '0@1']],
+  ['may not start again in a group that is ordered by key', 'key', 'fail', ['0@1']],
+] as const)('the second record of an aborted batch %s', ([, orderBy, settlement, reported]) => {
+  const story = new Story()
+  const { ledger, handlers } = story
+  ledger.rules.set(groupId, { name: 'g', orderBy, attempts: 2, filtered: true })
+  const first = story.send(0)
+  const batch = [first, story.behind(first)]
+  ledger.started(batch, handlers)
+  for (const lease of batch) ledger.finished(lease, handlers, 'aborted')
+  story.say(first, settlement)
+  if (settlement === 'fail') story.charge(first)
+  story.settle(story.handle(story.send(0, { attempt: settlement === 'fail' ? 2 : 1 })))
+  story.handle(story.send(1), 'give-back')
+  expect(ledger.violations.splice(0)).toEqual(
+    reported.map((record) => expect.stringContaining(`${record} starts more often`)),
+  )
+  // A third start is never allowed.
+  story.pass(1)
+  expect(ledger.violations).toEqual([expect.stringContaining('0@1 starts more often')])
+})
+
 test('a record is missed until it is settled or has failed, and then its key goes on', () => {
   const story = new Story()
   story.fail(1)

@@ -138,7 +138,7 @@ export class FinalChecks {
     const wait = () => this.#cluster.waitUntil(() => problems.length === 0, healthyMs)
     const isHealthy = wait() || (isMoving && unblock?.() === true && wait())
     if (!isHealthy) {
-      this.#violations.push(...problems)
+      this.#reportOverdue(problems)
       return false
     }
     const { leaving } = membership
@@ -163,7 +163,7 @@ export class FinalChecks {
     }
     compare()
     if (this.#cluster.waitUntil(() => equal, equalMs)) return true
-    this.#violations.push(...differences)
+    this.#reportOverdue(differences)
     return false
   }
 
@@ -254,6 +254,11 @@ export class FinalChecks {
       replicas: plan.workload.replicas,
     })
     this.#violations.push(...survived)
+  }
+
+  /** Reports what is unfinished after a wait, unless another violation ended the wait before its time limit. */
+  #reportOverdue(unfinished: readonly string[]): void {
+    if (!this.#cluster.violated) this.#violations.push(...unfinished)
   }
 }
 

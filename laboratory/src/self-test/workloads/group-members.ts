@@ -94,8 +94,6 @@ export class SimulatedMember {
   /** The consumers of the current process, including those that are closing. */
   readonly #consumers = new Set<Consumer>()
   #open: Consumer | undefined
-  /** The outcome to report to the checker if the client library aborts a handler right now. */
-  #abortedAs: HandlerEnd = 'aborted'
 
   constructor(
     cluster: SimulatedCluster,
@@ -158,7 +156,7 @@ export class SimulatedMember {
       {
         started: () => this.#startAll(consumer),
         ready: () => this.#startAll(consumer),
-        aborted: (taken) => this.#finished(this.#leaseOf(taken), consumer, this.#abortedAs),
+        aborted: (taken) => this.#finished(this.#leaseOf(taken), consumer, 'aborted'),
         timedOut: () => {},
         ended: (error) => {
           this.#consumers.delete(consumer)
@@ -188,12 +186,10 @@ export class SimulatedMember {
         this.#die()
         return
       }
-      this.#abortedAs = 'behind-a-failure'
       for (const taken of call.leases) {
         this.#finished(this.#leaseOf(taken), consumer, kind === 'ack' ? 'returned' : 'threw')
         consumer.core.settle(taken, kind === 'ack' ? { kind } : { kind, error: 'as planned' })
       }
-      this.#abortedAs = 'aborted'
       consumer.core.finish(call)
       this.#startAll(consumer)
     }, afterMs)

@@ -35,8 +35,8 @@ export interface LeaseName {
 
 export type LeaseEnd = 'given-back' | 'failed' | 'goodbye' | 'session-ended' | 'overtaken'
 /**
- * How a handler ended. `behind-a-failure` means that an earlier record with the same key failed in
- * the same batch. Only that earlier record is charged an attempt.
+ * How a handler ended. The ledger changes `aborted` to `behind-a-failure` when an earlier record of the same
+ * partition and batch fails. Only that earlier record is charged an attempt.
  */
 export type HandlerEnd = 'returned' | 'threw' | 'aborted' | 'behind-a-failure'
 
@@ -58,6 +58,8 @@ export interface TrackedLease extends LeaseName {
    */
   disowned?: true
   handler?: 'running' | HandlerEnd
+  /** The leases that were passed to the handler in one call, including this one. It is set when the handler starts. */
+  batch?: readonly TrackedLease[]
 }
 
 export interface RecordAccount {

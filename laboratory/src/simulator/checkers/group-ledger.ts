@@ -176,6 +176,7 @@ export class GroupLedger {
   said(lease: TrackedLease, kind: SettlementKind): void {
     lease.said.add(kind)
     if (kind === 'give-back') lease.ended ??= 'given-back'
+    else if (kind === 'fail' || kind === 'terminal') excuseRestOfBatch(lease)
   }
 
   /** Checks that a settlement was committed before the node confirmed it. */
@@ -191,6 +192,7 @@ export class GroupLedger {
     for (const lease of call) {
       if (lease.handler !== undefined) this.#tell(lease, 'starts twice under one lease')
       lease.handler = 'running'
+      lease.batch = call
       of.running.add(lease)
     }
     for (const lease of call) {
@@ -257,6 +259,18 @@ export class GroupLedger {
     wrong: string | undefined,
   ): void {
     if (wrong !== undefined) this.violations.push(`${account.nameOf(offset)} ${wrong}`)
+  }
+}
+
+/**
+ * Allows one more start for the records that follow a failed one in its batch and partition, whether the handler threw
+ * or timed out. They must be handled again after the failed record, to keep the partition's order.
+ */
+function excuseRestOfBatch(failed: TrackedLease): void {
+  if (failed.account.rules.orderBy !== 'partition') return
+  for (const lease of failed.batch ?? []) {
+    const isLater = lease.account === failed.account && lease.offset > failed.offset
+    if (isLater && lease.handler === 'aborted') lease.handler = 'behind-a-failure'
   }
 }
 

@@ -216,7 +216,7 @@ const excuses: readonly (LeaseEnd | undefined)[] = ['goodbye', 'session-ended', 
  * Returns a violation if a record's handler has started too often. One start is allowed for each attempt, and
  * one more for each failover and ended session that affected the record. Two other events also allow a start:
  * retention deleting unsettled records, which ends all leases of the group in the partition, and a failed
- * batch, which counts as an attempt for only one record of each key.
+ * batch, which counts as an attempt for only one record of each partition if the group is ordered by partition.
  */
 function startsTooOften({ account, offset }: TrackedLease): string | undefined {
   const { leases, attempts } = account.at(offset)
