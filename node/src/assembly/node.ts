@@ -18,6 +18,7 @@ import type { NodeContext } from '../handlers/common/context.ts'
 import { isMajorityUp } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
 import { createDispatch, createPrecheck } from '../handlers/dispatch.ts'
+import { CoordinatorHandover } from '../handlers/kafka/coordinator-handover.ts'
 import { OffsetMirror } from '../handlers/kafka/mirror.ts'
 import { peerMethods } from '../handlers/modules.ts'
 import { ClosingTopics } from '../handlers/topics/delete.ts'
@@ -398,6 +399,7 @@ export class BrokerNode {
     const closingTopics = new ClosingTopics(this.#context)
     const settingsReview = new SettingsReview(this.#context)
     const offsetMirror = new OffsetMirror(this.#context)
+    const coordinatorHandover = new CoordinatorHandover(this.#context)
     const watched: Watched = {
       walOutstandingSinceMs: () => parts.storage.metrics().walOutstandingSinceMs,
       handOver: () => this.handOver(),
@@ -412,6 +414,7 @@ export class BrokerNode {
         closingTopics.tick()
         settingsReview.tick()
         offsetMirror.tick()
+        coordinatorHandover.tick()
         parts.pressure.tick()
         this.#sampleHistory()
         parts.background.attempt('clock', () => parts.leadership.clocks.tick())

@@ -506,6 +506,22 @@ describe('on three nodes', () => {
     expect(scene.owner.call('group-list').groups).toMatchObject([{ group: 'g' }])
   })
 
+  test('a coordinator that cannot reach the metadata leader hands over to a node that can', () => {
+    const scene = new Scene(3)
+    const leaders = scene.separateLeaders()
+    const third = scene.cluster.names.find((name) => !leaders.includes(name))!
+    const consumer = scene.consumer().enter()
+    consumer.commit(1)
+    scene.cluster.network.cut(...leaders)
+    for (let second = 0; second < 14; second += 1) {
+      consumer.heartbeat()
+      scene.cluster.pass(1000)
+    }
+    expect(scene.coordinator(third)).toBe(third)
+    consumer.client = new KafkaTestClient(scene.cluster, third)
+    expect([consumer.heartbeat(), consumer.offsets()]).toEqual([0, ['orders 1']])
+  })
+
   test('a coordinator that is cut off confirms nothing, and ends all waiting requests as it steps down', () => {
     const scene = new Scene(3)
     const first = scene.coordinator()

@@ -432,14 +432,13 @@ class Run {
   }
 
   /**
-   * Chooses an absent node that runs with a link to only one peer, if the fault plan asks for that. Every
-   * shard must have five replicas, because otherwise those two nodes could be a majority.
+   * Chooses an absent node that runs with a link to only one peer, if the fault plan asks for that. The topic
+   * must have five replicas, because otherwise those two nodes could be its majority. They can be a majority of
+   * `$kafka`, which has three replicas. If the bridged node leads that topic, it must hand the leadership over.
    */
   #chooseBridge(away: ReadonlySet<string>): Bridge | undefined {
-    const { heal, workload, kafka } = this.#plan
-    // A bridged node and its peer must be a minority of every shard. They can be a majority of `$kafka`, which has three
-    // replicas, and the bridged node may then rightly lead it without ever reaching the third.
-    if (heal !== 'bridge' || workload.replicas !== 5 || kafka !== undefined) return undefined
+    const { heal, workload } = this.#plan
+    if (heal !== 'bridge' || workload.replicas !== 5) return undefined
     const { nodeNames: nodes } = this.#cluster
     const { atlas } = this.#damages
     const leader = this.#cluster.leaderOf(0)
