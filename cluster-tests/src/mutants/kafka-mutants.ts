@@ -19,7 +19,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   },
   {
     name: 'kafka-sequence-error-after-refusal',
-    harm: 'a retriable refusal ends a Kafka producer, because its next batch gets a sequence error',
+    harm: 'a Kafka producer gets a fatal sequence error for the batch that follows a retriable error',
     patches: [inProduce('return earlier.result', 'return result')],
     says: /fatal error (OUT_OF_ORDER_SEQUENCE_NUMBER|UNKNOWN_PRODUCER_ID)/,
   },
@@ -73,7 +73,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   },
   {
     name: 'kafka-restore-keeps-members',
-    harm: 'a member from the lost history can commit after a restore',
+    harm: 'a member that joined before a restore can still commit after it',
     patches: [inStoredGroups('if (step.restore === undefined) return', 'return')],
     says: /is valid after a restore/,
   },

@@ -1,4 +1,4 @@
-// Tests the checker of Kafka groups on hand-made histories, and what plans of the kind `sim-kafka` contain.
+// Tests the checker of Kafka groups with fixed sequences of requests, and tests what plans of the kind `sim-kafka` contain.
 import type { KafkaMembership } from '@quorate/protocol/private'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { KafkaGroupLedger } from '../../src/self-test/checkers/kafka-ledger.ts'
@@ -69,11 +69,20 @@ describe('the ledger of a Kafka group', () => {
   })
 })
 
-test('plans of the kind sim-kafka have the native features, and survive being written to a file', () => {
+test('plans of the kind sim-kafka combine Kafka clients with the native features, and can be saved as JSON', () => {
   const plans = Array.from({ length: 41 }, (_, at) => planOfSeed(at + 1, 'sim-kafka'))
   for (const plan of plans) expect(parsePlan(JSON.parse(JSON.stringify(plan)))).toEqual(plan)
   expect(plans.filter(({ kafka }) => kafka === undefined)).toEqual([])
   expect(plans.slice(8).flatMap(Object.keys)).toEqual(
-    expect.arrayContaining(['damage', 'groups', 'held', 'users', 'backup']),
+    expect.arrayContaining([
+      'damage',
+      'groups',
+      'held',
+      'users',
+      'backup',
+      'combined',
+      'timers',
+      'zones',
+    ]),
   )
 })

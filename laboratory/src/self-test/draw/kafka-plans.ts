@@ -9,16 +9,19 @@ import { calm, withBackups } from './backup-plans.ts'
 import { at, quickTiming } from './group-plans.ts'
 import type { PlanKind } from './plan-kinds.ts'
 import { stepDraft, stepOf } from './steps.ts'
+import { withTimers } from './timer-plans.ts'
 
-/** The kinds of plan to which Kafka clients are added. Their traffic uses the same topic as those clients. */
+/** The kinds of plan to which Kafka clients are added. */
 export const kindsUnderKafka: readonly PlanKind[] = [
   ...(['sim', 'sim-mixed', 'sim-groups', 'sim-held'] as const),
-  ...(['sim-membership', 'sim-storage', 'sim-shaped'] as const),
+  ...(['sim-membership', 'sim-storage', 'sim-shaped', 'sim-combined', 'sim-zones'] as const),
 ]
 
 const lengthsMs: readonly number[] = [100, 400, 1_500, 4_000]
 /** One seed in this many also has backups and a restore. */
 const backupsEvery = 4
+/** One seed in this many also has timers and schedules. */
+const timersEvery = 7
 /** The native load is light, and the load of Kafka clients is stretched over plans that are longer than this. */
 const usualDurationMs = 12_000
 
@@ -55,6 +58,8 @@ export function withKafka(base: Plan, seed: number): fc.Arbitrary<Plan> {
   const workload = { ...base.workload, producers: 2, everyMs: Math.max(everyMs, 250 * stretch) }
   const isHasty = base.settings.heartbeatMs < quickTiming.heartbeatMs
   const settings = isHasty ? { ...base.settings, ...quickTiming } : base.settings
+  // Kafka clients start together with the faults, so the nodes must not be held at an older feature level.
+  const upgraded = base.combined && { combined: { ...base.combined, upgradeAtMs: 0 } }
   const load = { ...tameKafka, readers: 1, everyMs: tameKafka.everyMs * stretch }
   const drawn = fc.record({
     parts: fc.tuple(timing, producers, members),
@@ -64,9 +69,11 @@ export function withKafka(base: Plan, seed: number): fc.Arbitrary<Plan> {
   const plans = fc.noBias(drawn).map(({ parts, swarm, drafts }): Plan => {
     const own = drafts.map((draft) => stepOf(draft, swarm, durationMs, lengthsMs))
     const kafka: PlanKafka = Object.assign({}, load, ...parts)
-    return { ...base, settings, workload, steps: [...base.steps, ...own], kafka }
+    return { ...base, ...upgraded, settings, workload, steps: [...base.steps, ...own], kafka }
   })
-  return seed % backupsEvery === 0 ? plans.chain(withBackups) : plans
+  const hasTimers = seed % timersEvery === 0
+  const timed = hasTimers ? plans.chain((plan) => withTimers(plan, seed / timersEvery)) : plans
+  return seed % backupsEvery === 0 ? timed.chain(withBackups) : timed
 }
 
 const light = { ...calm.workload, durationMs: 5_000, partitions: 2, everyMs: 250 }

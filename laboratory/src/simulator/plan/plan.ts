@@ -135,8 +135,9 @@ const planFields = {
   /**
    * Which nodes return when the faults are over. Defaults to `all`. With `majority`, as many nodes stay down
    * as the cluster must be able to lose, unless a shard cannot recover without them. `bridge` is like
-   * `majority`, except that with five nodes and five replicas, one of the two absent nodes (a leader if
-   * possible) runs but can reach only one other node.
+   * `majority`, except that one absent node (the leader of partition 0 if possible) runs, and reaches only the clients
+   * and one other node. This needs five nodes and five replicas, and two absent nodes of which one can still start.
+   * Otherwise `bridge` is the same as `majority`.
    */
   heal: s.optional(s.oneOf('all', 'majority', 'bridge')),
   /** The points in the code of nodes and clients at which the simulation forces a rare choice. Defaults to none. */
@@ -226,8 +227,8 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"combined" cannot be used with clock faults, because it checks rates and expiry times'
   if (timers?.relay && (groups || combined))
     return '"timers.relay" cannot be used with "groups" or "combined", because it creates its own group'
-  if (plan.kafka && (plan.fabric || combined))
-    return '"kafka" cannot be used with "fabric" or "combined"'
+  if (plan.kafka && (plan.fabric || combined?.upgradeAtMs))
+    return '"kafka" cannot be used with "fabric" or "combined.upgradeAtMs"'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
   // The checks need a second node, and compare the records on its disk before and after the mistake.
