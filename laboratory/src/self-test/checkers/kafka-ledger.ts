@@ -1,4 +1,4 @@
-// Checks one Kafka group in one cluster, from nothing but what its clients asked and were told:
+// Checks one Kafka group in one cluster, using only the requests and responses of its clients:
 // - OffsetFetch returns no commit that was refused, and none that an acknowledged commit has replaced.
 // - A member that is known to be fenced never commits.
 // - All members of a generation get their shares of the same assignment.
@@ -11,7 +11,7 @@ import type { KafkaMembership } from '@quorate/protocol/private'
 
 /** What the leader of a generation assigns to one member. */
 export interface KafkaShare {
-  /** Identifies the whole assignment. Each one that a leader computes has another. */
+  /** A unique id of the leader's whole assignment. All shares of one assignment have the same id. */
   readonly assignment: string
   /** The instance id of a static member, and otherwise the member id. */
   readonly owner: string
@@ -33,6 +33,7 @@ interface Commit {
   objection: string | undefined
 }
 
+/** The errors that tell a member to join its group again. */
 export const membershipErrors = [
   'ILLEGAL_GENERATION',
   'UNKNOWN_MEMBER_ID',
@@ -40,7 +41,11 @@ export const membershipErrors = [
   'REBALANCE_IN_PROGRESS',
 ] as const
 
-/** A coordinator's clock may run fast, so only this fraction of a session is certain. */
+export function isMembershipError(status: string): boolean {
+  return membershipErrors.some((error) => error === status)
+}
+
+/** A coordinator's clock may run fast, so a session is only certain to last for this fraction of its timeout. */
 const certainFraction = 0.8
 
 const nameOf = ({ memberId, generationId }: KafkaMembership): string =>
@@ -49,23 +54,30 @@ const nameOf = ({ memberId, generationId }: KafkaMembership): string =>
 export class KafkaGroupLedger {
   /** The memberships that SyncGroup has confirmed, oldest first. */
   readonly memberships: KafkaMembership[] = []
-  /** The memberships of the histories that came before a restore. */
+  /** The memberships from before a restore. The restored cluster must refuse all of them. */
   readonly lost: readonly KafkaMembership[]
   readonly #nowMs: () => number
   readonly #report: (violation: string) => void
   readonly #sessionMs: number
   /** The commits by partition and metadata. */
   readonly #commits = new Map<string, Commit>()
-  /** For each partition, the latest time at which a confirmed commit was sent. It replaces all confirmed before. */
+  /**
+   * For each partition, the latest time at which a confirmed commit was sent. Commits that were confirmed before that
+   * time have been overwritten, so OffsetFetch must not return them.
+   */
   readonly #floorsMs = new Map<number, number>()
+  /** The id of each generation's assignment. */
   readonly #assignments = new Map<number, string>()
   /** For each member id, when its first successful JoinGroup was sent and answered. */
   readonly #joins = new Map<string, { readonly sentMs: number; readonly answeredMs: number }>()
   /** For each instance id, the latest time at which a JoinGroup was sent that got a new member id. */
   readonly #replacedMs = new Map<string | null, number>()
-  /** The number of requests that may cause a rebalance after the generation `#lastJoined`. */
-  #causes = 0
-  #lastJoined = 0
+  /**
+   * The number of LeaveGroup requests, plus the JoinGroup requests that are unanswered or have failed. Each of them
+   * could explain a rebalance.
+   */
+  #rebalanceCauses = 0
+  #latestGeneration = 0
   #firstJoinMs = Infinity
 
   constructor(
@@ -80,7 +92,10 @@ export class KafkaGroupLedger {
     this.lost = lost
   }
 
-  /** Members must not join until this is true, because a group without offsets may restart its generations. */
+  /**
+   * True once a commit is confirmed. Members must not join earlier, because the coordinator may forget a group without
+   * offsets, and would then reuse its generation numbers.
+   */
   get hasOffsets(): boolean {
     return this.#floorsMs.size > 0
   }
@@ -99,12 +114,12 @@ export class KafkaGroupLedger {
 
   joining(): (status: string, joined: KafkaMembership) => void {
     const sentMs = this.#nowMs()
-    this.#causes += 1
+    this.#rebalanceCauses += 1
     this.#firstJoinMs = Math.min(this.#firstJoinMs, sentMs)
     return (status, { memberId, groupInstanceId, generationId }) => {
-      if (status === 'NONE' || status === 'MEMBER_ID_REQUIRED') this.#causes -= 1
+      if (status === 'NONE' || status === 'MEMBER_ID_REQUIRED') this.#rebalanceCauses -= 1
       if (status !== 'NONE') return
-      this.#lastJoined = Math.max(this.#lastJoined, generationId)
+      this.#latestGeneration = Math.max(this.#latestGeneration, generationId)
       if (this.#joins.has(memberId)) return
       this.#joins.set(memberId, { sentMs, answeredMs: this.#nowMs() })
       if (groupInstanceId !== null) this.#replacedMs.set(groupInstanceId, sentMs)
@@ -112,7 +127,7 @@ export class KafkaGroupLedger {
   }
 
   leaving(): void {
-    this.#causes += 1
+    this.#rebalanceCauses += 1
   }
 
   synced(membership: KafkaMembership, share: KafkaShare | undefined): void {
@@ -127,7 +142,7 @@ export class KafkaGroupLedger {
     this.#assignments.set(generationId, share.assignment)
   }
 
-  /** Judges the answer to a heartbeat. The member must have been synced, and must not have left. */
+  /** Checks the response to a heartbeat. The member must have completed SyncGroup, and must not have left. */
   heartbeat(membership: KafkaMembership, status: string): void {
     const name = nameOf(membership)
     const isRebalancing = status === 'REBALANCE_IN_PROGRESS'
@@ -139,9 +154,10 @@ export class KafkaGroupLedger {
     const joinedMs = this.#joins.get(membership.memberId)?.sentMs ?? 0
     if (status === 'UNKNOWN_MEMBER_ID' && joinedMs > sessionStartMs)
       this.#report(`${name} is evicted before its session can have ended`)
-    const isSettled = this.#causes === 0 && this.#lastJoined === membership.generationId
+    const isSettled =
+      this.#rebalanceCauses === 0 && this.#latestGeneration === membership.generationId
     if (isRebalancing && isSettled && this.#firstJoinMs > sessionStartMs)
-      this.#report(`${name} must rebalance although no member has come or gone`)
+      this.#report(`${name} must rebalance although no member has joined or left`)
   }
 
   committing(
@@ -154,13 +170,12 @@ export class KafkaGroupLedger {
     const commit = { offset, sentMs: this.#nowMs(), confirmedMs: Infinity, objection }
     this.#commits.set(`${partition} ${metadata}`, commit)
     return (status) => {
-      if (membershipErrors.some((error) => error === status))
-        commit.objection ??= `it was refused with ${status}`
+      if (isMembershipError(status)) commit.objection ??= `it was refused with ${status}`
       if (status === 'NONE' || commit.confirmedMs < Infinity) this.#confirm(partition, commit)
     }
   }
 
-  /** Records an offset that the backup of a restored cluster holds. */
+  /** Records a committed offset that the cluster has restored from a backup. */
   restored(partition: number, { offset, metadata }: KafkaCommitted): void {
     const commit = { offset, sentMs: 0, confirmedMs: 0, objection: undefined }
     this.#commits.set(`${partition} ${metadata}`, commit)

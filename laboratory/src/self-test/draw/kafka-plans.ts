@@ -1,5 +1,6 @@
 // Generates the fault plans of the kind `sim-kafka`. Most are plans of other kinds with Kafka clients added, so that the
-// door meets every fault. The others are short scenes, which aim at moments that those plans seldom reach.
+// door is tested under every fault. The others are scenes: short, fixed plans for situations that random ones seldom
+// reach.
 import fc from 'fast-check'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
@@ -22,9 +23,10 @@ const lengthsMs: readonly number[] = [100, 400, 1_500, 4_000]
 const backupsEvery = 4
 /** One seed in this many also has timers and schedules. */
 const timersEvery = 7
-/** The native load is light, and the load of Kafka clients is stretched over plans that are longer than this. */
+/** In plans that last longer than this, all producers send less often, which limits the cost of a run. */
 const usualDurationMs = 12_000
 
+/** Each plan draws its additional faults from one of these sets. */
 const swarms: readonly (readonly FaultName[])[] = [
   ['transfer-storm', 'isolate-peers', 'deafen'],
   ['crash-client', 'pause-client', 'reset'],
@@ -51,13 +53,13 @@ const members = fc.constantFrom<Partial<PlanKafka>[]>(
   { cooperativeMembers: 2, staticMembers: 1 },
 )
 
-/** Returns the versions of `base` that also have Kafka clients. */
+/** Returns a generator of plans that add Kafka clients and a few more faults to `base`. */
 export function withKafka(base: Plan, seed: number): fc.Arbitrary<Plan> {
   const { durationMs, everyMs } = base.workload
   const stretch = Math.ceil(durationMs / usualDurationMs)
   const workload = { ...base.workload, producers: 2, everyMs: Math.max(everyMs, 250 * stretch) }
-  const isHasty = base.settings.heartbeatMs < quickTiming.heartbeatMs
-  const settings = isHasty ? { ...base.settings, ...quickTiming } : base.settings
+  const hasFasterTiming = base.settings.heartbeatMs < quickTiming.heartbeatMs
+  const settings = hasFasterTiming ? { ...base.settings, ...quickTiming } : base.settings
   // Kafka clients start together with the faults, so the nodes must not be held at an older feature level.
   const upgraded = base.combined && { combined: { ...base.combined, upgradeAtMs: 0 } }
   const load = { ...tameKafka, readers: 1, everyMs: tameKafka.everyMs * stretch }
@@ -91,7 +93,7 @@ const allGroups = { eagerMembers: 2, cooperativeMembers: 2, staticMembers: 2 }
 const everybody = { strictProducers: 1, readers: 1, cooperativeMembers: 2, staticMembers: 1 }
 
 const scenes: readonly Plan[] = [
-  // Leaders replicate batches, but lose their leadership before they learn of that.
+  // Leaders replicate batches, but are deposed before they receive the acknowledgements.
   scene({ reusingProducers: 3, everyMs: 100 }, inTurn('deafen', 900)),
   // Leaders refuse single batches while others are in flight.
   scene({ strictProducers: 2, everyMs: 200 }, [at(1_000, 'transfer-storm', 2_000)], {
@@ -115,13 +117,13 @@ const scenes: readonly Plan[] = [
   scene({ ...allGroups, restartPerMille: 150, sessionMs: 1_500 }, inTurn('isolate-peers', 900), {
     workload: { ...light, durationMs: 8_000 },
   }),
-  // Clients that are ahead of a backup keep running across its restore.
+  // Clients read and write beyond the last backup, and keep running when that backup is restored.
   scene(everybody, [], { backup: { ...tameBackup, everyMs: 3_000, restores: 1 } }),
-  // The same happens with a backup that is recovered from a survivor, whose logs have got differently far.
+  // Clients keep running when the cluster is recovered from a surviving node, some of whose logs lag.
   scene(everybody, [], {
     backup: { ...tameBackup, restores: 2, nodes: 3, lagMs: 1_500, loss: losses.simultaneous },
   }),
-  // Retention overtakes the consumers of a locked cluster while they are paused.
+  // In a locked cluster, retention deletes records that paused consumers have not read.
   scene({ ...everybody, sessionMs: 1_500 }, [at(1_500, 'pause-client', 10_000, 'client:1')], {
     settings: { ...calm.settings, segmentMs: 500, retentionMs: 1_000 },
     workload: { ...light, durationMs: 12_000, everyMs: 500, producers: 2 },
@@ -130,7 +132,7 @@ const scenes: readonly Plan[] = [
   }),
 ]
 
-/** The first seeds of each run of this many draw the scenes in turn. */
+/** The scenes repeat after this many seeds. Seed 1 gives the first scene, seed 2 the second, and so on. */
 const scenesEvery = 41
 
 /** Returns the scene that a seed draws, or undefined if the seed builds on a plan of another kind. */

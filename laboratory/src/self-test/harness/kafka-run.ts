@@ -1,4 +1,4 @@
-// Carries out the field `kafka` of a fault plan. In the first cluster, what Kafka clients send and read becomes part of
+// Runs and checks the Kafka clients of a fault plan. In the original cluster, what they send and read becomes part of
 // the same history as the native traffic. In a restored cluster, it is compared with the logs.
 
 import { tokenVerifier } from '@quorate/node/access/verifiers'
@@ -27,12 +27,12 @@ interface Fetched {
   readonly records: readonly PolledRecord[]
 }
 
-/** At the end, groups commit this many records less than before, so that their mirrored lag must rise again. */
-const heldBack = 3
+/** At the end, groups move their offsets back by this many records, to check that the reported lag rises again. */
+const finalLag = 3
 const addUserMs = 30_000
 
 export class KafkaRun {
-  /** How often each API had each result, and how often each other notable thing has happened. */
+  /** Counts the responses by API and error, and other events such as restarts of members. */
   readonly tally: Record<string, number> = {}
   readonly #stage: KafkaStage
   readonly #workload: Workload
@@ -79,14 +79,14 @@ export class KafkaRun {
     this.#traffic.awaitGroups(0)
     if (plan.latePerMille > 0)
       cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
-    this.#traffic.awaitGroups(heldBack)
+    this.#traffic.awaitGroups(finalLag)
     this.#traffic.suspend()
     return !cluster.violated
   }
 
   /**
-   * Moves the clients to a restored cluster. Call it before anything is sent there, because the readers must reach the
-   * end of a log that ends in a gap. The producers then begin to send.
+   * Moves the clients to a restored cluster. Call it before anything is sent there, because it checks that readers reach
+   * the end while no record follows the offset gap that a restore leaves. The producers then begin to send.
    */
   resume(cluster: SimulatedCluster, before: BackupImage, { acked }: Observed): void {
     this.#fetched = []
@@ -132,7 +132,9 @@ export class KafkaRun {
       const wrong = records.find(
         ({ offset, value }, at) => offset !== due[at]?.offset || value !== due[at].value,
       )
-      return wrong ? `${client} gets ${partition}@${wrong.offset} out of turn after ${from}` : []
+      return wrong
+        ? `${client} fetches from ${from} and gets the unexpected record ${partition}@${wrong.offset}`
+        : []
     })
   }
 
@@ -182,7 +184,7 @@ function intoHistory(cluster: SimulatedCluster, workload: Workload): KafkaRecord
     fetched: (client, from, fetched) => {
       const { nowMs } = simulation
       const { partition, offset } = fetched[0]!
-      // The history has no held records, so it would not show that one of them is skipped.
+      // Check for skipped offsets here, because the history leaves out delayed and transactional records.
       if (offset !== from) cluster.alarms.push(`${client} skips ${partition}@${from}`)
       const positions = [{ topic, partition, offset: from }]
       history.ok('assign', history.invoke('assign', client, nowMs, { positions }), nowMs, {})

@@ -75,7 +75,7 @@ export interface RunResult {
   readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */
   readonly backup?: Readonly<Record<string, number>>
-  /** In a fault plan with Kafka clients, how often each API had each result, and what else the clients went through. */
+  /** In a fault plan with Kafka clients, the number of responses by API and error, and of events such as restarts. */
   readonly kafka?: Readonly<Record<string, number>>
   /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
   readonly mistake?: Readonly<Record<string, number>>

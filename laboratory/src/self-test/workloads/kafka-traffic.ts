@@ -1,6 +1,6 @@
 // Runs the Kafka clients of a fault plan on the topic under test, and waits until they have finished their work. One
 // more client, the auditor, asks for offsets, and tries to commit as members that have been fenced. The clients keep
-// their state when they move to a restored cluster, as applications do that nobody has restarted.
+// their state when they move to a restored cluster, like applications that keep running during a restore.
 
 import { sleep, type Task, waitFor } from '@quorate/node/api/task'
 import { apiSubject, type GroupDescribeReply } from '@quorate/protocol'
@@ -11,7 +11,7 @@ import { producerStyles, SimulatedKafkaProducer } from '../clients/kafka/produce
 import { type FetchPosition, listOffset, readPartitions } from '../clients/kafka/reader.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 
-/** Starts an application without any state, and returns the function that continues it with another client. */
+/** Starts a new producer, reader or member. Returns a function that moves it to the client of a restored cluster. */
 type Starter = (client: SimulatedKafkaClient) => Resumer
 type Resumer = (client: SimulatedKafkaClient) => void
 
@@ -56,7 +56,7 @@ export class KafkaTraffic {
     }
   }
 
-  /** Starts the clients that belong to `process`, which is one of `all`. */
+  /** Starts the Kafka clients that run in `process`. The clients are spread round-robin over `all` processes. */
   startIn(process: SimulatedClient, all: readonly SimulatedClient[]): void {
     for (const [at, [name, start]] of [...this.#starters].entries()) {
       if (all[at % all.length] === process) this.#start(name, process, start)
@@ -79,7 +79,7 @@ export class KafkaTraffic {
 
   /** Continues all clients at the restored cluster, and adds a reader that starts at the beginning. */
   resume(): void {
-    this.#await(this.#tryLostMemberships(), () => 'lost memberships cannot be tried')
+    this.#await(this.#tryLostMemberships(), () => 'the restored cluster has no working coordinator')
     this.#running.delete('kafka-new-reader')
     for (const running of this.#running.values()) {
       running.client = this.#successorOf(running.client)
@@ -100,13 +100,13 @@ export class KafkaTraffic {
 
   /** Waits until all sends have ended, and every reader has reached the end that Fetch and ListOffsets report. */
   awaitReaders(): void {
-    this.#awaitNone(() => this.#unread())
+    this.#awaitFinished(() => this.#unread())
   }
 
-  /** Waits until the groups have committed all but `heldBack` records of each partition, and their lag shows that. */
-  awaitGroups(heldBack: number): void {
-    for (const group of this.groups) group.heldBack = heldBack
-    for (const group of this.groups) this.#awaitNone(() => this.#uncommitted(group))
+  /** Waits until the groups have committed all but `commitLag` records of each partition, and their lag shows that. */
+  awaitGroups(commitLag: number): void {
+    for (const group of this.groups) group.commitLag = commitLag
+    for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group))
   }
 
   /** Disconnects all clients. The members do not leave their groups. */
@@ -157,6 +157,7 @@ export class KafkaTraffic {
     }
   }
 
+  /** Sends a heartbeat and a commit as each member from before the restore. The ledger checks that they fail. */
   *#tryLostMemberships(): Task {
     const auditor = this.#auditor
     for (const group of this.groups) {
@@ -169,7 +170,7 @@ export class KafkaTraffic {
     }
   }
 
-  /** Returns one end of every partition, however long that takes. */
+  /** Returns the earliest or latest offset of every partition. It retries until all have answered. */
   *#listOffsets(which: 'earliest' | 'latest'): Task<ReadonlyMap<number, number>> {
     const auditor = this.#auditor
     const offsets = new Map<number, number>()
@@ -199,14 +200,14 @@ export class KafkaTraffic {
     return undefined
   }
 
-  /** Describes the first partition in which the group's committed offset or its mirrored lag is not as expected. */
+  /** Describes the first partition with an unexpected committed offset, or an unexpected lag in `group describe`. */
   *#uncommitted(group: SimulatedKafkaGroup): Task<string | undefined> {
-    const { name, heldBack } = group
+    const { name, commitLag } = group
     const committed = yield* group.fetchOffsets(this.#auditor)
     const ends = yield* this.#listOffsets('latest')
     for (const [partition, end] of ends) {
-      if (committed.get(partition) !== Math.max(0, end - heldBack))
-        return `group ${name} stays at ${partition}@${committed.get(partition)} of ${end}`
+      if (committed.get(partition) !== Math.max(0, end - commitLag))
+        return `group ${name} has committed ${committed.get(partition) ?? 'an unknown offset'} in partition ${partition}, which ends at ${end}`
     }
     const described = yield* waitFor<GroupDescribeReply | undefined>((resume) => {
       const subject = apiSubject('group-describe', undefined, name)
@@ -216,7 +217,7 @@ export class KafkaTraffic {
     })
     for (const [partition, start] of yield* this.#listOffsets('earliest')) {
       const lag = described?.topics[0]?.partitions.find((each) => each.partition === partition)?.lag
-      const expected = Math.min(heldBack, ends.get(partition)! - start)
+      const expected = Math.min(commitLag, ends.get(partition)! - start)
       if (lag !== expected)
         return `group ${name} shows a lag of ${lag} instead of ${expected} in partition ${partition}`
     }
@@ -224,8 +225,8 @@ export class KafkaTraffic {
     return undefined
   }
 
-  /** Repeats a search for unfinished work until it finds none, and reports its last result at the time limit. */
-  #awaitNone(search: () => Task<string | undefined>): void {
+  /** Polls `search` until it finds no unfinished work. At the time limit, its last result becomes a violation. */
+  #awaitFinished(search: () => Task<string | undefined>): void {
     let open: string | undefined = 'the auditor gets no answer'
     function* poll(): Task {
       for (open = yield* search(); open !== undefined; open = yield* search()) yield* sleep(pollMs)

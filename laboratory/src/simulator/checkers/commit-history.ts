@@ -51,7 +51,7 @@ export class CommitHistory {
   readonly logs = new Map<ShardKey, Map<number, EntryFacts>>()
   /** The values of each counter, by a name such as `offsets of 4-0`. */
   readonly issued = new Map<string, Issued>()
-  /** The ids that producers have kept from an earlier cluster. This cluster stores them, but has not issued them. */
+  /** The ids that Kafka producers got before a restore. They appear in batches, but this cluster did not issue them. */
   readonly keptProducerIds = new Set<number>()
   /** The topics and groups that have existed, by a description that is unique across all histories. */
   readonly named = new Map<string, NamedResource>()

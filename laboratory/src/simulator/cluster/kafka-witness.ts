@@ -1,4 +1,4 @@
-// Learns the ids of Kafka groups from the nodes of a fault plan, and changes nothing. The checkers of native groups need
+// Reads the ids of Kafka groups from the metadata of the simulated nodes. The checkers of native groups need
 // these ids, so that they can ignore the cursors that mirror committed offsets.
 import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
@@ -12,7 +12,7 @@ export class KafkaWitness {
   of(node: string, other: Witness | undefined): Witness {
     return {
       serving: (context, handler) => {
-        // The new process may apply entries before it knows as much as its predecessor did.
+        // Read the old process's metadata first, because the new one may apply entries before it has loaded its own.
         this.#learnGroups()
         this.#nodes.set(node, context)
         return other?.serving(context, handler) ?? handler

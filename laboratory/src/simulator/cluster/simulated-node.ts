@@ -67,7 +67,7 @@ export class SimulatedNode {
     this.#random = { integer: (purpose, bound) => random.integer(`${name}/${purpose}`, bound) }
   }
 
-  /** The address of the node's Kafka door, if the cluster opens one. It is never on a fabric. */
+  /** The address at which the node serves Kafka clients, if the fault plan has any. */
   get kafkaAddress(): string {
     return this.address.replace(/\d+$/, '9092')
   }

@@ -17,11 +17,11 @@ export const kafkaFields = {
   staticMembers: clients,
   /** The average pause between two bursts of a producer. */
   everyMs: s.between(1, 60_000),
-  /** The longest wait of a Fetch. */
+  /** How long a Fetch may wait for records. */
   fetchWaitMs: s.between(10, 10_000),
   /** The age at which a client refreshes its metadata, even though no request has failed. */
   metadataAgeMs: s.between(0, 600_000),
-  /** A client abandons a connection if a response takes this much longer than the request may wait at the node. */
+  /** A client closes its connection if a response takes this long, plus the wait that the request itself allows. */
   requestTimeoutMs: s.between(100, 60_000),
   /** The session timeout and the rebalance timeout of the members. */
   sessionMs: s.between(1_000, 60_000),

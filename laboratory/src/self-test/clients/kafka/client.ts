@@ -1,4 +1,4 @@
-// What all simulated Kafka clients have in common: connections, the login, metadata and the search for the coordinator.
+// The base of all simulated Kafka clients. It connects, logs in, fetches metadata and finds the coordinator.
 // A client runs inside the process of a native client, so the same faults crash it, pause it and cut it off. An error
 // that a standard client would pass to its application counts as a violation.
 
@@ -17,7 +17,7 @@ import { topicName } from '../../../simulator/plan/plan.ts'
 import type { PlanKafka } from '../../../simulator/plan/plan-kafka.ts'
 import { BrokerConnection, type ResponseTo } from './connection.ts'
 
-/** The offset of an acknowledged record, or what else its producer knows. */
+/** The outcome of a send. A number is the offset at which the record was acknowledged. */
 export type KafkaSendOutcome = number | 'not-applied' | 'unknown'
 
 /** Receives what the clients send and read. */
@@ -30,13 +30,14 @@ export interface KafkaRecorder {
   askingEnd?(client: string, partition: number): (offset: number) => void
 }
 
-/** What the Kafka clients of one cluster share. */
+/** The settings and state that all Kafka clients of one cluster share. */
 export interface KafkaStage {
   readonly cluster: SimulatedCluster
   readonly plan: PlanKafka
   readonly recorder: KafkaRecorder
   /** True once the faults are over. No request is delayed then, and no member restarts. */
   isCalm: boolean
+  /** Counts an event for the statistics of the run. */
   count(what: string): void
 }
 
@@ -45,8 +46,9 @@ export type KafkaStatus = KafkaErrorName | 'DISCONNECTED'
 
 export const kafkaUser = { name: 'kafka', token: 'token-of-simulated-kafka-clients' }
 export const backoffMs = 100
+/** The longest time by which a request is delayed. */
 export const lateMsMax = 2_500
-const lateMenuMs = [20, 200, 1_000, lateMsMax]
+const lateDelaysMs = [20, 200, 1_000, lateMsMax]
 /** After the faults, clients wait at least this long, so that a slow cluster is not mistaken for a stuck one. */
 const calmTimeoutMs = 10_000
 const connectTimeoutMs = 1_000
@@ -54,7 +56,7 @@ const connectTimeoutMs = 1_000
 const errorNames = new Map<number, string>(
   Object.entries(kafkaErrors).map(([name, code]) => [code, name]),
 )
-/** The versions that introduced what these clients depend on, such as instance ids. */
+/** The lowest API versions that these clients use. Older ones lack fields that they need, such as instance ids. */
 const versionsMin: { readonly [Api in ApiName]?: number } = {
   ...{ SaslHandshake: 1, Metadata: 10, OffsetFetch: 2, OffsetCommit: 7 },
   ...{ JoinGroup: 5, SyncGroup: 3, Heartbeat: 3 },
@@ -81,7 +83,9 @@ export class SimulatedKafkaClient {
   topicId: string | undefined
   readonly #network: ByteNetwork
   readonly #timers: TaskHost
-  /** The connections by purpose and address. The coordinator has its own, because a Fetch would block its requests. */
+  /**
+   * The connections by purpose and address. Group requests have their own, because a waiting Fetch would block them.
+   */
   readonly #connections = new Map<string, BrokerConnection>()
   #leaders = new Map<string, number[]>()
   #refreshAtMs = 0
@@ -135,7 +139,7 @@ export class SimulatedKafkaClient {
     const min = versionsMin[api] ?? versions.min
     const version = min + this.draw('version', versions.max - min + 1)
     const isLate = !isCalm && this.draw('late', 1_000) < plan.latePerMille
-    const delayMs = isLate ? lateMenuMs[this.draw('delay', lateMenuMs.length)]! : 0
+    const delayMs = isLate ? lateDelaysMs[this.draw('delay', lateDelaysMs.length)]! : 0
     const timeoutMs = waitMs + Math.max(plan.requestTimeoutMs, isCalm ? calmTimeoutMs : 0)
     if (delayMs > timeoutMs) this.stage.count('requests after their timeout')
     const sentMs = cluster.simulation.nowMs
@@ -171,7 +175,10 @@ export class SimulatedKafkaClient {
     return status
   }
 
-  /** Returns a connection that has logged in, or a closed one. Two tasks must not share a purpose and an address. */
+  /**
+   * Returns a connection that has logged in, or a closed one if connecting fails. Two tasks must not call this
+   * concurrently with the same address and purpose.
+   */
   *connect(address: string, purpose: 'data' | 'group' = 'data'): Task<BrokerConnection> {
     const known = this.#connections.get(`${purpose} ${address}`)
     if (known?.isOpen) return known
@@ -186,7 +193,7 @@ export class SimulatedKafkaClient {
     return connection
   }
 
-  /** Returns the partitions by their leader's address. Like kafkajs, it believes a node whose metadata is stale. */
+  /** Returns the partitions by their leader's address. Like kafkajs, it accepts metadata that is older than its own. */
   *leaders(): Task<ReadonlyMap<string, readonly number[]>> {
     if (this.host.monotonicMs() < this.#refreshAtMs) return this.#leaders
     const connection = yield* this.connect(this.#anyNode())

@@ -92,7 +92,7 @@ export class BrokerConnection {
       this.#host.after(delayMs, () => {
         this.#delayed = undefined
         for (const each of frames) this.#link?.write(each)
-        // The end of the connection is late too. Otherwise the node would drop most late requests unserved.
+        // Delay closing the connection too. Otherwise the node would drop most delayed requests without serving them.
         if (this.#isClosed) this.#host.after(delayMs, () => this.#link?.end())
       })
     }

@@ -1,5 +1,5 @@
-// One Kafka group as its simulated clients see it. It makes the requests that both members and checks need, and has the
-// group's ledger judge each response.
+// Sends the heartbeats and offset requests of one Kafka group, both for its members and for the checks. The
+// group's ledger checks each response.
 
 import type { Task } from '@quorate/node/api/task'
 import type { KafkaMembership } from '@quorate/protocol/private'
@@ -10,6 +10,7 @@ import type { KafkaStage, KafkaStatus, SimulatedKafkaClient } from './client.ts'
 export const groupStyles = ['eager', 'cooperative', 'static'] as const
 type GroupStyle = (typeof groupStyles)[number]
 
+/** The membership fields of a client that has not joined the group. */
 export const noMembership: KafkaMembership = {
   memberId: '',
   groupInstanceId: null,
@@ -20,20 +21,20 @@ export class SimulatedKafkaGroup {
   readonly name: string
   readonly style: GroupStyle
   ledger: KafkaGroupLedger
-  /** Members commit this many records less than they have read. Raising it makes the committed offsets go back. */
-  heldBack = 0
+  /** Members commit their position minus this many records. Raising it makes the committed offsets decrease. */
+  commitLag = 0
   #commits = 0
 
   constructor(stage: KafkaStage, style: GroupStyle) {
-    // A native group could not have this name.
+    // The space tests a name that is valid only for Kafka groups.
     this.name = `kafka ${style}`
     this.style = style
     this.ledger = this.#newLedger(stage, [])
   }
 
-  /** Continues at a restored cluster, where all earlier memberships belong to a lost history. */
+  /** Continues at a restored cluster, which must refuse all earlier memberships. */
   resume(stage: KafkaStage): void {
-    this.heldBack = 0
+    this.commitLag = 0
     this.ledger = this.#newLedger(stage, [...this.ledger.lost, ...this.ledger.memberships])
   }
 

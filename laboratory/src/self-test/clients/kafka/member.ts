@@ -1,11 +1,16 @@
 // A simulated member of a Kafka group, which reads its partitions and commits its positions. An eager member gives up
 // all partitions before it rejoins. A cooperative one keeps reading, and a partition changes its owner in two rebalances.
-// A static member is an eager one with an instance id. Subscriptions and assignments are JSON, since they are opaque.
+// A static member is an eager one with an instance id. Subscriptions and assignments are JSON, which works because the
+// coordinator only passes them on.
 
 import { sleep, type Task } from '@quorate/node/api/task'
 import type { ReceivedKafkaResponse } from '@quorate/node/doors/kafka/wire/messages'
 import type { KafkaMembership } from '@quorate/protocol/private'
-import { type KafkaShare, membershipErrors } from '../../checkers/kafka-ledger.ts'
+import {
+  isMembershipError,
+  type KafkaShare,
+  membershipErrors,
+} from '../../checkers/kafka-ledger.ts'
 import { backoffMs, type KafkaStatus, type SimulatedKafkaClient } from './client.ts'
 import { noMembership, type SimulatedKafkaGroup } from './group.ts'
 import { type FetchPosition, readPartitions } from './reader.ts'
@@ -27,7 +32,7 @@ export class SimulatedKafkaMember {
   #membership: KafkaMembership
   #mustJoin = true
   /** The address of the coordinator whose offsets the member has last checked. */
-  #checkedAt: string | undefined
+  #checkedCoordinator: string | undefined
 
   constructor(client: SimulatedKafkaClient, group: SimulatedKafkaGroup) {
     this.#client = client
@@ -58,13 +63,13 @@ export class SimulatedKafkaMember {
     const status = yield* group.heartbeat(client, this.#membership)
     this.#react(status)
     if (status !== 'NONE' && status !== 'REBALANCE_IN_PROGRESS') return
-    // If a failover has lost a commit, the next commit would hide that.
+    // Check the offsets at a new coordinator first, because the next commit would hide one that the failover lost.
     const { address } = yield* client.coordinator(group.name)
-    if (address !== this.#checkedAt) yield* group.fetchOffsets(client)
-    this.#checkedAt = address
+    if (address !== this.#checkedCoordinator) yield* group.fetchOffsets(client)
+    this.#checkedCoordinator = address
     const offsets = [...this.#positions]
       .filter(([, { offset }]) => offset >= 0)
-      .map(([partition, { offset }]) => [partition, Math.max(0, offset - group.heldBack)] as const)
+      .map(([partition, { offset }]) => [partition, Math.max(0, offset - group.commitLag)] as const)
     if (offsets.length > 0) yield* group.commit(client, this.#membership, offsets)
     yield* this.#findPositions()
     const { isCalm, plan } = client.stage
@@ -137,7 +142,7 @@ export class SimulatedKafkaMember {
     yield* this.#findPositions()
   }
 
-  /** Deals the partitions out in turn, but withholds those that another member has yet to give up. */
+  /** Assigns the partitions round-robin. A partition that another member still owns stays unassigned for now. */
   #assign(members: Joined['members']): { memberId: string; assignment: Uint8Array }[] {
     const { name, stage, partitions: all } = this.#client
     const assignment = `${name} at ${stage.cluster.simulation.nowMs}`
@@ -150,9 +155,9 @@ export class SimulatedKafkaMember {
     })
   }
 
-  /** Reacts to an error as the Java client does. A fenced instance exits there, and here it is restarted at once. */
+  /** Reacts to an error as the Java client does, except that a fenced static member rejoins instead of exiting. */
   #react(status: KafkaStatus): void {
-    if (!membershipErrors.some((error) => error === status)) return
+    if (!isMembershipError(status)) return
     this.#mustJoin = true
     if (status === 'REBALANCE_IN_PROGRESS') return
     this.#own([])

@@ -39,13 +39,16 @@ interface Lane {
   nextSequence: number
   /** The batches without an outcome, in the order of their sequence numbers. */
   pending: Batch[]
-  /** The epoch, sequence and length of every batch so far. No broker can tell two batches apart that share them. */
+  /**
+   * The epoch, first sequence number and length of every batch that may be stored. A new batch must differ in one of
+   * them, because any broker would otherwise take it for a duplicate.
+   */
   readonly shapes: Set<string>
 }
 
 const inFlightMax = 5
 const sequenceErrors: KafkaStatus[] = ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID']
-/** The producer numbers in values start here, above those of all native producers. */
+/** Each record's value contains a producer number. Those of Kafka producers start here, above all native ones. */
 const firstNumber = 2_000
 
 export class SimulatedKafkaProducer {
@@ -112,7 +115,7 @@ export class SimulatedKafkaProducer {
     if (response !== undefined && status === 'NONE') this.#producerId = response.producerId
   }
 
-  /** Sends several requests without waiting in between. Each has one batch for every partition that has one left. */
+  /** Sends the pending batches in pipelined requests. Each request has at most one batch for each partition. */
   *#burst(connection: BrokerConnection, lanes: readonly Lane[]): Task {
     const client = this.#client
     const isRetrying = !this.isIdle
@@ -182,7 +185,7 @@ export class SimulatedKafkaProducer {
     }
   }
 
-  /** Decides what becomes of the batches that have failed. None may be in flight. */
+  /** Keeps the failed batches for a retry, or abandons them, depending on the style. No batch may be in flight. */
   #recover(lane: Lane): void {
     const { host, stage } = this.#client
     lane.pending = lane.pending.filter(({ status }) => status !== 'NONE')

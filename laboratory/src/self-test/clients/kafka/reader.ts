@@ -48,7 +48,9 @@ function* fetchFrom(
     const earliest = yield* listOffset(client, connection, partition, 'earliest')
     if (earliest === undefined) return
     if (earliest <= offset)
-      client.report(`must reset its position ${partition}@${offset}, which is not before the log`)
+      client.report(
+        `must reset its position ${partition}@${offset}, although retention has not deleted it`,
+      )
     position.offset = earliest
     position.isOutOfRange = false
   }
@@ -86,7 +88,7 @@ function recordsIn(batches: Chunks | null, partition: number): PolledRecord[] {
   }))
 }
 
-/** Asks for one end of a partition. Returns undefined if the request should be repeated. */
+/** Returns a partition's earliest or latest offset, or undefined if the request should be repeated. */
 export function* listOffset(
   client: SimulatedKafkaClient,
   connection: BrokerConnection,
