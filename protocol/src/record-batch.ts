@@ -26,6 +26,7 @@ import {
   maxStoredBatchBytes,
 } from './limits.ts'
 import { isLz77Format } from './lz77/decode.ts'
+import { RecordIndex } from './record-index.ts'
 
 export interface BatchHeader {
   readonly baseOffset: number
@@ -148,11 +149,31 @@ export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): Bat
 }
 
 /**
- * Works like `validateBatch` for a Kafka producer, which may use every compression and `maxKafkaBatchBytes`. Throws
- * QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely on `maxTimestampMs`, which some producers leave at -1.
+ * Works like `validateBatch` for a Kafka producer, which may use every compression and `maxKafkaBatchBytes`. It also
+ * validates the records of an uncompressed batch. Throws QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely
+ * on `maxTimestampMs`, which some producers leave at -1.
  */
 export function validateKafkaBatch(batch: Chunks): BatchHeader {
-  return checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes)
+  const header = checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes)
+  if (header.compression === 'none') {
+    const records = new RecordIndex(header, joinTemporarily(batch).subarray(batchHeaderBytes))
+    while (!records.step());
+  }
+  return header
+}
+
+let joinBuffer: Uint8Array | undefined
+
+/** Returns a Kafka batch in one piece, which is valid until the next call. Allocating would cost more than copying. */
+function joinTemporarily({ pieces, byteLength }: Chunks): Uint8Array {
+  if (pieces.length === 1) return pieces[0]!
+  joinBuffer ??= allocate(maxKafkaBatchBytes)
+  let position = 0
+  for (const piece of pieces) {
+    joinBuffer.set(piece, position)
+    position += piece.byteLength
+  }
+  return joinBuffer.subarray(0, byteLength)
 }
 
 function readProducedHeader(bytes: Chunks | Uint8Array): BatchHeader {

@@ -2,6 +2,7 @@
 // compression, as a node stored it. Its key is its name, and its value is long enough for several blocks.
 import { readFileSync } from 'node:fs'
 import {
+  batchHeaderBytes,
   chunksOf,
   decodeBatch,
   encodeBatch,
@@ -40,6 +41,25 @@ test.each([
   const batch = withAttributes(kafkaBatch([{ value: 'a' }]), bit)
   expect(() => validateKafkaBatch(chunksOf(batch))).toThrow(`(${name})`)
 })
+
+// Each row overwrites one varint of the first record. A varint stores twice its value.
+test.each([
+  ['length', 0, 'record 0 is not as long as it says'],
+  ['offset delta', 3, 'record 0 has another offset delta'],
+  ['value length', 5, 'field of 50 bytes'],
+])(
+  'a record with a wrong %s is refused, wherever its batch is split',
+  (_field, position, reason) => {
+    const valid = kafkaBatch([{ value: 'a' }, { value: 'b', headers: [['h', null]] }])
+    const invalid = withAttributes(valid.with(batchHeaderBytes + position, 100), 0)
+    for (let at = 1; at <= valid.length; at += 1) {
+      const validate = (batch: Uint8Array) =>
+        validateKafkaBatch(chunksOf(batch.subarray(0, at), batch.subarray(at)))
+      expect(validate(valid).recordCount).toBe(2)
+      expect(() => validate(invalid)).toThrow(reason)
+    }
+  },
+)
 
 test('a Kafka producer cannot write dead letters', () => {
   const batch = encodeBatch([{ key: null, value: null, timestampMs: 0 }], letterBatchFields)
