@@ -9,7 +9,15 @@ import {
   session,
   shop,
 } from '../doors/guarded-door.ts'
-import { DoorRig, fetchFrame, framed, frameOf, lengthOf, type RigLink } from './door-rig.ts'
+import {
+  DoorRig,
+  fetchFrame,
+  framed,
+  frameOf,
+  lengthOf,
+  produceFrame,
+  type RigLink,
+} from './door-rig.ts'
 
 /** The node's token, the error code, or undefined if the node sent nothing. */
 type Answer = string | number | undefined
@@ -203,6 +211,24 @@ describe('a locked node', () => {
     rig.answer(0)
     expect(link.answered()).toEqual([0, 1])
     expect(link.ask('SaslHandshake', 1, { mechanism: 'PLAIN' })?.errorCode).toBe(34)
+  })
+
+  test("does not let one user's half-sent requests stall another user", () => {
+    const rig = new DoorRig('locked')
+    const connect = (user: readonly [string, string]) => {
+      const link = rig.connect()
+      expect(logIn(link, 'PLAIN', user)).toBe('ok')
+      return link
+    }
+    const servedUsers = () => rig.started.map(({ caller }) => caller.login?.user)
+    const stalled = [1, 2, 3].map(() => connect(asShop).send(lengthOf(100 * 2 ** 20)))
+    for (const user of [asShop, asAda]) connect(user).send(produceFrame(0, { bytes: 100_000 }))
+    expect(servedUsers()).toEqual(['ada'])
+    for (const link of stalled) link.hangUp()
+    rig.answer(0)
+    expect(servedUsers()).toEqual(['ada', 'shop'])
+    rig.answer(1)
+    expect(rig.door.context.budget.usedBytes).toBe(0)
   })
 
   test('displaces the strangers of the busiest address, and limits users separately', () => {

@@ -1,62 +1,97 @@
 // Limits the memory that the requests of all Kafka connections take together. A large frame reserves its whole length
 // before it is read. If frames were counted as their bytes arrive, half-read ones could fill the budget and then wait
-// for each other forever.
+// for each other forever. Each user can reserve only a part of the budget, so that one user cannot stall the others.
 
 import { invariant } from '../../observe/invariants.ts'
+import type { KafkaDoorLimits } from './limits.ts'
 
+/** The memory of one frame. The budget recognizes a reservation by the identity of this object. */
 export interface ByteReservation {
   readonly bytes: number
-  state: 'waiting' | 'granted' | 'released'
+  /** The user who sends the frame. Clients without a login cannot be told apart, so only the total limits them. */
+  readonly user: string | undefined
 }
 
 export class FrameBudget {
+  readonly #total: BytePool
+  /** The pools of the users who have a reservation. */
+  readonly #byUser = new Map<string | undefined, BytePool>()
+  readonly #userBytesMax: number
+
+  constructor(limits: KafkaDoorLimits) {
+    this.#total = new BytePool(limits.requestBytesMax)
+    this.#userBytesMax = limits.requestBytesPerUserMax
+  }
+
+  get usedBytes(): number {
+    return this.#total.usedBytes
+  }
+
+  get isFull(): boolean {
+    return this.#total.isFull
+  }
+
+  /** Counts a small frame that is already in memory, even if it exceeds the budget. */
+  charge(reservation: ByteReservation): void {
+    this.#total.charge(reservation)
+  }
+
+  /** Waits for room in the user's pool and then in the total. It may call `granted` before it returns. */
+  reserve(reservation: ByteReservation, granted: () => void): void {
+    const { user } = reservation
+    const pool = this.#byUser.get(user) ?? new BytePool(user ? this.#userBytesMax : Infinity)
+    this.#byUser.set(user, pool)
+    pool.reserve(reservation, () => this.#total.reserve(reservation, granted))
+  }
+
+  /** Frees the bytes, or cancels the wait for them. A second call has no effect. */
+  release(reservation: ByteReservation): void {
+    const { user } = reservation
+    this.#total.release(reservation)
+    this.#byUser.get(user)?.release(reservation)
+    if (this.#byUser.get(user)?.usedBytes === 0) this.#byUser.delete(user)
+  }
+}
+
+/** Grants reservations in the order of their arrival, up to a total size. */
+class BytePool {
+  usedBytes = 0
   readonly #bytesMax: number
+  readonly #granted = new Set<ByteReservation>()
   /** The waiting reservations with their callbacks, oldest first. A connection has at most one. */
   readonly #waiting = new Map<ByteReservation, () => void>()
-  #usedBytes = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
 
-  get usedBytes(): number {
-    return this.#usedBytes
-  }
-
   get isFull(): boolean {
-    return this.#waiting.size > 0 || this.#usedBytes >= this.#bytesMax
+    return this.#waiting.size > 0 || this.usedBytes >= this.#bytesMax
   }
 
-  /** Counts bytes that are already in memory, even if they exceed the budget. */
-  charge(bytes: number): ByteReservation {
-    this.#usedBytes += bytes
-    return { bytes, state: 'granted' }
+  charge(reservation: ByteReservation): void {
+    this.#granted.add(reservation)
+    this.usedBytes += reservation.bytes
   }
 
-  /** Reserves bytes after all earlier reservations. `granted` is called only if the reservation has had to wait. */
-  reserve(bytes: number, granted: () => void): ByteReservation {
-    invariant(bytes <= this.#bytesMax, 'every frame fits into the empty budget')
-    if (this.#waiting.size === 0 && this.#fits(bytes)) return this.charge(bytes)
-    const reservation: ByteReservation = { bytes, state: 'waiting' }
+  reserve(reservation: ByteReservation, granted: () => void): void {
+    invariant(reservation.bytes <= this.#bytesMax, 'every frame fits into the empty budget')
     this.#waiting.set(reservation, granted)
-    return reservation
+    this.#grantWaiting()
   }
 
-  /** Frees the bytes, or gives up the wait for them. A second call has no effect. */
   release(reservation: ByteReservation): void {
-    if (reservation.state === 'granted') this.#usedBytes -= reservation.bytes
-    reservation.state = 'released'
+    if (this.#granted.delete(reservation)) this.usedBytes -= reservation.bytes
     this.#waiting.delete(reservation)
+    this.#grantWaiting()
+  }
+
+  #grantWaiting(): void {
     for (const [next, granted] of this.#waiting) {
-      if (!this.#fits(next.bytes)) return
+      if (this.usedBytes + next.bytes > this.#bytesMax) return
       this.#waiting.delete(next)
-      this.#usedBytes += next.bytes
-      next.state = 'granted'
+      this.charge(next)
       granted()
     }
-  }
-
-  #fits(bytes: number): boolean {
-    return this.#usedBytes + bytes <= this.#bytesMax
   }
 }

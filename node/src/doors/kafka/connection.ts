@@ -59,6 +59,7 @@ export class KafkaConnection implements LinkHandlers {
     this.#caller = new ConnectedCaller('kafka', id, link.peer)
     this.#requests = new KafkaRequests(context, this.#caller)
     this.#pipeline = new KafkaPipeline(context, {
+      user: () => this.#caller.login?.user,
       isBacklogged: () => this.#unsentBytes > context.limits.backlogBytesMax,
       isLoggingIn: () => this.#lacksLogin || this.#requests.login.isNegotiating,
       isProduce: (frame) => this.#requests.isProduce(frame),

@@ -16,6 +16,8 @@ export interface KafkaDoorLimits {
    * and each connection runs one small request at a time.
    */
   readonly requestBytesMax: number
+  /** The part of `requestBytesMax` that one user can reserve. At the limit, only that user's large requests wait. */
+  readonly requestBytesPerUserMax: number
   /** Produce requests in progress for one connection. At the limit, further requests wait. */
   readonly producesMax: number
   /** Size of one connection's Produce requests in progress. At the limit, further requests wait. */
@@ -49,6 +51,7 @@ export const defaultKafkaDoorLimits: KafkaDoorLimits = {
   smallFrameBytes: 64 * kibibyte,
   frameDeadlineMs: 30_000,
   requestBytesMax: 256 * mebibyte,
+  requestBytesPerUserMax: 128 * mebibyte,
   producesMax: 64,
   produceBytesMax: 8 * mebibyte,
   backlogBytesMax: 64 * kibibyte,

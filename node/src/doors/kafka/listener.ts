@@ -49,7 +49,7 @@ export class KafkaDoor {
       ...services,
       limits,
       strangers,
-      budget: new FrameBudget(limits.requestBytesMax),
+      budget: new FrameBudget(limits),
       requestCounts: this.requestCounts,
       unsentBytes: 0,
       isOverfull: () => this.#connections.size - strangers.size > limits.connectionsMax,

@@ -10,6 +10,8 @@ import type { FrameReply } from './requests.ts'
 
 /** What a pipeline needs from its connection. */
 export interface PipelineOwner {
+  /** Returns the name of the user who has logged in, if any. */
+  user(): string | undefined
   /** True while the client has too many responses to read. */
   isBacklogged(): boolean
   /** True while the client may send only small frames, because it is logging in. */
@@ -26,11 +28,11 @@ export interface PipelineOwner {
 
 /** A frame whose length is known, and which has not been started. */
 interface Incoming {
-  readonly length: number
-  /** A small frame has no reservation until it starts. */
-  readonly reservation: ByteReservation | undefined
-  /** The time at which the reading of a large frame began. */
-  sinceMs?: number
+  readonly reservation: ByteReservation
+  /** A large frame is read only once its reservation is granted. A small one is counted when it starts. */
+  readonly isLarge: boolean
+  /** The time at which the reservation of a large frame was granted. */
+  grantedMs?: number
   frame?: Chunks | undefined
 }
 
@@ -64,21 +66,23 @@ export class KafkaPipeline {
 
   /** True if a large frame has held its reservation for too long without arriving. */
   isFrameLate(nowMs: number): boolean {
-    const { sinceMs = nowMs, frame } = this.#incoming ?? {}
-    return frame === undefined && nowMs - sinceMs >= this.#context.limits.frameDeadlineMs
+    const { grantedMs = nowMs, frame } = this.#incoming ?? {}
+    return frame === undefined && nowMs - grantedMs >= this.#context.limits.frameDeadlineMs
   }
 
   /** Starts the next request. Returns false if it has not arrived completely, or has to wait. */
   startNext(): boolean {
     this.#incoming ??= this.#mayRead() ? this.#readLength() : undefined
     const incoming = this.#incoming
-    if (incoming === undefined || incoming.reservation?.state === 'waiting') return false
-    incoming.frame ??= this.input.take(incoming.length)
+    if (incoming === undefined) return false
+    const { reservation, isLarge, grantedMs } = incoming
+    if (isLarge && grantedMs === undefined) return false
+    incoming.frame ??= this.input.take(reservation.bytes)
     if (incoming.frame === undefined) return false
     const isProduce = this.#owner.isProduce(incoming.frame)
     if (!isProduce && !this.isIdle) return false
     this.#incoming = undefined
-    const reservation = incoming.reservation ?? this.#context.budget.charge(incoming.length)
+    if (!isLarge) this.#context.budget.charge(reservation)
     const request = { isProduce, reservation }
     this.#running.push(request)
     this.#owner.serve(incoming.frame, (reply) => this.#finish(request, reply))
@@ -87,7 +91,7 @@ export class KafkaPipeline {
 
   /** Discards the input that has not been started. */
   stopReading(): void {
-    if (this.#incoming?.reservation) this.#context.budget.release(this.#incoming.reservation)
+    if (this.#incoming) this.#context.budget.release(this.#incoming.reservation)
     this.#incoming = undefined
     this.input.clear()
   }
@@ -114,17 +118,18 @@ export class KafkaPipeline {
     const { limits, budget, host } = this.#context
     const length = this.input.takeLength()
     if (length === undefined) return undefined
-    if (length <= limits.smallFrameBytes) return { length, reservation: undefined }
+    const reservation = { bytes: length, user: this.#owner.user() }
+    const incoming: Incoming = { reservation, isLarge: length > limits.smallFrameBytes }
+    if (!incoming.isLarge) return incoming
     if (this.#owner.isLoggingIn() || length > limits.frameBytesMax) {
       this.#owner.close(this.#lengthRefusal(length))
       return undefined
     }
-    const reservation = budget.reserve(length, () => {
-      incoming.sinceMs = host.monotonicMs()
-      this.#owner.changed()
+    budget.reserve(reservation, () => {
+      incoming.grantedMs = host.monotonicMs()
+      // If the reservation is granted at once, `startNext` is still running and needs no notification.
+      if (this.#incoming === incoming) this.#owner.changed()
     })
-    const incoming: Incoming = { length, reservation }
-    if (reservation.state === 'granted') incoming.sinceMs = host.monotonicMs()
     return incoming
   }
 
