@@ -41,13 +41,19 @@ export const limitTable = {
       'Total size of the record batches that one leader has appended but a quorum has not yet ' +
       'written to disk.',
   },
-  kafkaGatheredBytesMax: {
+  kafkaWindowBytes: {
+    value: 16 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Total size of the Kafka batches without idempotence that one partition is writing. ' +
+      'Further ones wait. The two limits above never refuse these batches.',
+  },
+  kafkaWaitingBytesMax: {
     value: 320 * mib,
     unit: 'bytes',
     error: 'QUORATE_OVERLOADED',
-    about:
-      'Total size of the record batches waiting at one partition, up to which the batch of a ' +
-      'Kafka producer without idempotence waits too, instead of being refused by the two limits above.',
+    about: 'Total size of the Kafka batches that wait for room in the window of one partition.',
   },
   earlyMessagesMax: {
     value: 1024,

@@ -30,6 +30,8 @@ export interface WriteCommand {
   /** Set for a bundle that has named records, because they may change schedules. */
   readonly author?: ScheduleAuthor | undefined
   readonly caller?: Caller
+  /** True if the sender bounds the total size of such writes itself, so that a full write queue accepts them too. */
+  readonly isFlowControlled?: boolean
   respond(result: WriteResult): void
 }
 

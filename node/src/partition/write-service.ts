@@ -64,15 +64,11 @@ export class WriteService implements LeaderService {
     }
   }
 
-  #isFull({ caller, header }: WriteCommand): boolean {
+  #isFull({ isFlowControlled }: WriteCommand): boolean {
     const { gatheredBytes, waitingBytes } = this.#queue
-    // Kafka producers pipeline batches that have no sequence numbers. Later batches would overtake a refused one, and
-    // with `acks=0` it would be lost. These batches therefore wait, and their door stops reading further ones.
-    const isFull =
-      caller?.door === 'kafka' && header.producerId < 0
-        ? gatheredBytes > limits.kafkaGatheredBytesMax
-        : gatheredBytes > limits.gatheredWriteBytesMax || waitingBytes > limits.uncommittedBytesMax
-    if (isFull) return true
+    const isOverLimit =
+      gatheredBytes > limits.gatheredWriteBytesMax || waitingBytes > limits.uncommittedBytesMax
+    if (isOverLimit && !isFlowControlled) return true
     return waitingBytes > 0 && this.#leadership.probe.provoke('partition.write-refused')
   }
 
@@ -81,7 +77,7 @@ export class WriteService implements LeaderService {
   }
 
   propose(run: EntryRun, admission: BatchAdmission): void {
-    const gathered = this.#queue.takeGathered(uncommittedItemsMax, limits.uncommittedBytesMax)
+    const gathered = this.#queue.takeGathered(uncommittedItemsMax)
     let admitted = 0
     try {
       for (const write of gathered) {
@@ -237,15 +233,12 @@ export class WriteQueue {
     this.#gatheredBytes += write.batch.byteLength
   }
 
-  /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items or `bytesMax` bytes. */
-  takeGathered(itemsMax = Infinity, bytesMax = Infinity): readonly WriteCommand[] {
+  /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items. */
+  takeGathered(itemsMax = Number.POSITIVE_INFINITY): readonly WriteCommand[] {
     let count = 0
-    let items = this.#waitingItems
-    let bytes = this.#waitingBytes
-    while (count < this.#gathered.length && items < itemsMax && bytes < bytesMax) {
+    for (let items = this.#waitingItems; count < this.#gathered.length && items < itemsMax; ) {
       const write = this.#gathered[count++]!
       items += itemsOf(write)
-      bytes += write.batch.byteLength
       this.#gatheredBytes -= write.batch.byteLength
     }
     return this.#gathered.splice(0, count)

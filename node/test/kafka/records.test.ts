@@ -7,7 +7,8 @@ import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { batchOf } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
-import { KafkaTestClient } from './support.ts'
+import { kafkaBatch } from './batches.ts'
+import { KafkaTestClient, type PendingResponse } from './support.ts'
 
 let cluster: TestCluster
 const usualLimits = { ...limits }
@@ -80,6 +81,13 @@ describe('Produce', () => {
     expect(valuesOf(kafka.fetch('t', [0, 0, 0, 0]))).toEqual(['a', '', '', ''])
   })
 
+  test.each([1, 3])('a batch of two records that claims to have %i is not stored', (count) => {
+    const { kafka } = start()
+    const batch = kafkaBatch([{ value: 'first' }, { value: 'second' }], 'none', count)
+    expect(kafka.produce('t', chunksOf(batch)).errorCode).toBe(errors.INVALID_RECORD)
+    expect(kafka.produce('t', plain('a')).baseOffset).toBe(0)
+  })
+
   test('only an exact duplicate succeeds, and a new producer begins at sequence 0', () => {
     const { kafka } = start()
     expect(kafka.produce('t', sequenced('x', 3))).toMatchObject({
@@ -111,25 +119,70 @@ describe('Produce', () => {
     expect([2, 1, 3].map(send)).toEqual([19, 0, 45])
   })
 
-  test('a busy partition keeps the batches of a producer without idempotence, and their order', () => {
-    const { kafka } = start()
-    Object.assign(limits, { gatheredWriteBytesMax: 100, uncommittedBytesMax: 100 })
-    const pending = [...'abcdefgh'].map((value) => kafka.askProduce('t', plain(value)))
-    kafka.wait(pending[0]!)
-    // The later batches wait outside the log, so they need commits of their own.
-    expect(pending[7]!.response).toBeUndefined()
-    kafka.wait(pending[7]!)
-    expect(valuesOf(kafka.fetch('t', [0]))).toEqual(['abcdefgh'])
-    Object.assign(limits, { kafkaGatheredBytesMax: -1 })
-    expect(kafka.produce('t', plain('x')).errorCode).toBe(errors.NOT_ENOUGH_REPLICAS)
-  })
-
   test('InitProducerId always gives a new id', () => {
     const { kafka } = start()
     const first = kafka.request('InitProducerId', { transactionTimeoutMs: 0 })
     const second = kafka.request('InitProducerId', { ...first, transactionTimeoutMs: 0 })
     expect(second).toMatchObject({ errorCode: 0, producerEpoch: 0 })
     expect(second.producerId).toBeGreaterThan(first.producerId)
+  })
+})
+
+describe('batches without idempotence', () => {
+  const letters = 'abcdefghijklmnop'
+  const size = plain('a').byteLength
+  const flood = (kafka: KafkaTestClient) =>
+    [...letters].map((value) => kafka.askProduce('t', plain(value)))
+  const errorsOf = (kafka: KafkaTestClient, pending: PendingResponse<'Produce'>[]) =>
+    pending.map((each) => kafka.wait(each).responses[0]!.partitionResponses[0]!.errorCode)
+
+  test('leave room in a partition for native and idempotent writes', () => {
+    const { kafka, leader } = start(3)
+    const native = cluster.client(leader)
+    const { topicId } = native.call('route', 't')
+    Object.assign(limits, {
+      kafkaWindowBytes: size,
+      gatheredWriteBytesMax: 3 * size,
+      uncommittedBytesMax: 3 * size,
+    })
+    const pending = [...flood(kafka), kafka.askProduce('t', sequenced('I', 0))]
+    kafka.wait(pending[0]!)
+    expect.soft(native.write({ topicId, partition: 0, values: ['N'] })[0]!.error).toBeUndefined()
+    expect(errorsOf(kafka, pending)).toEqual(pending.map(() => errors.NONE))
+    expect(valuesOf(kafka.fetch('t', [0]))[0]!.replace(/[IN]/g, '')).toBe(letters)
+  })
+
+  test('are stored in order while the partition refuses other writes as overloaded', () => {
+    const { kafka } = start()
+    Object.assign(limits, { kafkaWindowBytes: size, gatheredWriteBytesMax: -1 })
+    const first = flood(kafka)
+    kafka.wait(first[0]!)
+    errorsOf(kafka, flood(kafka))
+    expect(valuesOf(kafka.fetch('t', [0]))).toEqual([letters + letters])
+  })
+
+  test('are refused once too many bytes are waiting', () => {
+    const { kafka } = start(3)
+    Object.assign(limits, { kafkaWindowBytes: size, kafkaWaitingBytesMax: 2 * size })
+    expect(errorsOf(kafka, flood(kafka)).slice(0, 4)).toEqual([0, 0, 0, errors.NOT_ENOUGH_REPLICAS])
+    expect(kafka.produce('t', plain('x')).errorCode).toBe(errors.NONE)
+  })
+
+  test('are all answered if the leader loses its quorum while they wait', () => {
+    const { kafka, leader } = start(3)
+    Object.assign(limits, { kafkaWindowBytes: size })
+    cutOff(leader)
+    const [appended, ...waiting] = errorsOf(kafka, flood(kafka))
+    expect(appended).toBe(errors.REQUEST_TIMED_OUT)
+    expect(waiting).toEqual(waiting.map(() => errors.NOT_LEADER_OR_FOLLOWER))
+  })
+
+  test('are all answered if the topic is deleted while they wait', () => {
+    const { kafka, native } = start()
+    Object.assign(limits, { kafkaWindowBytes: size })
+    const pending = [...flood(kafka), ...flood(kafka), ...flood(kafka)]
+    native.call('delete', 't')
+    expect(errorsOf(kafka, pending).at(-1)).not.toBe(errors.NONE)
   })
 })
 

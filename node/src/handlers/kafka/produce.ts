@@ -18,15 +18,21 @@ import {
   locate,
   type PartitionsContext,
 } from './partitions.ts'
+import { WriteWindow } from './write-window.ts'
 
 type Context = PartitionsContext & Needs<'host'>
 type Request = ApiRequest<'kafka-produce'>
+type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset'>
+
+const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1 }
+/** The write window of each replica, by the replica's actor. */
+const windows = new WeakMap<object, WriteWindow>()
 
 function handleProduce(context: Context, request: Request): undefined {
   context.shares.begin(request.caller, writeAll(context, request), request.abort)
 }
 
-/** Starts the writes in order. Checking the CRCs of a large request takes time, so it may pause between batches. */
+/** Starts the writes in order. Validating a large request takes time, so it may pause between batches. */
 function* writeAll(context: Context, request: Request): Steps {
   const partitions = yield* locate(context, request, 'produce', request.body)
   const scope = { host: context.host, failed: request.abort }
@@ -84,17 +90,36 @@ function* append(
 ): Task<KafkaWritten> {
   const readOnly = writeRefusal(context, local.topic.id)
   if (readOnly !== undefined) return refused(readOnly)
-  const { error, detail, offset } = yield* waitFor<
-    Pick<WriteResult, 'error' | 'detail' | 'offset'>
-  >((respond) => {
-    if (!local.replica.send({ type: 'write', header, batch, caller: request.caller, respond }))
-      respond({ error: 'QUORATE_OVERLOADED', offset: -1 })
+  const { error, detail, offset } = yield* waitFor<WriteAnswer>((resume) => {
+    const { caller } = request
+    const isFlowControlled = header.producerId < 0
+    const start = (answered?: () => void): void => {
+      const respond = (answer: WriteAnswer): void => {
+        answered?.()
+        resume(answer)
+      }
+      if (!local.replica.send({ type: 'write', header, batch, caller, isFlowControlled, respond }))
+        respond(overloaded)
+    }
+    if (!isFlowControlled) start()
+    else if (!windowOf(context, local)?.add({ bytes: batch.byteLength, start })) resume(overloaded)
   })
   // Some clients reuse the sequence numbers of an abandoned batch for other records. A duplicate is therefore a success
   // only if it matches a remembered batch exactly, in which case the partition knows its offset.
   if (error === undefined && offset >= 0) return { errorCode: kafkaErrors.NONE, baseOffset: offset }
   const cause = new QuorateError(error ?? 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail)
   return refused(shownError(context, request, cause))
+}
+
+/** Returns the partition's write window, or undefined if its replica has been removed from this node. */
+function windowOf(
+  { replicas, host }: Context,
+  { topic, partition }: LocalPartition,
+): WriteWindow | undefined {
+  const actor = replicas.get({ topicId: topic.id, partition })
+  if (actor === undefined) return undefined
+  if (!windows.has(actor)) windows.set(actor, new WriteWindow(host))
+  return windows.get(actor)
 }
 
 function failed(errorCode: number): KafkaWritten {
@@ -110,7 +135,7 @@ interface RefusedBatch {
   readonly baseSequence: number
   readonly result: KafkaWritten
   /** The number of later batches that may still get the same error. */
-  followersLeft: number
+  repeatsLeft: number
 }
 
 /** For each connection, the latest retriable refusal by partition, producer and epoch, oldest first. */
@@ -148,10 +173,10 @@ function afterEarlierRefusal(
   if (isRetriable) {
     batches.delete(key)
     if (batches.size >= refusedBatchesMax) batches.delete(batches.keys().next().value!)
-    batches.set(key, { baseSequence, result, followersLeft: limits.producerWindowBatches - 1 })
+    batches.set(key, { baseSequence, result, repeatsLeft: limits.producerWindowBatches - 1 })
   } else if (earlier !== undefined && outOfSequence.has(result.errorCode)) {
-    earlier.followersLeft -= 1
-    if (earlier.followersLeft === 0) batches.delete(key)
+    earlier.repeatsLeft -= 1
+    if (earlier.repeatsLeft === 0) batches.delete(key)
     return earlier.result
   } else if (earlier?.baseSequence === baseSequence) batches.delete(key)
   return result
